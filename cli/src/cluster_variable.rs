@@ -1,9 +1,9 @@
 //! `tidemill cluster-variable`: manages the variables that expressions read from `camunda.vars`.
 
 use clap::{Args, Subcommand};
+use http::Method;
 use serde_json::{Value, json};
 use tonic::Code;
-use ureq::http::Method;
 
 use super::connection::{Connection, in_query};
 use super::{CliError, json, output};

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use clap::{Args, Subcommand};
+use http::Method;
 use serde_json::{Value, json};
-use ureq::http::Method;
 
 use super::connection::{Connection, in_query};
 use super::{CliError, json, output};

@@ -4,20 +4,23 @@ mod discovery;
 
 pub use discovery::warn_of_mixed_addresses;
 
-use std::io::{BufRead, ErrorKind};
+use std::io::{BufRead, Read};
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use clap::Args;
+use http::request::Builder;
+use http::{Method, Request};
 use serde_json::Value;
 use tidemill_core::address::BrokerAddress;
 use tidemill_grpc::Client;
 use tidemill_grpc::metadata::{HINTS_METADATA, TOPIC_METADATA};
 use tidemill_grpc::proto::GatewayClient;
+use tidemill_outbound::{
+    BlockingClient, ClientTls, HttpError, HttpErrorKind, HttpResponse, RequestOptions, Routing,
+};
 use tonic::Code;
 use tonic::metadata::MetadataValue;
-use ureq::http::request::Builder;
-use ureq::http::{Method, Request};
 
 use super::CliError;
 use crate::login::Login;
@@ -31,7 +34,10 @@ pub const STATE_ENTRIES_MAX: usize = 1_000;
 /// Timeout of a request for optional information.
 const GLANCE_TIMEOUT: Duration = Duration::from_secs(2);
 
-type Response = ureq::http::Response<ureq::Body>;
+/// The timeout of a request that has none. Commands such as a backup can take hours.
+const NO_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
+/// The size limit of a response that is read at once.
+const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
 /// The broker's address, the topic and the credentials.
 #[derive(Args, Clone, Debug)]
@@ -128,41 +134,32 @@ fn request(method: Method, address: &BrokerAddress, path: &str) -> Builder {
     Request::builder().method(method).uri(format!("{}{path}", address.url()))
 }
 
-fn unreachable_http(address: &BrokerAddress, error: &ureq::Error) -> CliError {
-    let advice = match error {
-        ureq::Error::Io(error) if error.kind() == ErrorKind::ConnectionRefused => {
-            "check that the broker is running, and that this is its HTTP address"
-        }
-        ureq::Error::Timeout(_) => "check that the broker is running and not overloaded",
+fn unreachable_http(address: &BrokerAddress, error: &HttpError) -> CliError {
+    let advice = match error.kind {
+        HttpErrorKind::Unreachable => "check that the broker is running, and that this is its HTTP address",
+        HttpErrorKind::Timeout => "check that the broker is running and not overloaded",
         _ => "check the address, which must start with https:// if and only if the broker uses TLS",
     };
-    let cause = if let ureq::Error::Io(error) = error { error.to_string() } else { error.to_string() };
-    CliError::Coded(Code::Unavailable, format!("the HTTP request to {address} failed: {cause}; {advice}"))
-}
-
-fn successful(response: Response) -> Result<Response, CliError> {
-    let status = response.status();
-    if status.is_success() {
-        return Ok(response);
-    }
-    Err(CliError::from_response(status.as_u16(), &response.into_body().read_to_string().unwrap_or_default()))
+    CliError::Coded(Code::Unavailable, format!("the HTTP request to {address} failed: {error}; {advice}"))
 }
 
 fn interrupted(error: impl std::fmt::Display) -> CliError {
     CliError::Coded(Code::Aborted, format!("the connection broke while reading the response: {error}"))
 }
 
-fn bytes_of(response: Response) -> Result<Vec<u8>, CliError> {
-    response.into_body().with_config().limit(1 << 30).read_to_vec().map_err(interrupted)
+fn bytes_of(body: impl Read) -> Result<Vec<u8>, CliError> {
+    let mut bytes = Vec::new();
+    body.take(RESPONSE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(interrupted)?;
+    if bytes.len() > RESPONSE_BYTES_MAX {
+        return Err(CliError::Other(format!("the response is larger than {RESPONSE_BYTES_MAX} bytes")));
+    }
+    Ok(bytes)
 }
 
 /// Parses the body of a response. An empty body is `null`.
-fn json_of(response: Response) -> Result<Value, CliError> {
-    let text = response.into_body().with_config().limit(1 << 30).read_to_string().map_err(interrupted)?;
-    if text.is_empty() {
-        return Ok(Value::Null);
-    }
-    serde_json::from_str(&text)
+fn json_of(body: impl Read) -> Result<Value, CliError> {
+    let bytes = bytes_of(body)?;
+    serde_json::from_slice(if bytes.is_empty() { b"null" } else { &bytes })
         .map_err(|error| CliError::Other(format!("the response is not valid JSON: {error}")))
 }
 
@@ -202,43 +199,60 @@ impl Connection {
         self.topic.iter().fold(request, |request, topic| request.header(TOPIC_METADATA, topic))
     }
 
-    /// An HTTP client that ignores proxies, as the gRPC client does: web proxies usually do not know the broker.
-    fn agent(&self, address: &BrokerAddress, timeout: Option<Duration>) -> Result<ureq::Agent, CliError> {
-        let mut config =
-            ureq::Agent::config_builder().http_status_as_error(false).proxy(None).timeout_global(timeout);
-        if address.is_tls() {
-            config = config.tls_config(self.login.http_tls().map_err(CliError::Other)?);
-        }
-        Ok(config.build().into())
+    /// Sends a request, and returns the response with a reader of its body.
+    fn exchange(
+        &self,
+        address: &BrokerAddress,
+        request: Builder,
+        body: Vec<u8>,
+        timeout: Option<Duration>,
+    ) -> Result<(HttpResponse, impl Read + use<>), CliError> {
+        let tls =
+            if address.is_tls() { self.login.tls().map_err(CliError::Other)? } else { ClientTls::default() };
+        let client = BlockingClient::new(Routing::Direct, tls);
+        let client =
+            client.map_err(|error| CliError::Other(format!("cannot create an HTTP client: {error}")))?;
+        let request = request.body(body.into()).map_err(|error| {
+            CliError::Coded(Code::InvalidArgument, format!("cannot build the HTTP request: {error}"))
+        })?;
+        let is_get = request.method() == Method::GET;
+        let options = RequestOptions::within(timeout.unwrap_or(NO_TIMEOUT), RESPONSE_BYTES_MAX);
+        client
+            .stream(request, &RequestOptions { follows_redirects: is_get, ..options })
+            .map_err(|error| unreachable_http(address, &error))
     }
 
-    /// Adds the credentials to a request and sends it.
+    fn with_credentials(&self, address: &BrokerAddress, request: Builder) -> Result<Builder, CliError> {
+        let authorization = self.login.authorization(address).map_err(CliError::Other)?;
+        Ok(authorization.into_iter().fold(request, |request, it| request.header("authorization", it)))
+    }
+
+    /// Sends a request with the credentials, and returns the body of a successful response.
     fn send(
         &self,
         address: &BrokerAddress,
         request: Builder,
-        body: impl ureq::AsSendBody,
+        body: Vec<u8>,
         timeout: Option<Duration>,
-    ) -> Result<Response, CliError> {
-        let agent = self.agent(address, timeout)?;
-        let authorization = self.login.authorization(address).map_err(CliError::Other)?;
-        let request =
-            authorization.into_iter().fold(request, |request, it| request.header("authorization", it));
-        let request = request.body(body).map_err(|error| {
-            CliError::Coded(Code::InvalidArgument, format!("cannot build the HTTP request: {error}"))
-        })?;
-        successful(agent.run(request).map_err(|error| unreachable_http(address, &error))?)
+    ) -> Result<impl Read + use<>, CliError> {
+        let (response, body) =
+            self.exchange(address, self.with_credentials(address, request)?, body, timeout)?;
+        if response.status.is_success() {
+            return Ok(body);
+        }
+        let body = bytes_of(body).unwrap_or_default();
+        Err(CliError::from_response(response.status.as_u16(), &String::from_utf8_lossy(&body)))
     }
 
-    fn send_empty(&self, method: Method, path: &str) -> Result<Response, CliError> {
+    fn send_empty(&self, method: Method, path: &str) -> Result<impl Read + use<>, CliError> {
         let address = self.http_address(discovery::PROBE_TIMEOUT)?;
-        self.send(&address, request(method, &address, path), (), None)
+        self.send(&address, request(method, &address, path), Vec::new(), None)
     }
 
     /// Sends a POST request without a body, and returns the JSON response.
     pub fn post_json(&self, path: &str) -> Result<Value, CliError> {
         let address = self.http_address(discovery::PROBE_TIMEOUT)?;
-        json_of(self.send(&address, request(Method::POST, &address, path), &[0u8; 0], None)?)
+        json_of(self.send(&address, request(Method::POST, &address, path), Vec::new(), None)?)
     }
 
     /// Sends a JSON document to the topic in a POST request, and returns the JSON response.
@@ -258,9 +272,9 @@ impl Connection {
         json_of(self.send(&address, request.header("content-type", content_type), body, None)?)
     }
 
-    fn send_to_topic(&self, method: Method, path: &str) -> Result<Response, CliError> {
+    fn send_to_topic(&self, method: Method, path: &str) -> Result<impl Read + use<>, CliError> {
         let address = self.http_address(discovery::PROBE_TIMEOUT)?;
-        self.send(&address, self.with_topic(request(method, &address, path)), (), None)
+        self.send(&address, self.with_topic(request(method, &address, path)), Vec::new(), None)
     }
 
     /// Sends a GET request to the topic, and returns the body of the response.
@@ -271,7 +285,7 @@ impl Connection {
     /// Sends a GET request with a timeout, and returns the body of the response.
     pub fn get_bytes_within(&self, path: &str, timeout: Duration) -> Result<Vec<u8>, CliError> {
         let address = self.http_address(timeout)?;
-        bytes_of(self.send(&address, request(Method::GET, &address, path), (), Some(timeout))?)
+        bytes_of(self.send(&address, request(Method::GET, &address, path), Vec::new(), Some(timeout))?)
     }
 
     /// Sends a DELETE request to the topic.
@@ -284,17 +298,19 @@ impl Connection {
         let address = self.http_address(discovery::PROBE_TIMEOUT)?;
         let request = self.with_topic(request(method, &address, path));
         let response = match body.is_empty() {
-            true => self.send(&address, request, (), None)?,
-            false => self.send(&address, request.header("content-type", "application/json"), body, None)?,
+            true => self.send(&address, request, Vec::new(), None)?,
+            false => {
+                self.send(&address, request.header("content-type", "application/json"), body.into(), None)?
+            }
         };
-        if response.status() == 204 { Ok(Value::Null) } else { json_of(response) }
+        json_of(response)
     }
 
     /// Sends a JSON document in a POST request that does not depend on the topic and has no result.
     pub fn post_command(&self, path: &str, body: &Value) -> Result<(), CliError> {
         let address = self.http_address(discovery::PROBE_TIMEOUT)?;
         let request = request(Method::POST, &address, path).header("content-type", "application/json");
-        self.send(&address, request, body.to_string(), None).map(drop)
+        self.send(&address, request, body.to_string().into(), None).map(drop)
     }
 
     /// Sends a JSON document in a PUT request, and returns the JSON response.
@@ -304,7 +320,7 @@ impl Connection {
         json_of(self.send(
             &address,
             request.header("content-type", "application/json"),
-            body.to_string(),
+            body.to_string().into(),
             None,
         )?)
     }
@@ -320,10 +336,13 @@ impl Connection {
         let address = self.http_address(timeout)?;
         let request = request(method, &address, path);
         json_of(match body.is_empty() {
-            true => self.send(&address, request, (), Some(timeout)),
-            false => {
-                self.send(&address, request.header("content-type", "application/json"), body, Some(timeout))
-            }
+            true => self.send(&address, request, Vec::new(), Some(timeout)),
+            false => self.send(
+                &address,
+                request.header("content-type", "application/json"),
+                body.into(),
+                Some(timeout),
+            ),
         }?)
     }
 
@@ -336,12 +355,8 @@ impl Connection {
     /// response.
     pub fn glance(&self, path: &str) -> Option<Value> {
         let address = self.http_address(GLANCE_TIMEOUT).ok()?;
-        let request =
-            self.agent(&address, Some(GLANCE_TIMEOUT)).ok()?.get(format!("{}{path}", address.url()));
-        let authorization = self.login.authorization(&address).ok()?;
-        let request =
-            authorization.into_iter().fold(request, |request, it| request.header("authorization", it));
-        json_of(request.call().ok()?).ok()
+        let request = self.with_credentials(&address, request(Method::GET, &address, path)).ok()?;
+        json_of(self.exchange(&address, request, Vec::new(), Some(GLANCE_TIMEOUT)).ok()?.1).ok()
     }
 
     /// Sends a GET request and returns the JSON response.
@@ -351,7 +366,7 @@ impl Connection {
 
     /// Sends a GET request and calls `each` with each line of the response.
     pub fn get_lines(&self, path: &str, mut each: impl FnMut(&str)) -> Result<(), CliError> {
-        let body = self.send_empty(Method::GET, path)?.into_body().into_reader();
+        let body = self.send_empty(Method::GET, path)?;
         for line in std::io::BufReader::new(body).lines() {
             each(&line.map_err(interrupted)?);
         }

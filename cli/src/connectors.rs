@@ -60,7 +60,7 @@ pub fn run(arguments: Arguments) -> Result<(), CliError> {
     tidemill_core::descriptors::raise_limit();
 
     let (address, clock) = (connection.http_endpoint()?, Clock::system());
-    let tls = connection.login.rustls_config().map_err(other)?;
+    let tls = connection.login.tls().map_err(other)?;
     let (login, url) = (connection.login.clone(), address.url());
     let authorization = Arc::new(move || login.authorization(&address));
     // Each runtime needs its own connections, so the check does not share a client with the connectors.

@@ -6,9 +6,9 @@ use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use http::Method;
 use serde_json::{Value, json};
 use tonic::Code;
-use ureq::http::Method;
 
 use super::connection::{Connection, in_query};
 use super::{CliError, json, output};

@@ -69,8 +69,7 @@ impl CliError {
         let text = match message {
             Some(message) => without_rejection_prefix(&message).to_owned(),
             None => {
-                let reason =
-                    ureq::http::StatusCode::from_u16(status).ok().and_then(|it| it.canonical_reason());
+                let reason = http::StatusCode::from_u16(status).ok().and_then(|it| it.canonical_reason());
                 format!("the server responded with HTTP status {status} ({})", reason.unwrap_or("unknown"))
             }
         };

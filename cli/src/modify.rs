@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
+use http::Method;
 use serde_json::{Value, json};
 use tidemill_grpc::proto::gateway::ModifyProcessInstanceRequest;
 use tidemill_grpc::proto::gateway::modify_process_instance_request::{
     ActivateInstruction, MoveInstruction, TerminateInstruction, VariableInstruction,
 };
-use ureq::http::Method;
 
 use super::connection::{Connection, block_on};
 use super::json::items;

@@ -1,6 +1,7 @@
 //! `tidemill sinks`: adds, shows and controls the sinks that read the log.
 
 mod add;
+mod dead_letters;
 
 use clap::{Args, Subcommand};
 use serde_json::Value;
@@ -28,6 +29,22 @@ enum Verb {
     /// The definition is stored in the replicated log, which needs a majority of the replicas of partition 1. The sink
     /// starts immediately, and the command then tests the connection to the target.
     Add(Box<add::Arguments>),
+    /// Change some settings of a sink, which keeps its position
+    ///
+    /// Settings that you do not specify keep their values. The sink restarts, and the command then tests it.
+    Change(Box<add::ChangeArguments>),
+    /// List the records that a sink's target has rejected, on all brokers
+    DeadLetters {
+        /// Name of the sink
+        name: String,
+    },
+    /// Send a sink's dead letters to its target again
+    ///
+    /// Records that are rejected again remain dead letters, and the command then fails.
+    Replay {
+        /// Name of the sink
+        name: String,
+    },
     /// Check that the broker can connect to a sink's target
     Test {
         /// Name of the sink
@@ -68,6 +85,27 @@ fn test(connection: &Connection, name: &str) -> Result<Value, CliError> {
     connection.post_json(&format!("/sinks/{}/test", in_query(name)))
 }
 
+/// Adds or changes a sink and tests it. Returns the list of sinks.
+fn define(
+    connection: &Connection,
+    name: &str,
+    (route, action): (&str, &str),
+    settings: &Value,
+) -> Result<Value, CliError> {
+    connection.post_body(&format!("/sinks/{}{route}", in_query(name)), settings)?;
+    if connection.topic.is_some() {
+        output::note("--topic does not restrict a sink; use --topics");
+    }
+    // The definition stays, because its target may be down only for a moment.
+    match test(connection, name) {
+        Ok(response) => output::note(&output::cell(&response["result"])),
+        Err(error) => {
+            output::note(&output::escaped(&format!("the sink was {action}, but its test failed: {error}")))
+        }
+    }
+    connection.get_json("/sinks")
+}
+
 /// The rows of a response of `/sinks`, including the built-in sinks of the other brokers.
 pub(crate) fn all_statuses(response: &Value) -> impl Iterator<Item = &Value> {
     ["sinks", "peerSinks"].into_iter().filter_map(|field| response[field].as_array()).flatten()
@@ -78,21 +116,10 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let connection = &arguments.connection;
     let answer = match &arguments.verb {
         None | Some(Verb::List) => connection.get_json("/sinks"),
-        Some(Verb::Add(sink)) => {
-            let path = format!("/sinks/{}", in_query(&sink.name));
-            connection.post_body(&path, &sink.settings()?)?;
-            if connection.topic.is_some() {
-                output::note("--topic does not restrict a sink; use --topics");
-            }
-            // The sink stays, because its target may be down only for a moment.
-            match test(connection, &sink.name) {
-                Ok(response) => output::note(&output::cell(&response["result"])),
-                Err(error) => output::note(&output::escaped(&format!(
-                    "the sink was added, but its test failed: {error}"
-                ))),
-            }
-            connection.get_json("/sinks")
-        }
+        Some(Verb::Add(sink)) => define(connection, &sink.name, ("", "added"), &sink.settings()?),
+        Some(Verb::Change(sink)) => define(connection, &sink.name, ("/change", "changed"), &sink.patch()?),
+        Some(Verb::DeadLetters { name }) => return dead_letters::list(connection, name),
+        Some(Verb::Replay { name }) => return dead_letters::replay(connection, name),
         Some(Verb::Test { name }) => {
             let response = test(connection, name)?;
             if json::is_requested() {

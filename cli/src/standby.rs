@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
+use http::Method;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tidemill_backup::standby::{
@@ -11,7 +12,6 @@ use tidemill_backup::standby::{
 use tidemill_backup::{restore_token, time_text};
 use tidemill_core::address::BrokerAddress;
 use tonic::Code;
-use ureq::http::Method;
 
 use crate::connection::{Connection, HEADING};
 use crate::login::Login;

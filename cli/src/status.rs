@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use http::Method;
 use serde_json::{Value, json};
 use tidemill_cluster::DEFAULT_TOPIC;
 use tidemill_grpc::metadata::{NEXT_TOPIC_METADATA, TOPIC_METADATA};
 use tidemill_grpc::proto::gateway::partition::{PartitionBrokerHealth, PartitionBrokerRole};
 use tidemill_grpc::proto::gateway::{TopologyRequest, TopologyResponse};
 use tonic::Code;
-use ureq::http::Method;
 
 use super::connection::{Connection, block_on, with_hints};
 use super::{CliError, json, output, standby};

@@ -3,8 +3,8 @@
 use std::io::IsTerminal;
 
 use clap::{Args, Subcommand, ValueEnum};
+use http::Method;
 use serde_json::Value;
-use ureq::http::Method;
 
 use super::connection::Connection;
 use super::{CliError, json, output};

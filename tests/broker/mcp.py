@@ -12,6 +12,7 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
+from tests.broker.rest_connector import Mock
 from tests.harness import TARGET, Api, Broker, Cluster, Suite, add_user, eventually, expect, same
 
 suite = Suite("mcp")
@@ -294,6 +295,21 @@ def cluster():
         second.kill()
         third.kill()
         eventually("an unhealthy cluster", lambda: Client(first).tool("getClusterStatus") == "UNHEALTHY")
+
+
+@suite.check("the official client discovers the identity provider")
+def oauth_metadata():
+    script = """const auth = require("@modelcontextprotocol/sdk/client/auth.js"), url = process.argv[1];
+        fetch(url, {method: "POST"}).then(auth.extractWWWAuthenticateParams)
+          .then(found => Promise.all([auth.discoverOAuthProtectedResourceMetadata(url), found.resourceMetadataUrl]))
+          .then(all => console.log(JSON.stringify(all)))"""
+    issuer = Mock(lambda _: (503, [], {})).url
+    with Broker(partitions=1, flags=["--mcp", "--auth", "oidc", "--oidc-issuer", issuer, "--oidc-audience", "tidemill"]) as broker:
+        base = f"http://{broker.http}"
+        modules = os.environ | {"NODE_PATH": str(TARGET / "tools" / "mcp-clients" / "node_modules")}
+        metadata, link = json.loads(subprocess.check_output(["node", "-e", script, f"{base}/mcp/cluster"], env=modules))
+        same((metadata["resource"], metadata["authorization_servers"]), (f"{base}/mcp/cluster", [issuer]))
+        same(link, f"{base}/.well-known/oauth-protected-resource/mcp/cluster")
 
 
 @suite.check("the server is off by default, and on in development mode")

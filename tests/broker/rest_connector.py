@@ -173,7 +173,7 @@ def check_requests(tasks):
                    "ignoreNullValues": "true", "connectionTimeoutInSeconds": "20", "authentication.type": "noAuth"})
         request = mock.requests[-1]
         same((request.method, request.path), (method.upper(), "/a%20b/%2F?x=1&n=1&n=2&q=a%26b%20c"))
-        has_body = method.startswith("P")
+        has_body = method != "get"
         same(request.body, b'{"a":1,"c":[{}]}' if has_body else b"")
         same((request.headers["x-count"], request.headers["content-type"]), ("7", "application/json" if has_body else None))
     same(len({request.headers["idempotency-key"] for request in mock.requests}), 5)
@@ -203,7 +203,8 @@ def check_results(tasks):
     same([found[name] for name in ("a", "b", "id", "hidden")], [2, 201, "1", None])
     same([found["r"]["reason"], found["r"]["document"], found["r"]["headers"]["set-cookie"]], ["Created", None, ["a", "b"]])
     same(tasks.run({"url": f"{mock.url}/json"}), {})
-    same([result("/empty")["body"], result("/gzip")["body"], result("/text")["body"][:2]], [None, [1], "gr"])
+    same([result("/empty")["body"], result("/gzip")["body"]], [None, [1]])
+    contains(tasks.incident({"url": f"{mock.url}/text"}, {"resultVariable": "r"}), "not valid text")
     same(result("/text", {"documentReturnFormat.choice": "TEXT", "documentReturnFormat.encoding": "ISO-8859-1"})["body"], "grüß")
     same([result("/moved")["status"], result("/moved", {"followRedirects": "=true"})["status"]], [302, 201])
     contains(tasks.incident({"url": f"{mock.url}/loop", "followRedirects": "true"}, retries=1), "more than 10 times")

@@ -220,13 +220,13 @@ def rest():
                 "body": '={a: "{{ secrets.my-variable }}", b: camunda.secrets.FILE, note: note}', "authentication.type": "basic",
                 "authentication.username": "user", "authentication.password": "{{secrets.FILE}}"} | more
 
-    contains(json.dumps(models.run(inputs(200), {"resultVariable": "all"}, {"note": forged})["all"]), "***")
+    contains(models.incident(inputs(200), {"resultVariable": "all"}, {"note": forged}), "cannot be stored")
     (request,) = mock.requests
     same(json.loads(request.body), {"a": FROM_VARIABLE, "b": FROM_FILE, "note": forged})
     same(urllib.parse.parse_qs(urllib.parse.urlsplit(request.path).query), {"key": [FROM_FILE]})
     same(base64.b64decode(request.headers["authorization"].split()[1]).decode(), f"user:{FROM_FILE}")
-    document = models.run(inputs(200, storeResponse="true"), {"resultExpression": "={file: document}"})["file"]
-    contains(models.download(document).text, "***")
+    contains(models.incident(inputs(200, storeResponse="true")), "cannot be stored")
+    contains(models.run(inputs(200), {"resultExpression": "={echo: headers.Echo}"})["echo"], "***")
     models.run(inputs(500), {"errorExpression": '=bpmnError("CAUGHT", error.message, {why: error})'})
     models.incident(inputs(200), {"errorExpression": "=jobError(string(response), response)"})
     models.incident(inputs(200), {"resultExpression": "=assert(response, false, string(response))"})

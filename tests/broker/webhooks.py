@@ -544,12 +544,13 @@ def kills():
     return f"{len(acknowledged)} requests, {options.kills} kills"
 
 
-parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument("--kills", type=int, default=3)
-parser.add_argument("words", nargs="*")
-options = parser.parse_args()
-(folder / "secrets" / "acme").mkdir(parents=True)
-(folder / "secrets" / "KEY").write_text(KEY)
-(folder / "secrets" / "acme" / "KEY").write_text(TENANT_KEY)
-with broker:
-    sys.exit(suite.main(only=options.words))
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--kills", type=int, default=3)
+    parser.add_argument("words", nargs="*")
+    options = parser.parse_args()
+    (folder / "secrets" / "acme").mkdir(parents=True)
+    (folder / "secrets" / "KEY").write_text(KEY)
+    (folder / "secrets" / "acme" / "KEY").write_text(TENANT_KEY)
+    with broker:
+        sys.exit(suite.main(only=options.words))

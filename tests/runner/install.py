@@ -176,15 +176,32 @@ def camunda_schemas() -> None:
     (prefix / "installed").touch()
 
 
-def mcp_clients() -> None:
-    """Both major versions of the official TypeScript client."""
-    prefix = TOOLS / "mcp-clients"
+def node_packages(name: str, *packages: str) -> None:
+    prefix = TOOLS / name
     if (prefix / "installed").exists():
         return
     prefix.mkdir(parents=True, exist_ok=True)
-    packages = ["@modelcontextprotocol/sdk@1.32.3", "@modelcontextprotocol/client@2.6.0"]
     download("npm", "install", "--prefix", prefix, "--ignore-scripts", "--no-audit", "--no-fund", *packages)
     (prefix / "installed").touch()
+
+
+def mcp_clients() -> None:
+    """Both major versions of the official TypeScript client."""
+    node_packages("mcp-clients", "@modelcontextprotocol/sdk@1.32.3", "@modelcontextprotocol/client@2.6.0")
+
+
+def octokit() -> None:
+    """GitHub's library for webhook signatures."""
+    node_packages("octokit", "@octokit/webhooks-methods@6.0.0")
+
+
+def azurite() -> None:
+    node_packages("azurite", "azurite@3.37.0")
+
+
+def gcs() -> None:
+    if not (TOOLS / "gcs/bin/fake-gcs-server").exists():
+        download("env", f"GOBIN={TOOLS / 'gcs/bin'}", "go", "install", "github.com/fsouza/fake-gcs-server@v1.56.1")
 
 
 def check_out(commit: str, directory: Path) -> None:
@@ -211,4 +228,5 @@ if __name__ == "__main__":
         release(sys.argv[2])
     else:
         installers = (crates, linters, moto, cargo_deny, helm, kafka, opensearch, promtool, console, camunda_schemas, mcp_clients)
-        {it.__name__.replace("_", "-"): it for it in (*installers, connector_runtime, operaton)}[sys.argv[1]]()
+        others = (connector_runtime, operaton, octokit, azurite, gcs)
+        {it.__name__.replace("_", "-"): it for it in (*installers, *others)}[sys.argv[1]]()

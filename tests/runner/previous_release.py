@@ -24,6 +24,26 @@ class Correction(NamedTuple):
 
 
 CORRECTIONS = [
+    Correction("a DELETE request has its body", "tests/broker/rest_connector.py", 'method.startswith("P")', 'method != "get"'),
+    Correction(
+        "a response that is not text raises an incident instead of losing characters",
+        "tests/broker/rest_connector.py",
+        ', result("/text")["body"][:2]], [None, [1], "gr"])',
+        "], [None, [1]])",
+    ),
+    Correction(
+        "a response with a secret in its data raises an incident instead of being changed",
+        "tests/broker/secret_store.py",
+        'json.dumps(models.run(inputs(200), {"resultVariable": "all"}, {"note": forged})["all"]), "***"',
+        'models.incident(inputs(200), {"resultVariable": "all"}, {"note": forged}), "cannot be stored"',
+    ),
+    Correction(
+        "so does a file",
+        "tests/broker/secret_store.py",
+        '''document = models.run(inputs(200, storeResponse="true"), {"resultExpression": "={file: document}"})["file"]
+    contains(models.download(document).text, "***")''',
+        'contains(models.incident(inputs(200, storeResponse="true")), "cannot be stored")',
+    ),
     Correction(
         "a short password is accepted unless --password-min-length is set",
         "tests/cluster/identities.py",

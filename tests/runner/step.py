@@ -23,7 +23,7 @@ SKIP_LINE = re.compile(r"^SKIP (.*)", re.MULTILINE)
 # The simulator prints this for each seed that fails.
 FAILED_SEED = re.compile(r"^ *again: (.*)", re.MULTILINE)
 # A failed check, the exception at the end of a Python traceback, a compiler error, or a panic with its message.
-CAUSE = re.compile(r"^(?:FAIL |[\w.]*(?:Error|Refused|Expired)\b|error\b|thread .* panicked at .*\n).{0,300}", re.MULTILINE)
+CAUSE = re.compile(r"^(?:FAIL |WRONG |[\w.]*(?:Error|Refused|Expired)\b|error\b|thread .* panicked at .*\n).{0,300}", re.M)
 CAUSES_MAX = 4
 
 

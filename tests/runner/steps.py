@@ -84,6 +84,8 @@ def preparations() -> Iterator[Step]:
             yield Step(f"install/{name}", None, ["tests/clients/run.sh", "install", name], needs=needs, cores=0.5)
     for name in ("linters", "cargo-deny", "moto", "helm", "promtool"):
         yield Step(f"install/{name}", None, module("install", name), cores=0.3)
+    for name, program in (("octokit", "npm"), ("azurite", "npm"), ("gcs", "go")):
+        yield Step(f"install/{name}", None, module("install", name), needs=[program], cores=0.5)
     yield Step("install/kafka", None, module("install", "kafka"), needs=["java", "mvn"], cores=0.5)
     yield Step("install/operaton", None, module("install", "operaton"), needs=["mvn"], cores=0.5)
     yield Step("install/connector-runtime", None, module("install", "connector-runtime"), needs=["mvn"], cores=0.5)
@@ -163,6 +165,8 @@ def broker_suites() -> Iterator[Step]:
     yield suite("sinks/otlp", "sinks.otlp", needs=["openssl"])
     yield suite("sinks/postgres", "sinks.postgres", needs=["openssl"])
     yield history_oracle("history/oracle-postgres", "--postgres", "--seeds", "0..8", "--per-cluster", "8")
+    yield suite("sinks/postgres-network", "sinks.postgres_network", needs=["openssl", "pgbouncer"])
+    yield suite("sinks/repair", "sinks.repair")
     yield suite("sinks/faults", "sinks.faults")
     golden = [f"--golden={TARGET}/records-auto-{part}" for part in (1, 2)]
     after = ["install/opensearch", "records/auto/1", "records/auto/2"]
@@ -179,6 +183,8 @@ def broker_suites() -> Iterator[Step]:
         yield suite(f"features/{name}", f"broker.{name}")
     yield suite("features/rest_connector", "broker.rest_connector", needs=["openssl"])
     yield suite("features/webhooks", "broker.webhooks", needs=["openssl"])
+    yield suite("features/connector_data", "broker.connector_data", needs=["openssl"])
+    yield suite("features/webhook_signatures", "broker.webhook_signatures", after=["install/octokit"])
     yield suite("features/secret_store", "broker.secret_store")
     yield suite("features/camunda_runtime", "broker.camunda_runtime", after=["install/connector-runtime"], cores=0.8)
     yield suite("features/documents", "broker.documents", after=["install/moto"])
@@ -199,8 +205,11 @@ def broker_suites() -> Iterator[Step]:
     yield suite("protocols", "broker.protocols", needs=["curl", "nginx", "openssl"])
     yield suite("proxies", "broker.proxies", needs=["nginx"])
     yield suite("backup-stores", "broker.backup_stores", needs=["strace", "openssl"], cores=0.3)
+    cloud = suite("cloud-stores", "broker.cloud_stores", after=["install/azurite", "install/gcs"], needs=["openssl"])
+    yield replace(cloud, tier=RELEASE)
     yield suite("alerts", "packages.alerts", after=["install/promtool"])
     yield suite("deployment", "packages.deployment", after=["install/helm"], needs=["openssl", "unshare"])
+    yield suite("chart-values", "packages.chart_values", after=["install/helm"], needs=["openssl"])
     fuse: list[str | Path] = ["root", Path("/dev/fuse")]
     build = ["cargo", "build", "--locked", "--profile", "test", *FUSE_FILESYSTEM]
     yield Step("build-forgetful", None, build, ["build"], fuse)
@@ -237,6 +246,8 @@ def compatibility() -> Iterator[Step]:
     yield shared("findings/semantics", "findings/run.py", timed.parent / "semantics")
     yield optimised(shared("findings/timed", "findings/run.py", timed))
     yield optimised(shared("findings/limits", "findings/run.py", timed.parent / "limits"))
+    integrations = shared("findings/integrations", "findings/run.py", timed.parent / "integrations")
+    yield slow(replace(integrations, after=["build", "install/helm"]))
     for name in ("safety", "history", "cluster"):
         step = shared(f"findings/{name}", "findings/run.py", timed.parent / name)
         # One case gives the history a fixed time to catch up, and the history's threads yield to other programs.

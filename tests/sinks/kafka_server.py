@@ -72,7 +72,7 @@ class Server:
                 "ssl.keystore.type": "PEM",
                 "ssl.keystore.location": tls[1],
                 "listener.name.mutual.ssl.client.auth": "required",
-                "listener.name.sasl.sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
+                "listener.name.sasl.sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER",
             }
 
     def java(self, *arguments):

@@ -4,6 +4,7 @@
 """
 
 import argparse
+import base64
 import contextlib
 import functools
 import json
@@ -13,10 +14,13 @@ import socket
 import struct
 import sys
 import tempfile
+import time
+import urllib.parse
 import threading
 
 from confluent_kafka import admin
 
+from tests.broker.rest_connector import Mock
 from tests.harness import PROCESSES, Authority, Broker, Suite, expect, free_address
 from tests.harness.certificates import P256
 from tests.sinks.exports import (
@@ -53,6 +57,9 @@ def kafka():
         login.format("plain"): 'org.apache.kafka.common.security.plain.PlainLoginModule required user_app="hunter2" user_slow="hunter2";',
         login.format("scram-sha-256"): scram,
         login.format("scram-sha-512"): scram,
+        # Kafka's default validator accepts unsigned tokens, and checks their expiry and their scope.
+        login.format("oauthbearer"): "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required "
+                                     'unsecuredLoginStringClaim_sub="kafka" unsecuredValidatorRequiredScope="write";',
         "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "allow.everyone.if.no.acl.found": "true",
         "super.users": "User:ANONYMOUS",
@@ -162,6 +169,33 @@ def topics_and_permissions():
         for name in ("manual", "denied"):
             wait_until_exported(broker, name, 1)
             kafka().check(name, expected_documents(broker.records()), is_single=True)
+
+
+@suite.check("OAuth tokens are requested, shared and checked, and impossible topics fail the test")
+def oauth():
+    def issue(request):
+        form = dict(urllib.parse.parse_qsl(request.body.decode()))
+        if form.get("client_secret") != "hunter2":
+            return 401, [], {"error": "invalid_client"}
+        parts = [{"alg": "none"}, {"sub": "app", "exp": int(time.time()) + 3600, "scope": form["scope"]}]
+        token = "".join(base64.urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip("=") + "." for part in parts)
+        return 200, [], {"access_token": token, "expires_in": 3600}
+
+    provider = Mock(issue)
+    (directory / "client.secret").write_text("hunter2")
+    settings = sink("SASL", single_topic="oauth", ca_file=str(authority().pem), sasl_mechanism="oauthbearer", scope="write",
+                    token_url=provider.url, client_id="app", client_secret={"file": f"{directory}/client.secret"},
+                    sasl_extensions={"logicalCluster": "lkc-1"})
+    with started() as broker:
+        create(broker)
+        add(broker, "oauth", settings)
+        wait_until_exported(broker, "oauth", 1)
+        broker.run("sinks", "test", "oauth")
+        kafka().check("oauth", expected_documents(broker.records()), is_single=True)
+        expect(len(provider.requests) == 2, "one token was requested, in the header and then in the body")
+        expect_test_failure(broker, "scope", settings | {"scope": "read"}, "rejected the access token")
+        expect_test_failure(broker, "client", settings | {"client-secret": {"file": str(authority().pem)}}, "invalid_client")
+        expect_test_failure(broker, "replicas", sink(topic_prefix="many", replication_factor=9), "InvalidReplicationFactor")
 
 
 @suite.check("TLS, client certificates and each SASL mechanism work, and wrong credentials are reported")

@@ -302,16 +302,19 @@ def responses():
         broken, partly = run("broken", lambda spans: (500, {"content-type": "text/plain"}, b"oops")), run("partly", lambda spans: partial(1))
         throttled = run("throttled", fail_once(429, {"retry-after": "3600"}))
         run("page", lambda spans: (200, {"content-type": "text/html"}, b"<html>"))
-        records = exported(broker, *retried, small, invalid, broken, partly)
+        records = exported(broker, *retried, small, invalid, partly)
         for receiver in [*retried, small]:
             count = receiver.check(records)
             expect(len(receiver.spans) == count and not dead_letters(broker, receiver.name), f"{receiver.name} stored each span once")
         expect(max(it["spans"] for it in retried[-1].requests) == 4 and max(it["bytes"] for it in small.requests) <= 3000, "batch limits")
         letters = [(it["reason"], it["record"]["key"], it["record"]["intent"]) for it in dead_letters(broker, "invalid")]
         expect(letters == [("status 400: bad span", keys[2], "ELEMENT_COMPLETED")] and len(invalid.spans) == count - 1, letters)
-        expect([it["reason"] for it in dead_letters(broker, "broken")] == ["status 500: oops"] * count, "500 goes to the dead letters")
-        for receiver in (broken, partly):
-            expect(sum(it["spans"] for it in receiver.requests) == count, f"{receiver.name} got a retry")
+        invalid.respond = lambda spans: None
+        broker.run("sinks", "replay", "invalid")
+        invalid.check(records)
+        wait_for_failure(broker, "broken", "status 500")
+        expect(not dead_letters(broker, broken.name), "a receiver that rejects everything has cost spans")
+        expect(sum(it["spans"] for it in partly.requests) == count, "a partial success was repeated")
         (letter,) = dead_letters(broker, "partly")
         expect((letter["reason"], letter["record"]["spans"], letter["record"]["rejectedSpans"]) == ("partial success: too old", count, 1), letter)
         eventually("further attempts", lambda: statuses(broker, "throttled")[0]["errors"] >= 3)

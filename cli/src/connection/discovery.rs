@@ -10,10 +10,10 @@
 use std::time::Duration;
 
 use clap::ArgMatches;
+use http::Method;
 use tidemill_core::address::{BrokerAddress, GRPC_PORT, HTTP_PORT};
 use tidemill_grpc::proto::gateway::TopologyRequest;
 use tonic::Code;
-use ureq::http::Method;
 
 use super::{Connection, block_on, grpc_client, json_of, request};
 use crate::{CliError, json, output};
@@ -124,14 +124,14 @@ impl Connection {
 
     /// Whether the REST API is served at an address. The route needs no credentials.
     fn is_http(&self, address: &BrokerAddress, timeout: Duration) -> bool {
-        let Ok(agent) = self.agent(address, Some(timeout)) else { return false };
-        let response = agent.get(format!("{}/v2/status", address.url())).call();
-        response.is_ok_and(|response| response.headers().contains_key("camunda-version"))
+        let response =
+            self.exchange(address, request(Method::GET, address, "/v2/status"), Vec::new(), Some(timeout));
+        response.is_ok_and(|(response, _)| response.headers.contains_key("camunda-version"))
     }
 
     fn brokers_over_http(&self, address: &BrokerAddress, timeout: Duration) -> Result<Brokers, CliError> {
         let request = self.with_topic(request(Method::GET, address, "/v2/topology"));
-        let topology = json_of(self.send(address, request, (), Some(timeout))?)?;
+        let topology = json_of(self.send(address, request, Vec::new(), Some(timeout))?)?;
         let brokers = json::items(&topology["brokers"]).iter().filter_map(|broker| {
             Some((broker["host"].as_str()?.to_owned(), u16::try_from(broker["port"].as_u64()?).ok()?))
         });

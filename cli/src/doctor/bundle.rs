@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use http::Method;
 use serde_json::{Value, json};
-use ureq::http::Method;
 use walkdir::WalkDir;
 
 use super::{machine, measuring_place};

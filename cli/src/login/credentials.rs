@@ -158,7 +158,8 @@ impl Login {
     }
 
     pub(super) fn provider_http(&self) -> Result<HttpClient, String> {
-        Ok(HttpClient::new(&self.http_tls()?, REQUEST_TIMEOUT, 0))
+        HttpClient::new(self.tls()?, REQUEST_TIMEOUT)
+            .map_err(|error| format!("cannot create an HTTP client: {error}"))
     }
 
     /// Fetches the endpoints of the configured issuer, and returns a client for them.

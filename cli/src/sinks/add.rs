@@ -1,4 +1,4 @@
-//! The options of `tidemill sinks add`, and their conversion to the settings of a sink. The broker validates these.
+//! The options of `tidemill sinks add` and `change`, and their conversion to the settings of a sink. The broker validates these.
 
 use clap::Args;
 use serde_json::{Map, Value, json};
@@ -15,6 +15,25 @@ pub struct Arguments {
     /// Type of the sink: opensearch, elasticsearch, kafka, postgres, webhook, file or otlp
     #[arg(long = "type", value_name = "TYPE")]
     kind: String,
+    #[command(flatten)]
+    settings: Settings,
+}
+
+/// Command-line options.
+#[derive(Args, Debug)]
+pub struct ChangeArguments {
+    /// Name of the sink
+    pub name: String,
+    /// Reset a setting to its default, such as `processes` or `headers.authorization`
+    #[arg(long, value_name = "KEY")]
+    unset: Vec<String>,
+    #[command(flatten)]
+    settings: Settings,
+}
+
+#[derive(Args, Debug)]
+#[command(about = None, long_about = None)]
+struct Settings {
     /// URL of the target
     #[arg(long)]
     url: Option<String>,
@@ -56,8 +75,26 @@ pub struct Arguments {
 impl Arguments {
     /// The same settings as in a `[sinks.NAME]` table.
     pub fn settings(&self) -> Result<Value, CliError> {
+        self.settings.with([("type", json!(self.kind))])
+    }
+}
+
+impl ChangeArguments {
+    /// The settings to change, with null for those to remove.
+    pub fn patch(&self) -> Result<Value, CliError> {
+        let patch = self.settings.with(self.unset.iter().map(|key| (key.as_str(), Value::Null)))?;
+        if patch == json!({}) {
+            return Err(CliError::Other(
+                "there is nothing to change; specify a setting or --unset".to_owned(),
+            ));
+        }
+        Ok(patch)
+    }
+}
+
+impl Settings {
+    fn with<'a>(&'a self, more: impl IntoIterator<Item = (&'a str, Value)>) -> Result<Value, CliError> {
         let flags = [
-            ("type", json!(self.kind)),
             ("url", json!(self.url)),
             ("path", json!(self.path)),
             ("from", json!(self.from)),
@@ -70,13 +107,16 @@ impl Arguments {
             ("topics", json!(self.topics)),
             ("tenants", json!(self.tenants)),
         ];
-        let given = flags.into_iter().filter(|(_, value)| !value.is_null());
-        let mut settings = given.map(|(key, value)| (key.to_owned(), value)).collect();
+        let mut all: Vec<(&str, Value)> = flags.into_iter().filter(|(_, value)| !value.is_null()).collect();
+        all.extend(more);
         for assignment in &self.set {
             let (key, text) =
                 assignment.split_once('=').ok_or(CliError::Other("--set expects KEY=VALUE".to_owned()))?;
-            set(&mut settings, key, parse_value(text))
-                .ok_or_else(|| CliError::Other(format!("{key} is set twice")))?;
+            all.push((key, parse_value(text)));
+        }
+        let mut settings = Map::new();
+        for (key, value) in all {
+            set(&mut settings, key, value).ok_or_else(|| CliError::Other(format!("{key} is set twice")))?;
         }
         Ok(Value::Object(settings))
     }

@@ -51,6 +51,11 @@ impl Store {
         Ok(store)
     }
 
+    /// Logs a warning if the store ignores conditional writes. After an error, the first write checks it again.
+    pub fn probe(&self) {
+        let _ = self.objects.has_conditional_writes();
+    }
+
     fn marker(&self) -> Result<Option<Marker>, BackupError> {
         // An empty file was left by an interrupted write on a filesystem without hard links.
         let Some(bytes) = self.read(MARKER)?.filter(|bytes| !bytes.is_empty()) else { return Ok(None) };

@@ -8,9 +8,8 @@
 //! ```
 
 mod broker;
-pub mod destinations;
 pub mod expression;
-pub mod http;
+mod json;
 pub mod limits;
 mod monitoring;
 mod remote;

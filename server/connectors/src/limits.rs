@@ -13,28 +13,10 @@ pub const DESTINATION_SHARE_DIVISOR: usize = 8;
 pub const CONNECTOR_RESPONSE_BYTES_DEFAULT: usize = 10 << 20;
 /// The upper bound of that setting, which is the size of the largest document.
 pub const CONNECTOR_RESPONSE_BYTES_MAX: usize = 48 << 20;
-/// A larger body counts as large.
-pub const SMALL_BODY_BYTES_MAX: usize = 256 << 10;
-/// The number of large responses that are held in memory at a time.
-pub const LARGE_BODY_COUNT_MAX: usize = 16;
-/// The share of that limit for one destination. The same limit applies to requests with documents.
-pub const DESTINATION_LARGE_BODY_COUNT_MAX: usize = 4;
 /// A shorter part of a secret base URL, such as `/api/v2`, is not masked on its own.
 pub const MASKED_URL_PART_BYTES_MIN: usize = 16;
-/// The size limit of the status line and the headers of a response.
-pub const RESPONSE_HEADER_BYTES_MAX: usize = 64 << 10;
-/// The number of headers in a response.
-pub const RESPONSE_HEADER_COUNT_MAX: usize = 200;
-/// The number of redirects that one request follows.
-pub const REDIRECT_COUNT_MAX: usize = 10;
-/// The default timeout for connecting, and for each read.
-pub const HTTP_TIMEOUT_DEFAULT: Duration = Duration::from_secs(20);
-/// The duration of a request including its redirects, whatever its timeouts are.
-pub const HTTP_CALL_TIME_MAX: Duration = Duration::from_secs(3600);
 /// The number of idle connections, for all destinations together. A lower concurrency setting lowers it.
 pub const IDLE_CONNECTION_COUNT_MAX: usize = 256;
-/// An idle connection is not reused after this time. Many servers close theirs after five seconds.
-pub const IDLE_CONNECTION_TIME_MAX: Duration = Duration::from_secs(4);
 
 /// How long `tidemill connectors` waits for a response of the broker. It exceeds the broker's own timeouts.
 pub const BROKER_RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);

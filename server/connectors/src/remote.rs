@@ -5,12 +5,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 use http::header::AUTHORIZATION;
 use http::{HeaderValue, Request, Response};
-use rustls::ClientConfig;
 use tidemill_core::time::Clock;
+use tidemill_outbound::{ClientTls, HttpClient, RequestOptions, Routing};
 
 use crate::broker::{Transport, TransportFuture};
-use crate::http::{HttpClient, RequestOptions};
-use crate::limits::{BROKER_RESPONSE_TIMEOUT, CONNECTOR_RESPONSE_BYTES_MAX};
+use crate::limits::{BROKER_RESPONSE_TIMEOUT, CONNECTOR_RESPONSE_BYTES_MAX, IDLE_CONNECTION_COUNT_MAX};
 
 /// How long an `Authorization` header is used before its source is called again.
 const AUTHORIZATION_REUSE_NS: u64 = 1_000_000_000;
@@ -30,10 +29,10 @@ pub struct RemoteTransport {
 
 impl RemoteTransport {
     /// `base_url` has no path.
-    pub fn new(base_url: String, tls: ClientConfig, source: AuthorizationSource, clock: Clock) -> Self {
+    pub fn new(base_url: String, tls: ClientTls, source: AuthorizationSource, clock: Clock) -> Self {
         Self {
             base_url,
-            http: HttpClient::for_broker(tls, clock.clone()),
+            http: HttpClient::new(Routing::Direct, tls, IDLE_CONNECTION_COUNT_MAX),
             source,
             cached: Mutex::default(),
             clock,

@@ -12,9 +12,12 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::http::HttpClient;
-use crate::limits::{CONNECTOR_BLOCKING_THREAD_COUNT_MAX, CONNECTOR_DRAIN_TIME, CONNECTOR_THREAD_COUNT_MAX};
+use crate::limits::{
+    CONNECTOR_BLOCKING_THREAD_COUNT_MAX, CONNECTOR_DRAIN_TIME, CONNECTOR_THREAD_COUNT_MAX,
+    IDLE_CONNECTION_COUNT_MAX,
+};
 use crate::{Broker, Config, Kind};
+use tidemill_outbound::{ClientTls, HttpClient, Routing};
 
 /// The services that the surrounding process provides.
 pub struct Host {
@@ -91,7 +94,9 @@ impl Connectors {
             .build()
             .map_err(|error| format!("cannot start the threads of the connectors: {error}"))?;
         let (stop, receiver) = watch::channel(false);
-        let http = HttpClient::new(config.destinations.clone(), config.concurrency, clock.clone());
+        let routing = Routing::Restricted(config.destinations.clone());
+        let http =
+            HttpClient::new(routing, ClientTls::default(), config.concurrency.min(IDLE_CONNECTION_COUNT_MAX));
         let context =
             Arc::new(Context { config, broker, http, secrets, registry, clock, zone, stop: receiver });
         let (mut tasks, mut webhook_url) = (JoinSet::new(), None);

@@ -6,12 +6,12 @@ use clap::{Args, ValueEnum};
 use serde::{Deserialize, Serialize};
 use tidemill_size::ByteCount;
 
-use crate::destinations::Destinations;
 use crate::limits::{
     CONNECTOR_CONCURRENCY_DEFAULT, CONNECTOR_CONCURRENCY_MAX, CONNECTOR_RESPONSE_BYTES_DEFAULT,
     CONNECTOR_RESPONSE_BYTES_MAX, DESTINATION_SHARE_DIVISOR,
 };
 use crate::webhook::WebhookConfig;
+use tidemill_outbound::Destinations;
 
 const HEADING: &str = "Connectors";
 

@@ -21,6 +21,10 @@ use crate::{Document, DocumentError, DocumentStore, NewDocument, Page};
 
 /// The time between two sweeps.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+/// A bucket bills its listings, so that time is multiplied by the number of documents divided by this.
+const SWEPT_DOCUMENTS_PER_INTERVAL: u64 = 2_000;
+/// Other brokers may have filled the store since an older listing.
+const LISTING_AGE_MAX_NS: u64 = 600_000_000_000;
 /// The delay after a sweep has failed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const CANDIDATE_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -53,6 +57,8 @@ pub struct Documents {
     listing: Mutex<()>,
     /// Uploads do not list the store before this time, on the monotonic clock.
     next_listing_ns: AtomicU64,
+    /// The end of the last listing, on the same clock.
+    listed_ns: AtomicU64,
     /// The identity with which the cluster has claimed the store.
     claimed: Mutex<Option<Lineage>>,
     /// The peers that are known to use the same store.
@@ -106,6 +112,7 @@ impl Documents {
             ledger: Mutex::default(),
             listing: Mutex::default(),
             next_listing_ns: AtomicU64::new(0),
+            listed_ns: AtomicU64::new(0),
             claimed: Mutex::default(),
             sharing: Mutex::default(),
             count_gauge: registry.gauge("tidemill_documents", "Documents in the document store.", &[]),
@@ -127,7 +134,7 @@ impl Documents {
                 _ => {}
             }
             is_failing = result.is_err();
-            Next::After(if is_failing { RETRY_INTERVAL } else { SWEEP_INTERVAL })
+            Next::After(if is_failing { RETRY_INTERVAL } else { documents.sweep_interval() })
         });
         task.map_err(|error| DocumentError::Unavailable(format!("cannot start a thread: {error}")))?;
         Ok(documents)
@@ -169,8 +176,17 @@ impl Documents {
         result.map(|()| *lock(&self.claimed) = Some(lineage))
     }
 
+    /// A store that is half full is swept often, because sweeps also find the uploads of the other brokers.
+    fn sweep_interval(&self) -> Duration {
+        let (stored, is_bucket) =
+            (lock(&self.ledger).stored, matches!(self.settings.location, Location::Bucket { .. }));
+        let factor = if is_bucket && stored.bytes < self.settings.quota_bytes / 2 { stored.count } else { 0 };
+        SWEEP_INTERVAL * (factor.min(DOCUMENT_COUNT_MAX) / SWEPT_DOCUMENTS_PER_INTERVAL).max(1) as u32
+    }
+
     fn maintain(&self) -> Result<(), DocumentError> {
         self.check_owner()?;
+        self.store.objects.has_conditional_writes()?;
         let name = self.registration(self.view.broker_id());
         if !self.settings.is_in_data_directory && self.store.objects.find(&name)?.is_none() {
             self.store
@@ -195,6 +211,7 @@ impl Documents {
         let uploaded = lock(&self.ledger).uploaded;
         let usage = list(&self.store, self.now_ms())?;
         self.update_ledger(|ledger| ledger.set_measured(usage, uploaded));
+        self.listed_ns.store(self.clock.monotonic_ns(), Ordering::Relaxed);
         Ok(())
     }
 
@@ -233,7 +250,12 @@ impl Documents {
             return Err(DocumentError::Full("The disk of the data directory is nearly full".to_owned()));
         }
         let quota_bytes = self.settings.quota_bytes;
-        let is_certain = || lock(&self.ledger).is_certain(bytes, quota_bytes, broker_count);
+        let is_recent =
+            || self.clock.monotonic_ns() < self.listed_ns.load(Ordering::Relaxed) + LISTING_AGE_MAX_NS;
+        let is_certain = || {
+            (broker_count == 1 || is_recent())
+                && lock(&self.ledger).is_certain(bytes, quota_bytes, broker_count)
+        };
         if !is_certain() {
             let _listing = lock(&self.listing);
             let start_ns = self.clock.monotonic_ns();
@@ -270,6 +292,12 @@ impl Documents {
         self.check_cluster(&peers)?;
         let NewDocument { tenant, id, mut metadata, content } = new;
         if let Some(id) = &id {
+            if !self.store.objects.has_conditional_writes()? {
+                return Err(DocumentError::Invalid(
+                    "The document store ignores conditional writes, so it cannot keep a documentId unique; leave it out"
+                        .to_owned(),
+                ));
+            }
             self.store.remove_if(&description_name(&tenant, id), |document| document.is_expired(now_ms))?;
         }
         let id = id.map_or_else(random_id, Ok)?;
@@ -353,8 +381,7 @@ impl Documents {
             Duration::from_secs(seconds as u64),
             &query,
         )?;
-        let no_links =
-            "Links are available only if --document-store is an S3 bucket; download the document instead";
+        let no_links = "Links are available only if --document-store is an S3 bucket or a Google Cloud Storage bucket; download the document instead";
         let url = url.ok_or_else(|| DocumentError::Invalid(no_links.to_owned()))?;
         Ok((url, (now_ms / 1000 + seconds) * 1000))
     }

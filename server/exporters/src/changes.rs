@@ -15,6 +15,13 @@ use crate::state::{Entries, Entry, SINKS_ENTRY, decode, encode, prune_tombstones
 pub enum SinkCommand {
     /// Adds it with this validated definition, or replaces one that was inherited from another cluster.
     Add(Value),
+    /// Replaces its definition with a validated one, unless that has changed meanwhile. It keeps its positions.
+    Change {
+        /// The current definition.
+        from: Value,
+        /// The new one.
+        to: Value,
+    },
     /// Removes it, and forgets its positions.
     Remove,
     /// Pauses it for a limited time.
@@ -106,7 +113,7 @@ impl SinkChange {
             {
                 Err(MetadataError::OutcomeUnknown)
             }
-            SinkCommand::Add(_) => {
+            SinkCommand::Add(_) | SinkCommand::Change { .. } => {
                 Ok((current.generation, &current.definition) == (attempted.generation, &attempted.definition))
             }
             SinkCommand::Remove => Ok(current.generation >= attempted.generation),
@@ -133,6 +140,10 @@ impl SinkChange {
                 Entry { generation: now_ms, definition, cluster_id, ..Entry::default() }
             }
             _ if !exists => return Err(format!("sink '{name}' does not exist")),
+            SinkCommand::Change { from, .. } if old.definition.as_ref() != Some(from) => {
+                return Err(format!("sink '{name}' was changed at the same time; try again"));
+            }
+            SinkCommand::Change { to, .. } => Entry { definition: Some(to.clone()), ..old },
             SinkCommand::Remove => Entry { generation: now_ms, ..Entry::default() },
             SinkCommand::Pause(time) => {
                 Entry { paused_until_ms: now_ms + (*time).min(SINK_PAUSE_MAX).as_millis() as i64, ..old }

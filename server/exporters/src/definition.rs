@@ -5,10 +5,11 @@ use std::sync::Arc;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
-use tidemill_sinks::OnLag;
+use tidemill_sinks::{Failure, OnLag};
 use tidemill_size::ByteCount;
 
-use crate::exporter::{HISTORY, Target};
+use crate::access::SecretSource;
+use crate::exporter::{Context, Exporter, HISTORY, Target};
 use crate::filter::Filter;
 use crate::limits::{DEFINITION_BYTES_MAX, LOG_BYTES_MIN, NAME_LENGTH_MAX};
 use crate::targets;
@@ -27,6 +28,7 @@ pub struct Common {
     #[serde(default)]
     on_lag: LagPolicy,
     log_bytes: Option<ByteCount>,
+    check_target: Option<bool>,
     #[serde(default = "events")]
     pub record_types: Vec<String>,
     #[serde(default)]
@@ -68,6 +70,7 @@ enum LagPolicy {
 }
 
 /// A validated sink.
+#[derive(Clone)]
 pub struct Definition {
     /// The name of its type.
     pub kind: String,
@@ -75,6 +78,8 @@ pub struct Definition {
     pub on_lag: OnLag,
     /// The log that may be retained for it on each partition; `None` for the broker's default.
     pub log_bytes: Option<u64>,
+    /// Whether a record becomes a dead letter only if the target accepts others.
+    pub checks_target: bool,
     pub filter: Filter,
     pub target: Arc<dyn Target>,
 }
@@ -110,9 +115,30 @@ impl Definition {
                     LagPolicy::Backpressure => OnLag::Refuse,
                 },
                 log_bytes,
+                checks_target: common.check_target.unwrap_or(true),
             })
         };
         parse().map_err(|error| format!("sink '{name}': {error}"))
+    }
+}
+
+/// The target of a sink whose new settings are invalid on this broker. It always fails, so the log is retained.
+pub struct Unusable {
+    pub reason: String,
+    pub reads_history: bool,
+}
+
+impl Target for Unusable {
+    fn test(&self, _filter: &Filter) -> Result<String, Failure> {
+        Err(Failure(self.reason.clone()))
+    }
+
+    fn open(&self, _context: Context) -> Result<Box<dyn Exporter>, Failure> {
+        Err(Failure(self.reason.clone()))
+    }
+
+    fn reads_history(&self) -> bool {
+        self.reads_history
     }
 }
 
@@ -122,7 +148,7 @@ pub fn options<T: DeserializeOwned>(settings: Value) -> Result<T, String> {
 }
 
 /// Names become parts of paths, thread names and metric labels.
-fn check_name(name: &str) -> Result<(), String> {
+pub fn check_name(name: &str) -> Result<(), String> {
     let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_".contains(&byte);
     if !(1..=NAME_LENGTH_MAX).contains(&name.len()) || !name.bytes().all(is_allowed) {
         return Err(format!(
@@ -133,5 +159,23 @@ fn check_name(name: &str) -> Result<(), String> {
         Err(format!("the name '{name}' is reserved for a built-in sink"))
     } else {
         Ok(())
+    }
+}
+
+/// Applies a JSON merge patch (RFC 7396) to the settings. A secret has only one source, so it is replaced as a whole.
+pub fn merge(settings: &mut Value, patch: &Value) {
+    let is_secret = |value: &Value| SecretSource::from_value(value).is_ok();
+    let Some(changes) = patch.as_object().filter(|_| !is_secret(patch)) else {
+        return *settings = patch.clone();
+    };
+    if !settings.is_object() {
+        *settings = Map::new().into();
+    }
+    let entries = settings.as_object_mut().expect("it is an object");
+    for (name, change) in changes {
+        match change {
+            Value::Null => drop(entries.remove(name)),
+            change => merge(entries.entry(name).or_insert(Value::Null), change),
+        }
     }
 }

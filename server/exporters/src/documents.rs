@@ -1,50 +1,96 @@
-//! Exports one JSON document per record: filters, masks, numbers and batches the records, and isolates those that the
-//! target rejects.
+//! Exports one JSON document per record: filters, masks, numbers and batches the records.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use serde::Deserialize;
 use serde_json::Value;
 use tidemill_record::print::print_record;
-use tidemill_record::{Field as _, RecordHeader, RecordView, compose_key};
+use tidemill_record::{Field as _, RecordView, ValueType, compose_key};
 use tidemill_sinks::{Batch, Failure, Place};
 use tidemill_size::ByteCount;
 
-use crate::exporter::{Context, Exporter};
+use crate::dead_letters::DeadLetters;
+use crate::exporter::{Context, Exporter, Replay};
 use crate::limits::EXPORT_BATCH_BYTES_MAX;
 use crate::masks;
 use crate::pipeline::Pipeline;
+use crate::rejections::{Rejection, WriteError, write_splitting};
+
+/// The fields of a record by which targets route it.
+#[derive(Clone, Copy, Debug)]
+pub struct Header {
+    pub position: i64,
+    pub timestamp: i64,
+    pub value_type: ValueType,
+}
 
 /// A record as `tidemill records` prints it, with the field `sequence`.
 #[derive(Clone, Copy, Debug)]
 pub struct Document<'a> {
-    pub header: &'a RecordHeader,
+    pub header: Header,
     /// One line, without a line break.
     pub json: &'a str,
 }
 
-/// Why a write failed as a whole.
-#[derive(Debug)]
-pub enum WriteError {
-    /// A retry may succeed.
-    Unavailable(Failure),
-    /// The request is too large, or contains an invalid document. It is split until the cause is isolated.
-    Rejected(String),
-}
-
-impl From<Failure> for WriteError {
-    fn from(failure: Failure) -> Self {
-        Self::Unavailable(failure)
+impl<'a> Document<'a> {
+    fn parse(json: &'a str) -> Option<Self> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Fields<'a> {
+            position: i64,
+            timestamp: i64,
+            value_type: &'a str,
+        }
+        let Fields { position, timestamp, value_type } = serde_json::from_str(json).ok()?;
+        Some(Self {
+            header: Header { position, timestamp, value_type: ValueType::from_name(value_type)? },
+            json,
+        })
     }
 }
-
-/// A document that the target rejected although it stored the others: its index in the write, and the reason.
-pub type Rejection = (usize, String);
 
 /// Writes the documents of one partition to a target.
 pub trait Writer: Send {
     /// Returns when the target has stored or rejected each document. There is at least one.
     fn write(&mut self, documents: &[Document<'_>]) -> Result<Vec<Rejection>, WriteError>;
+
+    /// Checks that the target accepts anything. A target whose rejections always concern the document needs no check.
+    fn probe(&mut self) -> Result<(), Failure> {
+        Ok(())
+    }
+}
+
+/// Returns when each document has been stored, or added to the dead-letter file.
+fn write_documents(
+    writer: &mut impl Writer,
+    documents: &[Document<'_>],
+    dead_letters: &DeadLetters,
+) -> Result<(), Failure> {
+    let write = |part: &[Document<'_>]| match part {
+        [] => Ok(writer.probe().map(|()| Vec::new())?),
+        _ => writer.write(part),
+    };
+    let rejections = write_splitting(documents, &dead_letters.streak, write)?;
+    rejections.iter().try_for_each(|(index, reason)| dead_letters.add(documents[*index].json, reason))
+}
+
+/// See [`crate::exporter::Target::replay`].
+pub fn replay(
+    mut writer: impl Writer,
+    Replay { letters, dead_letters, .. }: Replay<'_>,
+) -> Result<(), Failure> {
+    let mut documents = Vec::new();
+    for letter in letters {
+        match Document::parse(letter.record.get()) {
+            Some(document) => documents.push(document),
+            None => dead_letters.keep(letter)?,
+        }
+    }
+    // Writers expect ascending positions, and a retry may have rejected a record twice.
+    documents.sort_by_key(|document| document.header.position);
+    documents.dedup_by(|one, other| one.json == other.json);
+    write_documents(&mut writer, &documents, dead_letters)
 }
 
 /// The size of a write. A single document may exceed `bytes`.
@@ -67,36 +113,12 @@ impl BatchSize {
     }
 }
 
-/// Writes items in order. A rejected write is split in half until the items that cause this are found and passed to `reject`.
-pub fn write_splitting<T>(
-    items: &[T],
-    mut write: impl FnMut(&[T]) -> Result<Vec<Rejection>, WriteError>,
-    reject: impl Fn(&T, &str) -> Result<(), Failure>,
-) -> Result<(), Failure> {
-    // A stack, so that the halves of a rejected write stay in order.
-    let mut writes = vec![items];
-    while let Some(items) = writes.pop().filter(|items| !items.is_empty()) {
-        match write(items) {
-            Ok(rejections) => {
-                rejections.iter().try_for_each(|(index, reason)| reject(&items[*index], reason))?
-            }
-            Err(WriteError::Unavailable(failure)) => return Err(failure),
-            Err(WriteError::Rejected(reason)) if items.len() == 1 => reject(&items[0], &reason)?,
-            Err(WriteError::Rejected(_)) => {
-                let (first, second) = items.split_at(items.len() / 2);
-                writes.extend([second, first]);
-            }
-        }
-    }
-    Ok(())
-}
-
 /// The documents of one write.
 #[derive(Default)]
 struct Buffer {
     text: String,
     /// Each record, and the range of its JSON in `text`.
-    records: Vec<(RecordHeader, Range<usize>)>,
+    records: Vec<(Header, Range<usize>)>,
 }
 
 /// The exporter for any [`Writer`].
@@ -124,13 +146,9 @@ impl DocumentExporter {
         let pipeline = Pipeline::start(move |Buffer { text, records }: &Buffer| {
             let documents: Vec<Document<'_>> = records
                 .iter()
-                .map(|(header, range)| Document { header, json: &text[range.clone()] })
+                .map(|(header, range)| Document { header: *header, json: &text[range.clone()] })
                 .collect();
-            write_splitting(
-                &documents,
-                |part| writer.write(part),
-                |document, reason| dead_letters.add(document.json, reason),
-            )
+            write_documents(&mut writer, &documents, &dead_letters)
         })?;
         Ok(Box::new(Self { context, pipeline, size, counts, buffer: Buffer::default(), json: String::new() }))
     }
@@ -156,6 +174,8 @@ impl DocumentExporter {
             self.submit()?;
         }
         let Buffer { text, records } = &mut self.buffer;
+        let header =
+            Header { position: header.position, timestamp: header.timestamp, value_type: header.value_type };
         records.push((header, text.len()..text.len() + self.json.len()));
         text.push_str(&self.json);
         Ok(())

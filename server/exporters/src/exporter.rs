@@ -1,13 +1,15 @@
 //! The interfaces that each type of sink implements.
 
+use std::collections::HashMap;
+
 use serde_json::Value;
 use tidemill_cluster::Topic;
-use tidemill_history::external::{Inventory, Scan, ScanPage};
+use tidemill_history::external::{Inventory, Sample, Scan, ScanPage};
 use tidemill_history::{History, Masks};
 use tidemill_search::SearchError;
 use tidemill_sinks::{Batch, Failure, Place, Sinks};
 
-use crate::dead_letters::DeadLetters;
+use crate::dead_letters::{DeadLetter, DeadLetters};
 use crate::definition::Start;
 use crate::filter::Filter;
 
@@ -20,11 +22,16 @@ pub const EXPORTED_POSITION: &str = "exportedPosition";
 
 /// A configured destination. All partitions share it.
 pub trait Target: Send + Sync {
-    /// Checks the connection and the credentials, for `tidemill sinks test`. Returns a description of what was checked.
-    fn test(&self) -> Result<String, Failure>;
+    /// Checks that an export could start, for `tidemill sinks test`. Returns a description of what was checked.
+    fn test(&self, filter: &Filter) -> Result<String, Failure>;
 
     /// Starts to export a partition. It is called again after each failure and each change of the leader.
     fn open(&self, context: Context) -> Result<Box<dyn Exporter>, Failure>;
+
+    /// Sends dead letters again, on any broker. Those that are not delivered must be added to the file again.
+    fn replay(&self, _replay: Replay<'_>) -> Result<(), Failure> {
+        Err(Failure("this type of sink cannot replay dead letters".to_owned()))
+    }
 
     /// Whether it exports finished instances from the history instead of records.
     fn reads_history(&self) -> bool {
@@ -35,6 +42,15 @@ pub trait Target: Send + Sync {
     fn history_reader(&self) -> Option<&dyn HistoryReader> {
         None
     }
+}
+
+/// A batch of a partition's dead letters.
+pub struct Replay<'a> {
+    pub partition: u32,
+    pub letters: &'a [DeadLetter<'a>],
+    pub filter: Filter,
+    /// Where the letters go that are rejected again.
+    pub dead_letters: &'a DeadLetters,
 }
 
 /// The part of a partition's history that a target has stored.
@@ -48,13 +64,17 @@ pub struct Exported {
 
 /// Reads finished instances back from a target.
 pub trait HistoryReader {
-    /// Returns `None` if the partition has not been exported.
-    fn exported(&self, partition: u32) -> Result<Option<Exported>, SearchError>;
+    /// Returns those of the partitions that have been exported.
+    fn exported(&self, partitions: &[u32]) -> Result<HashMap<u32, Exported>, SearchError>;
+
+    /// See [`tidemill_history::external::ExternalStore::sample`].
+    fn sample(&self, scan: &Scan<'_>, groups: &[Vec<i64>]) -> Result<Sample, SearchError>;
 
     /// See [`tidemill_history::external::ExternalStore::scan`].
     fn scan(
         &self,
         scan: &Scan<'_>,
+        days: &[i64],
         take: &mut dyn FnMut(ScanPage) -> Result<bool, SearchError>,
     ) -> Result<(), SearchError>;
 }

@@ -52,6 +52,11 @@ fn intents(name: &str) -> Result<Vec<(ValueType, Intent)>, String> {
     Ok(found)
 }
 
+/// Lists are often written as `a, b`, and no name starts or ends with a space.
+fn trimmed(names: &[String]) -> Vec<String> {
+    names.iter().map(|name| name.trim().to_owned()).collect()
+}
+
 fn allows<T: PartialEq<U>, U: ?Sized>(list: &[T], item: &U) -> bool {
     list.is_empty() || list.iter().any(|allowed| allowed == item)
 }
@@ -72,9 +77,9 @@ impl Filter {
                 .map(|name| value_type(name))
                 .collect::<Result<_, _>>()?,
             intents: intents.concat(),
-            processes: settings.processes.clone(),
-            topics: settings.topics.clone(),
-            tenants: settings.tenants.clone(),
+            processes: trimmed(&settings.processes),
+            topics: trimmed(&settings.topics),
+            tenants: trimmed(&settings.tenants),
         })
     }
 

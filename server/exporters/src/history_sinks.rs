@@ -3,7 +3,7 @@
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use tidemill_history::external::{ExternalStore, Inventory, Scan, ScanPage};
+use tidemill_history::external::{ExternalStore, Inventory, Sample, Scan, ScanPage};
 use tidemill_search::SearchError;
 
 use crate::definition::Definition;
@@ -68,32 +68,57 @@ fn removed() -> SearchError {
 }
 
 impl ExternalStore for HistorySinks {
-    fn is_searchable(&self, partition: u32) -> bool {
-        self.searchable(partition).is_some()
+    fn store_of(&self, partition: u32) -> Option<String> {
+        self.searchable(partition).map(|(name, ..)| name)
     }
 
-    fn inventory(&self, partition: u32, erasure_position: i64) -> Result<Option<Inventory>, SearchError> {
-        let (name, definition, checkpoint) = self.searchable(partition).ok_or_else(removed)?;
-        if checkpoint.place.next_position <= erasure_position {
-            self.broker.sinks.catch_up(&name, &[partition], ERASURE_WAIT);
-        }
-        let exported = definition.target.history_reader().ok_or_else(removed)?.exported(partition)?;
-        // Data that another cluster has written to the same place must never be shown.
-        match exported.filter(|exported| exported.stream_id == checkpoint.stream_id) {
-            Some(exported) if exported.log_position <= erasure_position => {
-                Err(SearchError::Unavailable("The sink has not yet executed a deletion".into()))
+    fn inventories(&self, partitions: &[(u32, i64)]) -> Vec<Result<Option<Inventory>, SearchError>> {
+        let sinks: Vec<_> = partitions.iter().map(|(partition, _)| self.searchable(*partition)).collect();
+        let Some((name, definition, _)) = sinks.iter().flatten().next() else {
+            return partitions.iter().map(|_| Err(removed())).collect();
+        };
+        let with_checkpoints =
+            || partitions.iter().zip(sinks.iter().map(|sink| sink.as_ref().map(|(.., it)| it)));
+        let behind = with_checkpoints()
+            .filter(|((_, erasure), it)| it.is_some_and(|it| it.place.next_position <= *erasure));
+        self.broker.sinks.catch_up(
+            name,
+            &Vec::from_iter(behind.map(|((partition, _), _)| *partition)),
+            ERASURE_WAIT,
+        );
+        let numbers: Vec<u32> = partitions.iter().map(|(partition, _)| *partition).collect();
+        let mut all = definition
+            .target
+            .history_reader()
+            .ok_or_else(removed)
+            .and_then(|reader| reader.exported(&numbers));
+        let inventory = |((partition, erasure_position), checkpoint): (&(u32, i64), Option<&Checkpoint>)| {
+            let (exported, checkpoint) =
+                (all.as_mut().map_err(|error| error.clone())?, checkpoint.ok_or_else(removed)?);
+            // Data that another cluster has written to the same place must never be shown.
+            match exported.remove(partition).filter(|exported| exported.stream_id == checkpoint.stream_id) {
+                Some(exported) if exported.log_position <= *erasure_position => {
+                    Err(SearchError::Unavailable("The sink has not yet executed a deletion".into()))
+                }
+                exported => Ok(exported.map(|exported| exported.inventory)),
             }
-            exported => Ok(exported.map(|exported| exported.inventory)),
-        }
+        };
+        with_checkpoints().map(inventory).collect()
+    }
+
+    fn sample(&self, scan: &Scan<'_>, groups: &[Vec<i64>]) -> Result<Sample, SearchError> {
+        let (_, definition, _) = self.searchable(scan.partitions[0].partition).ok_or_else(removed)?;
+        definition.target.history_reader().ok_or_else(removed)?.sample(scan, groups)
     }
 
     fn scan(
         &self,
         scan: &Scan<'_>,
+        days: &[i64],
         take: &mut dyn FnMut(ScanPage) -> Result<bool, SearchError>,
     ) -> Result<(), SearchError> {
-        let (_, definition, _) = self.searchable(scan.partition).ok_or_else(removed)?;
-        definition.target.history_reader().ok_or_else(removed)?.scan(scan, take)
+        let (_, definition, _) = self.searchable(scan.partitions[0].partition).ok_or_else(removed)?;
+        definition.target.history_reader().ok_or_else(removed)?.scan(scan, days, take)
     }
 
     fn exported_position(&self, partition: u32) -> Option<i64> {

@@ -1,7 +1,7 @@
 //! Runs an exporter on the leader of each partition, and stores its checkpoints.
 
-use std::path::PathBuf;
-use std::sync::Arc;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use serde_json::Value;
 use tidemill_cluster::{ClusterView, Topic};
@@ -9,10 +9,11 @@ use tidemill_core::time::Clock;
 use tidemill_history::{History, Masks};
 use tidemill_sinks::{Batch, Duty, Failure, Gap, OpenSink, Place, Sink, Sinks, oldest_place};
 
-use crate::dead_letters::DeadLetters;
+use crate::dead_letters::{DeadLetterStore, DeadLetters};
 use crate::definition::{Definition, Start};
 use crate::exporter::{Context, Exporter};
 use crate::peers::Peers;
+use crate::rejections::Streak;
 use crate::state::{Checkpoint, Item, SharedState};
 
 /// The parts of the broker that all exporters use.
@@ -24,8 +25,7 @@ pub struct Broker {
     pub clock: Clock,
     pub masks: Masks,
     pub history: Option<History>,
-    /// The directory of all dead-letter files.
-    pub dead_letters: PathBuf,
+    pub dead_letters: DeadLetterStore,
 }
 
 /// One exporter, for all partitions.
@@ -38,10 +38,12 @@ pub struct LeaderOnly {
     /// The time that `from = "now"` refers to, in epoch milliseconds.
     pub added_ms: i64,
     pub broker: Arc<Broker>,
+    /// By partition.
+    pub streaks: Arc<Mutex<HashMap<u32, Streak>>>,
 }
 
 impl LeaderOnly {
-    fn topic(&self, partition: u32) -> Option<Topic> {
+    pub fn topic(&self, partition: u32) -> Option<Topic> {
         self.broker.view.topic_directory().topics().iter().find(|topic| topic.contains(partition)).cloned()
     }
 
@@ -128,8 +130,11 @@ impl OpenSink for LeaderOnly {
     fn open(&self, partition: u32) -> Result<Box<dyn Sink>, Failure> {
         let term = self.broker.view.own_term(partition).ok_or_else(leader_changed)?;
         let checkpoint = self.checkpoint(partition, term)?;
-        let path = self.broker.dead_letters.join(&self.name).join(format!("{partition}.jsonl"));
-        let (place, dead_letters) = (checkpoint.place, DeadLetters::new(path));
+        let mut streaks = self.streaks.lock().unwrap_or_else(PoisonError::into_inner);
+        let streak =
+            streaks.entry(partition).or_insert_with(|| Streak::new(self.definition.checks_target)).clone();
+        let (place, dead_letters) =
+            (checkpoint.place, self.broker.dead_letters.writer(&self.name, partition, Some(streak)));
         Ok(Box::new(LeaderSink {
             of: self.clone(),
             partition,

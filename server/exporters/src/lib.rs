@@ -9,7 +9,7 @@
 //!
 //! [`Exporters`] starts and stops the sinks that the configuration file and the metadata store define. Each type of sink
 //! is a module of `targets`. Most of them write one JSON document per record, and share the filtering, masking, batching
-//! and dead-letter handling in `documents`.
+//! and dead-letter handling in `documents` and `rejections`.
 //!
 //! Invariants
 //! 1. A checkpoint is stored only after the target has acknowledged all records up to its position. Every checkpoint is
@@ -33,9 +33,12 @@ mod manager;
 mod masks;
 mod peers;
 mod pipeline;
+mod rejections;
+mod replay;
 mod state;
 mod targets;
 
 pub use changes::{Author, SinkChange, SinkCommand};
 pub use manager::{Exporters, Settings, SinkListing, SinkReport, validate};
+pub use replay::{LetterListing, ListedLetter, ReplayStep};
 pub use state::{Entries, Entry, SINKS_ENTRY, SharedState};

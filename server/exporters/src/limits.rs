@@ -17,8 +17,10 @@ pub const EXPORT_BATCH_BYTES_MAX: usize = 64 << 20;
 /// The size of a partition's dead-letter file at which the sink stops, in bytes.
 pub const DEAD_LETTER_BYTES_MAX: u64 = 64 << 20;
 /// The maximum size of a target's response, in bytes.
-pub const RESPONSE_BYTES_MAX: u64 = 16 << 20;
+pub const RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// The timeout of a request to a target.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// The longest `Retry-After` that is honored.
-pub const RETRY_AFTER_MAX: Duration = Duration::from_secs(3600);
+/// A target that rejects this many consecutive records is considered to be at fault itself.
+pub const REJECTION_STREAK_MAX: usize = 100;
+/// The number of dead letters that a listing has from each broker.
+pub const LISTED_DEAD_LETTER_COUNT_MAX: usize = 200;

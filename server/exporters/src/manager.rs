@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
 use serde::Serialize;
@@ -19,12 +19,14 @@ use tidemill_sinks::{OnLag, Setup, SinkState, SinkStatus, Sinks, UnknownSink};
 
 use crate::access::Access;
 use crate::changes::{Author, SinkChange, SinkCommand, check_count, entries_in};
-use crate::definition::{BUILT_IN_NAMES, Definition};
+use crate::dead_letters::DeadLetterStore;
+use crate::definition::{BUILT_IN_NAMES, Definition, Unusable, check_name, merge};
 use crate::exporter::check_history;
 use crate::history_sinks::HistorySinks;
 use crate::leader::{Broker, LeaderOnly};
 use crate::limits::LOG_BYTES_MIN;
 use crate::peers::Peers;
+use crate::replay::{self, LetterListing, ReplayStep};
 use crate::state::{Entries, Entry, Item, SINKS_ENTRY, SharedState, encode};
 use crate::targets::Environment;
 
@@ -89,11 +91,16 @@ pub struct SinkListing {
     pub peer_sinks: Vec<SinkReport>,
 }
 
+fn unknown(name: &str) -> String {
+    format!("sink '{name}' does not exist, or is built in")
+}
+
 /// A started exporter.
 struct Running {
     generation: i64,
+    settings: Option<Value>,
     /// An error if another broker accepted a definition that this one does not.
-    definition: Result<Arc<Definition>, String>,
+    sink: Result<LeaderOnly, String>,
 }
 
 /// The exporters of a broker. It also forwards commands for the built-in sinks, which apply only to this broker.
@@ -104,6 +111,8 @@ pub struct Exporters {
     started_ms: i64,
     /// It is locked while sinks are changed. `None` after the broker has stopped.
     running: Mutex<Option<BTreeMap<String, Running>>>,
+    /// It is locked during a step of a replay.
+    replaying: Mutex<()>,
 }
 
 impl Exporters {
@@ -124,7 +133,8 @@ impl Exporters {
         );
         let peers = Peers::start(view.clone(), rpc, (state.clone(), sinks.clone()), clock.clone())
             .map_err(no_thread)?;
-        let (masks, dead_letters) = (settings.masks.clone(), settings.directory.join("dead-letters"));
+        let (masks, dead_letters) =
+            (settings.masks.clone(), DeadLetterStore::new(settings.directory.join("dead-letters")));
         let broker = Arc::new(Broker {
             view,
             sinks,
@@ -142,7 +152,9 @@ impl Exporters {
             history_sinks,
             started_ms,
             running: Mutex::new(Some(BTreeMap::new())),
+            replaying: Mutex::default(),
         });
+        exporters.broker.peers.exporters.get_or_init(|| Arc::downgrade(&exporters));
         exporters.reconcile(&mut exporters.lock());
         let (mut last_error, mut is_due) = (None, false);
         let task = Task::start_for("exporters", &exporters, move |exporters| {
@@ -218,26 +230,42 @@ impl Exporters {
             let pause = u64::try_from(entry.paused_until_ms - now_ms).ok().map(Duration::from_millis);
             let is_inherited = entry.is_inherited_by(self.broker.view.cluster_id());
             sinks.control(&name, if is_inherited { Some(SINK_PAUSE_MAX) } else { pause }, entry.skips);
-            running.entry(name.clone()).or_insert_with(|| {
-                if is_inherited && !self.settings.is_promoted {
-                    tracing::warn!(
-                        sink = name,
-                        "a restored sink is paused; resume it, add it again or remove it"
-                    );
-                }
-                let definition = self.start_sink(&name, &entry);
-                if let Err(error) = &definition {
-                    tracing::error!("cannot start {error}");
-                }
-                Running { generation: entry.generation, definition }
-            });
+            if running.get(&name).is_some_and(|sink| sink.settings == entry.definition) {
+                continue;
+            }
+            if is_inherited && !self.settings.is_promoted {
+                tracing::warn!(
+                    sink = name,
+                    "a restored sink is paused; resume it, add it again or remove it"
+                );
+            }
+            let previous = running.get(&name).and_then(|it| Some(&*it.sink.as_ref().ok()?.definition));
+            let sink = self.start_sink(&name, &entry, previous);
+            if let Err(error) = &sink {
+                tracing::error!("cannot start {error}");
+            }
+            running.insert(name, Running { generation: entry.generation, settings: entry.definition, sink });
         }
         self.history_sinks
-            .update(running.iter().filter_map(|(name, sink)| Some((name, sink.definition.as_ref().ok()?))));
+            .update(running.iter().filter_map(|(name, it)| Some((name, &it.sink.as_ref().ok()?.definition))));
     }
 
-    fn start_sink(&self, name: &str, entry: &Entry) -> Result<Arc<Definition>, String> {
-        let definition = Arc::new(self.parse(name, entry.definition.as_ref().expect("the sink is defined"))?);
+    /// Starts a sink, or restarts it with a changed definition.
+    fn start_sink(
+        &self,
+        name: &str,
+        entry: &Entry,
+        previous: Option<&Definition>,
+    ) -> Result<LeaderOnly, String> {
+        let definition =
+            match (self.parse(name, entry.definition.as_ref().expect("the sink is defined")), previous) {
+                (Err(reason), Some(previous)) => {
+                    let target =
+                        Arc::new(Unusable { reason, reads_history: previous.target.reads_history() });
+                    Arc::new(Definition { target, ..previous.clone() })
+                }
+                (parsed, _) => Arc::new(parsed?),
+            };
         let sink = LeaderOnly {
             name: name.to_owned(),
             definition: Arc::clone(&definition),
@@ -248,16 +276,17 @@ impl Exporters {
                 entry.generation
             },
             broker: Arc::clone(&self.broker),
+            streaks: Arc::default(),
         };
         let setup = Setup {
             name: name.into(),
-            sink: Arc::new(sink),
+            sink: Arc::new(sink.clone()),
             log_bytes: definition.log_bytes.unwrap_or(self.settings.log_bytes.max(LOG_BYTES_MIN)),
             on_lag: definition.on_lag,
             flush_after: FLUSH_AFTER,
         };
-        self.broker.sinks.add(setup).map_err(|error| format!("sink '{name}': {error}"))?;
-        Ok(definition)
+        self.broker.sinks.replace(setup).map_err(|error| format!("sink '{name}': {error}"))?;
+        Ok(sink)
     }
 
     /// The entries that brokers of release 0.3 have exchanged. This broker's copy alone may be outdated, or on a new disk.
@@ -287,7 +316,7 @@ impl Exporters {
     }
 
     /// Changes the entry of an exporter on all brokers.
-    fn change(&self, name: &str, command: SinkCommand) -> Result<(), MetadataError> {
+    fn execute(&self, name: &str, command: SinkCommand) -> Result<(), MetadataError> {
         let (view, state) = (&self.broker.view, &self.broker.state);
         let mut change = SinkChange::new(name, command);
         let author = || Author {
@@ -332,7 +361,41 @@ impl Exporters {
             return Err(reason.to_owned().into());
         }
         self.parse(name, &settings)?;
-        self.change(name, SinkCommand::Add(settings))
+        self.execute(name, SinkCommand::Add(settings))
+    }
+
+    /// Changes some settings of an exporter, which keeps its positions. Null removes a setting.
+    ///
+    /// # Errors
+    /// It does not exist, the configuration file defines it, or the result is invalid or has another type.
+    pub fn change(&self, name: &str, patch: &Value) -> Result<(), MetadataError> {
+        if self.broker.view.level().get() < Level::RELEASE_0_4 {
+            return Err("older releases cannot change a sink; run `tidemill cluster upgrade --finish` first"
+                .to_owned()
+                .into());
+        }
+        if self.settings.configured.contains_key(name) {
+            return Err(format!(
+                "sink '{name}' is defined in the configuration file; change it there and restart the brokers"
+            )
+            .into());
+        }
+        self.reconcile(&mut self.lock());
+        let from =
+            self.broker.state.entry(name).and_then(|entry| entry.definition).ok_or_else(|| unknown(name))?;
+        let mut to = from.clone();
+        merge(&mut to, patch);
+        if to["type"] != from["type"] {
+            return Err(format!("the type of sink '{name}' cannot be changed; add another sink").into());
+        }
+        // Searches would take the instances that were exported with the old filter for all of them.
+        if self.parse(name, &to)?.target.reads_history() && to["processes"] != from["processes"] {
+            return Err(format!(
+                "the processes of sink '{name}' cannot be changed; add a sink with another schema"
+            )
+            .into());
+        }
+        self.execute(name, SinkCommand::Change { from, to })
     }
 
     /// Removes a sink, and forgets its positions.
@@ -348,7 +411,7 @@ impl Exporters {
         if !self.is_exporter(name) {
             return Ok(self.broker.sinks.remove(name)?);
         }
-        self.change(name, SinkCommand::Remove)
+        self.execute(name, SinkCommand::Remove)
     }
 
     /// Applies a command to an exporter's entry, or else to a built-in sink.
@@ -361,7 +424,7 @@ impl Exporters {
         if !self.is_exporter(name) {
             return built_in(&self.broker.sinks).map_err(|error| error.to_string().into());
         }
-        self.change(name, command)
+        self.execute(name, command)
     }
 
     /// Pauses a sink for a limited time.
@@ -393,11 +456,63 @@ impl Exporters {
     /// # Errors
     /// It is not, or there is no such exporter.
     pub fn test(&self, name: &str) -> Result<String, String> {
-        self.reconcile(&mut self.lock());
-        let definition = self.lock().as_ref().and_then(|running| Some(running.get(name)?.definition.clone()));
-        let definition =
-            definition.ok_or_else(|| format!("sink '{name}' does not exist, or is built in"))??;
-        definition.target.test().map_err(|failure| format!("sink '{name}': {failure}"))
+        let definition = self.running_sink(name)?.definition;
+        definition.target.test(&definition.filter).map_err(|failure| format!("sink '{name}': {failure}"))
+    }
+
+    fn running_sink(&self, name: &str) -> Result<LeaderOnly, String> {
+        let mut running = self.lock();
+        self.reconcile(&mut running);
+        running
+            .as_ref()
+            .and_then(|running| Some(running.get(name)?.sink.clone()))
+            .ok_or_else(|| unknown(name))?
+    }
+
+    pub(crate) fn own_dead_letters(&self, name: &str) -> Result<LetterListing, String> {
+        check_name(name)?;
+        replay::list(&self.broker.dead_letters, name).map_err(|failure| failure.0)
+    }
+
+    /// The dead letters of a sink on each broker, by broker id. They outlast the sink.
+    ///
+    /// # Errors
+    /// There is no such exporter, and no broker has dead letters of that name.
+    pub fn dead_letters(&self, name: &str) -> Result<BTreeMap<u32, Result<LetterListing, String>>, String> {
+        check_name(name)?;
+        let mut listings = BTreeMap::from_iter(self.broker.peers.dead_letters(name));
+        listings.insert(self.broker.view.node() - 1, self.own_dead_letters(name));
+        let is_known = self.is_exporter(name) || listings.values().flatten().any(|listing| listing.total > 0);
+        is_known.then_some(listings).ok_or_else(|| unknown(name))
+    }
+
+    pub(crate) fn replay_own(&self, name: &str, is_first: bool) -> ReplayStep {
+        let _exclusive = match self.replaying.try_lock() {
+            Err(TryLockError::WouldBlock) => {
+                return ReplayStep::failed("another replay is running".to_owned());
+            }
+            guard => guard,
+        };
+        self.running_sink(name).map_or_else(ReplayStep::failed, |sink| replay::step(&sink, is_first))
+    }
+
+    /// Sends the dead letters of a sink to its target again, for a few seconds on each broker.
+    ///
+    /// # Errors
+    /// There is no such exporter, or it may not export.
+    pub fn replay(&self, name: &str, is_first: bool) -> Result<BTreeMap<u32, ReplayStep>, String> {
+        self.running_sink(name)?;
+        if self
+            .broker
+            .state
+            .entry(name)
+            .is_some_and(|entry| entry.is_inherited_by(self.broker.view.cluster_id()))
+        {
+            return Err(format!("sink '{name}' was restored from another cluster; resume it first"));
+        }
+        let mut steps = BTreeMap::from_iter(self.broker.peers.replay(name, is_first));
+        steps.insert(self.broker.view.node() - 1, self.replay_own(name, is_first));
+        Ok(steps)
     }
 
     /// Collects the status of all sinks from all brokers.
@@ -406,7 +521,9 @@ impl Exporters {
             .lock()
             .iter()
             .flatten()
-            .map(|(name, sink)| (name.clone(), sink.definition.clone()))
+            .map(|(name, sink)| {
+                (name.clone(), sink.sink.as_ref().ok().map(|sink| Arc::clone(&sink.definition)))
+            })
             .collect();
         let own_id = self.broker.view.node() - 1;
         let mut statuses = vec![(own_id, self.broker.sinks.list())];
@@ -428,7 +545,7 @@ impl Exporters {
                 known.status.state == SinkState::Standby && status.state != SinkState::Standby
             });
             if is_better && (broker == own_id || definition.is_some()) {
-                let definition = definition.and_then(|definition| definition.as_ref().ok());
+                let definition = definition.and_then(Option::as_ref);
                 let on_lag =
                     definition.map(|it| if it.on_lag == OnLag::Skip { "skip" } else { "backpressure" });
                 reports.insert(

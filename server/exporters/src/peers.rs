@@ -1,7 +1,7 @@
-//! Exchanges the shared state, the status of sinks and missing log with the other brokers.
+//! Exchanges the shared state, the status of sinks, dead letters and missing log with the other brokers.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use base64::Engine;
@@ -12,6 +12,9 @@ use tidemill_cluster::{BrokerId, ClusterView};
 use tidemill_core::time::Clock;
 use tidemill_sinks::{Batch, Failure, Place, SinkStatus, Sinks, oldest_place, read_batch};
 
+use crate::Exporters;
+use crate::limits::REQUEST_TIMEOUT;
+use crate::replay::{LetterListing, ReplayStep};
 use crate::state::{Item, SharedState};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,6 +36,12 @@ enum Request {
     /// The entries of all sinks. Release 0.3 refuses it.
     Entries,
     Status,
+    /// Release 0.3 refuses these two.
+    DeadLetters(String),
+    Replay {
+        sink: String,
+        is_first: bool,
+    },
     /// A chunk of the batch after `place`. Later chunks give its last entry, so that they read the same batch.
     Read {
         partition: u32,
@@ -55,6 +64,8 @@ enum Response {
         base64: String,
     },
     NoLog,
+    DeadLetters(Result<LetterListing, String>),
+    Replayed(ReplayStep),
 }
 
 impl PeerRequest for Request {
@@ -68,6 +79,8 @@ pub struct Peers {
     rpc: Option<Arc<PeerRpc>>,
     state: Arc<SharedState>,
     clock: Clock,
+    /// It serves the requests about dead letters.
+    pub exporters: Arc<OnceLock<Weak<Exporters>>>,
     /// For each peer: when it started, and the last change that it has received.
     pushed: Mutex<BTreeMap<u32, (i64, u64)>>,
 }
@@ -80,11 +93,14 @@ impl Peers {
         (state, sinks): (Arc<SharedState>, Sinks),
         clock: Clock,
     ) -> std::io::Result<Self> {
+        let exporters = Arc::<OnceLock<Weak<Exporters>>>::default();
         if let Some(rpc) = &rpc {
-            let (state, started_ms) = (Arc::clone(&state), clock.wall().ms());
-            rpc.serve(2, move |request| respond(request, &state, &sinks, started_ms))?;
+            let (state, exporters, started_ms) =
+                (Arc::clone(&state), Arc::clone(&exporters), clock.wall().ms());
+            // A replay occupies one thread.
+            rpc.serve(3, move |request| respond(request, &state, &sinks, &exporters, started_ms))?;
         }
-        Ok(Self { view, rpc, state, clock, pushed: Mutex::default() })
+        Ok(Self { view, rpc, state, clock, exporters, pushed: Mutex::default() })
     }
 
     fn reachable(&self) -> Vec<u32> {
@@ -168,6 +184,47 @@ impl Peers {
         statuses.collect()
     }
 
+    /// Sends a request to every peer. One that is unreachable or responds in another way has an error.
+    fn collect<T>(
+        &self,
+        request: &Request,
+        time: Duration,
+        read: fn(Response) -> Option<T>,
+    ) -> Vec<(u32, Result<T, String>)> {
+        let mut responses = BTreeMap::from_iter(self.call_all(request, time));
+        let others = self
+            .view
+            .map()
+            .placement()
+            .brokers()
+            .to_vec()
+            .into_iter()
+            .filter(|it| it + 1 != self.view.node());
+        let result = |broker: u32| match responses.remove(&(broker + 1)) {
+            Some(Ok(response)) => read(response).ok_or_else(|| "the response is invalid".to_owned()),
+            Some(Err(error)) => Err(error.to_string()),
+            None => Err("the broker is unreachable".to_owned()),
+        };
+        others.clone().zip(others.map(result)).collect()
+    }
+
+    /// The dead letters of a sink on each peer, by broker id.
+    pub fn dead_letters(&self, sink: &str) -> Vec<(u32, Result<LetterListing, String>)> {
+        let read =
+            |response| if let Response::DeadLetters(listing) = response { Some(listing) } else { None };
+        let listings =
+            self.collect(&Request::DeadLetters(sink.to_owned()), REQUEST_TIMEOUT, read).into_iter();
+        listings.map(|(broker, listing)| (broker, listing.flatten())).collect()
+    }
+
+    /// Runs a step of a replay on each peer. It may end with a request to the target that times out.
+    pub fn replay(&self, sink: &str, is_first: bool) -> Vec<(u32, ReplayStep)> {
+        let read = |response| if let Response::Replayed(step) = response { Some(step) } else { None };
+        let steps =
+            self.collect(&Request::Replay { sink: sink.to_owned(), is_first }, 2 * REQUEST_TIMEOUT, read);
+        steps.into_iter().map(|(broker, step)| (broker, step.unwrap_or_else(ReplayStep::failed))).collect()
+    }
+
     /// Reads the batch after `place` from any other replica of the partition.
     pub fn read(&self, partition: u32, place: Place) -> Result<Option<Batch>, Failure> {
         let mut failure = None;
@@ -210,7 +267,13 @@ impl Peers {
 }
 
 /// Returns `None` to refuse the request.
-fn respond(request: Request, state: &SharedState, sinks: &Sinks, started_ms: i64) -> Option<Response> {
+fn respond(
+    request: Request,
+    state: &SharedState,
+    sinks: &Sinks,
+    exporters: &OnceLock<Weak<Exporters>>,
+    started_ms: i64,
+) -> Option<Response> {
     Some(match request {
         Request::Push(items) => {
             state.merge(items, false);
@@ -226,6 +289,12 @@ fn respond(request: Request, state: &SharedState, sinks: &Sinks, started_ms: i64
             state.entries().into_iter().map(|(name, entry)| Item::Sink(name, entry)).collect(),
         ),
         Request::Status => Response::Status(sinks.list()),
+        Request::DeadLetters(sink) => {
+            Response::DeadLetters(exporters.get()?.upgrade()?.own_dead_letters(&sink))
+        }
+        Request::Replay { sink, is_first } => {
+            Response::Replayed(exporters.get()?.upgrade()?.replay_own(&sink, is_first))
+        }
         Request::Read { partition, place, last, offset } => {
             let journal = sinks.journal(partition)?;
             // A replica that is still loading or catching up may have the records later, so only compaction is final.

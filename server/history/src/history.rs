@@ -152,8 +152,7 @@ impl History {
                 tenant.unwrap_or_else(|| DEFAULT_TENANT.to_owned()),
                 &limits,
                 self.external()
-                    .filter(|external| external.is_searchable(partition))
-                    .map(|external| (external, partition)),
+                    .and_then(|external| Some((external.store_of(partition)?, external, partition))),
             )
         };
         let views = self.gates().into_iter().map(open).filter_map(Result::transpose);

@@ -213,6 +213,11 @@ impl Identity {
         self.shared.provider.clone().filter(|provider| provider.has_code_logins()).map(CodeLogins)
     }
 
+    /// The issuer whose tokens are accepted, if there is one.
+    pub fn issuer(&self) -> Option<&str> {
+        Some(self.shared.provider.as_ref()?.issuer())
+    }
+
     /// The users and roles that are in effect on this broker.
     pub fn directory(&self) -> Arc<Directory> {
         self.shared.directory()

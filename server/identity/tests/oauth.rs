@@ -15,7 +15,7 @@ fn client(status: u16, body: Value) -> OAuthClient {
         assert_eq!((&*form["client_id"], &*form["client_secret"]), ("app", "a&b"));
         (status, body.clone())
     });
-    let http = HttpClient::new(&Default::default(), Duration::from_secs(30), 0);
+    let http = HttpClient::new(Default::default(), Duration::from_secs(30)).unwrap();
     let (_, document) = http.discover(&format!("{}/", issuer.address)).unwrap();
     OAuthClient::new(http, Endpoints::deserialize(document).unwrap(), "app", Some("a&b".to_owned()))
 }

@@ -1,46 +1,119 @@
-//! The S3 client.
+//! The clients of cloud buckets. They read the environment variables that the vendors' own tools read.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::azure::MicrosoftAzureBuilder;
+use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::path::Path as ObjectPath;
-use object_store::{BackoffConfig, RetryConfig};
+use object_store::signer::Signer;
+use object_store::{BackoffConfig, ClientConfigKey, ObjectStore, RetryConfig};
 
+use crate::Service;
 use crate::http::Connector;
+
+/// Allows credentials from the machine's metadata service. Without it, a forgotten variable is reported at once instead of
+/// giving the broker the machine's own permissions.
+const MACHINE_VARIABLE: &str = "TIDEMILL_MACHINE_CREDENTIALS";
 
 /// Range of the randomized exponential backoff between two attempts.
 pub(crate) const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// Creates a client from the environment variables that other S3 tools read. Failed requests are retried for `retry_time`.
-pub(crate) fn connect(name: &str, retry_time: Duration) -> Result<AmazonS3, String> {
-    let given = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    // Without any of these the client would ask the machine's metadata service.
-    let has_credentials = given("AWS_ACCESS_KEY_ID")
-        || (given("AWS_WEB_IDENTITY_TOKEN_FILE") && given("AWS_ROLE_ARN"))
-        || given("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
-        || (given("AWS_CONTAINER_CREDENTIALS_FULL_URI") && given("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"));
-    if !has_credentials {
-        return Err("no credentials were found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or \
-            AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN"
-            .to_owned());
-    }
-    let endpoints = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
-    let endpoint =
-        endpoints.iter().filter_map(|name| std::env::var(name).ok()).find(|value| !value.is_empty());
-    let backoff = BackoffConfig { init_backoff: RETRY_PAUSE_MIN, max_backoff: RETRY_PAUSE_MAX, base: 2.0 };
-    // High enough that the time limit always ends the retries first.
-    let max_retries = (retry_time.as_millis() / RETRY_PAUSE_MIN.as_millis()) as usize + 1;
-    let retry = RetryConfig { backoff, max_retries, retry_timeout: retry_time };
-    let builder = AmazonS3Builder::from_env()
-        .with_bucket_name(name)
-        .with_http_connector(Connector)
-        .with_retry(retry)
-        .with_allow_http(endpoint.is_some_and(|endpoint| endpoint.starts_with("http://")));
-    builder.build().map_err(|error| error.to_string())
+/// The value of the first of these variables that is set.
+fn variable(names: &[&str]) -> Option<String> {
+    names.iter().filter_map(|name| std::env::var(name).ok()).find(|value| !value.is_empty())
 }
 
-/// The key prefix that the path of an `s3://` URL names; `None` if it does not decode to a valid key.
+fn is_plain(endpoint_variables: &[&str]) -> bool {
+    variable(endpoint_variables).is_some_and(|endpoint| endpoint.starts_with("http://"))
+}
+
+/// Checks that all variables of one of the sets exist. The client would otherwise contact the metadata service.
+fn check_credentials(sets: &[&[&str]], advice: &str) -> Result<(), String> {
+    let has_set = sets.iter().any(|set| set.iter().all(|name| variable(&[name]).is_some()));
+    if has_set || variable(&[MACHINE_VARIABLE]).is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+        return Ok(());
+    }
+    Err(format!(
+        "no credentials were found; set {advice}, or {MACHINE_VARIABLE}=true to use the identity of the machine"
+    ))
+}
+
+fn retry(time: Duration) -> RetryConfig {
+    let backoff = BackoffConfig { init_backoff: RETRY_PAUSE_MIN, max_backoff: RETRY_PAUSE_MAX, base: 2.0 };
+    // High enough that the time limit always ends the retries first.
+    let max_retries = (time.as_millis() / RETRY_PAUSE_MIN.as_millis()) as usize + 1;
+    RetryConfig { backoff, max_retries, retry_timeout: time }
+}
+
+pub(crate) fn s3(name: &str, retry_time: Duration) -> Result<AmazonS3, String> {
+    check_credentials(
+        &[
+            &["AWS_ACCESS_KEY_ID"],
+            &["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"],
+            &["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"],
+            &["AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"],
+        ],
+        "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN",
+    )?;
+    let builder = AmazonS3Builder::from_env().with_bucket_name(name).with_http_connector(Connector);
+    let builder =
+        builder.with_allow_http(is_plain(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"]));
+    builder.with_retry(retry(retry_time)).build().map_err(|error| error.to_string())
+}
+
+/// A client, and the signer of download links if the service has them.
+pub(crate) type Client = (Arc<dyn ObjectStore>, Option<Arc<dyn Signer>>);
+
+/// Creates a client. Failed requests are retried for `retry_time`.
+pub(crate) fn connect(service: Service, name: &str, retry_time: Duration) -> Result<Client, String> {
+    Ok(match service {
+        Service::S3 => {
+            let client = Arc::new(s3(name, retry_time)?);
+            (Arc::<AmazonS3>::clone(&client), Some(client))
+        }
+        Service::Google => {
+            let sets: [&[&str]; 3] = [
+                &["GOOGLE_APPLICATION_CREDENTIALS"],
+                &["GOOGLE_SERVICE_ACCOUNT"],
+                &["GOOGLE_SERVICE_ACCOUNT_KEY"],
+            ];
+            check_credentials(&sets, "GOOGLE_APPLICATION_CREDENTIALS")?;
+            let allow_http = GoogleConfigKey::Client(ClientConfigKey::AllowHttp);
+            let builder =
+                GoogleCloudStorageBuilder::from_env().with_bucket_name(name).with_http_connector(Connector);
+            let builder = builder.with_config(allow_http, is_plain(&["GOOGLE_BASE_URL"]).to_string());
+            let client =
+                Arc::new(builder.with_retry(retry(retry_time)).build().map_err(|error| error.to_string())?);
+            (Arc::clone(&client) as Arc<dyn ObjectStore>, Some(client))
+        }
+        Service::Azure => {
+            check_credentials(
+                &[
+                    &["AZURE_STORAGE_ACCOUNT_KEY"],
+                    &["AZURE_STORAGE_SAS_TOKEN"],
+                    &["AZURE_CLIENT_ID", "AZURE_TENANT_ID", "AZURE_CLIENT_SECRET"],
+                    &["AZURE_CLIENT_ID", "AZURE_TENANT_ID", "AZURE_FEDERATED_TOKEN_FILE"],
+                ],
+                "AZURE_STORAGE_ACCOUNT_KEY or AZURE_STORAGE_SAS_TOKEN, or AZURE_CLIENT_ID and AZURE_TENANT_ID with \
+                 AZURE_CLIENT_SECRET or AZURE_FEDERATED_TOKEN_FILE",
+            )?;
+            variable(&["AZURE_STORAGE_ACCOUNT_NAME"]).ok_or("AZURE_STORAGE_ACCOUNT_NAME is not set")?;
+            let builder =
+                MicrosoftAzureBuilder::from_env().with_container_name(name).with_http_connector(Connector);
+            let builder = builder.with_allow_http(is_plain(&["AZURE_STORAGE_ENDPOINT"]));
+            // The library cannot sign the file name and the content type of a link.
+            (
+                Arc::new(builder.with_retry(retry(retry_time)).build().map_err(|error| error.to_string())?),
+                None,
+            )
+        }
+    })
+}
+
+/// The key prefix that the path of a bucket's URL names; `None` if it does not decode to a valid key.
 pub(crate) fn decoded_prefix(url_path: &str) -> Option<ObjectPath> {
     let segments: Vec<&str> = url_path.split('/').filter(|segment| !segment.is_empty()).collect();
     ObjectPath::from_url_path(segments.join("/")).ok()

@@ -1,4 +1,4 @@
-//! Where a store is: `file:///folder` or `s3://bucket/prefix`.
+//! The location of a store: `file:///DIRECTORY`, or `SERVICE://BUCKET/PREFIX`.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -6,13 +6,36 @@ use std::str::FromStr;
 
 use url::Url;
 
+/// A service with buckets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Service {
+    /// Amazon S3, or a compatible service.
+    S3,
+    /// Google Cloud Storage.
+    Google,
+    /// Azure Blob Storage, whose buckets are called containers.
+    Azure,
+}
+
+impl Service {
+    fn scheme(self) -> &'static str {
+        match self {
+            Self::S3 => "s3",
+            Self::Google => "gs",
+            Self::Azure => "az",
+        }
+    }
+}
+
 /// The location of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Location {
     /// A folder that all brokers see.
     Folder(PathBuf),
-    /// A bucket of an S3-compatible storage.
-    S3 {
+    /// A bucket.
+    Bucket {
+        /// The service that has it.
+        service: Service,
         /// Its name.
         bucket: String,
         /// The URL's path, still percent-encoded, which prefixes the key of each object; may be empty.
@@ -25,15 +48,19 @@ impl FromStr for Location {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim();
-        // What is wrong is not repeated: it may hold a password.
-        let wrong = |why: &str| format!("the store must be file:///DIRECTORY or s3://BUCKET/PREFIX: {why}");
+        // The text is not quoted, because it may contain a password.
+        let wrong = |why: &str| {
+            format!(
+                "the store must be file:///DIRECTORY or s3://BUCKET/PREFIX (gs:// for Google, az:// for Azure): {why}"
+            )
+        };
         if text.starts_with('/') {
             return Ok(Self::Folder(PathBuf::from(text)));
         }
         let url = Url::parse(text).map_err(|error| wrong(&error.to_string()))?;
         if !url.username().is_empty() || url.password().is_some() {
             return Err(wrong(
-                "pass credentials in the environment (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY), not in the URL",
+                "pass credentials in the environment (such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY), not in the URL",
             ));
         }
         if url.query().is_some() || url.fragment().is_some() {
@@ -44,15 +71,19 @@ impl FromStr for Location {
                 .to_file_path()
                 .map(Self::Folder)
                 .map_err(|()| wrong("the directory must be an absolute path")),
-            "s3" => {
+            scheme => {
+                let service = [Service::S3, Service::Google, Service::Azure]
+                    .into_iter()
+                    .find(|it| it.scheme() == scheme);
+                let service =
+                    service.ok_or_else(|| wrong(&format!("the scheme '{scheme}' is not supported")))?;
                 let bucket = url
                     .host_str()
                     .filter(|host| !host.is_empty())
                     .ok_or_else(|| wrong("the bucket is missing"))?;
                 let prefix = url.path().trim_matches('/').to_owned();
-                Ok(Self::S3 { bucket: bucket.to_owned(), prefix })
+                Ok(Self::Bucket { service, bucket: bucket.to_owned(), prefix })
             }
-            other => Err(wrong(&format!("the scheme '{other}' is not supported"))),
         }
     }
 }
@@ -61,8 +92,10 @@ impl fmt::Display for Location {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Folder(path) => write!(formatter, "file://{}", path.display()),
-            Self::S3 { bucket, prefix } if prefix.is_empty() => write!(formatter, "s3://{bucket}"),
-            Self::S3 { bucket, prefix } => write!(formatter, "s3://{bucket}/{prefix}"),
+            Self::Bucket { service, bucket, prefix } => {
+                let separator = if prefix.is_empty() { "" } else { "/" };
+                write!(formatter, "{}://{bucket}{separator}{prefix}", service.scheme())
+            }
         }
     }
 }
@@ -74,8 +107,11 @@ mod tests {
     #[test]
     fn places_are_read_as_people_write_them() {
         let folder = |path: &str| Location::Folder(PathBuf::from(path));
-        let bucket =
-            |bucket: &str, prefix: &str| Location::S3 { bucket: bucket.into(), prefix: prefix.into() };
+        let bucket = |bucket: &str, prefix: &str| Location::Bucket {
+            service: Service::S3,
+            bucket: bucket.into(),
+            prefix: prefix.into(),
+        };
         for (text, expected) in [
             ("file:///var/backups", folder("/var/backups")),
             (" file:///with%20space/ \n", folder("/with space/")),

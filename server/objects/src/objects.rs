@@ -2,7 +2,7 @@
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,10 +11,11 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path as ObjectPath;
 use object_store::signer::{SignedUrlOptions, Signer};
 use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode};
+use ring::rand::{SystemRandom, generate};
 use tokio::runtime::Runtime;
 
 use crate::bucket::{self, RETRY_PAUSE_MIN};
-use crate::{Location, directory};
+use crate::{Location, Service, directory};
 
 /// Attempts to create an object while other requests for the same name interfere.
 const CREATE_ATTEMPTS_MAX: u32 = 10;
@@ -46,15 +47,16 @@ pub struct Listed {
 pub struct Options {
     /// The name of its threads.
     pub thread_name: &'static str,
-    /// The limit for concurrent operations.
+    /// The limit for concurrent operations on a directory.
     pub thread_count: usize,
-    /// How long a failed S3 request is retried.
+    /// How long a failed request to a bucket is retried.
     pub retry_time: Duration,
 }
 
 enum Kind {
     Directory(PathBuf),
-    Bucket(Arc<dyn Signer>),
+    /// With the signer of its links, if it has any.
+    Bucket(Option<Arc<dyn Signer>>),
 }
 
 /// Named objects in a directory or a bucket. Every method fails if the store does.
@@ -62,6 +64,8 @@ pub struct Objects {
     store: Arc<dyn ObjectStore>,
     prefix: ObjectPath,
     kind: Kind,
+    /// The result of [`Self::has_conditional_writes`].
+    is_conditional: OnceLock<bool>,
     /// `None` only while it is dropped.
     runtime: Option<Runtime>,
 }
@@ -104,28 +108,28 @@ impl Objects {
                 let store = Arc::new(LocalFileSystem::new().with_fsync(true));
                 (store as Arc<dyn ObjectStore>, prefix, Kind::Directory(path.clone()))
             }
-            Location::S3 { bucket: name, prefix } => {
-                let client =
-                    Arc::new(bucket::connect(name, options.retry_time).map_err(ObjectError::Failed)?);
+            Location::Bucket { service, bucket: name, prefix } => {
+                let (client, signer) =
+                    bucket::connect(*service, name, options.retry_time).map_err(ObjectError::Failed)?;
                 let prefix =
                     bucket::decoded_prefix(prefix).unwrap_or_else(|| ObjectPath::from(prefix.as_str()));
-                (Arc::clone(&client) as Arc<dyn ObjectStore>, prefix, Kind::Bucket(client))
+                (client, prefix, Kind::Bucket(signer))
             }
         };
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .max_blocking_threads(options.thread_count)
             .thread_name(options.thread_name)
-            .enable_time()
+            .enable_all()
             .build()
             .map_err(|error| ObjectError::Failed(error.to_string()))?;
-        Ok(Self { store, prefix, kind, runtime: Some(runtime) })
+        Ok(Self { store, prefix, kind, is_conditional: OnceLock::new(), runtime: Some(runtime) })
     }
 
     /// Release 0.2 percent-encoded the path of an `s3://` URL again instead of decoding it. Switches to that prefix if the
     /// object `marker` exists there.
     pub fn or_legacy_prefix(mut self, location: &Location, marker: &str) -> Result<Self, ObjectError> {
-        let Location::S3 { prefix, .. } = location else { return Ok(self) };
+        let Location::Bucket { service: Service::S3, prefix, .. } = location else { return Ok(self) };
         let decoded = std::mem::replace(&mut self.prefix, ObjectPath::from(prefix.as_str()));
         if decoded != self.prefix {
             let found = self.wait(self.store.head(&self.path(marker)));
@@ -159,9 +163,40 @@ impl Objects {
         Ok(())
     }
 
+    /// Whether the store refuses to create an object that exists. Some that imitate S3 ignore the condition. The first call
+    /// finds out with an object of its own.
+    pub fn has_conditional_writes(&self) -> Result<bool, ObjectError> {
+        if let Some(known) =
+            self.is_conditional.get().or(matches!(self.kind, Kind::Directory(_)).then_some(&true))
+        {
+            return Ok(*known);
+        }
+        let random = generate(&SystemRandom::new())
+            .map_err(|_| ObjectError::Failed("there are no random numbers".into()))?;
+        let name = format!("probe-{:016x}", u64::from_le_bytes(random.expose()));
+        let is_replaced =
+            self.create_if_absent(&name, b"first").and_then(|_| self.create_if_absent(&name, b"second"));
+        // The store may forbid deletions, and a leftover does no harm.
+        let is_conditional = !is_replaced.inspect(|_| drop(self.remove(&name)))?;
+        if self.is_conditional.set(is_conditional).is_ok() && !is_conditional {
+            tracing::warn!(
+                "the object store ignores conditional writes (If-None-Match), so concurrent writers can overwrite each \
+                 other's objects; for Google Cloud Storage, use gs:// instead of s3://"
+            );
+        }
+        Ok(is_conditional)
+    }
+
     /// Writes an object unless it exists; `false` if it does. The content must be unique to the caller, because that is how
-    /// a retried request recognizes its own object.
+    /// a retried request recognizes its own object. Without conditional writes, concurrent calls can all succeed.
     pub fn create(&self, name: &str, bytes: &[u8]) -> Result<bool, ObjectError> {
+        if !self.has_conditional_writes()? && self.find(name)?.is_some() {
+            return Ok(false);
+        }
+        self.create_if_absent(name, bytes)
+    }
+
+    fn create_if_absent(&self, name: &str, bytes: &[u8]) -> Result<bool, ObjectError> {
         // Errors of link(2) on filesystems without hard links: EOPNOTSUPP, ENOSYS, EPERM or EMLINK.
         const NO_HARD_LINKS: [ErrorKind; 3] =
             [ErrorKind::Unsupported, ErrorKind::PermissionDenied, ErrorKind::TooManyLinks];
@@ -171,12 +206,14 @@ impl Objects {
             match (self.wait(put), &self.kind) {
                 (Ok(_), _) => return Ok(true),
                 (Err(Error::AlreadyExists { .. }), Kind::Directory(_)) => return Ok(false),
-                (Err(Error::AlreadyExists { .. }), Kind::Bucket(_)) => match self.read(name)? {
-                    // If a response is lost, the retried request finds the object that the first one wrote.
-                    Some(found) => return Ok(found[..] == *bytes),
-                    // S3 reports a concurrent request with 409, which the client library does not tell from 412.
-                    None => std::thread::sleep(RETRY_PAUSE_MIN * attempt),
-                },
+                (Err(Error::AlreadyExists { .. } | Error::Precondition { .. }), Kind::Bucket(_)) => {
+                    match self.read(name)? {
+                        // If a response is lost, the retried request finds the object that the first one wrote.
+                        Some(found) => return Ok(found[..] == *bytes),
+                        // S3 reports a concurrent request with 409, which the client library does not tell from 412.
+                        None => std::thread::sleep(RETRY_PAUSE_MIN * attempt),
+                    }
+                }
                 (Err(error), Kind::Directory(root)) if is_caused_by(&error, &NO_HARD_LINKS) => {
                     return directory::create_new(&root.join(name), bytes)
                         .map_err(|error| failed_locally(name, &error));
@@ -256,14 +293,14 @@ impl Objects {
             .map_err(|error| failed_locally(name, &error))
     }
 
-    /// A URL for downloading an object without credentials, with these query parameters. A directory has none.
+    /// A URL for downloading an object without credentials, with these query parameters. Directories and Azure have none.
     pub fn signed_url(
         &self,
         name: &str,
         lifetime: Duration,
         query: &[(&str, &str)],
     ) -> Result<Option<String>, ObjectError> {
-        let Kind::Bucket(signer) = &self.kind else { return Ok(None) };
+        let Kind::Bucket(Some(signer)) = &self.kind else { return Ok(None) };
         let (path, options) = (self.path(name), SignedUrlOptions::new().with_query(query.iter().copied()));
         let url = self.wait(signer.signed_url_opts(::http::Method::GET, &path, lifetime, &options))?;
         Ok(Some(url.into()))

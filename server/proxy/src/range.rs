@@ -33,7 +33,7 @@ impl IpRange {
 }
 
 /// Parses an address. IPv6 addresses may be in brackets.
-pub(crate) fn parse_address(text: &str) -> Option<IpAddr> {
+pub fn parse_address(text: &str) -> Option<IpAddr> {
     text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text).parse().ok()
 }
 

@@ -23,4 +23,14 @@ impl StoreSettings {
         let key = self.key_file.as_deref().map(Key::read).transpose()?;
         Store::open(&self.location, key.as_ref()).map(Arc::new)
     }
+
+    /// Probes a bucket in the background. The first backup reports a store that cannot be opened.
+    pub fn start_probe(&self) {
+        if matches!(self.location, Location::Bucket { .. }) {
+            let settings = self.clone();
+            drop(tidemill_core::background::spawn("backup-probe", move || {
+                drop(settings.open().map(|store| store.probe()))
+            }));
+        }
+    }
 }

@@ -2,7 +2,7 @@
 //!
 //! Variables and records contain only placeholders. [`References`] describes where the text of a model puts them. A
 //! [`Resolver`] replaces them at these positions with values from the [`Secrets`] store, just before the values are
-//! needed, and masks the values in whatever is sent back to the broker.
+//! needed, and finds the values in whatever is sent back to the broker.
 
 pub mod limits;
 mod mask;

@@ -8,7 +8,7 @@ use serde_json::Value;
 use thiserror::Error;
 use tidemill_model::PropertyText;
 
-use crate::limits::RESOLVED_SECRET_BYTES_MAX;
+use crate::limits::{MASKED_SECRET_BYTES_MIN, RESOLVED_SECRET_BYTES_MAX};
 use crate::mask::Mask;
 use crate::shape::{Counts, Influence, Part, Reference, Shape};
 use crate::{References, Secrets};
@@ -43,6 +43,8 @@ pub struct Resolver {
     tenant: String,
     values: BTreeMap<String, String>,
     derived: Vec<String>,
+    /// The values that name something instead of granting access.
+    identifiers: Vec<String>,
     inserted_bytes: usize,
 }
 
@@ -62,6 +64,7 @@ impl Resolver {
             tenant: tenant.to_owned(),
             values: BTreeMap::new(),
             derived: Vec::new(),
+            identifiers: Vec::new(),
             inserted_bytes: 0,
         }
     }
@@ -109,25 +112,77 @@ impl Resolver {
         }
     }
 
-    /// Replaces the values that were resolved so far, and their common encodings, with `***`.
-    pub fn mask(&self, text: &str) -> String {
-        self.new_mask().text(text).unwrap_or_else(|| text.to_owned())
-    }
-
-    /// Like [`Self::mask`], for content that need not be text.
-    pub fn mask_bytes(&self, bytes: &[u8]) -> Vec<u8> {
-        self.new_mask().bytes(bytes).unwrap_or_else(|| bytes.to_vec())
-    }
-
-    /// Like [`Self::mask`], for all strings, keys and numbers of a value.
-    pub fn mask_json(&self, value: &mut Value) {
-        if !self.values.is_empty() || !self.derived.is_empty() {
-            self.new_mask().json(value);
+    /// Declares that a value is an identifier, such as a user name. Unlike a credential, it may occur in data.
+    pub fn mark_identifier(&mut self, value: &str) {
+        if self.is_secret(value) {
+            self.identifiers.push(value.trim().to_owned());
         }
     }
 
-    fn new_mask(&self) -> Mask<'_> {
-        Mask::new(self.values.values().chain(&self.derived).map(String::as_str))
+    /// Marks a user name as an identifier if its password is a secret. Some services take an API key as the user name, with
+    /// an empty or a fixed password.
+    pub fn mark_user_name(&mut self, user_name: &str, password: &str) {
+        if self.is_secret(password)
+            && password.trim().len() >= MASKED_SECRET_BYTES_MIN
+            && password != user_name
+        {
+            self.mark_identifier(user_name);
+        }
+    }
+
+    /// Whether a text is the value of a secret that was resolved.
+    fn is_secret(&self, text: &str) -> bool {
+        self.values.values().any(|value| value.trim() == text.trim())
+    }
+
+    /// Replaces the values that were resolved so far, and their common encodings, with `***`. It is meant for messages.
+    pub fn mask(&self, text: &str) -> String {
+        Mask::new(self.all_values()).text(text).unwrap_or_else(|| text.to_owned())
+    }
+
+    /// Whether content contains a credential, in any of the encodings that are masked.
+    pub fn has_credential(&self, bytes: &[u8]) -> bool {
+        Mask::new(self.credentials()).bytes(bytes).is_some()
+    }
+
+    /// Masks the credentials in all strings, keys and numbers of a value. Returns `None` if there are none.
+    pub fn masked_json(&self, value: &Value) -> Option<Value> {
+        self.credentials().next()?;
+        let mut masked = value.clone();
+        self.mask_json(&mut masked);
+        (masked != *value).then_some(masked)
+    }
+
+    /// Like [`Self::masked_json`], in place.
+    pub fn mask_json(&self, value: &mut Value) {
+        if self.credentials().next().is_some() {
+            Mask::new(self.credentials()).json(value);
+        }
+    }
+
+    /// Whether a text is a credential as a whole.
+    pub fn is_credential(&self, text: &str) -> bool {
+        self.credentials().any(|credential| credential.trim() == text)
+    }
+
+    /// Like [`Self::mask_json`], only for the strings and numbers whose text is selected.
+    pub fn mask_values(&self, value: &mut Value, selects: &impl Fn(&str) -> bool) {
+        match value {
+            _ if self.credentials().next().is_none() => {}
+            Value::Array(items) => items.iter_mut().for_each(|item| self.mask_values(item, selects)),
+            Value::Object(entries) => entries.values_mut().for_each(|entry| self.mask_values(entry, selects)),
+            Value::String(text) if selects(text) => self.mask_json(value),
+            Value::Number(number) if selects(&number.to_string()) => self.mask_json(value),
+            _ => {}
+        }
+    }
+
+    fn all_values(&self) -> impl Iterator<Item = &str> {
+        self.values.values().chain(&self.derived).map(String::as_str)
+    }
+
+    fn credentials(&self) -> impl Iterator<Item = &str> {
+        self.all_values().filter(|value| !self.identifiers.iter().any(|it| it == value.trim()))
     }
 
     /// Resolves a value that has one of these shapes. All shapes that match it must agree on the placeholders.

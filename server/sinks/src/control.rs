@@ -29,10 +29,8 @@ pub struct State {
     pub urgent_at_ns: Option<u64>,
     /// What the sink has acknowledged.
     pub acknowledged: Place,
-    /// Time of the last record that was delivered, epoch ms.
-    pub delivered_ms: i64,
-    /// When the sink was last seen at the end of the log, or was set up, monotonic ns.
-    pub at_end_ns: u64,
+    /// When the running sink was last seen to have acknowledged the whole log, monotonic ns.
+    pub caught_up_ns: Option<u64>,
     /// Why it does not go on; empty when it does.
     pub failure: String,
     /// What it has missed since the start.
@@ -50,7 +48,7 @@ pub struct State {
 }
 
 impl Control {
-    pub fn new(now_ns: u64) -> Self {
+    pub fn new() -> Self {
         let state = State {
             is_stopped: false,
             paused_until_ns: None,
@@ -59,8 +57,7 @@ impl Control {
             first_wanted_index: 0,
             urgent_at_ns: None,
             acknowledged: Place::START,
-            delivered_ms: 0,
-            at_end_ns: now_ns,
+            caught_up_ns: None,
             failure: String::new(),
             skipped_records: 0,
             unreported_skip: None,

@@ -138,6 +138,16 @@ pub fn oldest_place(journal: &JournalHandle) -> Place {
     }
 }
 
+/// The timestamp of the first retained record after entry `index`; `None` if there is none, or if it cannot be read.
+pub(crate) fn first_timestamp_after(journal: &JournalHandle, index: u64) -> Option<i64> {
+    let (mut reader, mut bytes) = (journal.reader(), Vec::new());
+    reader.seek_index((index + 1).max(journal.first_index())).ok()?;
+    while bytes.is_empty() {
+        compact::expand_into(reader.next().ok()??.records(), &mut bytes);
+    }
+    Some(RecordView::read(&bytes).ok()?.0.header.timestamp)
+}
+
 /// The position after entry `index`, without a chain value. Its `next_position` is only an estimate if no committed record
 /// follows, so it is suitable for the status of a sink, but not for reading.
 pub fn place_after(journal: &JournalHandle, index: u64) -> Place {

@@ -1,5 +1,6 @@
 //! All sinks of a broker on all of its partitions.
 
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
@@ -13,6 +14,7 @@ use tidemill_core::time::Clock;
 use tidemill_journal::{JournalHandle, LogHold};
 
 use crate::control::Control;
+use crate::feed::first_timestamp_after;
 use crate::limits::{SINK_END_WAIT, SINK_PAUSE_MAX};
 use crate::place::records_in;
 use crate::runner::SinkRunner;
@@ -91,6 +93,8 @@ struct Following {
     control: Arc<Control>,
     metrics: SinkMetrics,
     thread: JoinHandle<()>,
+    /// The last acknowledged entry at the previous status, and the timestamp of the record after it.
+    oldest_record: Cell<Option<(u64, i64)>>,
 }
 
 impl Sinks {
@@ -122,6 +126,21 @@ impl Sinks {
             running.followers.push(following);
         }
         Ok(())
+    }
+
+    /// Stops the sink of that name if it exists, and starts it with another setup. The log is retained in between.
+    ///
+    /// # Errors
+    /// A thread cannot be started.
+    pub fn replace(&self, setup: Setup) -> std::io::Result<()> {
+        let running = self.0.lock();
+        let overrides = running.overrides.get(&*setup.name).copied();
+        let _holds: Vec<LogHold> =
+            running.journals.iter().map(|(_, journal)| journal.hold(1, u64::MAX, false)).collect();
+        drop(running);
+        self.detach(&setup.name);
+        self.0.lock().overrides.extend(overrides.map(|overrides| (setup.name.to_string(), overrides)));
+        self.add(setup)
     }
 
     /// Follows the log of a partition with every sink.
@@ -286,7 +305,17 @@ impl Inner {
         running.overrides.get(&*sink).copied().unwrap_or_default().apply(&control, &hold, on_lag);
         let thread = background::spawn(&format!("{sink}-{partition}"), move || follower.run())?;
         let metrics = SinkMetrics::register(&self.metrics, &sink, partition);
-        Ok(Following { sink, partition, on_lag, journal, hold, control, metrics, thread })
+        Ok(Following {
+            sink,
+            partition,
+            on_lag,
+            journal,
+            hold,
+            control,
+            metrics,
+            thread,
+            oldest_record: Cell::new(None),
+        })
     }
 
     fn change(&self, name: &str, change: impl FnOnce(&mut Overrides)) -> Result<(), UnknownSink> {
@@ -328,7 +357,31 @@ impl Inner {
 }
 
 impl Following {
+    /// The age of the oldest record that the sink has not acknowledged.
+    fn lag_seconds(&self, clock: &Clock) -> f64 {
+        let (index, caught_up_ns) = {
+            let state = self.control.lock();
+            if !matches!(state.duty, Duty::Run { .. })
+                || state.acknowledged.index >= self.journal.readable_index()
+            {
+                return 0.0;
+            }
+            (state.acknowledged.index, state.caught_up_ns)
+        };
+        let known = self.oldest_record.get().filter(|(of, _)| *of == index);
+        self.oldest_record.set(known.or_else(|| Some((index, first_timestamp_after(&self.journal, index)?))));
+        let now = clock.now();
+        let age = self
+            .oldest_record
+            .get()
+            .map(|(_, time_ms)| now.wall.ms().saturating_sub(time_ms).max(0) as f64 / 1e3);
+        // This bound also holds if the record is unreadable, or if its timestamp comes from a pinned clock.
+        let bound = caught_up_ns.map(|since_ns| now.monotonic_ns.saturating_sub(since_ns) as f64 / 1e9);
+        age.into_iter().chain(bound).reduce(f64::min).unwrap_or(0.0)
+    }
+
     fn status(&self, clock: &Clock) -> SinkStatus {
+        let lag_seconds = self.lag_seconds(clock);
         let held_log_bytes = self.hold.check();
         let now = clock.now();
         let state = self.control.lock();
@@ -338,10 +391,6 @@ impl Following {
             matches!(state.duty, Duty::Run { .. }) && acknowledged.index < self.journal.readable_index();
         let lag = if is_behind { self.journal.record_count_from(acknowledged.next_position) } else { 0 };
         let entry_count = self.journal.durable_index().saturating_sub(acknowledged.index);
-        // The last record may be old because there was none since.
-        let since_ns = now.monotonic_ns.saturating_sub(state.at_end_ns);
-        let age_ms = now.wall.ms().saturating_sub(state.delivered_ms).max(0);
-        let lag_seconds = (since_ns as f64 / 1e9).min(age_ms as f64 / 1e3);
         SinkStatus {
             sink: self.sink.to_string(),
             partition: self.partition,

@@ -90,11 +90,8 @@ impl SinkRunner {
         // All that there is, until the sink has said where it stands.
         let hold = Arc::new(journal.hold(1, setup.log_bytes, setup.on_lag == OnLag::Refuse));
         setup.sink.attach(partition, &journal);
-        let (control, feeding, backoff) = (
-            Arc::new(Control::new(clock.monotonic_ns())),
-            None,
-            Backoff::new(RETRY_PAUSE, SINK_RETRY_PAUSE_MAX),
-        );
+        let (control, feeding, backoff) =
+            (Arc::new(Control::new()), None, Backoff::new(RETRY_PAUSE, SINK_RETRY_PAUSE_MAX));
         Self { partition, setup, journal, hold, control, clock, feeding, backoff, term: None }
     }
 
@@ -201,9 +198,8 @@ impl SinkRunner {
         self.hold.stop_reading();
         self.hold.admit_up_to(i64::MAX);
         self.hold.set_recovering(false);
-        let now_ns = self.clock.monotonic_ns();
         self.control.update(|state| {
-            (state.acknowledged, state.at_end_ns) = (place, now_ns);
+            (state.acknowledged, state.caught_up_ns) = (place, None);
             state.failure.clear();
             (!state.is_stopped).then_some(Rest::of(IDLE_LOOK_AGAIN))
         })
@@ -214,9 +210,9 @@ impl SinkRunner {
         let (now_ns, readable_index) = (self.clock.monotonic_ns(), self.journal.readable_index());
         let (is_stopped, is_paused, skips) = {
             let mut state = self.control.lock();
-            // One that is paused or fails is not late until there is something for it.
+            // The clock was read first, so the lag includes a record that arrives right now.
             if state.acknowledged.index >= readable_index {
-                state.at_end_ns = now_ns;
+                state.caught_up_ns = Some(now_ns);
             }
             (state.is_stopped, state.is_paused(now_ns), state.skips)
         };
@@ -227,7 +223,7 @@ impl SinkRunner {
             Some(feeding) => feeding,
         };
         if polls {
-            self.poll(&mut feeding, is_stopped, now_ns)?;
+            self.poll(&mut feeding, is_stopped)?;
             return Ok((!is_stopped).then_some((feeding, Rest::of(IDLE_LOOK_AGAIN))));
         }
         feeding.sink.accept_gaps(skips);
@@ -252,15 +248,12 @@ impl SinkRunner {
     }
 
     /// Gives a turn to a sink that reads the journal itself.
-    fn poll(&self, feeding: &mut Feeding, is_last: bool, start_ns: u64) -> Result<(), Failure> {
+    fn poll(&self, feeding: &mut Feeding, is_last: bool) -> Result<(), Failure> {
         let blocked = feeding.sink.poll(is_last)?;
-        let before = std::mem::replace(&mut feeding.place, feeding.sink.acknowledged());
+        feeding.place = feeding.sink.acknowledged();
         self.hold_log(feeding);
         self.control.update(|state| {
-            if blocked.is_none() && feeding.place.index > before.index {
-                state.at_end_ns = start_ns;
-            }
-            (state.acknowledged, state.failure) = (feeding.place, blocked.unwrap_or_default());
+            (state.acknowledged, state.failure) = (feeding.place, blocked.unwrap_or_default())
         });
         Ok(())
     }
@@ -326,13 +319,11 @@ impl SinkRunner {
     /// Takes what comes next in the log.
     fn step(&self, feeding: &mut Feeding) -> Result<Rest, Failure> {
         let last = if feeding.sink.lacks_state() { self.bring_state(feeding)? } else { None };
-        // The clock is read first, so that the lag includes a record that arrives right after the read.
-        let read_ns = self.clock.monotonic_ns();
         let next = feed::next(&self.journal, feeding.place, last, &mut feeding.batch);
         let read = if matches!(next, Next::Records) { feeding.batch.place() } else { feeding.place };
         self.hold.read_on_from(read.index + 1);
         match next {
-            Next::End => return self.rest(feeding, read_ns),
+            Next::End => return self.rest(feeding),
             Next::Records => self.deliver(feeding)?,
             // No replica is needed if the deleted entries had no records.
             Next::Gap(gap, next) if gap.record_count() == 0 => self.skip(feeding, gap, next)?,
@@ -347,7 +338,7 @@ impl SinkRunner {
                 }
             }
             Next::OtherLog if feeding.may_be_ahead && self.journal.durable_index() < feeding.place.index => {
-                return self.rest(feeding, read_ns);
+                return self.rest(feeding);
             }
             Next::OtherLog => {
                 let (sink, partition) = (&*self.setup.name, self.partition);
@@ -418,8 +409,6 @@ impl SinkRunner {
         (feeding.looks_without_record, feeding.damaged_since_ns) = (0, None);
         let now_ns = self.clock.monotonic_ns();
         feeding.unflushed_since_ns.get_or_insert(now_ns);
-        let last_ms = feeding.batch.last_timestamp();
-        self.control.update(|state| state.delivered_ms = last_ms.unwrap_or(state.delivered_ms));
         self.flush_when_due(feeding)
     }
 
@@ -485,9 +474,8 @@ impl SinkRunner {
         self.hold.set_recovering(is_recovering);
     }
 
-    /// Returns how long to wait for more records. There were none at `at_end_ns`.
-    fn rest(&self, feeding: &mut Feeding, at_end_ns: u64) -> Result<Rest, Failure> {
-        self.control.lock().at_end_ns = at_end_ns;
+    /// Returns how long to wait for more records.
+    fn rest(&self, feeding: &mut Feeding) -> Result<Rest, Failure> {
         self.flush_when_due(feeding)?;
         if feeding.unflushed_since_ns.is_none() {
             self.control.lock().failure.clear();

@@ -33,7 +33,7 @@ pub struct SinkStatus {
     pub next_position: i64,
     /// Records that it has not acknowledged.
     pub lag_records: u64,
-    /// For how long the oldest record that it has not taken yet has waited, seconds.
+    /// The age of the oldest record that it has not acknowledged, in seconds.
     pub lag_seconds: f64,
     /// Log that waits for it, bytes.
     pub held_log_bytes: u64,

@@ -1,30 +1,27 @@
-//! The same requests by REST, to compare the two ways in. Connections are kept and carry one request at a time, as HTTP/1.1
-//! wants it.
+//! The load generator's client of the REST API. Connections are reused, and carry one request at a time.
 
-use std::cell::RefCell;
 use std::rc::Rc;
 
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper::{Method, Request, StatusCode};
-use hyper_util::rt::TokioIo;
+use http::{Method, Request, StatusCode};
 use serde_json::{Value, json};
 use tidemill_core::address::BrokerAddress;
-use tokio::net::TcpStream;
+use tidemill_outbound::limits::HTTP_CALL_TIME_MAX;
+use tidemill_outbound::{ClientTls, HttpClient, RequestOptions, Routing};
 use tonic::Status;
 
 use super::LoadError;
 use super::options::Connector;
 
-type Connection = SendRequest<Full<Bytes>>;
+const RESPONSE_BYTES_MAX: usize = 1 << 30;
+/// More than the requests that any run has in flight, so that no connection is closed for lack of space.
+const IDLE_COUNT_MAX: usize = 1 << 16;
 
 /// A client of the REST API.
 #[derive(Clone)]
 pub struct RestClient {
     address: BrokerAddress,
     authorization: Option<String>,
-    idle: Rc<RefCell<Vec<Connection>>>,
+    http: Rc<HttpClient>,
 }
 
 /// A job as this tool needs it.
@@ -59,18 +56,8 @@ impl RestClient {
     }
 
     pub(super) fn new(address: BrokerAddress, authorization: Option<String>) -> Self {
-        Self { address, authorization, idle: Rc::default() }
-    }
-
-    async fn connect(&self) -> Result<Connection, Status> {
-        let url = self.address.url();
-        let place = url.strip_prefix("http://").unwrap_or(&url).trim_end_matches('/');
-        let stream = TcpStream::connect(place).await.map_err(broken)?;
-        stream.set_nodelay(true).map_err(broken)?;
-        let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(broken)?;
-        // Its end shows at the next request.
-        tokio::task::spawn_local(async move { drop(connection.await) });
-        Ok(sender)
+        let http = Rc::new(HttpClient::new(Routing::Direct, ClientTls::default(), IDLE_COUNT_MAX));
+        Self { address, authorization, http }
     }
 
     /// Sends a POST request.
@@ -95,28 +82,16 @@ impl RestClient {
         path: &str,
         body: String,
     ) -> Result<(StatusCode, Value), Status> {
-        let known = self.idle.borrow_mut().pop().filter(|connection| !connection.is_closed());
-        let mut connection = match known {
-            Some(connection) => connection,
-            None => self.connect().await?,
-        };
-        connection.ready().await.map_err(broken)?;
-        let mut request = Request::builder()
-            .method(method)
-            .uri(path)
-            .header("host", "tidemill")
-            .header("content-type", "application/json");
+        let request = Request::builder().method(method).uri(format!("{}{path}", self.address.url()));
+        let mut request = request.header("content-type", "application/json");
         if let Some(authorization) = &self.authorization {
             request = request.header("authorization", authorization);
         }
-        let request = request.body(Full::new(Bytes::from(body))).map_err(broken)?;
-        let response = connection.send_request(request).await.map_err(broken)?;
-        let status = response.status();
-        let text = response.into_body().collect().await.map_err(broken)?.to_bytes();
-        self.idle.borrow_mut().push(connection);
-        let answer =
-            if text.is_empty() { Value::Null } else { serde_json::from_slice(&text).map_err(broken)? };
-        Ok((status, answer))
+        let options = RequestOptions::within(HTTP_CALL_TIME_MAX, RESPONSE_BYTES_MAX);
+        let response =
+            self.http.send(request.body(body.into()).map_err(broken)?, &options).await.map_err(broken)?;
+        let json = serde_json::from_slice(if response.body.is_empty() { b"null" } else { &response.body });
+        Ok((response.status, json.map_err(broken)?))
     }
 
     /// Creates an instance, and waits for its end unless that is not wanted. `variables` is a JSON object.

@@ -33,6 +33,8 @@ pub struct EngineConfig {
     /// Whether the cluster was restored or forcibly recovered. A new partition then does not start with the first key and
     /// position, because the lost part of the catalog may have had a partition with its number.
     pub is_restored: bool,
+    /// A random number for the jobs of the REST connector. Events contain it, so each replica and each start has its own.
+    pub nonce: u64,
     /// Whether two active root instances of a process must not have the same business id.
     pub has_unique_business_ids: bool,
     /// Whether deployments with invalid webhooks or with clashing webhook addresses are rejected.
@@ -66,6 +68,7 @@ impl EngineConfig {
             zone: Zone::UTC,
             level: AgreedLevel::default(),
             is_restored: false,
+            nonce: 0,
             has_unique_business_ids: false,
             checks_webhooks: false,
             global_listeners: Vec::new(),

@@ -15,6 +15,10 @@ pub const HEADER: &str = "io.tidemill:inputBranches";
 /// The job type of the REST connector.
 pub const REST_JOB_TYPE: &str = "io.camunda:http-json:1";
 
+/// Another header of its jobs: a random text that distinguishes the job from those with its key in other clusters. It
+/// is stored with the job, so it survives a restore.
+pub const NONCE_HEADER: &str = "io.tidemill:nonce";
+
 /// Identifies a mapping by its text (FNV-1a), so that an entry never applies to another mapping after a migration.
 pub fn key(target: &str, source: &str) -> u64 {
     let bytes = target.bytes().chain([0]).chain(source.bytes());

@@ -1,9 +1,9 @@
-//! `/sinks`: the progress of each sink, and commands to add, test, pause, resume, skip and remove one.
+//! `/sinks`: the progress of each sink, its dead letters, and the commands that manage it.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tidemill_auth::declare::*;
 use tidemill_cluster::MetadataError;
 use tidemill_exporters::Exporters;
@@ -60,13 +60,50 @@ pub fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Option<His
         )
         .audit(AuditKind::admin(Delete));
     routes
-        .add_blocking("POST /sinks/{name}", Full(SystemChange), with(add), "Add a sink")
+        .add_blocking(
+            "POST /sinks/{name}",
+            Full(SystemChange),
+            with(|sinks, request| sinks.add(&request.parameter, settings(request)?)),
+            "Add a sink",
+        )
         .audit(AuditKind::admin(Create));
-    let sinks = Arc::clone(sinks);
-    let test = move |request: &AdminRequest| -> HttpResult {
-        let result = sinks.test(&request.parameter).map_err(|error| HttpResponse::error(400, error))?;
-        Ok(HttpResponse::json(&json!({"sink": request.parameter, "result": result})))
+    let change = with(|sinks, request| sinks.change(&request.parameter, &settings(request)?));
+    routes
+        .add_blocking(
+            "POST /sinks/{name}/change",
+            Full(SystemChange),
+            change,
+            "Change the settings of a sink",
+        )
+        .audit(AuditKind::admin(Update));
+    let own = |respond: fn(&Exporters, &AdminRequest) -> Result<Value, String>| {
+        let sinks = Arc::clone(sinks);
+        move |request: &AdminRequest| -> HttpResult {
+            Ok(HttpResponse::json(
+                &respond(&sinks, request).map_err(|error| HttpResponse::error(400, error))?,
+            ))
+        }
     };
+    // A target's reasons may quote variables, which only those who can add a sink may see.
+    routes
+        .add_blocking(
+            "GET /sinks/{name}/dead-letters",
+            Full(SystemChange),
+            own(dead_letters),
+            "List the records that a sink's target has rejected",
+        )
+        .dry_run();
+    routes
+        .add_blocking(
+            "POST /sinks/{name}/replay",
+            Full(SystemChange),
+            own(replay),
+            "Send a sink's dead letters again",
+        )
+        .audit(AuditKind::admin(Update));
+    let test = own(|sinks, request| {
+        Ok(json!({"sink": request.parameter, "result": sinks.test(&request.parameter)?}))
+    });
     routes
         .add_blocking(
             "POST /sinks/{name}/test",
@@ -77,10 +114,43 @@ pub fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Option<His
         .audit(AuditKind::admin(Update));
 }
 
-fn add(sinks: &Exporters, request: &AdminRequest) -> Result<(), MetadataError> {
-    let settings = serde_json::from_slice(&request.body)
-        .map_err(|error| format!("the body is not valid JSON: {error}"))?;
-    sinks.add(&request.parameter, settings)
+fn settings(request: &AdminRequest) -> Result<Value, String> {
+    serde_json::from_slice(&request.body).map_err(|error| format!("the body is not valid JSON: {error}"))
+}
+
+fn dead_letters(sinks: &Exporters, request: &AdminRequest) -> Result<Value, String> {
+    let (mut items, mut total, mut errors) = (Vec::new(), 0, Vec::new());
+    for (broker, listing) in sinks.dead_letters(&request.parameter)? {
+        let Ok(listing) = listing.map_err(|error| errors.push(json!({"broker": broker, "error": error})))
+        else {
+            continue;
+        };
+        total += listing.total;
+        for letter in listing.items {
+            let mut item = json!(letter);
+            item["broker"] = broker.into();
+            items.push(item);
+        }
+    }
+    Ok(json!({"items": items, "total": total, "errors": errors}))
+}
+
+fn replay(sinks: &Exporters, request: &AdminRequest) -> Result<Value, String> {
+    let is_first = match (request.query.names().count(), request.query.number::<bool>("continue")) {
+        (0, _) => true,
+        (1, Ok(Some(continues))) => !continues,
+        _ => return Err("the only parameter is continue=true".to_owned()),
+    };
+    let steps = sinks.replay(&request.parameter, is_first)?;
+    let errors = steps
+        .iter()
+        .filter_map(|(broker, step)| Some(json!({"broker": broker, "error": step.error.as_ref()?})));
+    Ok(json!({
+        "delivered": steps.values().map(|step| step.delivered).sum::<u64>(),
+        "kept": steps.values().map(|step| step.kept).sum::<u64>(),
+        "hasMore": steps.values().any(|step| step.has_more),
+        "errors": Vec::from_iter(errors),
+    }))
 }
 
 fn pause(sinks: &Exporters, request: &AdminRequest) -> Result<(), MetadataError> {

@@ -17,7 +17,7 @@ pub struct Operation {
     pub audit: Option<AuditKind>,
     /// Whether a request can stay open for long, so that its credentials are checked again while it runs.
     pub is_long_lived: bool,
-    /// Whether it only previews a change. It needs the permission for the change, but no audit kind.
+    /// Whether it changes nothing, as a preview does. It needs the permission for a change, but no audit kind.
     pub is_dry_run: bool,
 }
 

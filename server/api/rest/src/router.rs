@@ -85,6 +85,11 @@ pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, regis
         let sessions = Arc::new(Sessions::new(identity.clone(), config.clock.clone(), *has_tls));
         all = all.layer(from_fn_with_state(sessions, console::resume_session));
     }
+    if let Some(issuer) = identity.as_ref().and_then(|identity| identity.issuer()).filter(|_| config.has_mcp)
+    {
+        let resource = middleware::ProtectedResource { issuer: issuer.into(), has_tls: *has_tls };
+        all = all.layer(from_fn_with_state(resource, middleware::publish_metadata));
+    }
     let names = if identity.is_none() && !has_tls {
         OwnNames::of_machine(console_hosts)
     } else {

@@ -57,8 +57,8 @@ impl Route {
         self
     }
 
-    /// Declares that the route only previews a change.
-    pub(crate) fn dry_run(&mut self) -> &mut Self {
+    /// Declares that the route changes nothing, although it needs the permission to.
+    pub fn dry_run(&mut self) -> &mut Self {
         self.operation.is_dry_run = true;
         self
     }

@@ -39,7 +39,7 @@ pub(crate) fn start(
             Location::Folder(path) => {
                 disk_bytes(path.ancestors().find(|it| it.exists()).unwrap_or(path)) / DISK_DIVISOR
             }
-            Location::S3 { .. } => BUCKET_BYTES_DEFAULT,
+            Location::Bucket { .. } => BUCKET_BYTES_DEFAULT,
         };
         let settings = Settings {
             location,

@@ -178,6 +178,7 @@ impl Running {
         loading.wait_for_small()?;
         let (journals, documents) =
             (records.clone(), super::documents::start(config, directory, &view, (&clock, &registry))?);
+        config.backup.iter().for_each(|store| store.start_probe());
         let backup = Participant::new(
             config.backup.clone(),
             orders,

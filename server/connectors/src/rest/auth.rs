@@ -9,6 +9,9 @@ use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderName, HeaderValue, Method, Request};
 use serde_json::Value;
+use tidemill_outbound::limits::SMALL_BODY_BYTES_MAX;
+use tidemill_outbound::{ClientTls, Destination, HttpResponse, RequestOptions};
+use tidemill_secrets::Resolver;
 use tokio::sync::OnceCell;
 use url::Url;
 
@@ -16,9 +19,7 @@ use super::failure::Failure;
 use super::input::{Field, as_text};
 use super::response;
 use crate::Context;
-use crate::destinations::Destination;
-use crate::http::RequestOptions;
-use crate::limits::{OAUTH_TOKEN_COUNT_MAX, SMALL_BODY_BYTES_MAX};
+use crate::limits::OAUTH_TOKEN_COUNT_MAX;
 
 /// The assumed lifetime of a token without `expires_in`, in seconds.
 const LIFETIME_DEFAULT_S: f64 = 300.0;
@@ -38,7 +39,8 @@ pub(super) enum Authentication {
 pub(super) struct TokenRequest {
     endpoint: Url,
     form: String,
-    authorization: Option<HeaderValue>,
+    /// The `Authorization` headers to try. It is empty if the credentials are in the form.
+    authorizations: Vec<HeaderValue>,
 }
 
 fn basic(user: &str, password: &str) -> HeaderValue {
@@ -47,8 +49,9 @@ fn basic(user: &str, password: &str) -> HeaderValue {
 }
 
 impl Authentication {
-    /// Reads `authenticationConfiguration` if it is set, and otherwise `authentication`.
-    pub(super) fn parse(root: &Field<'_>) -> Result<Self, Failure> {
+    /// Reads `authenticationConfiguration` if it is set, and otherwise `authentication`. It marks the secrets that are only
+    /// identifiers.
+    pub(super) fn parse(root: &Field<'_>, secrets: &mut Resolver) -> Result<Self, Failure> {
         let stored = root.get("authenticationConfiguration").context()?;
         let field = (if stored.is_missing() { root } else { &stored }).get("authentication").context()?;
         if stored.is_missing() && field.is_missing() {
@@ -60,7 +63,9 @@ impl Authentication {
         Ok(match field.get("type").choice(&types)? {
             Some("basic") => {
                 let password = field.get("password").text()?.unwrap_or_default();
-                Self::Header(AUTHORIZATION, basic(&field.get("username").required()?, &password))
+                let username = field.get("username").required()?;
+                secrets.mark_user_name(&username, &password);
+                Self::Header(AUTHORIZATION, basic(&username, &password))
             }
             Some("bearer") => {
                 let token = field.get("token");
@@ -79,11 +84,17 @@ impl Authentication {
                     ),
                 }
             }
-            Some("oauth-client-credentials-flow") => Self::OAuth(TokenRequest::parse(&field, false)?),
+            Some("oauth-client-credentials-flow") => {
+                Self::OAuth(TokenRequest::parse(&field, false, secrets)?)
+            }
             Some("oauth-refresh-token") => {
                 // Stored credentials have these fields one level deeper.
                 let nested = field.get("oauthRefreshToken");
-                Self::OAuth(TokenRequest::parse(if nested.is_missing() { &field } else { &nested }, true)?)
+                Self::OAuth(TokenRequest::parse(
+                    if nested.is_missing() { &field } else { &nested },
+                    true,
+                    secrets,
+                )?)
             }
             _ => Self::None,
         })
@@ -91,13 +102,26 @@ impl Authentication {
 }
 
 impl TokenRequest {
-    fn parse(field: &Field<'_>, is_refresh: bool) -> Result<Self, Failure> {
+    fn parse(field: &Field<'_>, is_refresh: bool, secrets: &mut Resolver) -> Result<Self, Failure> {
         let endpoint = field.get("oauthTokenEndpoint").url(false)?;
         let (id, secret) = (field.get("clientId").required()?, field.get("clientSecret"));
         let secret = if is_refresh { secret.text()? } else { Some(secret.required()?) };
         let place = field.get("clientAuthentication").choice(&["credentialsBody", "basicAuthHeader"])?;
         let is_in_header = place == Some("basicAuthHeader");
-        let authorization = is_in_header.then(|| basic(&id, secret.as_deref().unwrap_or_default()));
+        // RFC 6749, 2.3.1 requires the form encoding, but many servers do not decode it.
+        let encoded = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
+        let password = secret.as_deref().unwrap_or_default();
+        let mut authorizations = vec![basic(&id, password), basic(&encoded(&id), &encoded(password))];
+        authorizations.dedup();
+        authorizations.retain(|_| is_in_header);
+        for name in ["clientId", "audience", "scopes", "oauthTokenEndpoint"] {
+            field
+                .get(name)
+                .words()?
+                .iter()
+                .filter(|text| *text != password)
+                .for_each(|text| secrets.mark_identifier(text));
+        }
         let parameters = [
             ("grant_type", Some(if is_refresh { "refresh_token" } else { "client_credentials" }.to_owned())),
             ("refresh_token", is_refresh.then(|| field.get("refreshToken").required()).transpose()?),
@@ -108,16 +132,21 @@ impl TokenRequest {
         ];
         let present = parameters.into_iter().filter_map(|(name, value)| Some((name, value?)));
         let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(present).finish();
-        Ok(Self { endpoint, form, authorization })
+        Ok(Self { endpoint, form, authorizations })
     }
 
-    async fn send(&self, context: &Context, options: &RequestOptions) -> Result<Token, Failure> {
+    async fn post(
+        &self,
+        context: &Context,
+        authorization: Option<&HeaderValue>,
+        options: &RequestOptions,
+    ) -> Result<HttpResponse, Failure> {
         let mut request = Request::builder()
             .method(Method::POST)
             .uri(self.endpoint.as_str())
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .header(ACCEPT, "application/json");
-        if let Some(header) = &self.authorization {
+        if let Some(header) = authorization {
             request = request.header(AUTHORIZATION, header);
         }
         let request = request
@@ -129,13 +158,19 @@ impl TokenRequest {
             body_bytes_max: SMALL_BODY_BYTES_MAX,
             ..options.clone()
         };
+        Ok(context.http.send(request, &options).await?)
+    }
+
+    async fn send(&self, context: &Context, options: &RequestOptions) -> Result<Token, Failure> {
         let start_ns = context.clock.monotonic_ns();
-        let mut received = context.http.send(request, &options).await?;
-        response::decompress(&context.http, &mut received, options.body_bytes_max).await?;
+        let mut received = self.post(context, self.authorizations.first(), options).await?;
+        if self.authorizations.len() > 1 && matches!(received.status.as_u16(), 400 | 401 | 403) {
+            received = self.post(context, self.authorizations.last(), options).await?;
+        }
         let destination = Destination::of(&self.endpoint).expect("the URL was validated");
         let server = format!("The token endpoint at {destination}");
         if !received.status.is_success() {
-            return Err(response::failure(&server, &received));
+            return Err(response::failure(&server, &received, context.clock.wall().ms()));
         }
         let json: Value = serde_json::from_slice(&received.body).unwrap_or_default();
         let text = json["access_token"].as_str().filter(|text| !text.is_empty());
@@ -163,8 +198,8 @@ pub(super) struct Token {
 
 /// The result of one request, which all jobs that wait for it share.
 type Shared = Arc<OnceCell<Result<Token, Failure>>>;
-/// The topic, the request, and the fingerprint of the client certificate.
-type CacheKey = (String, TokenRequest, Option<[u8; 32]>);
+/// The topic, the request, and the ID of the TLS settings.
+type CacheKey = (String, TokenRequest, Option<u64>);
 
 /// The access tokens. They are held in memory only.
 #[derive(Default)]
@@ -197,7 +232,7 @@ impl TokenCache {
                     count > OAUTH_TOKEN_COUNT_MAX / 8 && is_usable(shared)
                 });
             }
-            let key = (topic.to_owned(), request.clone(), options.tls.as_ref().map(|tls| tls.fingerprint));
+            let key = (topic.to_owned(), request.clone(), options.tls.as_ref().map(ClientTls::id));
             let shared = cache.entry(key).or_default();
             if !is_usable(shared) {
                 *shared = Shared::default();

@@ -1,24 +1,22 @@
 //! Encodes the request body as JSON, text, a URL-encoded form or a multipart form.
 
+use std::borrow::Cow;
+use std::collections::HashMap;
+
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue};
+use ring::digest::{SHA256, digest};
 use ring::rand::{SystemRandom, generate};
 use serde_json::{Map, Value};
+use tidemill_outbound::content::{self, Charset, header_text, parameter};
 
 use super::documents::Contents;
 use super::failure::Failure;
 use super::input::{as_text, items};
-
-/// A parameter of a header such as `Content-Type`.
-pub(super) fn parameter<'a>(header: &'a str, name: &str) -> Option<&'a str> {
-    let mut parameters = header.split(';').skip(1).filter_map(|parameter| parameter.split_once('='));
-    parameters
-        .find(|(key, _)| key.trim().eq_ignore_ascii_case(name))
-        .map(|(_, value)| value.trim().trim_matches('"'))
-}
+use super::job::Job;
 
 /// A `multipart/form-data` body.
 pub(crate) struct Multipart {
@@ -80,14 +78,39 @@ fn media_type(reference: &Value) -> &str {
     text.filter(|text| HeaderValue::from_str(text).is_ok()).unwrap_or("application/octet-stream")
 }
 
-/// Encodes the body according to the `Content-Type` in `headers`, and completes that header.
+/// Converts text to the character set that the `Content-Type` names.
+fn encoded<'a>(text: &'a str, content_type: &str) -> Result<Cow<'a, [u8]>, Failure> {
+    match Charset::of(content_type) {
+        Some(charset) => charset.encode(text).ok_or_else(|| {
+            Failure::input(
+                "body",
+                "has a character that the charset of the Content-Type header does not have",
+            )
+        }),
+        None if text.is_ascii() && !content_type.contains("32") => Ok(text.as_bytes().into()),
+        None => Err(Failure::input("headers.Content-Type", "has an unknown charset")),
+    }
+}
+
+/// The entries of a form in the order of the model.
+fn in_order<'a>(entries: &'a Map<String, Value>, job: &Job) -> Vec<(&'a String, &'a Value)> {
+    let ranks: HashMap<String, usize> = job.body_order().into_iter().zip(0..).collect();
+    let mut entries = Vec::from_iter(entries);
+    entries.sort_by_key(|(name, _)| ranks.get(*name));
+    entries
+}
+
+/// Encodes the body according to the `Content-Type` in `headers`, and completes that header. All attempts with the same
+/// idempotency key give the same bytes.
 pub(super) fn encode(
+    job: &Job,
     mut body: Value,
     documents: &Contents,
     ignores_nulls: bool,
     headers: &mut HeaderMap,
+    idempotency_key: &str,
 ) -> Result<Bytes, Failure> {
-    let given = headers.get(CONTENT_TYPE).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
+    let given = headers.get(CONTENT_TYPE).map(|value| header_text(value).into_owned());
     let mut set_type =
         |text: &str| headers.insert(CONTENT_TYPE, HeaderValue::from_str(text).expect("it was checked"));
     if body.is_null() {
@@ -103,33 +126,44 @@ pub(super) fn encode(
         set_type("application/json");
     }
     let given = given.unwrap_or_default();
-    let essence = given.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
-    if let (Value::Object(entries), "multipart/form-data") = (&body, essence.as_str()) {
-        let boundary = parameter(&given, "boundary");
-        let form = multipart(entries, boundary, documents)?;
-        if boundary.is_none() {
-            set_type(&form.content_type());
-        }
-        return Ok(form.finish());
+    let essence = content::media_type(&given);
+    if let Some(entries) = body.as_object().filter(|_| essence.starts_with("multipart/")) {
+        let boundary = parameter(&given, "boundary").unwrap_or_else(|| {
+            // The content is hashed too, so that it cannot contain the boundary.
+            let hash = digest(&SHA256, format!("{idempotency_key}{body}").as_bytes());
+            let boundary = URL_SAFE_NO_PAD.encode(&hash.as_ref()[..24]);
+            set_type(&format!("{}; boundary={boundary}", given.trim_end_matches([';', ' '])));
+            boundary
+        });
+        return Ok(multipart(in_order(entries, job), &boundary, &given, documents)?.finish());
     }
     inline_documents(&mut body, documents, ignores_nulls);
-    Ok(match (body, essence.as_str()) {
-        (Value::String(text), _) => text.into(),
+    let text = match (body, essence.as_str()) {
+        (Value::String(text), _) => text,
         (Value::Object(entries), "application/x-www-form-urlencoded") => {
-            let pairs =
-                entries.iter().flat_map(|(name, value)| items(value).map(move |item| (name, as_text(item))));
-            form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish().into()
+            let escaped = |text: &str| {
+                Ok::<String, Failure>(form_urlencoded::byte_serialize(&encoded(text, &given)?).collect())
+            };
+            let mut pairs = Vec::new();
+            for (name, item) in
+                entries.iter().flat_map(|(name, value)| items(value).map(move |item| (name, item)))
+            {
+                pairs.push(format!("{}={}", escaped(name)?, escaped(&as_text(item))?));
+            }
+            return Ok(pairs.join("&").into());
         }
-        (value, _) => value.to_string().into(),
-    })
+        (value, _) => value.to_string(),
+    };
+    Ok(encoded(&text, &given)?.into_owned().into())
 }
 
 fn multipart(
-    entries: &Map<String, Value>,
-    boundary: Option<&str>,
+    entries: Vec<(&String, &Value)>,
+    boundary: &str,
+    content_type: &str,
     documents: &Contents,
 ) -> Result<Multipart, Failure> {
-    let mut form = Multipart::new(boundary);
+    let mut form = Multipart::new(Some(boundary));
     for (name, value) in entries {
         for item in items(value) {
             if let Some(content) = documents.of(item) {
@@ -138,12 +172,10 @@ fn multipart(
             } else {
                 let mut item = item.clone();
                 inline_documents(&mut item, documents, false);
-                form.add(
-                    name,
-                    None,
-                    item.is_object().then_some("application/json"),
-                    as_text(&item).as_bytes(),
-                );
+                match item.is_object() {
+                    true => form.add(name, None, Some("application/json"), item.to_string().as_bytes()),
+                    false => form.add(name, None, None, &encoded(&as_text(&item), content_type)?),
+                }
             }
         }
     }

@@ -1,8 +1,9 @@
 //! Makes the HTTP call of a job.
 
-use http::header::{AUTHORIZATION, CONTENT_TYPE};
+use http::header::AUTHORIZATION;
 use http::{HeaderValue, StatusCode};
-use serde_json::{Value, json};
+use serde_json::Value;
+use tidemill_outbound::Destination;
 use tidemill_secrets::Resolver;
 
 use super::auth::Authentication;
@@ -10,17 +11,18 @@ use super::documents::{self, Contents};
 use super::failure::Failure;
 use super::input::{Format, Input, append_parameters};
 use super::job::Job;
+use super::response::CallResult;
 use super::worker::Worker;
 use super::{body, response};
-use crate::destinations::Destination;
 
-/// Returns the result, in which secrets are masked. Failures are not masked yet.
+/// Failures are not masked yet.
 pub(super) async fn call(
     worker: &Worker,
     job: &Job,
     input: Input,
+    idempotency_key: &str,
     secrets: &mut Resolver,
-) -> Result<Value, Failure> {
+) -> Result<CallResult, Failure> {
     let Input { method, mut url, mut headers, body, ignores_nulls, authentication, mut options, tls, format } =
         input;
     if let Some(tls) = tls {
@@ -35,10 +37,10 @@ pub(super) async fn call(
         false => Some(worker.uploads.acquire(&destination).await),
     };
     let contents = Contents::download(&context.broker, &job.topic.name, &body).await?;
-    let body = body::encode(body, &contents, ignores_nulls, &mut headers)?;
+    let body = body::encode(job, body, &contents, ignores_nulls, &mut headers, idempotency_key)?;
     drop(contents);
 
-    if let Ok(key) = HeaderValue::try_from(job.idempotency_key()) {
+    if let Ok(key) = HeaderValue::try_from(idempotency_key) {
         headers.entry("idempotency-key").or_insert(key);
     }
     match &authentication {
@@ -51,7 +53,7 @@ pub(super) async fn call(
         .map_err(|error| Failure::input("url", format_args!("is not valid: {error}")))?;
 
     let mut rejected = None;
-    let mut received = loop {
+    let received = loop {
         let mut cached = None;
         if let Authentication::OAuth(request) = &authentication {
             let (token, is_cached) =
@@ -71,24 +73,28 @@ pub(super) async fn call(
         }
         rejected = cached;
     };
-    response::decompress(&context.http, &mut received, options.body_bytes_max).await?;
     if received.status.as_u16() >= 400 {
-        return Err(response::failure(&destination.to_string(), &received));
+        return Err(response::failure(&destination.to_string(), &received, context.clock.wall().ms()));
     }
 
     let mut document = Value::Null;
     if format == Format::Document {
-        let name = secrets
-            .mask(&response::file_name(&received).unwrap_or_else(|| format!("response-{}", job.job_key)));
-        let content_type = received.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
-        let (content_type, content) =
-            (content_type.map(|text| secrets.mask(text)), secrets.mask_bytes(&received.body));
-        document = documents::upload(&context.broker, job, &name, content_type.as_deref(), &content).await?;
+        let name = response::file_name(&received).unwrap_or_else(|| format!("response-{}", job.job_key));
+        let content_type = Some(received.content_type()).filter(|text| !text.is_empty());
+        let parts = [&received.body[..], name.as_bytes(), received.content_type().as_bytes()];
+        if parts.iter().any(|part| secrets.has_credential(part)) {
+            return Err(Failure::not_storable(
+                "the file contains the value of a secret or an access token of this task",
+            ));
+        }
+        document = documents::upload(&context.broker, job, &name, content_type, &received.body).await?;
     }
-    let (mut headers, mut body) = (response::headers(&received), response::body(&received.body, format)?);
-    secrets.mask_json(&mut headers);
-    secrets.mask_json(&mut body);
-    let mut result = json!({"status": received.status.as_u16(), "reason": secrets.mask(&received.reason)});
-    (result["headers"], result["body"], result["document"]) = (headers, body, document);
-    Ok(result)
+    let authentication = match &authentication {
+        Authentication::Header(_, value) => Some(value.as_bytes()),
+        Authentication::Query(_, value) => Some(value.as_bytes()),
+        Authentication::None | Authentication::OAuth(_) => {
+            headers.get(AUTHORIZATION).map(HeaderValue::as_bytes)
+        }
+    };
+    CallResult::new(&received, format, document, authentication, secrets)
 }

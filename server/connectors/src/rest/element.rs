@@ -52,6 +52,18 @@ impl Element {
         }
     }
 
+    /// Removes the process variables that only happen to have the name of an input. A variable called `headers`, for
+    /// example, must not add headers to a task that defines its own call.
+    pub(super) fn select(&self, mut variables: Value) -> Value {
+        let is_mapped = |name: &str| self.targets.iter().any(|target| target == name);
+        let is_delete =
+            variables["method"].as_str().is_some_and(|it| it.trim().eq_ignore_ascii_case("DELETE"));
+        if let Some(entries) = variables.as_object_mut().filter(|_| is_mapped("url")) {
+            entries.retain(|name, _| is_mapped(name) || name == "method" || (name == "body" && !is_delete));
+        }
+        variables
+    }
+
     /// Escapes the data in the URL, and resolves the secrets.
     pub(super) fn prepare(&self, mut variables: Value, secrets: &mut Resolver) -> Result<Value, Failure> {
         if let Some(target) = &self.function_target {
@@ -59,11 +71,6 @@ impl Element {
                 target,
                 format_args!("uses '{FUNCTION_KEY}', which is not supported"),
             ));
-        }
-        // A process variable that happens to be called `headers` must not add headers to a task that defines its own call.
-        let is_mapped = |name: &str| self.targets.iter().any(|target| target == name);
-        if let Some(entries) = variables.as_object_mut().filter(|_| is_mapped("url")) {
-            entries.retain(|name, _| is_mapped(name) || ["method", "body"].contains(&name.as_str()));
         }
         for (name, template) in &self.contexts {
             if variables[name]

@@ -1,9 +1,11 @@
 //! The reasons why a job has no result.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
+use tidemill_outbound::{HttpError, HttpErrorKind};
 
 use crate::BrokerError;
-use crate::http::{HttpError, HttpErrorKind};
 
 /// A failed call, or one that could not be made.
 #[derive(Clone, Debug)]
@@ -15,25 +17,41 @@ pub(super) struct Failure {
     /// The reason phrase of an error status. It is `error.message`, as in Camunda.
     pub(super) reason: Option<String>,
     /// The headers and the body of an error response.
-    pub(super) response: Option<Value>,
+    pub(super) response: Option<Box<Value>>,
     /// Whether a retry would fail in the same way. The job then raises an incident at once.
     pub(super) is_permanent: bool,
+    /// The delay that the server has asked for.
+    pub(super) retry_after: Duration,
 }
 
 impl Failure {
     /// A failure that costs one retry.
     pub(super) fn transient(code: &str, message: String) -> Self {
-        Self { code: Some(code.to_owned()), message, reason: None, response: None, is_permanent: false }
+        Self { code: Some(code.to_owned()), is_permanent: false, ..Self::permanent(message) }
     }
 
     /// A failure that a person has to correct.
     pub(super) fn permanent(message: impl ToString) -> Self {
-        Self { code: None, message: message.to_string(), reason: None, response: None, is_permanent: true }
+        let message = message.to_string();
+        Self {
+            code: None,
+            message,
+            reason: None,
+            response: None,
+            is_permanent: true,
+            retry_after: Duration::ZERO,
+        }
     }
 
     /// Invalid input. `problem` continues a sentence that starts with the field's name.
     pub(super) fn input(field: &str, problem: impl std::fmt::Display) -> Self {
         Self::permanent(format!("Invalid input: '{field}' {problem}"))
+    }
+
+    /// A successful response that cannot be stored as it was sent.
+    pub(super) fn not_storable(reason: &str) -> Self {
+        let message = format!("The call succeeded, but its response cannot be stored: {reason}");
+        Self { is_permanent: true, ..Self::transient("RESPONSE_NOT_STORABLE", message) }
     }
 
     /// A failed request to the document store.
@@ -59,7 +77,7 @@ impl From<HttpError> for Failure {
         let (code, is_permanent) = match error.kind {
             HttpErrorKind::NotAllowed => (NOT_ALLOWED, true),
             HttpErrorKind::TooLarge => ("RESPONSE_TOO_LARGE", true),
-            HttpErrorKind::Connection => ("408", false),
+            HttpErrorKind::Unreachable | HttpErrorKind::Connection | HttpErrorKind::Timeout => ("408", false),
             HttpErrorKind::Protocol => ("500", false),
             HttpErrorKind::Tls => ("SSL_HANDSHAKE_FAILED", false),
         };

@@ -3,20 +3,22 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use encoding_rs::Encoding;
 use http::header::{CONNECTION, CONTENT_LENGTH, TRANSFER_ENCODING, UPGRADE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
+use tidemill_outbound::content::Charset;
+use tidemill_outbound::limits::{HTTP_CALL_TIME_MAX, HTTP_TIMEOUT_DEFAULT};
+use tidemill_outbound::{Destination, RequestOptions};
+use tidemill_secrets::Resolver;
 use url::Url;
 
 use super::auth::Authentication;
+use super::client_tls::TlsInput;
 use super::failure::Failure;
 use super::url_template;
-use crate::destinations::Destination;
 use crate::expression::type_name;
-use crate::http::{RequestOptions, TlsInput};
-use crate::limits::{HTTP_CALL_TIME_MAX, HTTP_TIMEOUT_DEFAULT, REQUEST_HEADER_COUNT_MAX};
+use crate::limits::REQUEST_HEADER_COUNT_MAX;
 
 /// The variables that the connector reads.
 pub(super) const VARIABLES: [&str; 15] = [
@@ -188,7 +190,8 @@ pub(super) enum Format {
     /// JSON if it is valid, and otherwise text.
     Automatic,
     Json,
-    Text(&'static Encoding),
+    /// Text in this character set, or else in that of the response.
+    Text(Option<Charset>),
     Document,
 }
 
@@ -209,7 +212,11 @@ pub(super) struct Input {
 
 impl Input {
     /// `variables` is an object whose secrets have been resolved.
-    pub(super) fn parse(mut variables: Value, body_bytes_max: usize) -> Result<Self, Failure> {
+    pub(super) fn parse(
+        mut variables: Value,
+        body_bytes_max: usize,
+        secrets: &mut Resolver,
+    ) -> Result<Self, Failure> {
         let body = variables.get_mut("body").map(Value::take).unwrap_or_default();
         let root = Field::root(&variables);
         let method = root.get("method");
@@ -221,24 +228,22 @@ impl Input {
         append_parameters(&mut url, &root.get("queryParameters").pairs()?);
         let connect_timeout =
             root.get("connectionTimeoutInSeconds").timeout()?.unwrap_or(HTTP_TIMEOUT_DEFAULT);
+        let (headers, header_names) = headers(&root.get("headers"))?;
         let options = RequestOptions {
             connect_timeout,
             read_timeout: root.get("readTimeoutInSeconds").timeout()?.unwrap_or(connect_timeout),
             follows_redirects: root.get("followRedirects").flag()?,
             body_bytes_max,
-            tls: None,
+            header_names,
+            ..RequestOptions::default()
         };
         Ok(Self {
-            body: if [Method::POST, Method::PUT, Method::PATCH].contains(&method) {
-                body
-            } else {
-                Value::Null
-            },
+            body: if method == Method::GET { Value::Null } else { body },
             method,
             url,
-            headers: headers(&root.get("headers"))?,
+            headers,
             ignores_nulls: root.get("ignoreNullValues").flag()?,
-            authentication: Authentication::parse(&root)?,
+            authentication: Authentication::parse(&root, secrets)?,
             options,
             tls: client_tls(&root.get("clientTls").context()?)?,
             format: response_format(&root)?,
@@ -246,20 +251,22 @@ impl Input {
     }
 }
 
-fn headers(field: &Field<'_>) -> Result<HeaderMap, Failure> {
+/// Also returns the names that have capital letters, whose spelling the request keeps.
+fn headers(field: &Field<'_>) -> Result<(HeaderMap, Vec<String>), Failure> {
     let (pairs, mut headers) = (field.pairs()?, HeaderMap::new());
     if pairs.len() > REQUEST_HEADER_COUNT_MAX {
         return Err(field.invalid(format_args!("has more than {REQUEST_HEADER_COUNT_MAX} entries")));
     }
-    for (name, value) in pairs {
-        let entry = field.get(&name);
-        let name = entry.header_name(&name)?;
+    for (name, value) in &pairs {
+        let entry = field.get(name);
+        let name = entry.header_name(name)?;
         // These describe the connection and the framing of the body, so only the client can set them correctly.
         if ![CONNECTION, CONTENT_LENGTH, TRANSFER_ENCODING, UPGRADE].contains(&name) {
-            headers.append(name, entry.header_value(&value)?);
+            headers.append(name, entry.header_value(value)?);
         }
     }
-    Ok(headers)
+    let names = pairs.iter().map(|(name, _)| name.trim()).filter(|name| name.contains(char::is_uppercase));
+    Ok((headers, names.map(str::to_owned).collect()))
 }
 
 fn client_tls(field: &Field<'_>) -> Result<Option<TlsInput>, Failure> {
@@ -284,11 +291,10 @@ fn response_format(root: &Field<'_>) -> Result<Format, Failure> {
         Some("DOCUMENT") => Format::Document,
         Some(_) => {
             let encoding = field.get("encoding");
-            let label = encoding.text()?.unwrap_or_else(|| "UTF-8".to_owned());
-            Format::Text(
-                Encoding::for_label(label.as_bytes())
-                    .ok_or_else(|| encoding.invalid("is not a known encoding"))?,
-            )
+            let charset = |label: String| {
+                Charset::named(&label).ok_or_else(|| encoding.invalid("is not a known encoding"))
+            };
+            Format::Text(encoding.text()?.map(charset).transpose()?)
         }
     })
 }

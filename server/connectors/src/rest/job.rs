@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::Method;
-use serde::Deserialize;
+use serde::de::{IgnoredAny, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use tidemill_model::input_branches;
 use tidemill_secrets::Resolver;
@@ -17,12 +19,14 @@ use tokio::time::sleep;
 use super::call::call;
 use super::element::{Element, Mapping};
 use super::failure::{Failure, NOT_ALLOWED};
+use super::idempotency;
 use super::input::Input;
 use super::outcome::{Outcome, parse_duration};
+use super::response::CallResult;
 use super::worker::{Session, Worker};
-use crate::destinations::Destination;
 use crate::limits::{BROKER_ATTEMPT_COUNT_MAX, REST_JOB_TIMEOUT, REST_JOB_TIMEOUT_MIN};
 use crate::{BrokerError, Topic};
+use tidemill_outbound::Destination;
 
 /// An activated job.
 #[derive(Deserialize)]
@@ -36,7 +40,7 @@ pub(super) struct Job {
     pub(super) retries: i32,
     custom_headers: HashMap<String, Value>,
     /// Parsed separately, so that one job with unreadable variables does not affect its batch.
-    variables: Box<serde_json::value::RawValue>,
+    variables: Box<RawValue>,
     #[serde(skip)]
     pub(super) topic: Arc<Topic>,
     #[serde(skip)]
@@ -62,9 +66,36 @@ impl Job {
         self.header(name).map(|text| parse_duration(text).ok_or_else(invalid)).transpose()
     }
 
-    /// The same for all attempts. Job keys alone would repeat in another cluster.
-    pub(super) fn idempotency_key(&self) -> String {
+    /// Identifies the job among those of all clusters that this process has served.
+    pub(super) fn id(&self) -> String {
         [&*self.cluster_id, "-", &self.job_key].concat()
+    }
+
+    /// The names in the input `body` in the order of the model; empty unless it is a context.
+    pub(super) fn body_order(&self) -> Vec<String> {
+        #[derive(Default)]
+        struct Names(Vec<String>);
+        impl<'de> Visitor<'de> for Names {
+            type Value = Self;
+
+            fn expecting(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                out.write_str("a context")
+            }
+
+            fn visit_map<A: MapAccess<'de>>(mut self, mut entries: A) -> Result<Self, A::Error> {
+                while let Some((name, IgnoredAny)) = entries.next_entry()? {
+                    self.0.push(name);
+                }
+                Ok(self)
+            }
+        }
+        let variables: HashMap<String, &RawValue> =
+            serde_json::from_str(self.variables.get()).unwrap_or_default();
+        variables
+            .get("body")
+            .and_then(|body| body.deserialize_map(Names::default()).ok())
+            .unwrap_or_default()
+            .0
     }
 }
 
@@ -136,7 +167,7 @@ async fn attempt(
     session: &Session,
     job: &Job,
     secrets: &mut Resolver,
-) -> Result<Value, Stop> {
+) -> Result<CallResult, Stop> {
     job.duration("retryBackoff")?;
     let timeout = job.duration("jobTimeout")?;
     let cell = session.element(job);
@@ -152,7 +183,10 @@ async fn attempt(
     let variables = serde_json::from_str(job.variables.get()).map_err(|error| {
         Failure::permanent(format!("Invalid input: the variables cannot be read: {error}"))
     })?;
-    let input = Input::parse(element.prepare(variables, secrets)?, worker.context.config.response_bytes)?;
+    let variables = element.select(variables);
+    let key = idempotency::key(job, &variables);
+    let input =
+        Input::parse(element.prepare(variables, secrets)?, worker.context.config.response_bytes, secrets)?;
 
     let destination = Destination::of(&input.url).expect("the URL was validated");
     let _slot = worker.slots.acquire(destination).await.map_err(Stop::Deferred)?;
@@ -162,7 +196,7 @@ async fn attempt(
     let (clock, metrics) = (&worker.context.clock, &worker.metrics);
     let start_ns = clock.monotonic_ns();
     metrics.active.add(1);
-    let result = call(worker, job, input, secrets).await;
+    let result = call(worker, job, input, &key, secrets).await;
     metrics.active.add(-1);
     metrics.duration.record(clock.monotonic_ns().saturating_sub(start_ns));
     Ok(result?)

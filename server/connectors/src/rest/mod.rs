@@ -7,12 +7,15 @@
 mod auth;
 mod body;
 mod call;
+mod client_tls;
 mod documents;
 mod element;
 mod failure;
+mod idempotency;
 mod input;
 mod job;
 mod outcome;
+mod private_key;
 mod response;
 mod slots;
 mod url_secrets;

@@ -10,6 +10,7 @@ use tidemill_secrets::Resolver;
 use super::failure::Failure;
 use super::input::as_text;
 use super::job::Job;
+use super::response::CallResult;
 use crate::expression::{evaluate_with, is_blank, result_variables, type_name};
 use crate::limits::{CONNECTOR_MESSAGE_CHARS_MAX, CONNECTOR_RESULT_BYTES_MAX};
 
@@ -43,8 +44,51 @@ fn check_size(variables: Variables) -> Result<Variables, String> {
 }
 
 impl Outcome {
-    /// The outcome of a call. A result must already be masked.
+    /// The outcome of a call. The job fails if its variables would contain data that was replaced.
     pub(super) fn decide(
+        job: &Job,
+        result: Result<CallResult, Failure>,
+        secrets: &Resolver,
+        environment: &Environment,
+    ) -> Self {
+        let evaluate = |result| Self::evaluate(job, result, secrets, environment);
+        let CallResult { scope, alternatives } = match result {
+            Ok(result) => result,
+            Err(failure) => return evaluate(Err(failure)),
+        };
+        let with = |(name, value, reason)| {
+            let mut other = scope.clone();
+            other[name] = value;
+            let mut outcome = evaluate(Ok(other));
+            // The result variable has all headers whether they are needed or not, so they are only masked there.
+            if let (Self::Complete(variables), Some(variable), "headers") =
+                (&mut outcome, job.header("resultVariable"), name)
+            {
+                variables.entry(variable.trim()).and_modify(|result| {
+                    result.get_mut(name).into_iter().for_each(|it| secrets.mask_json(it))
+                });
+            }
+            (outcome, reason)
+        };
+        let others: Vec<(Self, &str)> = alternatives.into_iter().map(with).collect();
+        let outcome = evaluate(Ok(scope));
+        match others.iter().find(|(other, _)| other.data() != outcome.data()) {
+            Some((_, reason)) => evaluate(Err(Failure::not_storable(reason))),
+            None => outcome,
+        }
+    }
+
+    /// What the process continues with: the code of a BPMN error, and the variables. A failure is only a diagnosis.
+    fn data(&self) -> Option<(Option<&str>, &Variables)> {
+        match self {
+            Self::Complete(variables) => Some((None, variables)),
+            Self::Throw { code, variables, .. } => Some((Some(code), variables)),
+            Self::Fail { .. } => None,
+        }
+    }
+
+    /// Evaluates the result and error expressions.
+    fn evaluate(
         job: &Job,
         result: Result<Value, Failure>,
         secrets: &Resolver,
@@ -90,7 +134,7 @@ impl Outcome {
         }
         Self::Fail {
             retries: if failure.is_permanent { 0 } else { (job.retries - 1).max(0) },
-            backoff: job.duration("retryBackoff").ok().flatten().unwrap_or_default(),
+            backoff: job.duration("retryBackoff").ok().flatten().unwrap_or_default().max(failure.retry_after),
             variables: Map::from_iter([("error".to_owned(), failure.to_json())]),
             message: failure.message,
         }

@@ -1,104 +1,151 @@
 //! Converts an HTTP response to the values that expressions see.
 
-use std::io::Read;
+use std::borrow::Cow;
 
-use flate2::read::{MultiGzDecoder, ZlibDecoder};
-use http::header::{CONTENT_DISPOSITION, CONTENT_ENCODING};
+use http::header::CONTENT_DISPOSITION;
 use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value, json};
+use tidemill_outbound::HttpResponse;
+use tidemill_outbound::content::{Charset, header_text, is_json, parameter};
+use tidemill_secrets::Resolver;
 
-use super::body::parameter;
 use super::failure::Failure;
 use super::input::Format;
-use crate::http::{HttpClient, HttpError, HttpErrorKind, HttpResponse};
-use crate::limits::SMALL_BODY_BYTES_MAX;
+use crate::json;
 
-/// Decompresses the body. Servers compress it only if the model sets `Accept-Encoding`, or if they ignore that header.
-pub(super) async fn decompress(
-    client: &HttpClient,
-    response: &mut HttpResponse,
-    bytes_max: usize,
-) -> Result<(), HttpError> {
-    let encoding = response.headers.get(CONTENT_ENCODING).map(|value| value.as_bytes().to_ascii_lowercase());
-    let body = response.body.clone();
-    let decoder: Box<dyn Read + Send + '_> = match encoding.as_deref() {
-        _ if body.is_empty() => return Ok(()),
-        Some(b"gzip" | b"x-gzip") => Box::new(MultiGzDecoder::new(&body[..])),
-        Some(b"deflate") => Box::new(ZlibDecoder::new(&body[..])),
-        _ => return Ok(()),
-    };
-    let mut bytes = Vec::new();
-    let invalid = |error: std::io::Error| HttpError {
-        kind: HttpErrorKind::Protocol,
-        message: format!("the response cannot be decompressed: {error}"),
-    };
-    let mut decoder = decoder.take(bytes_max as u64 + 1);
-    decoder.by_ref().take(SMALL_BODY_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).map_err(invalid)?;
-    if bytes.len() > SMALL_BODY_BYTES_MAX {
-        client.count_as_large(response).await;
-        decoder.read_to_end(&mut bytes).map_err(invalid)?;
+const NOT_TEXT: &str = "the body is not valid text in its character set; set 'documentReturnFormat.choice' to DOCUMENT, \
+                        or to TEXT with an encoding";
+const HAS_CREDENTIAL: &str = "it contains the value of a secret or an access token of this task; use \
+                              'resultExpression' to select other parts of it";
+
+/// The result of a successful call.
+pub(super) struct CallResult {
+    /// The variables of expressions. Credentials and invalid characters have been replaced.
+    pub(super) scope: Value,
+    /// Other values for `body` or `headers`, each with that name and a reason. They differ only where `scope` has a
+    /// replacement. If one of them gives another outcome, the outcome depends on data that was replaced.
+    pub(super) alternatives: Vec<(&'static str, Value, &'static str)>,
+}
+
+impl CallResult {
+    /// `document` is the reference to the stored body, or null. A field that only repeats `authentication`, the text with
+    /// which the request has authenticated, is not data.
+    pub(super) fn new(
+        response: &HttpResponse,
+        format: Format,
+        document: Value,
+        authentication: Option<&[u8]>,
+        secrets: &Resolver,
+    ) -> Result<Self, Failure> {
+        let ((body, other), mut alternatives) = (body(response, format)?, Vec::new());
+        let mut scope = json!({"status": response.status.as_u16(), "reason": secrets.mask(&response.reason)});
+        for (name, mut value) in [("headers", headers(response)), ("body", body)] {
+            secrets.mask_values(&mut value, &|text| Some(text.as_bytes()) == authentication);
+            if let Some(masked) = secrets.masked_json(&value) {
+                alternatives.push((name, std::mem::replace(&mut value, masked), HAS_CREDENTIAL));
+            }
+            scope[name] = value;
+        }
+        alternatives
+            .extend(other.map(|other| ("body", secrets.masked_json(&other).unwrap_or(other), NOT_TEXT)));
+        scope["document"] = document;
+        Ok(Self { scope, alternatives })
     }
-    if bytes.len() > bytes_max {
-        let message = format!("the decompressed response is larger than {bytes_max} bytes");
-        return Err(HttpError { kind: HttpErrorKind::TooLarge, message });
-    }
-    response.body = bytes.into();
-    Ok(())
 }
 
 /// The headers, in the server's spelling. A repeated header is a list.
-pub(super) fn headers(response: &HttpResponse) -> Value {
+fn headers(response: &HttpResponse) -> Value {
     let mut entries = Map::new();
     for name in response.headers.keys() {
         let spelled =
             response.header_names.iter().find(|spelled| spelled.eq_ignore_ascii_case(name.as_str()));
-        let values = response.headers.get_all(name).iter();
         let mut values: Vec<Value> =
-            values.map(|value| String::from_utf8_lossy(value.as_bytes()).into()).collect();
+            response.headers.get_all(name).iter().map(|it| header_text(it).into()).collect();
         let value = if values.len() == 1 { values.remove(0) } else { values.into() };
         entries.insert(spelled.map_or(name.as_str(), String::as_str).to_owned(), value);
     }
     entries.into()
 }
 
-/// The value of `body`.
-pub(super) fn body(bytes: &[u8], format: Format) -> Result<Value, Failure> {
-    let content = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-    match format {
-        Format::Document => Ok(Value::Null),
-        Format::Text(encoding) => Ok(encoding.decode(bytes).0.into()),
-        _ if content.trim_ascii().is_empty() => Ok(Value::Null),
-        Format::Automatic => {
-            Ok(serde_json::from_slice(content).unwrap_or_else(|_| String::from_utf8_lossy(content).into()))
+fn is_plain_ascii(bytes: &[u8]) -> bool {
+    bytes.iter().all(|byte| byte.is_ascii_graphic() || byte.is_ascii_whitespace())
+}
+
+/// The value of `body`. If it has invalid characters, there is a second value in which they are replaced differently.
+fn body(response: &HttpResponse, format: Format) -> Result<(Value, Option<Value>), Failure> {
+    let (bytes, content_type) = (&response.body[..], response.content_type());
+    let charset = match format {
+        Format::Document => return Ok((Value::Null, None)),
+        Format::Text(Some(charset)) => Some(charset),
+        // An unknown label hardly matters for plain ASCII. UTF-32 and ISO 2022 have control characters.
+        _ => {
+            Charset::of_body(content_type, bytes).or_else(|| is_plain_ascii(bytes).then_some(Charset::UTF_8))
         }
-        Format::Json => serde_json::from_slice(content).map_err(|error| {
-            Failure::input(
-                "documentReturnFormat.choice",
-                format_args!("is JSON, but the response is not valid JSON: {error}"),
-            )
-        }),
+    };
+    let decoded = charset.and_then(|charset| charset.decode(bytes));
+    let read = |replacement: &str| {
+        let lossy = || {
+            let (text, is_utf8) = (String::from_utf8_lossy(bytes), charset == Some(Charset::UTF_8));
+            let is_unreadable = |it: char| {
+                if is_utf8 { it == '\u{fffd}' } else { !it.is_ascii() || !is_plain_ascii(&[it as u8]) }
+            };
+            text.replace(is_unreadable, replacement).into()
+        };
+        let text: Cow<'_, str> = decoded.as_deref().map_or_else(lossy, Cow::Borrowed);
+        value_of(&text, format, is_json(content_type), replacement)
+    };
+    let (value, has_replacements) = read("\u{fffd}")?;
+    let other = (has_replacements || decoded.is_none()).then(|| read("\u{fffc}")).transpose()?;
+    Ok((value, other.map(|(value, _)| value)))
+}
+
+/// Also returns whether half of a surrogate pair was replaced.
+fn value_of(text: &str, format: Format, is_json: bool, replacement: &str) -> Result<(Value, bool), Failure> {
+    if matches!(format, Format::Text(_)) {
+        return Ok((text.into(), false));
+    }
+    if text.trim_ascii().is_empty() {
+        return Ok((Value::Null, false));
+    }
+    let exact = json::parse(text).map(|value| (value, false));
+    match (exact.or_else(|_| json::parse_lossy(text, replacement).map(|value| (value, true))), format) {
+        (Ok(parsed), Format::Json) => Ok(parsed),
+        (Err(error), Format::Json) => Err(Failure::input(
+            "documentReturnFormat.choice",
+            format_args!("is JSON, but the response is not valid JSON: {error}"),
+        )),
+        // Many servers send JSON under another media type. A single value is taken only if that loses no character.
+        (Ok((value, is_lossy)), _) if is_json || value.is_object() || value.is_array() => {
+            Ok((value, is_lossy))
+        }
+        (Ok((value, _)), _) if !value.is_string() && value.to_string().as_str() == text.trim_ascii() => {
+            Ok((value, false))
+        }
+        _ => Ok((text.into(), false)),
     }
 }
 
 /// The failure for an error status. `server` starts the message.
-pub(super) fn failure(server: &str, response: &HttpResponse) -> Failure {
-    let (status, body) =
-        (response.status.as_str(), body(&response.body, Format::Automatic).unwrap_or_default());
+pub(super) fn failure(server: &str, response: &HttpResponse, now_ms: i64) -> Failure {
+    let (status, (body, _)) =
+        (response.status.as_str(), body(response, Format::Automatic).unwrap_or_default());
     let message = format!("{server} responded with status {status} {}", response.reason);
     Failure {
         reason: Some(response.reason.clone()).filter(|reason| !reason.is_empty()),
-        response: Some(json!({"headers": headers(response), "body": body})),
+        response: Some(json!({"headers": headers(response), "body": body}).into()),
+        retry_after: response.retry_after(now_ms).unwrap_or_default(),
         ..Failure::transient(status, message.trim_end().to_owned())
     }
 }
 
-/// The file name in `Content-Disposition`, without directories.
+/// The file name in `Content-Disposition`, without directories (RFC 6266).
 pub(super) fn file_name(response: &HttpResponse) -> Option<String> {
-    let header = String::from_utf8_lossy(response.headers.get(CONTENT_DISPOSITION)?.as_bytes());
-    let extended = parameter(&header, "filename*").and_then(|value| value.splitn(3, '\'').nth(2));
-    let name = match extended {
-        Some(encoded) => percent_decode_str(encoded).decode_utf8_lossy(),
-        None => parameter(&header, "filename")?.into(),
-    };
+    let header = header_text(response.headers.get(CONTENT_DISPOSITION)?);
+    let extended = parameter(&header, "filename*").and_then(|value| {
+        let (label, rest) = value.split_once('\'')?;
+        let bytes: Vec<u8> = percent_decode_str(rest.split_once('\'')?.1).collect();
+        Some(Charset::named(label)?.decode(&bytes)?.into_owned())
+    });
+    let name = extended.or_else(|| parameter(&header, "filename"))?;
     name.rsplit(['/', '\\']).next().filter(|name| !name.is_empty()).map(str::to_owned)
 }

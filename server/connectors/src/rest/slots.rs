@@ -12,8 +12,8 @@ use tidemill_core::time::Clock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-use crate::destinations::Destination;
 use crate::limits::{DEFERRAL_MAX, DESTINATION_WAIT_MAX};
+use tidemill_outbound::Destination;
 
 /// How often a waiting job estimates its remaining wait.
 const ESTIMATE_INTERVAL: Duration = Duration::from_millis(50);

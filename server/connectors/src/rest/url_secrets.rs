@@ -20,9 +20,15 @@ pub(super) fn resolve_literal(literal: &str, secrets: &mut Resolver) -> Option<S
     secrets.resolve_property(&text).ok()?.strip_prefix('_').map(str::to_owned)
 }
 
-/// Masks the path and the query of a secret at the start of a URL, because servers quote them without the host.
+/// Masks the path and the query of a secret at the start of a URL, because servers quote them without the host. The host
+/// itself is only an identifier.
 pub(super) fn mask_parts(written: &str, resolved: &str, secrets: &mut Resolver) {
     let written = written.trim();
+    if let Some(host) =
+        Url::parse(resolved).ok().as_ref().and_then(Url::host_str).filter(|_| written != resolved.trim())
+    {
+        secrets.mark_identifier(host);
+    }
     let rest = match written.strip_prefix("camunda.secrets.") {
         Some(name) => name.trim_start_matches(|next: char| next.is_alphanumeric() || next == '_'),
         None if written.starts_with("{{") => written.split_once("}}").map_or("", |(_, rest)| rest),
@@ -33,7 +39,11 @@ pub(super) fn mask_parts(written: &str, resolved: &str, secrets: &mut Resolver) 
         return;
     }
     let secret = resolve_literal(&written[..written.len() - rest.len()], secrets);
-    let Some(url) = secret.and_then(|text| Url::parse(&text).ok()) else { return };
+    let Some((url, secret)) = secret.and_then(|text| Some((Url::parse(&text).ok()?, text))) else { return };
+    // Responses have links that start with the base URL. Its parts that may be tokens are credentials on their own.
+    if !rest.is_empty() && url.query().is_none() && url.path().len() < MASKED_URL_PART_BYTES_MIN {
+        secrets.mark_identifier(&secret);
+    }
     let long = |part: &&str| part.len() >= MASKED_URL_PART_BYTES_MIN;
     let parts = [url.path(), url.query().unwrap_or_default()]
         .into_iter()

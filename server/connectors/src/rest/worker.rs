@@ -10,20 +10,21 @@ use serde_json::{Value, json};
 use tidemill_core::histogram::Histogram;
 use tidemill_core::metrics::{Counter, Gauge, Registry};
 use tidemill_model::input_branches::REST_JOB_TYPE;
+use tidemill_outbound::BodyBudget;
+use tidemill_outbound::limits::DESTINATION_LARGE_BODY_COUNT_MAX;
 use tidemill_secrets::CONNECTOR_WORKER;
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 
 use super::auth::TokenCache;
+use super::client_tls::TlsCache;
 use super::element::Element;
 use super::input::VARIABLES;
 use super::job::{self, Job};
 use super::slots::Slots;
-use crate::http::{BodyBudget, TlsCache};
 use crate::limits::{
-    CACHED_ELEMENT_COUNT_MAX, DESTINATION_LARGE_BODY_COUNT_MAX, REST_ACTIVATION_COUNT_MAX, REST_JOB_TIMEOUT,
-    REST_POLL_COUNT_MAX,
+    CACHED_ELEMENT_COUNT_MAX, REST_ACTIVATION_COUNT_MAX, REST_JOB_TIMEOUT, REST_POLL_COUNT_MAX,
 };
 use crate::{BrokerError, Context, Topic};
 
@@ -89,7 +90,7 @@ pub(super) struct Worker {
     pub(super) tokens: TokenCache,
     pub(super) tls: TlsCache,
     pub(super) metrics: Metrics,
-    /// The idempotency keys of the jobs whose calls are being prepared or made.
+    /// The IDs of the jobs whose calls are being prepared or made.
     claimed: Mutex<HashSet<String>>,
 }
 
@@ -105,9 +106,8 @@ impl Drop for Claim<'_> {
 impl Worker {
     /// Returns `None` if the job is already running.
     pub(super) fn claim(&self, job: &Job) -> Option<Claim<'_>> {
-        let is_new =
-            self.claimed.lock().unwrap_or_else(PoisonError::into_inner).insert(job.idempotency_key());
-        is_new.then(|| Claim(self, job.idempotency_key()))
+        let is_new = self.claimed.lock().unwrap_or_else(PoisonError::into_inner).insert(job.id());
+        is_new.then(|| Claim(self, job.id()))
     }
 }
 

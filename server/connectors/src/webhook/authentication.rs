@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
 use http::header::WWW_AUTHENTICATE;
 use ring::digest::{SHA256, digest};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tidemill_identity::oidc::Rejected;
 use tidemill_model::webhook::{Authentication, Jwt};
 
@@ -23,7 +23,9 @@ pub async fn check(
         Authentication::None => Ok(()),
         Authentication::Basic { username, password } => {
             let username = endpoint.credential("inbound.auth.username", &username)?;
-            let expected = format!("{username}:{}", endpoint.credential("inbound.auth.password", &password)?);
+            let password = endpoint.credential("inbound.auth.password", &password)?;
+            endpoint.secrets.mark_user_name(&username, &password);
+            let expected = format!("{username}:{password}");
             let given = authorization(request, "Basic").and_then(|encoded| STANDARD.decode(encoded).ok());
             if given.is_some_and(|given| is_equal(&given, expected.as_bytes())) {
                 return Ok(());
@@ -33,7 +35,7 @@ pub async fn check(
         }
         Authentication::ApiKey { key, locator } => {
             let expected = endpoint.credential("inbound.auth.apiKey", &key)?;
-            let scope = json!({"request": request.parsed().await?.value});
+            let scope = endpoint.scope(request.parsed().await?.value.clone());
             let given = match endpoint.evaluate_with_secrets("inbound.auth.apiKeyLocator", &locator, scope) {
                 Err(refusal) if refusal.cause.is_some() => return Err(refusal),
                 found => found.ok().as_ref().and_then(scalar_text),
@@ -75,7 +77,7 @@ async fn verify_token(
     let token = authorization(request, "Bearer").ok_or_else(|| refused("it is missing"))?;
     let url = endpoint.credential("inbound.auth.jwt.jwkUrl", &jwt.jwk_url)?;
     let mut optional =
-        |name, source: &Option<String>| source.as_ref().map(|it| endpoint.credential(name, it)).transpose();
+        |name, source: &Option<String>| source.as_ref().map(|it| endpoint.identifier(name, it)).transpose();
     let issuer = optional("inbound.auth.jwt.issuer", &jwt.issuer)?;
     let audience = optional("inbound.auth.jwt.audience", &jwt.audience)?;
     for is_key_missing in [false, true] {

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use http::{Method, Response, StatusCode};
 use serde_json::{Map, Value, json};
+use tidemill_feel::Environment;
 
 use super::documents;
 use super::endpoint::Endpoint;
@@ -11,14 +12,36 @@ use super::response::{self, Refusal, scalar_text};
 use crate::expression::{evaluate, result_variables, type_name};
 use crate::limits::WEBHOOK_RESULT_TIMEOUT;
 
-/// The variables of the expressions whose results are stored or sent back. Secrets in the request are masked.
+/// The variables of the expressions whose results are stored or sent back. Credentials in the request are masked.
 pub fn masked_scope(endpoint: &Endpoint<'_>, request: &Parsed) -> Value {
-    let mut scope = json!({"request": request.value, "documents": []});
+    let mut masked = request.value.clone();
     // The names of the parts of a request are not data.
     for part in ["body", "headers", "params"] {
-        endpoint.secrets.mask_json(&mut scope["request"][part]);
+        endpoint.secrets.mask_json(&mut masked[part]);
     }
-    scope
+    endpoint.scope(masked)
+}
+
+/// Refuses a request whose variables are changed by masking. The headers, and fields that consist of a credential, only
+/// carry it, so masking them loses no data.
+fn check_variables(
+    endpoint: &Endpoint<'_>,
+    masked: &Value,
+    request: &Parsed,
+    expected: &Map<String, Value>,
+    environment: &Environment,
+) -> Result<(), Refusal> {
+    let mut intact = request.value.clone();
+    intact["headers"] = masked["request"]["headers"].clone();
+    for part in ["body", "params"] {
+        endpoint.secrets.mask_values(&mut intact[part], &|text| endpoint.secrets.is_credential(text));
+    }
+    let mut scope = endpoint.scope(intact);
+    scope["documents"] = masked["documents"].clone();
+    match variables(endpoint, &scope, environment).is_ok_and(|variables| variables == *expected) {
+        true => Ok(()),
+        false => Err(Refusal::unprocessable("The data of the request contains the value of a secret")),
+    }
 }
 
 /// Creates an instance or publishes a message. Returns the response when the broker has acknowledged that.
@@ -30,15 +53,27 @@ pub async fn deliver(
     let mut scope = masked_scope(endpoint, request);
     // These are evaluated first, so that a request without a key leaves no documents behind.
     let message = message(endpoint, &scope)?;
-    if message.is_some() && scope["request"] != request.value {
+    let is_masked = |part: &&str| scope["request"][*part] != request.value[*part];
+    let has_masked_data = ["body", "params"].iter().any(is_masked);
+    if message.is_some() && (has_masked_data || is_masked(&"headers")) {
         check_unmasked(endpoint, &scope, request)?;
+    }
+    let parts = request.files.iter().flat_map(|file| {
+        [&file.content[..], file.name.as_bytes(), file.content_type.as_deref().unwrap_or_default().as_bytes()]
+    });
+    if parts.into_iter().any(|part| endpoint.secrets.has_credential(part)) {
+        return Err(Refusal::unprocessable("A file of the request contains the value of a secret"));
     }
     let mut references = Vec::new();
     for file in &request.files {
         references.push(documents::store(endpoint, topic, file).await?);
     }
     scope["documents"] = references.into();
-    let variables = variables(endpoint, &scope)?;
+    let environment = endpoint.context.environment();
+    let variables = variables(endpoint, &scope, &environment)?;
+    if has_masked_data {
+        check_variables(endpoint, &scope, request, &variables, &environment)?;
+    }
     scope["correlation"] = match message {
         Some(message) => send_message(endpoint, topic, message, variables).await?,
         None => create_instance(endpoint, topic, variables).await?,
@@ -52,7 +87,7 @@ pub async fn deliver(
 /// Refuses a request whose correlation key or message id is changed by masking, because its message would be lost.
 fn check_unmasked(endpoint: &Endpoint<'_>, masked: &Value, request: &Parsed) -> Result<(), Refusal> {
     let (webhook, environment) = (&endpoint.webhook, endpoint.context.environment());
-    let original = json!({"request": request.value, "documents": []});
+    let original = endpoint.scope(request.value.clone());
     let is_changed =
         |source: &String| evaluate(source, masked, &environment) != evaluate(source, &original, &environment);
     if webhook.correlation_key.iter().chain(&webhook.message_id).any(is_changed) {
@@ -90,10 +125,14 @@ pub fn response_of(
     response::from_value(&value).map_err(|error| Refusal::unprocessable(format!("'{name}' failed: {error}")))
 }
 
-fn variables(endpoint: &Endpoint<'_>, result: &Value) -> Result<Map<String, Value>, Refusal> {
+fn variables(
+    endpoint: &Endpoint<'_>,
+    result: &Value,
+    environment: &Environment,
+) -> Result<Map<String, Value>, Refusal> {
     let (name, source) =
         (endpoint.webhook.result_variable.as_deref(), endpoint.webhook.result_expression.as_deref());
-    result_variables(name, source, result, &endpoint.context.environment()).map_err(Refusal::unprocessable)
+    result_variables(name, source, result, environment).map_err(Refusal::unprocessable)
 }
 
 /// The message without its variables; `None` for an element that creates an instance.

@@ -12,15 +12,14 @@ use crate::rest::Multipart;
 
 /// Uploads a file and returns the reference to its document.
 pub async fn store(endpoint: &Endpoint<'_>, topic: &str, file: &File) -> Result<Value, Refusal> {
-    let mut metadata = json!({
+    let metadata = json!({
         "fileName": Some(&file.name).filter(|name| !name.is_empty()),
         "contentType": file.content_type,
         "processDefinitionId": endpoint.element.process_definition_id,
     });
-    endpoint.secrets.mask_json(&mut metadata);
     let mut form = Multipart::new(None);
     form.add("metadata", None, Some("application/json"), metadata.to_string().as_bytes());
-    form.add("file", Some("file"), None, &endpoint.secrets.mask_bytes(&file.content));
+    form.add("file", Some("file"), None, &file.content);
     let request = Request::post("/v2/documents")
         .header(TOPIC_HEADER, topic)
         .header(CONTENT_TYPE, form.content_type())

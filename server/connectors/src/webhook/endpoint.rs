@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tidemill_model::webhook::{Trigger, Webhook};
 use tidemill_secrets::{References, Resolver};
 
@@ -47,7 +47,10 @@ impl<'a> Endpoint<'a> {
                 .map_err(|errors| Refusal::misconfigured(errors.join("; ")))?;
         let is_set =
             |name: &str| element.properties.get(name).is_some_and(|value| !expression::is_blank(value));
-        if is_set("inbound.hmacSecret") && !is_set("inbound.shouldValidateHmac") {
+        if is_set("inbound.hmacSecret")
+            && !is_set("inbound.shouldValidateHmac")
+            && webhook.signature.is_none()
+        {
             return Err(Refusal::misconfigured(
                 "'inbound.shouldValidateHmac' is required if 'inbound.hmacSecret' is set",
             ));
@@ -62,6 +65,27 @@ impl<'a> Endpoint<'a> {
             Ok(value) => Ok(value),
             Err(error) => Err(Refusal::misconfigured(format_args!("'{name}': {error}"))),
         }
+    }
+
+    /// Like [`Self::credential`], for a value that may occur in the data of requests, such as a user name.
+    pub fn identifier(&mut self, name: &str, source: &str) -> Result<String, Refusal> {
+        let value = self.credential(name, source)?;
+        self.secrets.mark_identifier(&value);
+        Ok(value)
+    }
+
+    /// The variables of expressions, for the value of `request`.
+    pub fn scope(&self, request: Value) -> Value {
+        let mut scope = json!({"documents": []});
+        if self.webhook.is_slack_template {
+            for part in ["body", "headers", "params"] {
+                scope[part] = request[part].clone();
+            }
+            scope["connectorData"] =
+                if request["body"]["command"].is_string() { request["body"].clone() } else { Value::Null };
+        }
+        scope["request"] = request;
+        scope
     }
 
     /// Evaluates an expression whose result is stored. It cannot use secrets.

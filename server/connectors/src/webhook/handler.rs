@@ -9,6 +9,7 @@ use bytes::Bytes;
 use http::header::ALLOW;
 use http::{Method, Response, StatusCode};
 use serde_json::{Value, json};
+use tidemill_model::webhook::SignatureScheme;
 
 use super::address::Address;
 use super::endpoint::{Endpoint, Listed, Listing};
@@ -19,6 +20,8 @@ use super::response::Refusal;
 use super::{authentication, delivery, signature};
 use crate::Context;
 use crate::expression::type_name;
+
+const VERIFICATION: &str = "inbound.verificationExpression";
 
 /// The state that all requests share.
 pub struct Handler {
@@ -116,11 +119,19 @@ impl Handler {
         for element in elements {
             let mut endpoint =
                 Endpoint::new(&self.context, element, tenant_id).map_err(|it| element.locate(it))?;
-            if let Some(method) =
-                endpoint.webhook.method.as_ref().filter(|it| *it != request.parts.method.as_str())
-            {
-                methods.push(method.clone());
+            let method = &request.parts.method;
+            if let Some(expected) = endpoint.webhook.method.as_ref().filter(|it| *it != method.as_str()) {
+                methods.push(expected.clone());
                 continue;
+            }
+            // Browsers and services check an address with OPTIONS or HEAD. Such a request must not reach the process.
+            if method.is_safe() && method != Method::GET {
+                let verified = verification(&mut endpoint, request).await.map_err(|it| endpoint.mask(it))?;
+                let allowed =
+                    || Response::builder().header(ALLOW, "GET, POST, PUT, PATCH, DELETE").body(Bytes::new());
+                return Ok(Outcome::Verified(
+                    verified.unwrap_or_else(|| allowed().expect("the header is valid")),
+                ));
             }
             match self.decide(&mut endpoint, request).await {
                 Ok(Decision::Verified(response)) => return Ok(Outcome::Verified(response)),
@@ -162,16 +173,11 @@ impl Handler {
     }
 
     async fn decide(&self, endpoint: &mut Endpoint<'_>, request: &Received) -> Result<Decision, Refusal> {
-        const VERIFICATION: &str = "inbound.verificationExpression";
         const CONDITION: &str = "activationCondition";
-        if let Some(source) = endpoint.webhook.verification.clone() {
-            let scope = json!({"request": request.parsed().await?.value});
-            let value = endpoint.evaluate_with_secrets(VERIFICATION, &source, scope)?;
-            if !value.is_null() {
-                return delivery::response_of(endpoint, VERIFICATION, value).map(Decision::Verified);
-            }
+        if let Some(response) = verification(endpoint, request).await? {
+            return Ok(Decision::Verified(response));
         }
-        if let Some(rules) = endpoint.webhook.hmac.clone() {
+        if let Some(rules) = endpoint.webhook.signature.clone() {
             let secret = endpoint.credential("inbound.hmacSecret", &rules.secret)?;
             signature::verify(
                 &rules,
@@ -180,12 +186,20 @@ impl Handler {
                 &self.origin(request),
                 self.context.clock.wall().ms(),
             )?;
+            // Slack sends this when its user enters the address.
+            if rules.scheme == SignatureScheme::Slack
+                && let body = &request.parsed().await?.value["body"]
+                && body["type"] == "url_verification"
+            {
+                let challenge = json!({"body": {"challenge": body["challenge"]}});
+                return delivery::response_of(endpoint, VERIFICATION, challenge).map(Decision::Verified);
+            }
         }
         authentication::check(endpoint, request, &self.key_sets).await?;
         let Some(source) = endpoint.webhook.activation_condition.clone() else {
             return Ok(Decision::Accepted);
         };
-        let scope = json!({"request": request.parsed().await?.value});
+        let scope = endpoint.scope(request.parsed().await?.value.clone());
         match endpoint.evaluate_with_secrets(CONDITION, &source, scope)? {
             Value::Bool(true) => Ok(Decision::Accepted),
             Value::Bool(false) | Value::Null => Ok(Decision::Unmatched),
@@ -202,6 +216,17 @@ impl Handler {
         let from_header = || format!("{}://{}", config.scheme(), request.header("host").unwrap_or_default());
         config.public_url.clone().unwrap_or_else(from_header)
     }
+}
+
+/// The response of the verification expression, unless it returns null.
+async fn verification(
+    endpoint: &mut Endpoint<'_>,
+    request: &Received,
+) -> Result<Option<Response<Bytes>>, Refusal> {
+    let Some(source) = endpoint.webhook.verification.clone() else { return Ok(None) };
+    let scope = endpoint.scope(request.parsed().await?.value.clone());
+    let value = endpoint.evaluate_with_secrets(VERIFICATION, &source, scope)?;
+    (!value.is_null()).then(|| delivery::response_of(endpoint, VERIFICATION, value)).transpose()
 }
 
 /// Returns a refusal as an error if repeating the request may succeed.

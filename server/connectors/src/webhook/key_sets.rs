@@ -9,11 +9,11 @@ use http::Request;
 use tidemill_identity::oidc::SigningKeys;
 
 use crate::Context;
-use crate::http::RequestOptions;
 use crate::limits::{
     WEBHOOK_KEY_FETCH_INTERVAL, WEBHOOK_KEY_FETCH_TIMEOUT, WEBHOOK_KEY_SET_AGE_MAX,
     WEBHOOK_KEY_SET_COUNT_MAX, WEBHOOK_KEY_SET_REFRESH_AGE,
 };
+use tidemill_outbound::RequestOptions;
 
 /// The key sets by URL.
 #[derive(Default)]

@@ -5,10 +5,13 @@ use std::convert::Infallible;
 use bytes::Bytes;
 use http::StatusCode;
 use http::request::Parts;
+use percent_encoding::percent_decode;
 use serde_json::{Map, Value, json};
+use tidemill_outbound::content::{self, Charset, header_text};
 use tokio::sync::OnceCell;
 
 use super::response::Refusal;
+use crate::json;
 use crate::limits::{WEBHOOK_FIELD_COUNT_MAX, WEBHOOK_FILE_COUNT_MAX};
 
 /// A request whose body has been read.
@@ -45,14 +48,12 @@ impl Received {
         self.parts.headers.get(name)?.to_str().ok()
     }
 
-    /// The content type in lower case, without its parameters.
-    fn media_type(&self) -> String {
-        let content_type = self.header("content-type").unwrap_or_default();
-        content_type.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
+    fn content_type(&self) -> &str {
+        self.header("content-type").unwrap_or_default()
     }
 
     pub fn is_form(&self) -> bool {
-        self.media_type() == "application/x-www-form-urlencoded"
+        content::media_type(self.content_type()) == "application/x-www-form-urlencoded"
     }
 
     pub async fn parsed(&self) -> Result<&Parsed, Refusal> {
@@ -62,15 +63,12 @@ impl Received {
     async fn parse(&self) -> Result<Parsed, Refusal> {
         let mut headers = Map::new();
         for name in self.parts.headers.keys() {
-            let values = self
-                .parts
-                .headers
-                .get_all(name)
-                .iter()
-                .map(|value| String::from_utf8_lossy(value.as_bytes()));
+            let values = self.parts.headers.get_all(name).iter().map(header_text);
             headers.insert(name.as_str().to_owned(), values.collect::<Vec<_>>().join(", ").into());
         }
-        let params = parse_form(self.parts.uri.query().unwrap_or_default().as_bytes())?;
+        let query = self.parts.uri.query().unwrap_or_default().as_bytes();
+        let params =
+            parse_form(query, Charset::UTF_8, || Refusal::bad_request("The query is not text in UTF-8"))?;
         let mut files = Vec::new();
         let body = self.parse_body(&mut files).await?;
         let mut value = json!({"headers": headers, "params": params});
@@ -79,7 +77,7 @@ impl Received {
     }
 
     async fn parse_body(&self, files: &mut Vec<File>) -> Result<Value, Refusal> {
-        let media_type = self.media_type();
+        let media_type = content::media_type(self.content_type());
         if self.body.is_empty() {
             return Ok(json!({}));
         }
@@ -91,47 +89,37 @@ impl Received {
             ));
         }
         if self.is_form() {
-            return parse_form(&self.body);
+            return parse_form(&self.body, Charset::of(self.content_type()).ok_or_else(not_text)?, not_text);
         }
         if media_type == "multipart/form-data" {
             return self.parse_multipart(files).await;
         }
-        let text = self.text()?;
-        if media_type.ends_with("/json") || media_type.ends_with("+json") {
-            return serde_json::from_str(&text)
+        let charset = Charset::of_body(self.content_type(), &self.body);
+        let text = charset.and_then(|charset| charset.decode(&self.body)).ok_or_else(not_text)?;
+        if content::is_json(self.content_type()) {
+            return json::parse(&text)
                 .map_err(|error| Refusal::bad_request(format!("Invalid JSON: {error}")));
         }
         // Some services send JSON as plain text.
-        let json = text.trim_start().starts_with(['{', '[']).then(|| serde_json::from_str(&text).ok());
-        Ok(json.flatten().unwrap_or(Value::String(text)))
-    }
-
-    /// Decodes the body with the character set of its content type, or as UTF-8.
-    fn text(&self) -> Result<String, Refusal> {
-        let content_type = self.header("content-type").unwrap_or_default().to_ascii_lowercase();
-        let charset = content_type.split(';').find_map(|parameter| parameter.trim().strip_prefix("charset="));
-        let encoding =
-            encoding_rs::Encoding::for_label(charset.unwrap_or("utf-8").trim_matches('"').as_bytes());
-        match encoding.map(|encoding| encoding.decode(&self.body)) {
-            Some((text, _, false)) => Ok(text.into_owned()),
-            _ => Err(Refusal::new(
-                StatusCode::UNSUPPORTED_MEDIA_TYPE,
-                "The body is not text in the declared character set; send files as multipart/form-data",
-            )),
-        }
+        let json = text.trim_start().starts_with(['{', '[']).then(|| json::parse(&text).ok());
+        Ok(json.flatten().unwrap_or_else(|| text.into()))
     }
 
     async fn parse_multipart(&self, files: &mut Vec<File>) -> Result<Value, Refusal> {
         let invalid = |error: multer::Error| Refusal::bad_request(format!("Invalid multipart body: {error}"));
-        let boundary =
-            multer::parse_boundary(self.header("content-type").unwrap_or_default()).map_err(invalid)?;
+        let boundary = multer::parse_boundary(self.content_type()).map_err(invalid)?;
         let chunks = futures_util::stream::iter([Ok::<_, Infallible>(self.body.clone())]);
         let mut form = multer::Multipart::new(chunks, boundary);
         let mut fields = Fields::default();
         while let Some(part) = form.next_field().await.map_err(invalid)? {
             let Some(name) = part.file_name().map(str::to_owned) else {
                 let name = part.name().unwrap_or_default().to_owned();
-                fields.add(name, part.text().await.map_err(invalid)?)?;
+                let content_type =
+                    part.content_type().map(ToString::to_string).filter(|it| it.contains("charset"));
+                let charset = Charset::of(content_type.as_deref().unwrap_or(self.content_type()));
+                let bytes = part.bytes().await.map_err(invalid)?;
+                fields
+                    .add(name, charset.and_then(|it| it.decode(&bytes)).ok_or_else(not_text)?.into_owned())?;
                 continue;
             };
             if files.len() == WEBHOOK_FILE_COUNT_MAX {
@@ -174,10 +162,22 @@ impl Fields {
     }
 }
 
-fn parse_form(bytes: &[u8]) -> Result<Value, Refusal> {
+fn not_text() -> Refusal {
+    let message = "The body is not text in the declared character set; send files as multipart/form-data";
+    Refusal::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, message)
+}
+
+fn parse_form(bytes: &[u8], charset: Charset, invalid: fn() -> Refusal) -> Result<Value, Refusal> {
+    let decode = |part: Option<&[u8]>| {
+        let spaced: Vec<u8> =
+            part.unwrap_or_default().iter().map(|byte| if *byte == b'+' { b' ' } else { *byte }).collect();
+        let bytes: Vec<u8> = percent_decode(&spaced).collect();
+        charset.decode_part(&bytes).map(String::from).ok_or_else(invalid)
+    };
     let mut fields = Fields::default();
-    for (name, value) in form_urlencoded::parse(bytes) {
-        fields.add(name.into_owned(), value.into_owned())?;
+    for pair in bytes.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()) {
+        let mut parts = pair.splitn(2, |byte| *byte == b'=');
+        fields.add(decode(parts.next())?, decode(parts.next())?)?;
     }
     Ok(Value::Object(fields.values))
 }

@@ -16,8 +16,10 @@ use tidemill_size::{ByteCount, Size};
 
 use super::Environment;
 use crate::definition::options;
-use crate::documents::{BatchSize, Document, DocumentExporter, Rejection, WriteError, Writer};
+use crate::documents::{BatchSize, Document, DocumentExporter, Writer};
 use crate::exporter::{Context, Exporter, Target};
+use crate::filter::Filter;
+use crate::rejections::{Rejection, WriteError};
 
 /// By default, a twentieth of the file system stays free, but at most this many bytes.
 const FREE_BYTES_DEFAULT_MAX: u64 = 4 << 30;
@@ -66,7 +68,7 @@ impl Files {
 }
 
 impl Target for Files {
-    fn test(&self) -> Result<String, Failure> {
+    fn test(&self, _filter: &Filter) -> Result<String, Failure> {
         let probe = self.path.join(".test");
         let written = fs::create_dir_all(&self.path)
             .and_then(|()| fs::write(&probe, ""))

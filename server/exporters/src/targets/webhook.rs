@@ -5,19 +5,23 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use ring::hmac;
 use serde::Deserialize;
 use serde_json::Value;
 use tidemill_core::time::Clock;
+use tidemill_outbound::HttpResponse;
 use tidemill_sinks::Failure;
 use tidemill_size::{ByteCount, Size};
 
 use super::Environment;
 use crate::access::{Secret, SecretSource};
 use crate::definition::options;
-use crate::documents::{BatchSize, Document, DocumentExporter, Rejection, WriteError, Writer};
-use crate::exporter::{Context, Exporter, Target};
-use crate::http::{Client, Endpoint, Response};
+use crate::documents::{self, BatchSize, Document, DocumentExporter, Header, Writer};
+use crate::exporter::{Context, Exporter, Replay, Target};
+use crate::filter::Filter;
+use crate::http::{Client, Endpoint, excerpt, retry_at_ms};
+use crate::rejections::{Rejection, WriteError};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -39,6 +43,8 @@ struct Webhook {
     clock: Clock,
     /// The receiver has asked for no requests until this time, in epoch milliseconds, with this response.
     suspension: Arc<Mutex<Option<(i64, Failure)>>>,
+    /// The last record that the receiver has accepted.
+    last_accepted: Arc<Mutex<Option<(Header, String)>>>,
 }
 
 pub fn build(
@@ -56,27 +62,34 @@ pub fn build(
         )?,
         clock: clock.clone(),
         suspension: Arc::default(),
+        last_accepted: Arc::default(),
     }))
 }
 
 impl Target for Webhook {
-    fn test(&self) -> Result<String, Failure> {
-        let sender = Sender::new(self, format!("test_{}", self.clock.wall().ms()))?;
-        let response = sender.post(&sender.id_prefix, "tidemill.test", self.clock.wall().ms(), &[])?;
-        if !(200..300).contains(&response.status) {
-            return Err(sender.client.failure(&response));
-        }
+    fn test(&self, _filter: &Filter) -> Result<String, Failure> {
+        let sender = Sender::new(self, String::new(), false)?;
+        sender.test()?;
         *self.suspension() = None;
         Ok(format!("{} accepted a test message", sender.client.origin()))
     }
 
     fn open(&self, context: Context) -> Result<Box<dyn Exporter>, Failure> {
-        let sender = Sender::new(self, format!("msg_{}_{}", context.stream_id, context.partition))?;
+        let sender = Sender::new(self, format!("msg_{}_{}", context.stream_id, context.partition), false)?;
         DocumentExporter::open(context, sender, self.size)
+    }
+
+    fn replay(&self, replay: Replay<'_>) -> Result<(), Failure> {
+        let id_prefix = format!("replay_{}_{}", self.clock.wall().ms(), replay.partition);
+        documents::replay(Sender::new(self, id_prefix, true)?, replay)
     }
 }
 
 impl Webhook {
+    fn last_accepted(&self) -> MutexGuard<'_, Option<(Header, String)>> {
+        self.last_accepted.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn suspension(&self) -> MutexGuard<'_, Option<(i64, Failure)>> {
         self.suspension.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -86,6 +99,7 @@ struct Sender {
     webhook: Webhook,
     client: Client,
     id_prefix: String,
+    is_replay: bool,
 }
 
 /// Several keys, separated by white space, allow a rotation.
@@ -100,8 +114,16 @@ fn signing_keys(secret: &Secret) -> Result<Vec<hmac::Key>, Failure> {
 }
 
 impl Sender {
-    fn new(webhook: &Webhook, id_prefix: String) -> Result<Self, Failure> {
-        Ok(Self { client: webhook.endpoint.client()?, webhook: webhook.clone(), id_prefix })
+    fn new(webhook: &Webhook, id_prefix: String, is_replay: bool) -> Result<Self, Failure> {
+        Ok(Self { client: webhook.endpoint.client()?, webhook: webhook.clone(), id_prefix, is_replay })
+    }
+
+    /// Sends a message without records.
+    fn test(&self) -> Result<(), Failure> {
+        let now = self.webhook.clock.now();
+        let id = format!("test_{}_{}", now.wall.ms(), now.monotonic_ns);
+        let response = self.post(&id, "tidemill.test", now.wall.ms(), &[])?;
+        if response.status.is_success() { Ok(()) } else { Err(self.client.failure(&response)) }
     }
 
     fn post(
@@ -110,13 +132,14 @@ impl Sender {
         kind: &str,
         time_ms: i64,
         documents: &[Document<'_>],
-    ) -> Result<Response, Failure> {
+    ) -> Result<HttpResponse, Failure> {
         let seconds = (self.webhook.clock.wall().ms() / 1000).to_string();
         let time = jiff::Timestamp::from_millisecond(time_ms).unwrap_or(jiff::Timestamp::MAX);
         let mut signed = format!("{id}.{seconds}.");
         let body_start = signed.len();
         signed.reserve(documents.iter().map(|document| document.json.len() + 1).sum::<usize>() + 100);
-        signed.push_str(&format!(r#"{{"type":"{kind}","timestamp":"{time}","data":["#));
+        let replay = if self.is_replay { r#""replay":true,"# } else { "" };
+        signed.push_str(&format!(r#"{{"type":"{kind}",{replay}"timestamp":"{time}","data":["#));
         for (index, document) in documents.iter().enumerate() {
             signed.push_str(if index == 0 { "" } else { "," });
             signed.push_str(document.json);
@@ -131,7 +154,12 @@ impl Sender {
             vec![("content-type", "application/json"), ("webhook-id", id), ("webhook-timestamp", &seconds)];
         headers.extend((!signatures.is_empty()).then_some(("webhook-signature", signatures.as_str())));
         headers.extend(authorization.as_deref().map(|value| ("authorization", value)));
-        self.client.send("POST", "", &headers, &signed.as_bytes()[body_start..])
+        self.client.send(self.client.request(
+            "POST",
+            "",
+            &headers,
+            Bytes::from(signed).slice(body_start..),
+        )?)
     }
 }
 
@@ -147,19 +175,32 @@ impl Writer for Sender {
         let id = format!("{}_{}_{}", self.id_prefix, first.position, last.position);
         let response = self.post(&id, "tidemill.records", last.timestamp, documents)?;
         let mut failure = self.client.failure(&response);
-        let until_ms = match response.status {
-            200..300 => return Ok(Vec::new()),
-            400 | 413 | 422 => return Err(WriteError::Rejected(response.excerpt())),
+        let until_ms = match response.status.as_u16() {
+            200..300 => {
+                *self.webhook.last_accepted() = documents.last().map(|it| (it.header, it.json.to_owned()));
+                return Ok(Vec::new());
+            }
+            400 | 413 | 422 => return Err(WriteError::Rejected(excerpt(&response))),
             410 => {
                 failure.0 +=
                     "; no more requests are sent until `tidemill sinks test` succeeds on this broker";
                 Some(i64::MAX)
             }
-            _ => response.retry_at_ms(now_ms()),
+            _ => retry_at_ms(&response, now_ms()),
         };
         if let Some(until_ms) = until_ms {
             *self.webhook.suspension() = Some((until_ms, failure.clone()));
         }
         Err(failure.into())
+    }
+
+    /// A receiver that does not know test messages gets a record that it has accepted before.
+    fn probe(&mut self) -> Result<(), Failure> {
+        let Err(failure) = self.test() else { return Ok(()) };
+        let accepted = self.webhook.last_accepted().clone();
+        match accepted {
+            Some((header, json)) if self.write(&[Document { header, json: &json }]).is_ok() => Ok(()),
+            _ => Err(Failure(format!("{failure}, even for a test message"))),
+        }
     }
 }

@@ -8,6 +8,8 @@
 
 mod ended;
 
+use std::collections::BTreeMap;
+
 pub use ended::{EndedReader, ProcessInfo, Retained};
 pub use rusqlite::types::ValueRef;
 use tidemill_search::SearchError;
@@ -15,28 +17,33 @@ use tidemill_search::SearchError;
 pub use crate::archive::{Bounds, Chunk, DAY_MS, POSITION, Selection, Values, column_number};
 pub use crate::tables::{TABLES, table_number};
 
-/// The external stores of a broker.
+/// The external stores of a broker. All partitions in one call have the same store.
 pub trait ExternalStore: Send + Sync {
     /// The position before which all finished instances have been exported; `None` if the partition is not exported.
     /// Later instances do not expire because of their age.
     fn exported_position(&self, partition: u32) -> Option<i64>;
 
-    /// Whether searches of a partition should read a store. This does no I/O.
-    fn is_searchable(&self, partition: u32) -> bool;
+    /// The name of the store that searches of a partition should read. This does no I/O.
+    fn store_of(&self, partition: u32) -> Option<String>;
 
-    /// Describes what the store has of a partition; `None` if it has nothing of this log.
+    /// Describes what the store has of each partition; `None` if it has nothing of that log. There is an error if the store
+    /// cannot be read, or has not yet executed the erasures up to the position that is given with the partition.
+    fn inventories(&self, partitions: &[(u32, i64)]) -> Vec<Result<Option<Inventory>, SearchError>>;
+
+    /// Reads a few thousand rows at once, in any order. Each group of days gets an equal share.
     ///
     /// # Errors
-    /// The store cannot be read, or it has not yet executed the erasures up to `erasure_position`.
-    fn inventory(&self, partition: u32, erasure_position: i64) -> Result<Option<Inventory>, SearchError>;
+    /// As for [`Self::scan`].
+    fn sample(&self, scan: &Scan<'_>, groups: &[Vec<i64>]) -> Result<Sample, SearchError>;
 
-    /// Calls `take` with pages of rows, until there are no more or it returns `false`.
+    /// Calls `take` with pages of the rows of some days, until there are no more or it returns `false`.
     ///
     /// # Errors
     /// [`SearchError::Unavailable`] makes the search incomplete. Any other error makes it fail.
     fn scan(
         &self,
         scan: &Scan<'_>,
+        days: &[i64],
         take: &mut dyn FnMut(ScanPage) -> Result<bool, SearchError>,
     ) -> Result<(), SearchError>;
 }
@@ -64,29 +71,48 @@ pub struct Day {
 /// A request for rows of one table.
 #[derive(Debug)]
 pub struct Scan<'a> {
-    /// The partition.
-    pub partition: u32,
-    /// The numbers of the days to read.
-    pub days: Vec<i64>,
-    /// Only instances that finished before this position are returned.
-    pub before_position: i64,
-    /// The keys of instances that must not be returned, because the history still has them.
-    pub excluded: Vec<i64>,
+    /// The partitions. There is at least one.
+    pub partitions: Vec<ScannedPartition>,
     /// The scanned table. Each of its rows is returned at most once.
     pub table: usize,
     /// Further tables. A page has all their rows that belong to its instances.
     pub related: Vec<usize>,
-    /// The rows to return. Its tests of `table` apply to the row itself. The store may return more.
-    pub selection: &'a Selection,
     /// The integer columns to sort by, each with whether it ascends. The store may use only the leading ones.
     pub order: &'a [(usize, bool)],
+    /// The number of rows that will probably be enough.
+    pub first_page_rows: usize,
 }
+
+/// The rows of one partition in a [`Scan`].
+#[derive(Debug)]
+pub struct ScannedPartition {
+    /// The partition.
+    pub partition: u32,
+    /// Only instances that finished before this position are returned.
+    pub before_position: i64,
+    /// The keys of instances that must not be returned, because the history still has them.
+    pub excluded: Vec<i64>,
+    /// The rows to return. Its tests of the scanned table apply to the row itself. The store may return more.
+    pub selection: Selection,
+}
+
+/// For each partition that has rows: one chunk for the scanned table, and one for each related table.
+pub type ScannedRows = BTreeMap<u32, Vec<Chunk>>;
 
 /// A part of the result of a [`Scan`].
 #[derive(Debug)]
 pub struct ScanPage {
-    /// One chunk for the scanned table, and one for each related table.
-    pub chunks: Vec<Chunk>,
+    /// The rows.
+    pub chunks: ScannedRows,
     /// The last row's values in the leading columns by which the store has sorted.
     pub sort_key: Vec<i64>,
+}
+
+/// The result of [`ExternalStore::sample`].
+#[derive(Debug)]
+pub struct Sample {
+    /// The rows.
+    pub chunks: ScannedRows,
+    /// For each group of days: whether the sample has all of its rows.
+    pub is_complete: Vec<bool>,
 }

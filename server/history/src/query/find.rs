@@ -12,7 +12,7 @@ use tidemill_search::limits::{SEARCH_COUNT_MAX, SEARCH_PAGE_BYTES_MAX};
 use tidemill_search::{Found, Item, Kind, Page, Query, SearchError, Start, Value};
 
 use super::exact::ExactFilter;
-use super::expired::groups;
+use super::expired::{DAYS_PER_QUERY, Remote, Request, groups, numbers};
 use super::parts::Part;
 use super::pruning::Tier;
 use super::reader::Reader;
@@ -31,6 +31,8 @@ const SCAN_STEPS: i64 = 100_000;
 const SCAN_STEPS_PER_ITEM: i64 = 100;
 /// The maximum number of matches that are sorted after an ordered scan has exceeded its budget.
 const SORTED_COUNT_MAX: u64 = 50_000;
+/// The number of days that one request to an external store counts.
+const SAMPLED_DAYS_MAX: usize = 12 * DAYS_PER_QUERY;
 /// The memory for the items that were found.
 const FOUND_BYTES_MAX: usize = SEARCH_PAGE_BYTES_MAX;
 
@@ -95,8 +97,11 @@ impl Sources {
         for (_, scope, summary) in segments {
             finder.read_segment(scope, summary)?;
         }
-        for Scope { view, selection, .. } in &scopes {
-            finder.read_expired(view, selection)?;
+        let table = pruning::table_of(query.entity);
+        for remote in
+            self.remotes(scopes.iter().filter_map(|it| Some((it.view, it.selection.clone(), table?))))
+        {
+            finder.read_expired(&remote)?;
         }
         finder.finish()
     }
@@ -316,32 +321,49 @@ impl<'q> Finder<'q> {
         Ok(())
     }
 
-    /// Searches the external store. Its days are read like segments: in the order of their best item, and only counted
-    /// once they cannot improve the page.
-    fn read_expired(&mut self, view: &View, selection: &Selection) -> Result<(), SearchError> {
-        let Some(table) = pruning::table_of(self.query.entity) else { return Ok(()) };
-        let (tables, order, mut days) =
-            (self.tables.clone(), self.columns.clone(), view.expired_days(selection));
-        let best = |day: &Day| self.extremes(&day.bounds, true);
-        days.sort_by(|one, other| self.query.compare(&best(one), &best(other)));
-        for days in groups(&days) {
-            let is_read = self.counts()
-                && view.scan_expired(days, (table, &tables), selection, &[], &mut |page| {
-                    merge(self.query, &self.of_block[0], page.reader, &mut self.merged)?;
-                    self.count(page.reader, None)?;
-                    self.count_steps_left -= page.steps;
-                    Ok(self.counts())
-                })?;
-            let days: Vec<&Day> = days.iter().copied().filter(|day| self.may_improve(&day.bounds)).collect();
-            if is_read || days.is_empty() {
-                continue;
+    /// Searches an external store with few requests. A sample of all days counts the matches, and usually has all of them. If
+    /// it does not, the store sorts the days that can still improve the page, in the order of their best item.
+    fn read_expired(&mut self, remote: &Remote<'_>) -> Result<(), SearchError> {
+        let (tables, order) = (self.tables.clone(), self.columns.clone());
+        let mut days: Vec<_> = remote.days().map(|day| (self.extremes(&day.bounds, true), day)).collect();
+        days.sort_by(|one, other| self.query.compare(&one.0, &other.0));
+        let days: Vec<&Day> = days.into_iter().map(|(_, day)| day).collect();
+        let request = |selection, order, first_page_rows| Request {
+            tables: &tables,
+            selection,
+            order,
+            first_page_rows,
+        };
+        for round in numbers(days.iter().copied()).chunks(SAMPLED_DAYS_MAX) {
+            let unread = match self.counts() && !remote.is_late() {
+                false => round.to_vec(),
+                true => {
+                    remote.sample(&request(Selection::EVERYTHING, &[], 0), round, &mut |reader, steps| {
+                        merge(self.query, &self.of_block[0], reader, &mut self.merged)?;
+                        // The size of a sample bounds the work.
+                        self.total += reader
+                            .count(&self.of_block[1], SEARCH_COUNT_MAX.saturating_sub(self.total), &mut {
+                                i64::MAX
+                            })?
+                            .0;
+                        self.count_steps_left -= steps;
+                        Ok(())
+                    })?
+                }
+            };
+            self.has_more |= !unread.is_empty();
+            for group in groups(&unread) {
+                let is_needed = |day: &&Day| group.contains(&day.number) && self.may_improve(&day.bounds);
+                remote.scan(
+                    &request(self.improving(), &order, self.merged.wanted + 1),
+                    &Vec::from_iter(days.iter().copied().filter(is_needed)),
+                    self,
+                    |finder, reader| merge(finder.query, &finder.of_block[0], reader, &mut finder.merged),
+                    |finder, sort_key| {
+                        finder.last().is_none_or(|last| finder.query.compare(sort_key, last).is_le())
+                    },
+                )?;
             }
-            // There are too many matches to count, so the store sorts them, and the scan stops at the end of the page.
-            let narrowed = Selection::All(vec![self.improving(), selection.clone()]);
-            view.scan_expired(&days, (table, &tables), &narrowed, &order, &mut |page| {
-                merge(self.query, &self.of_block[0], page.reader, &mut self.merged)?;
-                Ok(self.last().is_none_or(|last| self.query.compare(&page.sort_key, last).is_le()))
-            })?;
         }
         Ok(())
     }

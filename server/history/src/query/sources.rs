@@ -9,13 +9,12 @@ use tidemill_search::{Aggregates, SearchError, Visibility, add_to};
 
 use super::connections::Target;
 use super::exact::ExactFilter;
-use super::expired::{Expired, groups};
+use super::expired::{Expired, External, Request, groups, numbers};
 use super::parts::{Needed, Part, all_rows, copy_chunk};
 use super::pruning::Tier;
 use super::reader::{Limits, Reader, search_error};
 use super::sql::Sql;
 use crate::archive::{Bounds, Chunk, Segment, Selection, Summary};
-use crate::external::ExternalStore;
 use crate::files::Files;
 use crate::gate::Gate;
 use crate::list_items;
@@ -27,6 +26,8 @@ use crate::tables::{Instance, table_number};
 const STEPS_PER_BLOCK: u64 = 500;
 const STEPS_PER_PAGE: u64 = 50;
 const STEPS_PER_ROW: u64 = 8;
+/// The number of rows in the first page from an external store.
+const FIRST_PAGE_ROWS: usize = 64;
 
 /// The selected partitions.
 pub struct Sources(pub Vec<View>);
@@ -54,7 +55,7 @@ impl View {
         gate: Arc<Gate>,
         tenant: String,
         limits: &Arc<Limits>,
-        external: Option<(Arc<dyn ExternalStore>, u32)>,
+        external: Option<External>,
     ) -> Result<Option<Self>, SearchError> {
         let catalog = gate.read();
         if !catalog.is_open {
@@ -69,7 +70,7 @@ impl View {
             gate: Arc::clone(&gate),
             tenant,
             limits,
-            expired: external.map(|(store, partition)| Expired::new(store, partition, &gate, &catalog)),
+            expired: external.map(|external| Expired::new(external, &gate, &catalog)),
             running,
             pages: gate.recent().pages().cloned().collect(),
             segments,
@@ -189,6 +190,7 @@ impl Sources {
             let mut goes_on = true;
             reader.rows(sql, |row| take(row).inspect(|more| goes_on = *more)).map(|_| goes_on)
         };
+        let mut ended = Vec::new();
         for view in &self.0 {
             if !run(&view.running)? {
                 return Ok(());
@@ -217,15 +219,26 @@ impl Sources {
                 [table] => table,
                 _ => table_number(Instance::TABLE).expect("a table of instances"),
             };
-            let days = view.expired_days(&selection);
-            for days in groups(&days) {
-                if !view.scan_expired(
-                    days,
-                    (table, &tables),
-                    &selection,
-                    &[],
-                    &mut |page| run(page.reader),
-                )? {
+            ended.push((view, selection, table));
+        }
+        let request = Request {
+            tables: &tables,
+            selection: Selection::EVERYTHING,
+            order: &[],
+            first_page_rows: FIRST_PAGE_ROWS,
+        };
+        for remote in self.remotes(ended.into_iter()) {
+            let mut all = numbers(remote.days());
+            all.sort_unstable_by(|one, other| other.cmp(one));
+            for group in groups(&all) {
+                let days: Vec<_> = remote.days().filter(|day| group.contains(&day.number)).collect();
+                let mut continues = true;
+                let take = |continues: &mut bool, reader: &Reader| {
+                    *continues = *continues && run(reader)?;
+                    Ok(())
+                };
+                remote.scan(&request, &days, &mut continues, take, |continues, _| *continues)?;
+                if !continues {
                     return Ok(());
                 }
             }

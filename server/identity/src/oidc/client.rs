@@ -1,5 +1,6 @@
-//! The OAuth 2.0 client of the broker and the CLI: the `oauth2` crate on `ureq`. All requests block.
+//! The OAuth 2.0 client of the broker, sinks and the CLI: the `oauth2` crate on the shared HTTP client. All requests block.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use oauth2::basic::{BasicErrorResponse, BasicTokenIntrospectionResponse, BasicTokenType};
@@ -12,6 +13,7 @@ use oauth2::{
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use thiserror::Error;
+use tidemill_outbound::{BlockingClient, ClientTls, RequestOptions, Routing};
 
 use crate::limits::PROVIDER_DOCUMENT_BYTES_MAX;
 
@@ -100,13 +102,18 @@ impl<E: ErrorResponse> From<RequestTokenError<Self, E>> for OAuthError {
 
 /// An HTTP client that respects the proxy variables and limits the size of responses.
 #[derive(Clone)]
-pub struct HttpClient(ureq::Agent);
+pub struct HttpClient(Arc<BlockingClient>, RequestOptions);
 
 impl HttpClient {
-    /// `redirects_max` must be 0 for OAuth requests, because a redirect would disclose their secrets.
-    pub fn new(tls: &ureq::tls::TlsConfig, timeout: Duration, redirects_max: u32) -> Self {
-        let config = || ureq::Agent::config_builder().tls_config(tls.clone()).timeout_global(Some(timeout));
-        Self(tidemill_proxy::agent(|| config().http_status_as_error(false).max_redirects(redirects_max)))
+    /// Creates a client that follows no redirects, because they would disclose the secrets of OAuth requests.
+    pub fn new(tls: ClientTls, timeout: Duration) -> std::io::Result<Self> {
+        let options = RequestOptions::within(timeout, PROVIDER_DOCUMENT_BYTES_MAX as usize);
+        Ok(Self(Arc::new(BlockingClient::new(Routing::Proxied, tls)?), options))
+    }
+
+    /// The same client, for public documents.
+    pub(super) fn following_redirects(&self) -> Self {
+        Self(Arc::clone(&self.0), RequestOptions { follows_redirects: true, ..self.1.clone() })
     }
 
     /// Fetches a discovery document. Returns it with the issuer's exact name, which may differ by a trailing slash.
@@ -122,18 +129,20 @@ impl HttpClient {
     }
 
     pub(super) fn get(&self, url: &str) -> Result<Vec<u8>, String> {
-        let (status, body) = read(url, self.0.get(url).call())?;
+        let (status, body) = self.send(url, http::Request::get(url).body(Vec::new()))?;
         if status.is_success() { Ok(body) } else { Err(format!("{url} returned {status}")) }
     }
-}
 
-fn read(
-    url: &str,
-    response: Result<http::Response<ureq::Body>, ureq::Error>,
-) -> Result<(http::StatusCode, Vec<u8>), String> {
-    let (header, body) = response.map_err(|error| format!("{url}: {error}"))?.into_parts();
-    let body = body.into_with_config().limit(PROVIDER_DOCUMENT_BYTES_MAX).read_to_vec();
-    Ok((header.status, body.map_err(|error| format!("{url}: {error}"))?))
+    fn send(
+        &self,
+        url: &str,
+        request: http::Result<HttpRequest>,
+    ) -> Result<(http::StatusCode, Vec<u8>), String> {
+        let request = request.map_err(|error| format!("{url}: {error}"))?;
+        let response =
+            self.0.send(request.map(Into::into), &self.1).map_err(|error| format!("{url}: {error}"))?;
+        Ok((response.status, response.body.into()))
+    }
 }
 
 /// `oauth2` accepts only responses that follow the RFCs exactly, and some providers do not. This adapter tolerates any
@@ -143,7 +152,7 @@ impl SyncHttpClient for HttpClient {
 
     fn call(&self, request: HttpRequest) -> Result<HttpResponse, OAuthError> {
         let url = request.uri().to_string();
-        let (status, body) = read(&url, self.0.run(request)).map_err(OAuthError::Unavailable)?;
+        let (status, body) = self.send(&url, Ok(request)).map_err(OAuthError::Unavailable)?;
         let mut fields: serde_json::Map<_, _> = serde_json::from_slice(&body).unwrap_or_default();
         let mut response = HttpResponse::default();
         if !status.is_success() {
@@ -166,6 +175,27 @@ impl SyncHttpClient for HttpClient {
         }
         *response.body_mut() = Value::Object(fields).to_string().into_bytes();
         Ok(response)
+    }
+}
+
+impl HttpClient {
+    /// Requests a token with the client credentials grant. Providers differ in where they expect the credentials, so the
+    /// body is tried if the `Authorization` header is refused.
+    pub fn client_credentials(
+        &self,
+        url: &str,
+        (id, secret): (&str, &str),
+        scope: Option<&str>,
+    ) -> Result<Tokens, OAuthError> {
+        let url = TokenUrl::new(url.to_owned()).map_err(|error| OAuthError::Rejected(error.to_string()))?;
+        let client = Client::<EndpointNotSet>::new(ClientId::new(id.to_owned()));
+        let client = client.set_client_secret(ClientSecret::new(secret.to_owned())).set_token_uri(url);
+        let request = |place: AuthType| {
+            let (client, scope) =
+                (client.clone().set_auth_type(place), scope.map(|it| Scope::new(it.to_owned())));
+            client.exchange_client_credentials().add_scopes(scope).request(self).map_err(OAuthError::from)
+        };
+        request(AuthType::BasicAuth).or_else(|_| request(AuthType::RequestBody)).map(Tokens::from)
     }
 }
 
@@ -231,8 +261,10 @@ impl OAuthClient {
         let form =
             [("token", token), ("token_type_hint", "refresh_token"), ("client_id", self.oauth.client_id())];
         let form = form.into_iter().chain(self.secret.as_deref().map(|secret| ("client_secret", secret)));
+        let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish();
+        let request = http::Request::post(url).header("content-type", "application/x-www-form-urlencoded");
         let (status, _) =
-            read(url, self.http.0.post(url).send_form(form)).map_err(OAuthError::Unavailable)?;
+            self.http.send(url, request.body(body.into_bytes())).map_err(OAuthError::Unavailable)?;
         if status.is_success() {
             Ok(())
         } else {

@@ -5,13 +5,12 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
 use std::time::Duration;
 
-use rustls::crypto::ring::default_provider;
-use rustls::pki_types::CertificateDer;
 use serde::Deserialize;
 use serde_json::Value;
 use thiserror::Error;
 use tidemill_core::background;
 use tidemill_core::time::Clock;
+use tidemill_outbound::{ClientTls, Trust};
 use tokio::sync::watch;
 
 use super::client::{Endpoints, HttpClient};
@@ -157,13 +156,14 @@ impl Provider {
         if let Some(path) = &settings.console.secret {
             read_text(path)?;
         }
-        let tls = tls_config(&settings)?;
+        let http = HttpClient::new(tls_config(&settings)?, FETCH_TIME_MAX)?;
+        let for_keys = http.following_redirects();
         let (key_requests, requests) = sync_channel(1);
         let provider = Arc::new(Self {
             settings,
             keys: RwLock::default(),
             endpoints: RwLock::default(),
-            http: HttpClient::new(&tls, FETCH_TIME_MAX, 0),
+            http,
             calls: Calls::default(),
             key_requests,
             attempts: watch::Sender::new(0),
@@ -171,10 +171,12 @@ impl Provider {
             clock,
         });
         let weak = Arc::downgrade(&provider);
-        background::spawn("identity-keys", move || {
-            refresh_keys(&weak, &HttpClient::new(&tls, FETCH_TIME_MAX, 3), &requests)
-        })?;
+        background::spawn("identity-keys", move || refresh_keys(&weak, &for_keys, &requests))?;
         Ok(provider)
+    }
+
+    pub(crate) fn issuer(&self) -> &str {
+        &self.settings.issuer
     }
 
     pub(super) fn keys(&self) -> Arc<Keys> {
@@ -275,18 +277,10 @@ impl Provider {
     }
 }
 
-fn tls_config(settings: &OidcSettings) -> Result<ureq::tls::TlsConfig, OidcError> {
-    let mut roots: Vec<CertificateDer<'static>> = rustls_native_certs::load_native_certs().certs;
-    if let Some(path) = &settings.authority {
-        let own = certificates(path);
-        roots.extend(own.map_err(|EndpointTlsError { path, message }| OidcError::File { path, message })?);
-    }
-    let roots = roots.iter().map(|root| ureq::tls::Certificate::from_der(root).to_owned());
-    let tls = ureq::tls::TlsConfig::builder()
-        .root_certs(roots.into())
-        .unversioned_rustls_crypto_provider(Arc::new(default_provider()))
-        .build();
-    Ok(tls)
+fn tls_config(settings: &OidcSettings) -> Result<ClientTls, OidcError> {
+    let own = settings.authority.as_deref().map(certificates).transpose();
+    let own = own.map_err(|EndpointTlsError { path, message }| OidcError::File { path, message })?;
+    Ok(ClientTls::trusting(Trust::also(own.unwrap_or_default())))
 }
 
 /// A file with one secret, as people save it.

@@ -78,18 +78,18 @@ fn evaluate_type(
     Err(Failure::new(ErrorType::ExtractValueError, message))
 }
 
-/// Sets the header with the branches that the input mappings have taken.
+/// Sets a header.
 #[cold]
-fn with_branches(headers: Document<'_>, branches: &str) -> Vec<u8> {
-    let others = || headers.entries().filter(|(name, _)| *name != input_branches::HEADER);
+fn with_header(headers: Document<'_>, header: &str, text: &str) -> Vec<u8> {
+    let others = || headers.entries().filter(|(name, _)| *name != header);
     let mut out = Vec::new();
     put_map_header(&mut out, others().count() + 1);
     for (name, value) in others() {
         put_text(&mut out, name);
         out.extend_from_slice(value);
     }
-    put_text(&mut out, input_branches::HEADER);
-    put_text(&mut out, branches);
+    put_text(&mut out, header);
+    put_text(&mut out, text);
     out
 }
 
@@ -106,7 +106,14 @@ pub fn create(
     let with_links = |links| instance.element.task_headers.with(&[(linked_resources::HEADER, links)]);
     let mut headers = properties.links.as_ref().map(with_links);
     if let Some((_, branches)) = context.input_branches.take_if(|(key, _)| *key == instance.key) {
-        headers = Some(with_branches(headers.as_deref().map_or(job.custom_headers, Document), &branches));
+        let current = headers.as_deref().map_or(job.custom_headers, Document);
+        headers = Some(with_header(current, input_branches::HEADER, &branches));
+    }
+    // The connectors of release 0.3 would ignore the nonce, so the job's idempotency key would depend on who runs it.
+    if job_type == input_branches::REST_JOB_TYPE && context.level >= Level::RELEASE_0_4 {
+        let (current, nonce) =
+            (headers.as_deref().map_or(job.custom_headers, Document), context.config.nonce);
+        headers = Some(with_header(current, input_branches::NONCE_HEADER, &format!("{nonce:016x}")));
     }
     let value = JobValue {
         job_type,

@@ -5,7 +5,7 @@
 
 mod properties;
 
-pub use properties::{Authentication, Hmac, HmacAlgorithm, Jwt, Webhook};
+pub use properties::{Authentication, Hmac, HmacAlgorithm, Jwt, Signature, SignatureScheme, Webhook};
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use crate::{Element, ElementIndex, ElementType, EventType, Process, Violation, e
 
 const TYPE_PROPERTY: &str = "inbound.type";
 const WEBHOOK_TYPE: &str = "io.camunda:webhook:1";
+const SLACK_TYPE: &str = "io.camunda:slack-webhook:1";
 
 /// The effect of a request on a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +71,7 @@ impl Declaration {
             let mut all = element.properties.iter().rev();
             all.find(|(key, _)| **key == *name).map(|(_, value)| value.trim())
         };
-        if property(TYPE_PROPERTY)? != WEBHOOK_TYPE {
+        if ![WEBHOOK_TYPE, SLACK_TYPE].contains(&property(TYPE_PROPERTY)?) {
             return None;
         }
         let starts_process = element.scope == ElementIndex::PROCESS;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use tidemill_feel::temporal::parse_days_time;
 use tidemill_feel::{Environment, Evaluator, Expression, NoVariables, Value};
 
-use super::Trigger;
+use super::{SLACK_TYPE, TYPE_PROPERTY, Trigger};
 use crate::PropertyText;
 use crate::limits::{WEBHOOK_CONTEXT_BYTES_MAX, WEBHOOK_PROPERTIES_BYTES_MAX};
 
@@ -17,7 +17,7 @@ const DEFAULT_HMAC_TOLERANCE_MS: i64 = 300_000;
 
 /// The properties that protect a webhook. Any other one with such a name is refused, because ignoring it could leave
 /// the webhook unprotected.
-const SECURITY_PROPERTIES: [&str; 17] = [
+const SECURITY_PROPERTIES: [&str; 18] = [
     "inbound.auth.type",
     "inbound.auth.username",
     "inbound.auth.password",
@@ -28,6 +28,7 @@ const SECURITY_PROPERTIES: [&str; 17] = [
     "inbound.auth.jwt.audience",
     "inbound.auth.jwt.permissionsExpression",
     "inbound.auth.jwt.requiredPermissions",
+    "inbound.hmacScheme",
     "inbound.hmacSecret",
     "inbound.hmacHeader",
     "inbound.hmacAlgorithm",
@@ -47,7 +48,9 @@ pub struct Webhook {
     /// The credentials that a request needs.
     pub authentication: Authentication,
     /// The signature that a request needs.
-    pub hmac: Option<Hmac>,
+    pub signature: Option<Signature>,
+    /// Whether it comes from Camunda's Slack template, whose expressions have further variables.
+    pub is_slack_template: bool,
     /// Responds to a request instead of the process, unless it returns null.
     pub verification: Option<String>,
     /// Selects the requests that reach the process.
@@ -114,9 +117,35 @@ pub struct Jwt {
 
 /// The signature of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Hmac {
+pub struct Signature {
     /// The shared key.
     pub secret: String,
+    /// What is signed, and where the signature is.
+    pub scheme: SignatureScheme,
+    /// How far a signed time may be from the present.
+    pub tolerance_ms: i64,
+}
+
+/// The format of a signature.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SignatureScheme {
+    /// The model describes it.
+    Custom(Hmac),
+    /// GitHub's.
+    GitHub,
+    /// Slack's.
+    Slack,
+    /// That of the Standard Webhooks specification, and of Svix.
+    StandardWebhooks,
+    /// Stripe's.
+    Stripe,
+    /// Twilio's.
+    Twilio,
+}
+
+/// A signature that the model describes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hmac {
     /// The header that contains the signature.
     pub header: String,
     /// The hash function.
@@ -129,8 +158,6 @@ pub struct Hmac {
     pub signs_body: bool,
     /// The header with the time of signing, if that is signed.
     pub timestamp_header: Option<String>,
-    /// How far that time may be from the present.
-    pub tolerance_ms: i64,
 }
 
 /// The hash function of a signature.
@@ -174,7 +201,8 @@ impl Webhook {
                 .filter(|it| *it != "any")
                 .map(str::to_uppercase),
             authentication: reader.authentication(),
-            hmac: reader.hmac(),
+            signature: reader.signature(),
+            is_slack_template: reader.is_slack_template(),
             verification: reader.expression("inbound.verificationExpression"),
             activation_condition: reader
                 .expression("activationCondition")
@@ -407,12 +435,42 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn hmac(&mut self) -> Option<Hmac> {
+    fn is_slack_template(&self) -> bool {
+        self.text(TYPE_PROPERTY) == Some(SLACK_TYPE)
+    }
+
+    fn signature(&mut self) -> Option<Signature> {
+        const SCHEME: &str = "inbound.hmacScheme";
+        if self.is_slack_template() {
+            let secret = self.required("inbound.slackSigningSecret", Self::credential);
+            return Some(Signature {
+                secret,
+                scheme: SignatureScheme::Slack,
+                tolerance_ms: self.tolerance_ms(),
+            });
+        }
+        let state = self.choice("inbound.shouldValidateHmac", &["enabled", "disabled"]);
+        let name = self.choice(SCHEME, &["github", "slack", "standard-webhooks", "stripe", "twilio"]);
+        if name.is_some() && state == Some("disabled") {
+            self.report(SCHEME, "cannot be set while 'inbound.shouldValidateHmac' is disabled");
+        }
+        let scheme = match name {
+            None if state != Some("enabled") => return None,
+            None => SignatureScheme::Custom(self.hmac()),
+            Some("github") => SignatureScheme::GitHub,
+            Some("slack") => SignatureScheme::Slack,
+            Some("stripe") => SignatureScheme::Stripe,
+            Some("twilio") => SignatureScheme::Twilio,
+            Some(_) => SignatureScheme::StandardWebhooks,
+        };
+        let is_timeless = matches!(&scheme, SignatureScheme::Custom(hmac) if hmac.timestamp_header.is_none());
+        let secret = self.required("inbound.hmacSecret", Self::credential);
+        Some(Signature { secret, scheme, tolerance_ms: if is_timeless { 0 } else { self.tolerance_ms() } })
+    }
+
+    fn hmac(&mut self) -> Hmac {
         const SCOPES: &str = "inbound.hmacScopes";
         const ALGORITHM: &str = "inbound.hmacAlgorithm";
-        if self.choice("inbound.shouldValidateHmac", &["enabled", "disabled"]) != Some("enabled") {
-            return None;
-        }
         let scopes: Vec<String> = self.list(SCOPES).iter().map(|scope| scope.to_ascii_uppercase()).collect();
         if !scopes.iter().all(|scope| ["BODY", "URL", "PARAMETERS", "TIMESTAMP"].contains(&scope.as_str())) {
             self.report(SCOPES, "must contain only BODY, URL, PARAMETERS and TIMESTAMP");
@@ -428,16 +486,14 @@ impl<'a> Reader<'a> {
         };
         let timestamp_header =
             has("TIMESTAMP").then(|| self.required("inbound.hmacTimestampHeader", Self::header_name));
-        Some(Hmac {
-            secret: self.required("inbound.hmacSecret", Self::credential),
+        Hmac {
             header: self.required("inbound.hmacHeader", Self::header_name),
             algorithm,
             signs_url: has("URL"),
             signs_parameters: has("PARAMETERS"),
             signs_body: has("BODY") || !has("URL"),
-            tolerance_ms: if timestamp_header.is_some() { self.tolerance_ms() } else { 0 },
             timestamp_header,
-        })
+        }
     }
 
     fn tolerance_ms(&mut self) -> i64 {

@@ -5,7 +5,7 @@
 
 use serde_json::{Map, Value as Json};
 use tidemill_core::limits::{MESSAGE_BYTES_MAX, VARIABLES_BYTES_MAX};
-use tidemill_model::input_branches::HEADER as BRANCHES;
+use tidemill_model::input_branches::{HEADER as BRANCHES, NONCE_HEADER};
 use tidemill_model::secret_inputs::HEADER;
 use tidemill_record::frame::encoded;
 use tidemill_record::message_pack::{put_map_header, put_text};
@@ -38,7 +38,12 @@ impl ResolvedJob {
 #[inline]
 pub(super) fn has_secrets(job: &JobValue<'_>) -> bool {
     job.custom_headers.0.len() > HEADER.len()
-        && job.custom_headers.entries().any(|(name, _)| [HEADER, BRANCHES].contains(&name))
+        && job.custom_headers.entries().any(|(name, _)| is_hidden(name, job))
+}
+
+/// Whether a header is not meant for the job's worker.
+fn is_hidden(name: &str, job: &JobValue<'_>) -> bool {
+    name == HEADER || ([BRANCHES, NONCE_HEADER].contains(&name) && job.worker != CONNECTOR_WORKER)
 }
 
 impl PendingRequests {
@@ -65,6 +70,7 @@ impl PendingRequests {
     pub(crate) fn resolve_batch(&mut self, batch: JobBatch) -> Option<JobBatch> {
         match memchr::memmem::find(&batch.event.value, HEADER_PREFIX) {
             None => Some(batch),
+            Some(_) if !batch.jobs().any(|(_, job)| has_secrets(&job)) => Some(batch),
             Some(_) => self.rebuild_batch(&batch),
         }
     }
@@ -110,8 +116,7 @@ fn message_bytes(job: &JobValue<'_>) -> usize {
 
 fn resolve(secrets: &Secrets, job: &JobValue<'_>, tenant: &str) -> Result<ResolvedJob, String> {
     let is_connector = job.worker == CONNECTOR_WORKER;
-    let is_visible = |name: &str| name != HEADER && (name != BRANCHES || is_connector);
-    let headers = document(job.custom_headers.entries().filter(|(name, _)| is_visible(name)).collect());
+    let headers = document(job.custom_headers.entries().filter(|(name, _)| !is_hidden(name, job)).collect());
     let header = |name| task_headers::text(job.custom_headers, name).unwrap_or_default();
     if is_connector || header(HEADER).is_empty() {
         return Ok(ResolvedJob { headers, variables: job.variables.0.to_vec() });

@@ -4,6 +4,7 @@ mod body;
 mod forwarded;
 mod observer;
 mod own_names;
+mod resource_metadata;
 mod same_site;
 
 use std::collections::HashMap;
@@ -25,6 +26,7 @@ pub(crate) use body::{BodyBudget, buffer_body};
 pub(crate) use forwarded::resolve_proxy;
 pub(crate) use observer::{Observer, observe};
 pub(crate) use own_names::OwnNames;
+pub(crate) use resource_metadata::{ProtectedResource, publish_metadata};
 pub(crate) use same_site::check_site;
 
 /// Limit for the method and URI in the audit log.

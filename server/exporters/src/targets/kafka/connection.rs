@@ -4,8 +4,7 @@ use std::fmt;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Ipv6Addr, TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,14 +12,13 @@ use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::{ApiVersionsRequest, RequestHeader};
 use kafka_protocol::protocol::{Decodable, Encodable};
 use rustls::ClientConnection;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::pki_types::ServerName;
 use tidemill_core::time::Clock;
 
 use super::messages::{Call, is_well_formed};
 use super::sasl::Login;
 use crate::access::Secret;
-use crate::http::{root_certificates, tls_builder};
+use crate::http::{client_tls, trust};
 use crate::limits::{REQUEST_TIMEOUT, RESPONSE_BYTES_MAX};
 
 /// The timeout for connecting to an address, and again for the TLS and SASL handshakes together.
@@ -87,32 +85,18 @@ pub struct Tls {
 
 impl Tls {
     fn session(&self, host: &str) -> Result<ClientConnection, String> {
-        let builder =
-            root_certificates(self.ca_file.as_deref()).and_then(tls_builder).map_err(|failure| failure.0)?;
-        let config = match &self.identity {
-            None => builder.with_no_client_auth(),
-            Some((chain_file, key_file)) => {
-                let chain: Result<Vec<_>, _> =
-                    CertificateDer::pem_slice_iter(chain_file.read()?.as_bytes()).collect();
-                let chain = chain.ok().filter(|chain| !chain.is_empty());
-                let chain = chain.ok_or_else(|| format!("{chain_file} contains no PEM certificate"))?;
-                let key = PrivateKeyDer::from_pem_slice(key_file.read()?.as_bytes())
-                    .map_err(|_| format!("{key_file} contains no unencrypted private key in PEM format"))?;
-                builder
-                    .with_client_auth_cert(chain, key)
-                    .map_err(|error| format!("cannot use cert-file and key-file: {error}"))?
-            }
-        };
+        let tls =
+            client_tls(trust(self.ca_file.as_deref()).map_err(|failure| failure.0)?, self.identity.as_ref())?;
         let name = ServerName::try_from(host.to_owned()).map_err(|error| error.to_string())?;
-        ClientConnection::new(Arc::new(config), name).map_err(|error| error.to_string())
+        ClientConnection::new(tls.config(), name).map_err(|error| error.to_string())
     }
 }
 
 /// Opens authenticated connections to the brokers of one cluster.
 pub struct Connector {
     servers: Vec<Address>,
-    /// The index of the bootstrap server that responded last. It is tried first.
-    preferred: AtomicUsize,
+    /// The bootstrap servers and some brokers from the last metadata. The one that responded last comes first.
+    known: Mutex<Vec<Address>>,
     tls: Option<Tls>,
     login: Option<Login>,
     pub clock: Clock,
@@ -120,17 +104,29 @@ pub struct Connector {
 
 impl Connector {
     pub fn new(servers: Vec<Address>, tls: Option<Tls>, login: Option<Login>, clock: Clock) -> Self {
-        Self { servers, preferred: AtomicUsize::new(0), tls, login, clock }
+        Self { known: Mutex::new(servers.clone()), servers, tls, login, clock }
     }
 
-    /// Sends a request to the first bootstrap server that responds to it.
+    fn known(&self) -> MutexGuard<'_, Vec<Address>> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Remembers the brokers of the cluster, for the time when no bootstrap server is running.
+    pub fn learn(&self, brokers: impl Iterator<Item = Address>) {
+        let brokers: Vec<Address> = brokers.take(BOOTSTRAP_SERVER_COUNT_MAX).collect();
+        let mut known = self.known();
+        known.retain(|address| self.servers.contains(address) || brokers.contains(address));
+        let new: Vec<Address> = brokers.into_iter().filter(|address| !known.contains(address)).collect();
+        known.extend(new);
+    }
+
+    /// Sends a request to the first known server that responds to it.
     pub fn bootstrap<R: Call>(&self, request: &R) -> Result<R::Response, String> {
-        let (first, count) = (self.preferred.load(Ordering::Relaxed), self.servers.len());
-        let mut errors = Vec::new();
-        for index in (first..count).chain(0..first) {
-            match self.connect(&self.servers[index]).and_then(|mut connection| connection.call(request)) {
+        let (servers, mut errors) = (self.known().clone(), Vec::new());
+        for server in servers {
+            match self.connect(&server).and_then(|mut connection| connection.call(request)) {
                 Ok(response) => {
-                    self.preferred.store(index, Ordering::Relaxed);
+                    self.known().sort_by_key(|address| *address != server);
                     return Ok(response);
                 }
                 Err(error) => errors.push(error),
@@ -279,7 +275,7 @@ fn round_trip(stream: &mut (impl Read + Write), frame: &[u8]) -> io::Result<Byte
     let mut length = [0; 4];
     stream.read_exact(&mut length)?;
     let length = u32::from_be_bytes(length);
-    if u64::from(length) > RESPONSE_BYTES_MAX {
+    if length as usize > RESPONSE_BYTES_MAX {
         return Err(invalid_response());
     }
     let mut response = vec![0; length as usize];

@@ -6,9 +6,11 @@
 
 mod connection;
 mod messages;
+mod oauth;
 mod producer;
 mod sasl;
 
+use std::collections::BTreeMap;
 use std::num::{NonZeroU8, NonZeroU16};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,23 +18,30 @@ use std::sync::Arc;
 use kafka_protocol::records::Compression;
 use serde::Deserialize;
 use serde_json::Value;
+use tidemill_core::time::Clock;
 use tidemill_record::ValueType;
 use tidemill_sinks::Failure;
 use tidemill_size::{ByteCount, Size};
 
 use self::connection::{Address, Connector, Tls};
+use self::oauth::{Bearer, TokenSource};
 use self::producer::Producer;
 use self::sasl::{Login, Mechanism};
 use super::Environment;
 use crate::access::{Access, SecretSource};
 use crate::definition::options;
-use crate::documents::{BatchSize, DocumentExporter};
-use crate::exporter::{Context, Exporter, Target};
+use crate::documents::{self, BatchSize, DocumentExporter};
+use crate::exporter::{Context, Exporter, Replay, Target};
+use crate::filter::Filter;
+use crate::http::parse_url;
 
 /// With the keys and the framing, a batch of this size stays below Kafka's default limit of 1 MiB.
 const BATCH_BYTES_DEFAULT: u64 = 768 << 10;
 /// Kafka allows 249 characters. The rest is left for the suffix of a value type.
 const TOPIC_LENGTH_MAX: usize = 200;
+
+const OAUTH_SETTINGS: &str = "OAuth requires sasl-mechanism = \"oauthbearer\", no username or password, and either token, or \
+                              token-url with client-id and client-secret";
 
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -53,6 +62,13 @@ struct Options {
     sasl_mechanism: Option<String>,
     username: Option<String>,
     password: Option<SecretSource>,
+    token: Option<SecretSource>,
+    token_url: Option<String>,
+    client_id: Option<String>,
+    client_secret: Option<SecretSource>,
+    scope: Option<String>,
+    #[serde(default)]
+    sasl_extensions: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Copy, Default, Deserialize)]
@@ -168,9 +184,35 @@ impl Options {
         }
     }
 
-    fn login(&self, access: &Access) -> Result<Option<Login>, String> {
+    fn token_source(&self, access: &Access) -> Result<Option<TokenSource>, String> {
+        Ok(match (&self.token, &self.token_url, &self.client_id, &self.client_secret) {
+            (None, None, None, None) if self.scope.is_none() && self.sasl_extensions.is_empty() => None,
+            (Some(token), None, None, None) if self.scope.is_none() => {
+                Some(TokenSource::Secret(access.secret(token)?))
+            }
+            (None, Some(url), Some(id), Some(secret)) => Some(TokenSource::Provider {
+                url: parse_url(url).map_err(|error| format!("token-{error}"))?.into(),
+                client_id: id.clone(),
+                client_secret: access.secret(secret)?,
+                scope: self.scope.clone(),
+                ca_file: self.ca_file.as_deref().map(|path| access.path(path)).transpose()?,
+            }),
+            _ => return Err(OAUTH_SETTINGS.to_owned()),
+        })
+    }
+
+    fn login(&self, access: &Access, clock: &Clock) -> Result<Option<Login>, String> {
+        let is_oauth =
+            self.sasl_mechanism.as_ref().is_some_and(|name| name.eq_ignore_ascii_case("oauthbearer"));
+        match self.token_source(access)? {
+            Some(source) if is_oauth && self.username.is_none() && self.password.is_none() => {
+                return Ok(Some(Login::Bearer(Bearer::new(source, &self.sasl_extensions, clock.clone())?)));
+            }
+            None if !is_oauth => {}
+            _ => return Err(OAUTH_SETTINGS.to_owned()),
+        }
         match (&self.sasl_mechanism, &self.username, &self.password) {
-            (Some(mechanism), Some(username), Some(password)) => Ok(Some(Login {
+            (Some(mechanism), Some(username), Some(password)) => Ok(Some(Login::Password {
                 mechanism: Mechanism::parse(mechanism)?,
                 username: username.clone(),
                 password: access.secret(password)?,
@@ -190,7 +232,12 @@ pub fn build(
     let options: Options = options(settings)?;
     let servers = Address::parse_list(&options.url)?;
     Ok(Arc::new(Kafka(Arc::new(Settings {
-        connector: Connector::new(servers, options.tls(access)?, options.login(access)?, clock.clone()),
+        connector: Connector::new(
+            servers,
+            options.tls(access)?,
+            options.login(access, clock)?,
+            clock.clone(),
+        ),
         topics: options.topics()?,
         new_topics: options.new_topics()?,
         compression: match options.compression {
@@ -203,8 +250,13 @@ pub fn build(
 }
 
 impl Target for Kafka {
-    fn test(&self) -> Result<String, Failure> {
-        producer::test(&self.0).map_err(Failure)
+    fn test(&self, filter: &Filter) -> Result<String, Failure> {
+        producer::test(&self.0, filter.clone().value_types_or([ValueType::ProcessInstance].into_iter()))
+            .map_err(Failure)
+    }
+
+    fn replay(&self, replay: Replay<'_>) -> Result<(), Failure> {
+        documents::replay(Producer::new(Arc::clone(&self.0), replay.partition), replay)
     }
 
     fn open(&self, context: Context) -> Result<Box<dyn Exporter>, Failure> {

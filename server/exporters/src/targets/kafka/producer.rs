@@ -18,11 +18,13 @@ use kafka_protocol::messages::{
     BrokerId, CreateTopicsRequest, MetadataRequest, MetadataResponse, ProduceRequest, TopicName,
 };
 use kafka_protocol::records::{self, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType};
+use tidemill_record::ValueType;
 use tidemill_sinks::Failure;
 
+use super::Settings;
 use super::connection::{Address, Connection};
-use super::{Settings, Topics};
-use crate::documents::{Document, Rejection, WriteError, Writer};
+use crate::documents::{Document, Writer};
+use crate::rejections::{Rejection, WriteError};
 
 /// How long Kafka may wait for its replicas or its controller. It is shorter than the timeout of a request.
 const SERVER_TIMEOUT_MS: i32 = 20_000;
@@ -96,12 +98,16 @@ fn metadata(settings: &Settings, topics: &[&str]) -> Result<MetadataResponse, Er
     let topics = topics.iter().map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(name))));
     let request =
         MetadataRequest::default().with_topics(Some(topics.collect())).with_allow_auto_topic_creation(false);
-    settings.connector.bootstrap(&request).map_err(|error| {
+    let metadata = settings.connector.bootstrap(&request).map_err(|error| {
         // A listener that requires SASL closes the connection at the first request without it.
         let may_need_login =
             !settings.connector.has_login() && error.ends_with("the server closed the connection");
         Error::Unavailable(if may_need_login { format!("{error} (it may require SASL)") } else { error })
-    })
+    })?;
+    settings
+        .connector
+        .learn(metadata.brokers.iter().filter_map(|broker| broker_address(&metadata, broker.node_id)));
+    Ok(metadata)
 }
 
 fn broker_address(metadata: &MetadataResponse, id: BrokerId) -> Option<Address> {
@@ -128,14 +134,48 @@ fn find_topic<'a>(
     }
 }
 
-/// Connects to each broker at its advertised address, which may differ from the bootstrap servers. Nothing is written.
-pub fn test(settings: &Settings) -> Result<String, String> {
-    let topic = match &settings.topics {
-        Topics::Single(name) => Some(name.as_str()),
-        Topics::ByType(_) => None,
-    };
-    let metadata = metadata(settings, topic.as_slice()).map_err(Error::into_message)?;
-    topic.map(|name| find_topic(settings, &metadata, name)).transpose().map_err(Error::into_message)?;
+fn create_topics(
+    settings: &Settings,
+    metadata: &MetadataResponse,
+    names: &[&str],
+    is_dry_run: bool,
+) -> Result<(), Error> {
+    let new = settings.new_topics.expect("otherwise, a missing topic is an error");
+    let topics = names.iter().map(|name| {
+        CreatableTopic::default()
+            .with_name(topic_name(name))
+            .with_num_partitions(new.partitions)
+            .with_replication_factor(new.replication_factor)
+    });
+    let request = CreateTopicsRequest::default()
+        .with_topics(topics.collect())
+        .with_timeout_ms(SERVER_TIMEOUT_MS)
+        .with_validate_only(is_dry_run);
+    let controller = broker_address(metadata, metadata.controller_id)
+        .ok_or_else(|| Error::Transient("the Kafka cluster has no controller".to_owned()))?;
+    let response =
+        settings.connector.connect(&controller).and_then(|mut connection| connection.call(&request));
+    for topic in response.map_err(Error::Transient)?.topics {
+        // The sink of another partition may have created it first.
+        if topic.error_code != ResponseError::TopicAlreadyExists.code() {
+            Error::check(topic.error_code, || format!("create the topic {}", topic.name.as_str()))?;
+        }
+    }
+    Ok(())
+}
+
+/// Connects to each broker at its advertised address, which may differ from the bootstrap servers, and checks that the
+/// topics for these types exist or can be created. Nothing is written.
+pub fn test(settings: &Settings, value_types: &[ValueType]) -> Result<String, String> {
+    let names: BTreeSet<String> =
+        value_types.iter().map(|value_type| settings.topics.name(*value_type)).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let (metadata, mut missing) = (metadata(settings, &names).map_err(Error::into_message)?, Vec::new());
+    for name in names {
+        missing.extend(
+            find_topic(settings, &metadata, name).map_err(Error::into_message)?.is_none().then_some(name),
+        );
+    }
     let mut brokers = Vec::new();
     for address in metadata.brokers.iter().filter_map(|broker| broker_address(&metadata, broker.node_id)) {
         settings
@@ -146,6 +186,9 @@ pub fn test(settings: &Settings) -> Result<String, String> {
     }
     if brokers.is_empty() {
         return Err("the Kafka cluster has no active broker".to_owned());
+    }
+    if !missing.is_empty() {
+        create_topics(settings, &metadata, &missing, true).map_err(Error::into_message)?;
     }
     Ok(format!("connected to Kafka at {}", brokers.join(", ")))
 }
@@ -219,31 +262,8 @@ impl Producer {
         if missing.is_empty() {
             return Ok(());
         }
-        self.create_topics(&metadata, &missing)?;
+        create_topics(&self.settings, &metadata, &missing, false)?;
         Err(Error::Transient(format!("the new topic {} is not available yet", missing[0])))
-    }
-
-    fn create_topics(&self, metadata: &MetadataResponse, names: &[&str]) -> Result<(), Error> {
-        let settings = self.settings.new_topics.expect("otherwise, a missing topic is an error");
-        let topics = names.iter().map(|name| {
-            CreatableTopic::default()
-                .with_name(topic_name(name))
-                .with_num_partitions(settings.partitions)
-                .with_replication_factor(settings.replication_factor)
-        });
-        let request =
-            CreateTopicsRequest::default().with_topics(topics.collect()).with_timeout_ms(SERVER_TIMEOUT_MS);
-        let controller = broker_address(metadata, metadata.controller_id)
-            .ok_or_else(|| Error::Transient("the Kafka cluster has no controller".to_owned()))?;
-        let response =
-            self.settings.connector.connect(&controller).and_then(|mut connection| connection.call(&request));
-        for topic in response.map_err(Error::Transient)?.topics {
-            // The sink of another partition may have created it first.
-            if topic.error_code != ResponseError::TopicAlreadyExists.code() {
-                Error::check(topic.error_code, || format!("create the topic {}", topic.name.as_str()))?;
-            }
-        }
-        Ok(())
     }
 
     /// Encodes a record batch. As with the community exporter, the timestamp of a message is the time when it is sent.

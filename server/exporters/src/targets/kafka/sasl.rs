@@ -1,4 +1,4 @@
-//! SASL authentication with PLAIN (RFC 4616) and SCRAM (RFC 5802).
+//! SASL authentication with PLAIN (RFC 4616), SCRAM (RFC 5802) and OAUTHBEARER (RFC 7628).
 //!
 //! Kafka uses names and passwords as they are, without the normalization that the RFCs specify. So does this module.
 
@@ -13,6 +13,7 @@ use ring::rand::SystemRandom;
 use ring::{digest, hmac, pbkdf2};
 
 use super::connection::Connection;
+use super::oauth::Bearer;
 use crate::access::Secret;
 
 /// A lower count would weaken the password's protection, and a much higher one would block the sink.
@@ -33,34 +34,45 @@ impl Mechanism {
             .into_iter()
             .find(|(known, _)| known.eq_ignore_ascii_case(name))
             .map(|(name, scram)| Self { name, scram })
-            .ok_or_else(|| "sasl-mechanism must be plain, scram-sha-256 or scram-sha-512".to_owned())
+            .ok_or_else(|| {
+                "sasl-mechanism must be plain, scram-sha-256, scram-sha-512 or oauthbearer".to_owned()
+            })
     }
 }
 
 /// The credentials of a sink.
-pub struct Login {
-    pub mechanism: Mechanism,
-    pub username: String,
-    pub password: Secret,
+pub enum Login {
+    Password { mechanism: Mechanism, username: String, password: Secret },
+    Bearer(Bearer),
+}
+
+fn handshake(connection: &mut Connection, mechanism: &'static str) -> Result<(), String> {
+    let response = connection.exchange(&SaslHandshakeRequest::default().with_mechanism(mechanism.into()))?;
+    let error = ResponseError::try_from_code(response.error_code);
+    error.map_or(Ok(()), |error| Err(format!("the listener does not accept SASL with {mechanism} ({error})")))
+}
+
+/// Returns the server's message. An error leaves it out, because it could quote the credentials.
+fn exchange(connection: &mut Connection, message: String, credentials: &str) -> Result<String, String> {
+    let response =
+        connection.exchange(&SaslAuthenticateRequest::default().with_auth_bytes(message.into()))?;
+    match ResponseError::try_from_code(response.error_code) {
+        Some(error) => Err(format!("the server rejected {credentials} ({error})")),
+        None => Ok(String::from_utf8_lossy(&response.auth_bytes).into_owned()),
+    }
 }
 
 impl Login {
-    /// Errors leave out the server's message, which could quote the credentials.
     pub fn authenticate(&self, connection: &mut Connection) -> Result<(), String> {
-        let (Mechanism { name, scram }, username, password) =
-            (self.mechanism, &self.username, self.password.read()?);
-        let handshake = connection.exchange(&SaslHandshakeRequest::default().with_mechanism(name.into()))?;
-        if let Some(error) = ResponseError::try_from_code(handshake.error_code) {
-            return Err(format!("the listener does not accept SASL with {name} ({error})"));
-        }
-        let mut send = |message: String| {
-            let response =
-                connection.exchange(&SaslAuthenticateRequest::default().with_auth_bytes(message.into()))?;
-            match ResponseError::try_from_code(response.error_code) {
-                Some(error) => Err(format!("the server rejected the credentials of '{username}' ({error})")),
-                None => Ok(String::from_utf8_lossy(&response.auth_bytes).into_owned()),
+        let (Mechanism { name, scram }, username, password) = match self {
+            Self::Password { mechanism, username, password } => (*mechanism, username, password.read()?),
+            Self::Bearer(bearer) => {
+                handshake(connection, "OAUTHBEARER")?;
+                return bearer.authenticate(|message| exchange(connection, message, "the access token"));
             }
         };
+        handshake(connection, name)?;
+        let mut send = |message| exchange(connection, message, &format!("the credentials of '{username}'"));
         let Some(scram) = scram else { return send(format!("\0{username}\0{password}")).map(drop) };
         let nonce =
             ring::rand::generate::<[u8; 24]>(&SystemRandom::new()).map_err(|_| "cannot generate a nonce")?;

@@ -2,11 +2,14 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use serde_json::Value;
+use tidemill_objects::AwsSigner;
+use tidemill_outbound::HttpResponse;
 use tidemill_sinks::Failure;
 
 use crate::access::Secret;
-use crate::http::{Client, Endpoint, Response};
+use crate::http::{Client, Endpoint};
 
 /// The maximum length of a server's explanation in a message, in characters.
 const EXPLANATION_LENGTH_MAX: usize = 400;
@@ -16,6 +19,24 @@ pub enum Credentials {
     None,
     Basic { username: String, password: Secret },
     ApiKey(Secret),
+    Aws(Aws),
+}
+
+/// The settings for AWS Signature Version 4.
+#[derive(Clone)]
+pub struct Aws {
+    pub region: String,
+    /// The access key ID, its secret and a session token; `None` for the broker's own credentials.
+    pub keys: Option<(Secret, Secret, Option<Secret>)>,
+}
+
+impl Aws {
+    fn signer(&self) -> Result<AwsSigner, String> {
+        let read = |(id, key, token): &(Secret, Secret, Option<Secret>)| {
+            Ok::<_, String>((id.read()?, key.read()?, token.as_ref().map(Secret::read).transpose()?))
+        };
+        AwsSigner::new(self.keys.as_ref().map(read).transpose()?)
+    }
 }
 
 impl Credentials {
@@ -38,7 +59,7 @@ impl Credentials {
 
     fn header(&self) -> Result<Option<String>, String> {
         Ok(match self {
-            Self::None => None,
+            Self::None | Self::Aws(_) => None,
             Self::Basic { username, password } => {
                 Some(format!("Basic {}", STANDARD.encode(format!("{username}:{}", password.read()?))))
             }
@@ -55,12 +76,17 @@ impl Credentials {
 pub struct Api {
     client: Client,
     authorization: Option<String>,
+    aws: Option<(Aws, AwsSigner)>,
 }
 
 impl Api {
     /// Reads the secrets. The connection is opened by the first request.
     pub fn connect(endpoint: &Endpoint, credentials: &Credentials) -> Result<Self, Failure> {
-        Ok(Self { client: endpoint.client()?, authorization: credentials.header().map_err(Failure)? })
+        let aws = match credentials {
+            Credentials::Aws(aws) => Some((aws.clone(), aws.signer().map_err(Failure)?)),
+            _ => None,
+        };
+        Ok(Self { client: endpoint.client()?, authorization: credentials.header().map_err(Failure)?, aws })
     }
 
     /// The scheme, host and port.
@@ -69,11 +95,25 @@ impl Api {
     }
 
     /// Sends a request with a body of the given media type, and returns the response regardless of its status.
-    pub fn send(&self, method: &str, path: &str, body: Option<(&str, &str)>) -> Result<Response, Failure> {
+    pub fn send(
+        &self,
+        method: &str,
+        path: &str,
+        body: Option<(&str, String)>,
+    ) -> Result<HttpResponse, Failure> {
         let mut headers = vec![("accept", "application/json")];
-        headers.extend(body.map(|(media_type, _)| ("content-type", media_type)));
+        headers.extend(body.as_ref().map(|(media_type, _)| ("content-type", *media_type)));
         headers.extend(self.authorization.as_deref().map(|value| ("authorization", value)));
-        self.client.send(method, path, &headers, body.map_or("", |(_, text)| text).as_bytes())
+        let request = self.client.request(
+            method,
+            path,
+            &headers,
+            body.map_or_else(Bytes::new, |(_, text)| text.into()),
+        )?;
+        self.client.send(match &self.aws {
+            Some((aws, signer)) => signer.sign(request, "es", &aws.region).map_err(Failure)?,
+            None => request,
+        })
     }
 
     /// Sends a request that contains no records, and returns the body of a successful response.
@@ -89,9 +129,8 @@ impl Api {
         path: &str,
         body: Option<&Value>,
     ) -> Result<Option<Value>, Failure> {
-        let body = body.map(Value::to_string);
-        let response = self.send(method, path, body.as_deref().map(|text| ("application/json", text)))?;
-        match response.status {
+        let response = self.send(method, path, body.map(|json| ("application/json", json.to_string())))?;
+        match response.status.as_u16() {
             200..300 => serde_json::from_slice(&response.body).map(Some).map_err(|_| self.unexpected(path)),
             status if tolerated.contains(&status) => Ok(None),
             status => Err(self.failure(path, &response, status != 401)),
@@ -99,7 +138,7 @@ impl Api {
     }
 
     /// Describes an error response. The server's explanation may quote the request, so it is included only on demand.
-    pub fn failure(&self, path: &str, response: &Response, explains: bool) -> Failure {
+    pub fn failure(&self, path: &str, response: &HttpResponse, explains: bool) -> Failure {
         let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
         let mut text = format!("{} for {}", self.client.failure(response), without_query(path));
         let cause = describe(&body["error"], explains);

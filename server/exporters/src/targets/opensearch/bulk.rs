@@ -7,13 +7,15 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::Value;
-use tidemill_record::{RecordHeader, ValueType};
+use tidemill_record::ValueType;
 use tidemill_sinks::Failure;
 
 use super::api::{Api, describe};
 use super::mappings;
 use super::templates::{Indices, Templates};
-use crate::documents::{Document, Rejection, WriteError, Writer};
+use crate::documents::{Document, Header, Writer};
+use crate::http::excerpt;
+use crate::rejections::{Rejection, WriteError};
 
 /// The filter reduces the response to the status and the error of each item.
 const PATH: &str = "/_bulk?filter_path=items.*.status,items.*.error";
@@ -109,7 +111,7 @@ impl BulkWriter {
         let (mut names, partition) = (BTreeMap::new(), self.partition);
         for Document { header, json } in documents {
             let (key, position) = ((header.value_type, header.timestamp.div_euclid(DAY_MS)), header.position);
-            let index = names.entry(key).or_insert_with(|| self.indices.index(header));
+            let index = names.entry(key).or_insert_with(|| self.indices.index(*header));
             writeln!(
                 body,
                 r#"{{"index":{{"_index":"{index}","_id":"{partition}-{position}","routing":"{partition}"}}}}"#
@@ -117,10 +119,10 @@ impl BulkWriter {
             .and_then(|()| writeln!(body, "{json}"))
             .expect("a string has no limit");
         }
-        let response = self.api.send("POST", PATH, Some(("application/x-ndjson", &body)))?;
-        match response.status {
+        let response = self.api.send("POST", PATH, Some(("application/x-ndjson", body)))?;
+        match response.status.as_u16() {
             200 => {}
-            413 => return Err(WriteError::Rejected(response.excerpt())),
+            413 => return Err(WriteError::Rejected(excerpt(&response))),
             // An invalid document fails only its own item, so even status 400 is not caused by a document here.
             status => return Err(self.api.failure(PATH, &response, status == 403).into()),
         }
@@ -132,14 +134,14 @@ impl BulkWriter {
         }
     }
 
-    fn item_failure(&self, header: &RecordHeader, result: &ItemResult) -> Failure {
+    fn item_failure(&self, header: Header, result: &ItemResult) -> Failure {
         let (origin, index) = (self.api.origin(), self.indices.index(header));
         Failure(format!("{origin} cannot write to the index {index}: {}", result.describe()))
     }
 
     /// Adds the fields that an index lacks because it was created before an upgrade. If the mappings conflict, the index
     /// is left unchanged and rejects the document again.
-    fn extend_mapping(&self, header: &RecordHeader) -> Result<(), Failure> {
+    fn extend_mapping(&self, header: Header) -> Result<(), Failure> {
         let path = format!("/{}/_mapping", self.indices.index(header));
         self.api.call_unless(&[400], "PUT", &path, Some(&mappings::of_value(header.value_type))).map(drop)
     }
@@ -172,7 +174,7 @@ impl Writer for BulkWriter {
                     Outcome::Blocked => return Err(self.item_failure(header, &result).into()),
                 }
             }
-            outdated.values().try_for_each(|header| self.extend_mapping(header))?;
+            outdated.values().try_for_each(|header| self.extend_mapping(*header))?;
             match transient {
                 Some(failure) => std::thread::sleep(*delays.next().ok_or(failure)?),
                 // Every index has now responded, so all outdated mappings have been found.

@@ -19,15 +19,16 @@ use tidemill_record::ValueType;
 use tidemill_sinks::Failure;
 use tidemill_size::{ByteCount, Size};
 
-use self::api::{Api, Credentials};
+use self::api::{Api, Aws, Credentials};
 use self::bulk::BulkWriter;
 use self::retention::Retention;
 use self::templates::{Indices, Templates};
 use super::Environment;
-use crate::access::SecretSource;
+use crate::access::{Access, SecretSource};
 use crate::definition::options;
-use crate::documents::{BatchSize, DocumentExporter};
-use crate::exporter::{Context, Exporter, Target};
+use crate::documents::{self, BatchSize, DocumentExporter};
+use crate::exporter::{Context, Exporter, Replay, Target};
+use crate::filter::Filter;
 use crate::http::Endpoint;
 
 /// The largest value of `batch-records`. It keeps the response small enough to read, even if every item fails.
@@ -58,6 +59,10 @@ struct Options {
     username: Option<String>,
     password: Option<SecretSource>,
     api_key: Option<SecretSource>,
+    aws_region: Option<String>,
+    aws_access_key_id: Option<SecretSource>,
+    aws_secret_access_key: Option<SecretSource>,
+    aws_session_token: Option<SecretSource>,
     prefix: Option<String>,
     shards: Option<NonZeroU16>,
     #[serde(default)]
@@ -67,6 +72,36 @@ struct Options {
     retention_policy: Option<String>,
     batch_records: Option<usize>,
     batch_bytes: Option<ByteCount>,
+}
+
+impl Options {
+    fn credentials(&self, access: &Access) -> Result<Credentials, String> {
+        let secret = |source: &Option<SecretSource>| access.optional_secret(source.as_ref());
+        let others =
+            Credentials::new(self.username.clone(), secret(&self.password)?, secret(&self.api_key)?)?;
+        let keys = match (
+            secret(&self.aws_access_key_id)?,
+            secret(&self.aws_secret_access_key)?,
+            secret(&self.aws_session_token)?,
+        ) {
+            (Some(id), Some(key), token) => Some((id, key, token)),
+            (None, None, None) => None,
+            _ => return Err("aws-access-key-id and aws-secret-access-key must be set together".to_owned()),
+        };
+        let Some(region) = self.aws_region.clone() else {
+            return keys.map_or(Ok(others), |_| Err("aws-access-key-id requires aws-region".to_owned()));
+        };
+        check_name("aws-region", &region, "-")?;
+        if !matches!(others, Credentials::None) {
+            return Err("aws-region cannot be combined with username, password or api-key".to_owned());
+        }
+        if keys.is_none() && access.allowed.is_some() {
+            return Err("a sink that is added through the API cannot use the broker's AWS credentials; set aws-access-key-id \
+                        and aws-secret-access-key, or define the sink in the configuration file"
+                .to_owned());
+        }
+        Ok(Credentials::Aws(Aws { region, keys }))
+    }
 }
 
 struct SearchCluster {
@@ -89,6 +124,7 @@ pub fn build_elasticsearch(settings: Value, environment: &Environment) -> Result
 
 fn build(product: Product, options: Options, environment: &Environment) -> Result<Arc<dyn Target>, String> {
     let access = &environment.access;
+    let credentials = options.credentials(access)?;
     let prefix = options.prefix.unwrap_or_else(|| "zeebe-record".to_owned());
     // With an underscore, the pattern `PREFIX_*` could match the indices of another prefix.
     check_name("prefix", &prefix, "-.")?;
@@ -118,11 +154,7 @@ fn build(product: Product, options: Options, environment: &Environment) -> Resul
     Ok(Arc::new(SearchCluster {
         product,
         endpoint: Endpoint::new(&options.url, options.ca_file.as_deref(), access)?,
-        credentials: Credentials::new(
-            options.username,
-            access.optional_secret(options.password.as_ref())?,
-            access.optional_secret(options.api_key.as_ref())?,
-        )?,
+        credentials,
         templates: creates_templates
             .then(|| Arc::new(Templates::new(indices.clone(), retention, environment.clock.clone()))),
         indices,
@@ -146,7 +178,7 @@ fn check_name(setting: &str, name: &str, punctuation: &str) -> Result<(), String
 }
 
 impl Target for SearchCluster {
-    fn test(&self) -> Result<String, Failure> {
+    fn test(&self, _filter: &Filter) -> Result<String, Failure> {
         let api = Api::connect(&self.endpoint, &self.credentials)?;
         let (version, origin) = (&api.call("GET", "/", None)?["version"], api.origin());
         let Some(number) = version["number"].as_str() else {
@@ -161,21 +193,32 @@ impl Target for SearchCluster {
             return Err(Failure(format!("{origin} is Elasticsearch; use the type elasticsearch")));
         }
         if let Some(templates) = &self.templates {
-            templates.installed(&api)?;
+            templates.test(&api)?;
         }
         let product = if self.product == Product::OpenSearch { "OpenSearch" } else { "Elasticsearch" };
         Ok(format!("connected to {product} {number} at {origin}"))
     }
 
     fn open(&self, mut context: Context) -> Result<Box<dyn Exporter>, Failure> {
+        let writer = self.writer(context.partition, &mut context.filter)?;
+        DocumentExporter::open(context, writer, self.size)
+    }
+
+    fn replay(&self, mut replay: Replay<'_>) -> Result<(), Failure> {
+        documents::replay(self.writer(replay.partition, &mut replay.filter)?, replay)
+    }
+}
+
+impl SearchCluster {
+    /// Restricts the filter to the default types, unless it names some.
+    fn writer(&self, partition: u32, filter: &mut Filter) -> Result<BulkWriter, Failure> {
         let defaults = mappings::value_types().filter(|value_type| !EXCLUDED_BY_DEFAULT.contains(value_type));
-        let writer = BulkWriter {
+        Ok(BulkWriter {
             api: Api::connect(&self.endpoint, &self.credentials)?,
             indices: self.indices.clone(),
             templates: self.templates.clone(),
-            value_types: context.filter.value_types_or(defaults).to_vec(),
-            partition: context.partition,
-        };
-        DocumentExporter::open(context, writer, self.size)
+            value_types: filter.value_types_or(defaults).to_vec(),
+            partition,
+        })
     }
 }

@@ -32,6 +32,14 @@ impl Retention {
         (self.product == Product::Elasticsearch).then_some(self.policy.as_str())
     }
 
+    /// A cluster without the plugin or the permission responds with 400 or 403.
+    pub fn test(&self, api: &Api) -> Result<(), Failure> {
+        let base =
+            if self.product == Product::OpenSearch { "/_plugins/_ism/policies" } else { "/_ilm/policy" };
+        let response = api.call_unless(&[404], "GET", &format!("{base}/{}", self.policy), None);
+        response.map(drop).map_err(|failure| Failure(format!("retention cannot be applied: {failure}")))
+    }
+
     /// Creates or updates the policy, and applies it to the existing indices with the prefix.
     pub fn install(&self, api: &Api, prefix: &str) -> Result<(), Failure> {
         let pattern = format!("{prefix}_*");

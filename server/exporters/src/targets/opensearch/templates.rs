@@ -6,12 +6,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde_json::{Value, json};
 use tidemill_core::time::Clock;
-use tidemill_record::{RECORD_FORMAT_VERSION, RecordHeader, ValueType};
+use tidemill_record::{RECORD_FORMAT_VERSION, ValueType};
 use tidemill_sinks::Failure;
 
 use super::api::Api;
 use super::mappings;
 use super::retention::Retention;
+use crate::documents::Header;
 
 /// A write checks that the templates still exist if the last check is older than this, in nanoseconds.
 const CHECK_INTERVAL_NS: u64 = 1_000_000_000;
@@ -31,9 +32,14 @@ fn type_name(value_type: ValueType) -> String {
 
 impl Indices {
     /// The name of the index for a record, such as `zeebe-record_process-instance_8.6.0_2024-07-02`.
-    pub fn index(&self, header: &RecordHeader) -> String {
+    pub fn index(&self, header: Header) -> String {
         let time = jiff::Timestamp::from_millisecond(header.timestamp).unwrap_or(jiff::Timestamp::MAX);
         format!("{}_{}", self.template_name(header.value_type), time.strftime("%Y-%m-%d"))
+    }
+
+    /// Other exporters have a component template with the name of the prefix, whose fields differ.
+    fn component_name(&self) -> String {
+        format!("{}_tidemill_{RECORD_FORMAT_VERSION}", self.prefix)
     }
 
     fn template_name(&self, value_type: ValueType) -> String {
@@ -59,8 +65,14 @@ impl Templates {
         self.checked_ns.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Checks that the cluster supports the retention policy, and lets the sink read templates. It changes nothing.
+    pub fn test(&self, api: &Api) -> Result<(), Failure> {
+        self.retention.iter().try_for_each(|retention| retention.test(api))?;
+        self.installed(api).map(drop)
+    }
+
     /// The names of the cluster's index templates that have the sink's prefix.
-    pub fn installed(&self, api: &Api) -> Result<BTreeSet<String>, Failure> {
+    fn installed(&self, api: &Api) -> Result<BTreeSet<String>, Failure> {
         let path = format!("/_index_template/{}_*?filter_path=index_templates.name", self.indices.prefix);
         let response = api.call_unless(&[404], "GET", &path, None)?.unwrap_or_default();
         let templates = response["index_templates"].as_array().into_iter().flatten();
@@ -96,7 +108,11 @@ impl Templates {
             if let Some(retention) = &self.retention {
                 retention.install(api, prefix)?;
             }
-            put(api, &format!("/_component_template/{prefix}"), &self.component_template())?;
+            put(
+                api,
+                &format!("/_component_template/{}", self.indices.component_name()),
+                &self.component_template(),
+            )?;
             for (name, value_type) in missing {
                 put(api, &format!("/_index_template/{name}"), &self.index_template(value_type))?;
             }
@@ -127,7 +143,7 @@ impl Templates {
         let alias = format!("{prefix}-{}", type_name(value_type));
         json!({
             "index_patterns": [format!("{}_*", self.indices.template_name(value_type))],
-            "composed_of": [prefix],
+            "composed_of": [self.indices.component_name()],
             "priority": 20,
             "version": 1,
             "template": { "settings": settings, "aliases": { alias: {} }, "mappings": mappings::of_value(value_type) },

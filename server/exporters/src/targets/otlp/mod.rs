@@ -27,7 +27,8 @@ use super::Environment;
 use crate::access::SecretSource;
 use crate::definition::options;
 use crate::documents::BatchSize;
-use crate::exporter::{Context, Exporter, Target};
+use crate::exporter::{Context, Exporter, Replay, Target};
+use crate::filter::Filter;
 use crate::http::Endpoint;
 use crate::pipeline::Pipeline;
 
@@ -94,8 +95,12 @@ impl Otlp {
 }
 
 impl Target for Otlp {
-    fn test(&self) -> Result<String, Failure> {
+    fn test(&self, _filter: &Filter) -> Result<String, Failure> {
         self.receiver.connect()?.test()
+    }
+
+    fn replay(&self, replay: Replay<'_>) -> Result<(), Failure> {
+        writer::replay(&self.receiver.connect()?, replay)
     }
 
     fn open(&self, context: Context) -> Result<Box<dyn Exporter>, Failure> {

@@ -1,21 +1,22 @@
 //! Posts export requests, and interprets the responses as OTLP/HTTP defines them
 //! (<https://opentelemetry.io/docs/specs/otlp/#otlphttp>).
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use bytes::Bytes;
 use flate2::write::GzEncoder;
+use http::{HeaderName, HeaderValue};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use prost::Message;
 use serde::Deserialize;
 use tidemill_core::time::Clock;
+use tidemill_outbound::HttpResponse;
 use tidemill_sinks::Failure;
-use ureq::http::{HeaderName, HeaderValue};
 
 use crate::access::{Secret, SecretSource};
-use crate::http::{Client, Endpoint, Response};
+use crate::http::{Client, Endpoint, excerpt, retry_at_ms};
 use crate::targets::Environment;
 
 const PROTOBUF: &str = "application/x-protobuf";
@@ -45,10 +46,8 @@ pub enum Outcome {
     Accepted,
     /// The receiver rejected this many spans, and accepted the others.
     PartlyRejected(usize, String),
-    /// The request is too large or has an invalid span, so a part of it may be accepted.
+    /// The request may be too large or have an invalid span, so a part of it may be accepted.
     Invalid(String),
-    /// The request failed with a status that is not retryable.
-    Rejected(String),
 }
 
 /// An OTLP receiver, as it is configured. All partitions share it.
@@ -113,7 +112,7 @@ impl Sender {
     /// Sends a request without spans, whose encoding is empty.
     pub fn test(&self) -> Result<String, Failure> {
         let response = self.post(&[])?;
-        if !(200..300).contains(&response.status) {
+        if !response.status.is_success() {
             return Err(self.client.failure(&response));
         }
         Ok(format!("{} accepted an empty export request", self.client.origin()))
@@ -128,15 +127,14 @@ impl Sender {
             return Err(failure.clone());
         }
         let response = self.post(request)?;
-        match response.status {
+        match response.status.as_u16() {
             200..300 => Ok(success(&response)),
-            400 | 413 | 422 => Ok(Outcome::Invalid(reason(&response))),
-            500 | 501 | 505.. => Ok(Outcome::Rejected(reason(&response))),
+            400 | 413 | 422 | 500 => Ok(Outcome::Invalid(reason(&response))),
             // OTLP retries only 429, 502, 503 and 504. The remaining statuses point to a wrong URL or wrong credentials,
             // which would send every span to the dead-letter file, so the sink waits until they are corrected.
             _ => {
                 let failure = self.client.failure(&response);
-                if let Some(until_ms) = response.retry_at_ms(now_ms()) {
+                if let Some(until_ms) = retry_at_ms(&response, now_ms()) {
                     *self.receiver.throttling() = Some((until_ms, failure.clone()));
                 }
                 Err(failure)
@@ -144,18 +142,18 @@ impl Sender {
         }
     }
 
-    fn post(&self, request: &[u8]) -> Result<Response, Failure> {
+    fn post(&self, request: &[u8]) -> Result<HttpResponse, Failure> {
         let body = match self.receiver.compression {
-            Compression::None => Cow::Borrowed(request),
+            Compression::None => Bytes::copy_from_slice(request),
             Compression::Gzip => {
                 let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::fast());
-                Cow::Owned(encoder.write_all(request).and_then(|()| encoder.finish()).map_err(Failure::of)?)
+                Bytes::from(encoder.write_all(request).and_then(|()| encoder.finish()).map_err(Failure::of)?)
             }
         };
         let headers: Vec<_> =
             self.headers.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
         let path = if self.client.has_path() { "" } else { "/v1/traces" };
-        let response = self.client.send("POST", path, &headers, &body)?;
+        let response = self.client.send(self.client.request("POST", path, &headers, body)?)?;
         // The user interfaces of tracing systems respond to any path with their start page.
         if response.status == 200 && !response.body.is_empty() && has_type(&response, "text/html") {
             return Err(Failure(format!(
@@ -167,7 +165,7 @@ impl Sender {
     }
 }
 
-fn has_type(response: &Response, media_type: &str) -> bool {
+fn has_type(response: &HttpResponse, media_type: &str) -> bool {
     response
         .headers
         .get("content-type")
@@ -175,15 +173,15 @@ fn has_type(response: &Response, media_type: &str) -> bool {
 }
 
 /// Some receivers respond with JSON or text, although the specification requires protobuf.
-fn decode<M: Message + Default>(response: &Response) -> Option<M> {
-    has_type(response, PROTOBUF).then(|| M::decode(response.body.as_slice()).ok()).flatten()
+fn decode<M: Message + Default>(response: &HttpResponse) -> Option<M> {
+    has_type(response, PROTOBUF).then(|| M::decode(&response.body[..]).ok()).flatten()
 }
 
 fn shortened(message: &str) -> String {
     message.chars().take(MESSAGE_LENGTH_MAX).collect()
 }
 
-fn success(response: &Response) -> Outcome {
+fn success(response: &HttpResponse) -> Outcome {
     match decode::<ExportTraceServiceResponse>(response).and_then(|it| it.partial_success) {
         Some(partial) if partial.rejected_spans > 0 => Outcome::PartlyRejected(
             usize::try_from(partial.rejected_spans).unwrap_or(usize::MAX),
@@ -193,9 +191,9 @@ fn success(response: &Response) -> Outcome {
     }
 }
 
-fn reason(response: &Response) -> String {
+fn reason(response: &HttpResponse) -> String {
     match decode::<ErrorStatus>(response) {
-        Some(status) => format!("status {}: {}", response.status, shortened(&status.message)),
-        None => response.excerpt(),
+        Some(status) => format!("status {}: {}", response.status.as_u16(), shortened(&status.message)),
+        None => excerpt(response),
     }
 }

@@ -1,83 +1,81 @@
 //! Connects to PostgreSQL. All calls block, and each has a timeout that also applies if the network drops packets.
+//!
+//! Every statement runs in a transaction, and all settings are local to it. A connection pooler may therefore give each
+//! transaction another session.
 
-use std::net::IpAddr;
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
 use std::path::PathBuf;
-use std::pin::pin;
+use std::pin::{Pin, pin};
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{SinkExt, TryStreamExt};
+use futures_util::future::maybe_done;
+use futures_util::{FutureExt, SinkExt, TryFutureExt, TryStreamExt};
 use serde_json::Value;
+use tidemill_outbound::{Trust, Verification};
 use tidemill_sinks::Failure;
 use tokio::runtime::Runtime;
-use tokio_postgres::config::{Host, SslMode};
+use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{FromSqlOwned, Type};
-use tokio_postgres::{Client, Config, Row};
+use tokio_postgres::{Client, Row};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::Options;
+use super::address::Address;
+use super::schema;
 use crate::access::{Access, Secret, SecretSource};
-use crate::documents::WriteError;
-use crate::http::{root_certificates, tls_builder};
+use crate::http::{client_tls, trust};
 use crate::limits::REQUEST_TIMEOUT;
+use crate::rejections::WriteError;
 
 /// The longest identifier that PostgreSQL stores without truncating it.
 const SCHEMA_LENGTH_MAX: usize = 63;
 
 /// The setting `url`, which may contain a password only if it is read from a secret.
 #[derive(Clone)]
-enum Address {
-    Plain(Box<Config>),
+enum Url {
+    Plain(Box<Address>),
     Secret(Secret),
 }
 
 /// A database, as it is configured.
 #[derive(Clone)]
 pub struct Server {
-    address: Address,
+    url: Url,
+    /// It restricts the files that the URL names.
+    access: Access,
     password: Option<Secret>,
     ca_file: Option<PathBuf>,
     schema: String,
 }
 
-/// The error does not quote the URL, which may contain a password.
-fn parse_url(url: &str) -> Result<Config, String> {
-    const FORM: &str = "url must have the form postgres://USER@HOST:PORT/DATABASE";
-    if !url.starts_with("postgres://") && !url.starts_with("postgresql://") {
-        return Err(FORM.to_owned());
-    }
-    // The library knows only `require`. Certificates are always verified, so both values mean the same here.
-    let config = url.replace("sslmode=verify-full", "sslmode=require").parse::<Config>();
-    let mut config =
-        config.map_err(|_| format!("{FORM}, and its sslmode must be disable, require or verify-full"))?;
-    if config.get_hosts().is_empty() || config.get_user().is_none_or(str::is_empty) {
-        return Err(FORM.to_owned());
-    }
-    let is_local = |host: &Host| match host {
-        Host::Tcp(name) => name == "localhost" || name.parse::<IpAddr>().is_ok_and(|it| it.is_loopback()),
-        Host::Unix(_) => true,
-    };
-    if config.get_ssl_mode() == SslMode::Prefer {
-        let is_local = config.get_hosts().iter().all(is_local) && config.get_hostaddrs().is_empty();
-        config.ssl_mode(if is_local { SslMode::Disable } else { SslMode::Require });
-    }
-    Ok(config)
-}
-
 impl Server {
     /// Validates the settings.
     pub fn new(options: &Options, access: &Access) -> Result<Self, String> {
-        let address = match &options.url {
-            Value::String(url) => match parse_url(url)? {
-                config if config.get_password().is_none() => Address::Plain(Box::new(config)),
-                _ => {
+        let url = match &options.url {
+            Value::String(url) => {
+                let address = Address::parse(url)?;
+                if address.config.get_password().is_some() {
                     return Err(
                         "url must not contain a password; use password.file or password.env".to_owned()
                     );
                 }
-            },
-            url => Address::Secret(
+                for path in address
+                    .ca_file
+                    .iter()
+                    .chain(address.identity.iter().flat_map(|(chain, key)| [chain, key]))
+                {
+                    access.path(path)?;
+                }
+                if address.is_unverified(options.ca_file.is_some()) {
+                    tracing::warn!("a postgres sink does not verify its server; use sslmode=verify-full");
+                }
+                Url::Plain(Box::new(address))
+            }
+            url => Url::Secret(
                 access.secret(&SecretSource::from_value(url).map_err(|error| format!("url: {error}"))?)?,
             ),
         };
@@ -89,7 +87,8 @@ impl Server {
             ));
         }
         Ok(Self {
-            address,
+            url,
+            access: access.clone(),
             password: access.optional_secret(options.password.as_ref())?,
             ca_file: options.ca_file.as_deref().map(|path| access.path(path)).transpose()?,
             schema,
@@ -101,18 +100,31 @@ impl Server {
         &self.schema
     }
 
-    fn tls(&self, config: &Config) -> Result<MakeRustlsConnect, Failure> {
-        let is_disabled = config.get_ssl_mode() == SslMode::Disable;
-        let roots = if is_disabled { Vec::new() } else { root_certificates(self.ca_file.as_deref())? };
-        Ok(MakeRustlsConnect::new(tls_builder(roots)?.with_no_client_auth()))
+    /// The files are read for each connection, so they can be replaced without a restart.
+    fn tls(&self, address: &Address) -> Result<MakeRustlsConnect, String> {
+        let ca_file = address.ca_file.as_deref().map(|path| self.access.path(path)).transpose()?;
+        let ca_file =
+            ca_file.or_else(|| self.ca_file.clone()).filter(|_| address.attempts != [SslMode::Disable]);
+        if ca_file.is_none() && address.verification(false) == Verification::Issuer {
+            // Anyone can get a certificate that the system trusts, for some name.
+            return Err("sslmode=verify-ca requires sslrootcert or ca-file".to_owned());
+        }
+        let trusted = trust(ca_file.as_deref()).map_err(|failure| failure.0)?;
+        let trusted = Trust { verification: address.verification(ca_file.is_some()), ..trusted };
+        let file = |path: &PathBuf| self.access.secret(&SecretSource::File(path.clone()));
+        let identity =
+            address.identity.as_ref().map(|(chain, key)| Ok::<_, String>((file(chain)?, file(key)?)));
+        Ok(MakeRustlsConnect::new((*client_tls(trusted, identity.transpose()?.as_ref())?.config()).clone()))
     }
 
     /// Opens a connection whose search path is the schema. `timeout` applies to each call, including this one.
     pub fn connect(&self, timeout: Duration) -> Result<Connection, Failure> {
-        let mut config = match &self.address {
-            Address::Plain(config) => (**config).clone(),
-            Address::Secret(secret) => secret.read().and_then(|url| parse_url(&url)).map_err(Failure)?,
+        let address = match &self.url {
+            Url::Plain(address) => (**address).clone(),
+            Url::Secret(secret) => secret.read().and_then(|url| Address::parse(&url)).map_err(Failure)?,
         };
+        let (tls, attempts, mut config) =
+            (self.tls(&address).map_err(Failure)?, address.attempts, address.config);
         if let Some(password) = &self.password {
             config.password(password.read().map_err(Failure)?);
         }
@@ -125,19 +137,24 @@ impl Server {
         }
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::of)?;
-        let driver = Driver { runtime: Some(runtime), timeout };
-        let (client, socket) = driver.run(config.connect(self.tls(&config)?))?;
+        let driver = Driver { runtime: Some(runtime), timeout: Cell::new(timeout) };
+        let (client, socket) = driver.run(async {
+            let first = config.ssl_mode(attempts[0]).connect(tls.clone()).await;
+            match (first, attempts.get(1)) {
+                (Err(error), Some(mode)) => config.ssl_mode(*mode).connect(tls).await.map_err(|_| error),
+                (first, _) => first,
+            }
+        })?;
         driver.runtime().spawn(socket);
-        let connection = Connection { client, driver };
         // The idle timeout releases the locks of a leader that hangs in the middle of a transaction.
-        connection.execute(&format!(
-            "SET search_path = \"{}\"; SET statement_timeout = {}; SET idle_in_transaction_session_timeout = {};
-             SET default_transaction_isolation = 'read committed'; SET jit = off",
+        let settings = format!(
+            "SET LOCAL search_path = \"{}\"; SET LOCAL statement_timeout = {};
+             SET LOCAL idle_in_transaction_session_timeout = {}; SET LOCAL jit = off",
             self.schema,
             timeout.as_millis(),
             REQUEST_TIMEOUT.as_millis() / 2
-        ))?;
-        Ok(connection)
+        );
+        Ok(Connection { client, driver, settings, is_in_transaction: Cell::new(false) })
     }
 }
 
@@ -171,9 +188,12 @@ impl From<tokio_postgres::Error> for Error {
         let reason = format!("PostgreSQL responded with error {}: {message}", code.code());
         // A check violation without a constraint means that the table of a day has been dropped.
         let is_table_missing = *code == SqlState::CHECK_VIOLATION && response.constraint().is_none();
+        // A required column that an operator has added would reject every row.
+        let is_column_missing = *code == SqlState::NOT_NULL_VIOLATION
+            && !response.table().zip(response.column()).is_some_and(schema::has_column);
         // Data exceptions, constraint violations and exceeded limits are caused by the rows themselves.
         let is_rejection = ["22", "23", "54"].iter().any(|class| code.code().starts_with(class));
-        if is_rejection && !is_table_missing {
+        if is_rejection && !is_table_missing && !is_column_missing {
             Self(WriteError::Rejected(reason))
         } else {
             Failure(reason).into()
@@ -185,7 +205,7 @@ impl From<tokio_postgres::Error> for Error {
 struct Driver {
     /// `None` only while it is dropped.
     runtime: Option<Runtime>,
-    timeout: Duration,
+    timeout: Cell<Duration>,
 }
 
 impl Driver {
@@ -194,12 +214,13 @@ impl Driver {
     }
 
     fn run<T, E: Into<Error>>(&self, future: impl Future<Output = Result<T, E>>) -> Result<T, Error> {
-        match self.runtime().block_on(async { tokio::time::timeout(self.timeout, future).await }) {
+        match self.runtime().block_on(async { tokio::time::timeout(self.timeout.get(), future).await }) {
             Ok(result) => result.map_err(Into::into),
-            Err(_) => {
-                Err(Failure(format!("PostgreSQL did not respond within {} ms", self.timeout.as_millis()))
-                    .into())
-            }
+            Err(_) => Err(Failure(format!(
+                "PostgreSQL did not respond within {} ms",
+                self.timeout.get().as_millis()
+            ))
+            .into()),
         }
     }
 }
@@ -215,39 +236,128 @@ impl Drop for Driver {
 pub struct Connection {
     client: Client,
     driver: Driver,
+    /// The statements that start each transaction.
+    settings: String,
+    is_in_transaction: Cell<bool>,
 }
 
+/// A statement with its parameters, which are all texts.
+pub type Statement<'a> = (String, &'a [String]);
+
 impl Connection {
-    /// Executes statements that have no parameters.
+    fn start(&self, mode: &str) -> String {
+        format!("BEGIN ISOLATION LEVEL {mode}; {}", self.settings)
+    }
+
+    /// Starts a transaction that may write.
+    pub fn begin(&self) -> Result<(), Error> {
+        assert!(!self.is_in_transaction.replace(true), "transactions are not nested");
+        self.execute(&self.start("READ COMMITTED"))
+    }
+
+    /// Executes statements that have no parameters, in the current transaction.
     pub fn execute(&self, sql: &str) -> Result<(), Error> {
+        assert!(self.is_in_transaction.get(), "the settings apply only in a transaction");
         self.driver.run(self.client.batch_execute(sql))
     }
 
-    /// Calls `take` with each row of a statement as it arrives. All parameters are texts.
-    pub fn each(
+    /// Executes the last statements of the transaction, each ending with a semicolon, and commits it.
+    pub fn commit(&self, sql: &str) -> Result<(), Error> {
+        self.execute(&format!("{sql} COMMIT"))?;
+        self.is_in_transaction.set(false);
+        Ok(())
+    }
+
+    /// Ends the transaction, if there is one.
+    pub fn roll_back(&self) -> Result<(), Error> {
+        if self.is_in_transaction.replace(false) {
+            self.driver.run(self.client.batch_execute("ROLLBACK"))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Ends a read-only transaction without waiting for the response. A failure shows in the next call.
+    pub fn release(&self) {
+        self.is_in_transaction.set(false);
+        self.driver.runtime().block_on(async {
+            // The first poll queues the request, and the task that owns the socket then writes it.
+            let _ = self.client.batch_execute("ROLLBACK").now_or_never();
+            tokio::task::yield_now().await;
+        });
+    }
+
+    /// Sends queries without waiting for each response, so that all of them take one round trip. `take` gets each row with
+    /// the index of its query. They run in the current transaction. If there is none, each group runs in a read-only one, and
+    /// `keeps_open` leaves the last of these open.
+    pub fn pipeline(
         &self,
-        sql: &str,
-        texts: &[String],
-        take: &mut dyn FnMut(Row) -> Result<(), Error>,
+        groups: &[Vec<Statement<'_>>],
+        keeps_open: bool,
+        take: &mut dyn FnMut(usize, Row) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        self.driver.run(async {
+        let (was_open, take) = (self.is_in_transaction.get(), RefCell::new(take));
+        self.is_in_transaction.set(was_open || keeps_open);
+        let (start, mut indexes) = (self.start("REPEATABLE READ READ ONLY"), 0..);
+        let control = |sql, is_needed: bool| {
+            is_needed.then(|| self.client.batch_execute(sql).map_err(Error::from).boxed_local())
+        };
+        let query = async |index: usize, (sql, texts): &Statement<'_>| {
             let mut rows =
                 pin!(self.client.query_typed_raw(sql, texts.iter().map(|text| (text, Type::TEXT))).await?);
             while let Some(row) = rows.try_next().await? {
-                take(row)?;
+                take.borrow_mut()(index, row)?;
+            }
+            Ok::<(), Error>(())
+        };
+        let mut requests = Vec::new();
+        for (number, group) in (1..).zip(groups) {
+            requests.extend(control(&start, !was_open));
+            requests.extend(
+                group
+                    .iter()
+                    .zip(&mut indexes)
+                    .map(|(statement, index)| query(index, statement).boxed_local()),
+            );
+            requests.extend(control("ROLLBACK", !(was_open || keeps_open && number == groups.len())));
+        }
+        // The first poll of a request sends it. The responses are then read in order.
+        let mut requests: Vec<_> = requests.into_iter().map(maybe_done).collect();
+        self.driver.run(async {
+            poll_fn(|context| {
+                requests.iter_mut().for_each(|request| _ = request.poll_unpin(context));
+                Poll::Ready(())
+            })
+            .await;
+            for mut request in requests {
+                (&mut request).await;
+                Pin::new(&mut request).take_output().expect("it is done")?;
             }
             Ok::<(), Error>(())
         })
     }
 
-    /// Returns all rows of a statement.
-    pub fn query(&self, sql: &str) -> Result<Vec<Row>, Error> {
+    /// Runs calls with a shorter timeout.
+    pub fn within<T>(&self, timeout: Duration, calls: impl FnOnce() -> T) -> T {
+        let usual = self.driver.timeout.replace(timeout);
+        let result = calls();
+        self.driver.timeout.set(usual);
+        result
+    }
+
+    /// Returns all rows of a query. All parameters are texts.
+    pub fn query_with(&self, sql: &str, texts: &[String]) -> Result<Vec<Row>, Error> {
         let mut rows = Vec::new();
-        self.each(sql, &[], &mut |row| {
+        self.pipeline(&[vec![(sql.to_owned(), texts)]], false, &mut |_, row| {
             rows.push(row);
             Ok(())
         })?;
         Ok(rows)
+    }
+
+    /// Like [`Self::query_with`], without parameters.
+    pub fn query(&self, sql: &str) -> Result<Vec<Row>, Error> {
+        self.query_with(sql, &[])
     }
 
     /// Returns the first column of the first row of a statement.
@@ -262,6 +372,7 @@ impl Connection {
         sql: &str,
         parts: impl Iterator<Item = Result<Vec<u8>, Failure>>,
     ) -> Result<(), Error> {
+        assert!(self.is_in_transaction.get(), "the settings apply only in a transaction");
         self.driver.run(async {
             let mut sink = pin!(self.client.copy_in::<_, Bytes>(sql).await?);
             for part in parts {
@@ -272,23 +383,5 @@ impl Connection {
             sink.finish().await?;
             Ok::<(), Error>(())
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn tls_is_required_unless_the_server_is_local() {
-        for (rest, mode) in [
-            ("db.example.com/a", SslMode::Require),
-            ("localhost,db.example.com/a?sslmode=prefer", SslMode::Require),
-            ("db.example.com/a?sslmode=disable", SslMode::Disable),
-            ("127.0.0.1:5432/a", SslMode::Disable),
-            ("localhost/a?sslmode=verify-full", SslMode::Require),
-        ] {
-            assert_eq!(parse_url(&format!("postgres://user@{rest}")).unwrap().get_ssl_mode(), mode, "{rest}");
-        }
     }
 }

@@ -27,9 +27,9 @@ use super::loader::{DayBounds, Loader, day_of, integers, rows_as_json};
 use super::schema::{DECISIONS, INSTANCES, SCHEMA};
 use super::store::{Position, Store, array};
 use crate::definition::Start;
-use crate::documents::WriteError;
 use crate::exporter::{Context, EXPORTED_POSITION, Exporter, HISTORY};
 use crate::limits::REQUEST_TIMEOUT;
+use crate::rejections::WriteError;
 
 /// A transaction is written when it has this many rows, or this many bytes of text.
 const TRANSACTION_ROWS: usize = 50_000;
@@ -400,13 +400,8 @@ impl Session {
         let select = |table| {
             format!("(SELECT 1 FROM {table} WHERE partition_id = {partition} AND tenant_id <> $1 LIMIT 1)")
         };
-        let (sql, mut has_others) =
-            (["process_instances", "decision_instances"].map(select).join(" UNION ALL "), false);
-        self.store.connection.each(&sql, &[self.tenant()], &mut |_| {
-            has_others = true;
-            Ok(())
-        })?;
-        if has_others {
+        let sql = ["process_instances", "decision_instances"].map(select).join(" UNION ALL ");
+        if !self.store.connection.query_with(&sql, &[self.tenant()])?.is_empty() {
             return Err(Failure(
                 "the schema has data of another tenant for this partition; use a new schema".to_owned(),
             ));
@@ -511,9 +506,10 @@ impl Session {
     fn write(&mut self, reader: &EndedReader, chunks: &[Chunk], next_position: i64) -> Result<(), Failure> {
         let reason = match self.try_write(reader, chunks, next_position) {
             Err(Error(WriteError::Rejected(reason))) => reason,
+            Ok(()) if !chunks.is_empty() => return self.context.dead_letters.streak.set(0),
             result => return Ok(result?),
         };
-        self.store.connection.execute("ROLLBACK")?;
+        self.store.connection.roll_back()?;
         let unit = |chunk: &Chunk, row: usize| (chunk.integers(POSITION)[row], chunk.owners()[row]);
         let units = chunks.iter().flat_map(|chunk| (0..chunk.row_count()).map(move |row| unit(chunk, row)));
         let units = Vec::from_iter(units.collect::<BTreeSet<_>>());
@@ -544,7 +540,9 @@ impl Session {
         ended_ms: i64,
         next_position: i64,
     ) -> Result<(), Failure> {
-        self.context.dead_letters.add(&record.to_string(), reason)?;
+        let dead_letters = &self.context.dead_letters;
+        dead_letters.streak.set(dead_letters.streak.length() + 1)?;
+        dead_letters.add(&record.to_string(), reason)?;
         self.complete_since_ms = self.complete_since_ms.max(ended_ms + 1);
         Ok(self.advance(next_position)?)
     }
@@ -576,7 +574,7 @@ impl Session {
                 })
             });
             if let Some(reason) = rejection {
-                self.store.connection.execute("ROLLBACK")?;
+                self.store.connection.roll_back()?;
                 let record = json!({"partitionId": self.context.partition, "processInstanceKey": key});
                 self.reject(&record, &reason, ended_ms, next_position)?;
             } else {
@@ -604,7 +602,7 @@ impl Session {
                 "cannot drop expired days; retrying later: {}",
                 Failure::from(error)
             );
-            self.store.connection.execute("ROLLBACK")?;
+            self.store.connection.roll_back()?;
         }
         Ok(())
     }

@@ -8,10 +8,12 @@
 //!  └───▶ Export: finished keys, erasures ──────────▶ positions, in the same transaction
 //! ```
 
+mod address;
 mod cells;
 mod connection;
 mod export;
 mod loader;
+mod query;
 mod schema;
 mod search;
 mod store;
@@ -27,7 +29,8 @@ use tidemill_sinks::Failure;
 use super::Environment;
 use crate::access::SecretSource;
 use crate::definition::options;
-use crate::exporter::{Context, Exporter, HistoryReader, Target};
+use crate::exporter::{Context, Exporter, HistoryReader, Replay, Target};
+use crate::filter::Filter;
 use crate::limits::REQUEST_TIMEOUT;
 use connection::Server;
 
@@ -66,18 +69,27 @@ pub fn build(
 }
 
 impl Target for Postgres {
-    fn test(&self) -> Result<String, Failure> {
+    fn test(&self, _filter: &Filter) -> Result<String, Failure> {
         let connection = self.server.connect(REQUEST_TIMEOUT)?;
         // Everything that the sink does on its first connection is tried and then rolled back.
-        connection.execute("BEGIN")?;
+        connection.begin()?;
         schema::install(&connection, self.server.schema())?;
-        connection.execute("UPDATE positions SET term = term WHERE false; ROLLBACK")?;
+        connection.execute("UPDATE positions SET term = term WHERE false")?;
+        connection.roll_back()?;
         let version: String = connection.value("SELECT current_setting('server_version')")?;
         Ok(format!("connected to PostgreSQL {version}; the schema {} is writable", self.server.schema()))
     }
 
     fn open(&self, context: Context) -> Result<Box<dyn Exporter>, Failure> {
         Ok(Box::new(export::Export::new(self.clone(), context)))
+    }
+
+    fn replay(&self, _replay: Replay<'_>) -> Result<(), Failure> {
+        Err(Failure(format!(
+            "a postgres sink exports instances again from the history instead; request that with: UPDATE {}.positions SET \
+             next_position = NULL, and then remove the dead-letter files",
+            self.server.schema()
+        )))
     }
 
     fn reads_history(&self) -> bool {

@@ -226,12 +226,30 @@ pub fn install(connection: &Connection, schema: &str) -> Result<(), Error> {
         ))?;
     }
     match connection.value::<i32>("SELECT version FROM schema_info")? {
-        VERSION => add_columns(connection, schema),
+        VERSION => add_replica_identity(connection, schema).and_then(|()| add_columns(connection, schema)),
         version => {
             Err(Failure(format!("the schema {schema} has version {version}, which is from a later release"))
                 .into())
         }
     }
+}
+
+/// A published table can be updated only if its rows have an identity, and this one has no primary key.
+fn add_replica_identity(connection: &Connection, schema: &str) -> Result<(), Error> {
+    let is_missing: bool = connection.value(&format!(
+        "SELECT relreplident = 'd' AND pg_has_role(relowner, 'USAGE') FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+         WHERE relname = 'schema_info' AND nspname = '{schema}'"
+    ))?;
+    if is_missing { connection.execute("ALTER TABLE schema_info REPLICA IDENTITY FULL") } else { Ok(()) }
+}
+
+/// Whether the sink writes a column of the table for a day.
+pub fn has_column((table, column): (&str, &str)) -> bool {
+    SCHEMA
+        .iter()
+        .filter(|it| table.starts_with(it.name))
+        .flat_map(Table::all_columns)
+        .any(|(name, _)| name == column)
 }
 
 /// `ALTER TABLE` waits for running queries, so it is used only if a column is missing. It does not rewrite the table.
@@ -263,7 +281,17 @@ fn exists(connection: &Connection, schema: &str, table: &str) -> Result<bool, Er
 
 /// Creates the missing partitions of a day, in a transaction of its own.
 pub fn create_day(connection: &Connection, schema: &str, day: i64) -> Result<(), Error> {
-    connection.execute(&format!("BEGIN; {LOCK}"))?;
+    // Usually, another partition has already created them.
+    let names: Vec<String> = SCHEMA.iter().map(|table| format!("'{}'", table.of_day(day))).collect();
+    let count = format!(
+        "SELECT count(*) FROM pg_tables WHERE schemaname = '{schema}' AND tablename IN ({})",
+        names.join(", ")
+    );
+    if connection.value::<i64>(&count)? == SCHEMA.len() as i64 {
+        return Ok(());
+    }
+    connection.begin()?;
+    connection.execute(LOCK)?;
     for table in SCHEMA.iter() {
         let (parent, child, from) = (table.name, table.of_day(day), date(day));
         if !exists(connection, schema, &child)? {
@@ -274,7 +302,7 @@ pub fn create_day(connection: &Connection, schema: &str, day: i64) -> Result<(),
             ))?;
         }
     }
-    connection.execute("COMMIT")
+    connection.commit("")
 }
 
 #[cfg(test)]

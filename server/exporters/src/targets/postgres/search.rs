@@ -1,25 +1,25 @@
 //! Reads exported instances back, for searches that reach beyond the embedded history.
 //!
-//! The history passes a selection and a sort order, which become the `WHERE` and `ORDER BY` clauses of a cursor. The
+//! The history passes a selection and a sort order, which become the `WHERE` and `ORDER BY` clauses of a query. The
 //! selection may match too much. The history applies the exact filter to the rows, and stops when its page is full.
+//!
+//! The database may be far away. Each query therefore covers all partitions, and independent queries are sent together.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use serde_json::{Map, Value};
 use tidemill_core::time::Clock;
-use tidemill_history::external::{
-    Chunk, Day, Inventory, Scan, ScanPage, Selection, TABLES, ValueRef, Values,
-};
-use tidemill_search::{SearchError, rfc3339};
+use tidemill_history::external::{Chunk, Day, Inventory, Sample, Scan, ScanPage, TABLES, ValueRef};
+use tidemill_search::SearchError;
 use tidemill_sinks::Failure;
 use tokio_postgres::Row;
 use tokio_postgres::types::{FromSql, Type};
 
-use super::cells::{Format, TIME_MS, storable};
-use super::connection::{Connection, Error, Server};
-use super::schema::{Column, SCHEMA, VERSION};
+use super::connection::{Connection, Error, Server, Statement};
+use super::query::{Query, columns};
+use super::schema::{SCHEMA, VERSION};
 use super::store::{DAY_NUMBER, Position, array, date_array, read_bounds};
 use crate::exporter::{Exported, HistoryReader};
 
@@ -29,12 +29,18 @@ const TIMEOUT: Duration = Duration::from_millis(1_500);
 const BACKOFF_NS: u64 = 5_000_000_000;
 /// The number of idle connections that stay open.
 const IDLE_COUNT_MAX: usize = 4;
-/// The number of rows in the first page of a scan, and in the largest one.
-const PAGE_ROWS: (usize, usize) = (16, 1_024);
+/// The number of rows in the largest page of a scan.
+const PAGE_ROWS_MAX: usize = 1_024;
 /// Pages grow only while they are smaller than this.
 const PAGE_BYTES: usize = 1 << 20;
 /// The size of a page at which a search fails.
 const PAGE_BYTES_MAX: usize = 128 << 20;
+
+/// The number of rows in a sample, if each instance has [`RELATED_ROWS`] in each related table.
+const SAMPLE_ROWS: usize = 8_192;
+const RELATED_ROWS: usize = 8;
+/// A larger sample is given up.
+const SAMPLE_BYTES_MAX: usize = 32 << 20;
 
 /// The connections for searches.
 pub struct Reader {
@@ -63,151 +69,236 @@ impl Reader {
         u128::from(self.clock.monotonic_ns() - start_ns) >= TIMEOUT.as_nanos() / 2
     }
 
-    /// Starts a read-only transaction on an idle or a new connection.
-    fn begin(&self) -> Result<Connection, Error> {
-        const BEGIN: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
+    /// Runs the first request of an operation on an idle or a new connection.
+    fn start<T>(
+        &self,
+        mut request: impl FnMut(&Connection) -> Result<T, Error>,
+    ) -> Result<(Connection, T), Error> {
         let start_ns = self.clock.monotonic_ns();
         if start_ns < *lock(&self.backoff_end_ns) {
             return Err(Failure("PostgreSQL has recently timed out".to_owned()).into());
         }
         let idle = lock(&self.idle).pop();
-        if let Some(connection) = idle {
-            if connection.execute(BEGIN).is_ok() {
-                return Ok(connection);
-            }
+        let mut attempt = |connection: Connection| request(&connection).map(|result| (connection, result));
+        match idle.map(&mut attempt) {
+            Some(result) if result.is_ok() || self.has_timed_out(start_ns) => return result,
             // The server has probably restarted, which has closed the other connections too.
-            lock(&self.idle).clear();
+            Some(_) => lock(&self.idle).clear(),
+            None => {}
         }
-        let connect = || -> Result<Connection, Error> {
-            if self.has_timed_out(start_ns) {
-                return Err(Failure("PostgreSQL does not respond".to_owned()).into());
-            }
-            let connection = self.server.connect(TIMEOUT)?;
-            connection.execute(BEGIN)?;
-            Ok(connection)
-        };
-        let result = connect();
-        self.back_off_after_timeout(start_ns, result.is_err());
-        result
+        attempt(self.server.connect(TIMEOUT).inspect_err(|_| self.back_off_after_timeout(start_ns))?)
     }
 
-    fn back_off_after_timeout(&self, start_ns: u64, has_failed: bool) {
-        if has_failed && self.has_timed_out(start_ns) {
+    /// Only calls that are always cheap may cause this, or one expensive search would affect all others.
+    fn back_off_after_timeout(&self, start_ns: u64) {
+        if self.has_timed_out(start_ns) {
             *lock(&self.backoff_end_ns) = self.clock.monotonic_ns() + BACKOFF_NS;
         }
     }
 
     fn finish(&self, connection: Connection) {
-        if connection.execute("ROLLBACK").is_ok() {
-            let mut idle = lock(&self.idle);
-            if idle.len() < IDLE_COUNT_MAX {
-                idle.push(connection);
-            }
+        let mut idle = lock(&self.idle);
+        if idle.len() < IDLE_COUNT_MAX {
+            idle.push(connection);
         }
     }
+}
 
-    fn read_exported(&self, partition: u32) -> Result<Option<Exported>, Error> {
-        let connection = self.begin()?;
-        let retained_since_ms: i64 = connection
-            .value(&format!("SELECT retained_since_ms FROM schema_info WHERE version = {VERSION}"))?;
-        let position =
-            connection.query(&Position::query(partition))?.first().map(Position::read).transpose()?;
-        let mut days = Vec::new();
-        let sql =
-            format!("SELECT {DAY_NUMBER}, bounds FROM days WHERE partition_id = {partition} ORDER BY day");
-        for row in connection.query(&sql)? {
-            days.push(Day { number: row.try_get(0)?, bounds: read_bounds(&row, 1)? });
+fn read_exported(connection: &Connection, partitions: &[u32]) -> Result<HashMap<u32, Exported>, Error> {
+    let wanted = array(partitions.iter().copied().map(i64::from));
+    let queries = [
+        format!("SELECT retained_since_ms FROM schema_info WHERE version = {VERSION}"),
+        Position::query(partitions),
+        format!(
+            "SELECT {DAY_NUMBER}, bounds, partition_id FROM days WHERE partition_id = ANY({wanted}) ORDER BY day"
+        ),
+    ];
+    let (mut retained_since_ms, mut exported) = (None::<i64>, HashMap::<u32, Exported>::new());
+    connection.pipeline(&[queries.map(|sql| (sql, &[][..])).into()], false, &mut |index, row| {
+        match index {
+            0 => retained_since_ms = Some(row.try_get(0)?),
+            1 => {
+                let Position { stream_id, place, next_position, complete_since_ms, .. } =
+                    Position::read(&row)?;
+                let since_ms =
+                    retained_since_ms.ok_or_else(|| Failure("the schema has another version".to_owned()))?;
+                let (next_position, complete_since_ms) =
+                    (next_position.unwrap_or(0), complete_since_ms.max(since_ms));
+                let inventory = Inventory { days: Vec::new(), next_position, complete_since_ms };
+                exported.insert(
+                    partition_of(&row)?,
+                    Exported { stream_id, log_position: place.next_position, inventory },
+                );
+            }
+            _ => {
+                let day = Day { number: row.try_get(0)?, bounds: read_bounds(&row, 1)? };
+                exported.entry(partition_of(&row)?).and_modify(|exported| exported.inventory.days.push(day));
+            }
         }
-        self.finish(connection);
-        Ok(position.map(|position| Exported {
-            stream_id: position.stream_id,
-            log_position: position.place.next_position,
-            inventory: Inventory {
-                days,
-                next_position: position.next_position.unwrap_or(0),
-                complete_since_ms: position.complete_since_ms.max(retained_since_ms),
-            },
-        }))
+        Ok(())
+    })?;
+    Ok(exported)
+}
+
+/// All queries have it as their last column.
+fn partition_of(row: &Row) -> Result<u32, Error> {
+    Ok(row.try_get::<_, i32>(row.len() - 1)?.unsigned_abs())
+}
+
+/// The rows of one page or sample.
+struct Rows<'a> {
+    scan: &'a Scan<'a>,
+    /// For each partition: a chunk for the scanned table, and one for each related table.
+    chunks: BTreeMap<u32, Vec<Chunk>>,
+    /// For each group of days: the number of rows of the scanned table, and their instances.
+    groups: Vec<(usize, BTreeSet<i64>)>,
+    /// The partition of the last row of the scanned table.
+    last_partition: Option<u32>,
+    bytes: usize,
+    bytes_max: usize,
+}
+
+impl<'a> Rows<'a> {
+    fn new(scan: &'a Scan<'a>, group_count: usize, bytes_max: usize) -> Self {
+        let groups = vec![Default::default(); group_count];
+        Self { scan, chunks: BTreeMap::new(), groups, last_partition: None, bytes: 0, bytes_max }
     }
 
-    /// Appends the rows of a statement to a chunk, and adds their size to `bytes`.
-    fn fetch(
-        &self,
-        connection: &Connection,
-        sql: &str,
-        chunk: &mut Chunk,
-        bytes: &mut usize,
-    ) -> Result<(), SearchError> {
-        let result = connection.each(sql, &[], &mut |row| {
-            *bytes += row.raw_size_bytes();
-            if *bytes > PAGE_BYTES_MAX {
-                return Err(Failure(String::new()).into());
-            }
-            push_row(&row, chunk)
-        });
-        result.map_err(|error| match error {
-            _ if *bytes > PAGE_BYTES_MAX => SearchError::Invalid(format!(
-                "The search would read more than {} MiB from PostgreSQL at once; use a narrower filter",
-                PAGE_BYTES_MAX >> 20
-            )),
-            error => unavailable(error),
-        })
+    fn is_too_large(&self) -> bool {
+        self.bytes > self.bytes_max
+    }
+
+    /// Adds a row to the chunk with this index, and returns its instance.
+    fn add(&mut self, index: usize, row: &Row) -> Result<i64, Error> {
+        self.bytes += row.raw_size_bytes();
+        if self.is_too_large() {
+            return Err(Failure("the rows are too large".to_owned()).into());
+        }
+        let tables = std::iter::once(&self.scan.table).chain(&self.scan.related);
+        let chunk = &mut self
+            .chunks
+            .entry(partition_of(row)?)
+            .or_insert_with(|| tables.copied().map(Chunk::new).collect())[index];
+        push_row(row, chunk)?;
+        Ok(chunk.owners()[chunk.row_count() - 1])
+    }
+
+    /// Adds a row of the scanned table.
+    fn add_scanned(&mut self, group: usize, row: &Row) -> Result<(), Error> {
+        let owner = self.add(0, row)?;
+        self.groups[group].0 += 1;
+        self.groups[group].1.insert(owner);
+        self.last_partition = Some(partition_of(row)?);
+        Ok(())
+    }
+
+    /// Reads the related tables in one round trip. `days` has the days of each group.
+    fn add_related(&mut self, connection: &Connection, days: &[Vec<i64>]) -> Result<(), Error> {
+        let related = &self.scan.related;
+        let queries = |((_, owners), days): (&(usize, BTreeSet<i64>), &Vec<i64>)| {
+            let (keys, days) = (array(owners.iter().copied()), date_array(days.iter().copied()));
+            let query = |table: &usize| {
+                let (name, owner) = (SCHEMA[*table].name, SCHEMA[*table].owner);
+                (
+                    format!(
+                        "SELECT {} FROM {name} WHERE {owner} = ANY({keys}) AND day = ANY({days})",
+                        columns(*table)
+                    ),
+                    &[][..],
+                )
+            };
+            (!owners.is_empty() && !related.is_empty()).then(|| related.iter().map(query).collect())
+        };
+        let groups: Vec<Vec<Statement<'_>>> = self.groups.iter().zip(days).filter_map(queries).collect();
+        connection
+            .pipeline(&groups, false, &mut |index, row| self.add(1 + index % related.len(), &row).map(drop))
     }
 }
 
 impl HistoryReader for Reader {
-    fn exported(&self, partition: u32) -> Result<Option<Exported>, SearchError> {
+    fn exported(&self, partitions: &[u32]) -> Result<HashMap<u32, Exported>, SearchError> {
         let start_ns = self.clock.monotonic_ns();
-        let result = self.read_exported(partition);
-        self.back_off_after_timeout(start_ns, result.is_err());
-        result.map_err(unavailable)
+        let read = self.start(|connection| read_exported(connection, partitions));
+        let (connection, exported) =
+            read.inspect_err(|_| self.back_off_after_timeout(start_ns)).map_err(unavailable)?;
+        self.finish(connection);
+        Ok(exported)
+    }
+
+    /// Each group has its own transaction, because PostgreSQL locks all tables and indexes of its days. A sample that is too
+    /// slow or too large is given up, so that there is time left to fill the page.
+    fn sample(&self, scan: &Scan<'_>, groups: &[Vec<i64>]) -> Result<Sample, SearchError> {
+        let limit = SAMPLE_ROWS / (1 + RELATED_ROWS * scan.related.len()) / groups.len() + 1;
+        let queries: Vec<Query> = groups.iter().map(|days| Query::new(scan, days)).collect();
+        let statements: Vec<_> =
+            queries.iter().map(|it| vec![(format!("{} LIMIT {limit}", it.sql), &it.texts[..])]).collect();
+        let read = self.start(|connection| {
+            let mut rows = Rows::new(scan, groups.len(), SAMPLE_BYTES_MAX);
+            let start_ns = self.clock.monotonic_ns();
+            let result = connection.within(TIMEOUT / 2, || {
+                connection.pipeline(&statements, false, &mut |group, row| rows.add_scanned(group, &row))?;
+                rows.add_related(connection, groups)
+            });
+            match result {
+                Err(_) if rows.is_too_large() || self.has_timed_out(start_ns) => Ok(None),
+                result => result.map(|()| Some(rows)),
+            }
+        });
+        let (connection, Some(rows)) = read.map_err(unavailable)? else {
+            return Ok(Sample { chunks: BTreeMap::new(), is_complete: vec![false; groups.len()] });
+        };
+        self.finish(connection);
+        Ok(Sample {
+            chunks: rows.chunks,
+            is_complete: rows.groups.iter().map(|(count, _)| *count < limit).collect(),
+        })
     }
 
     fn scan(
         &self,
         scan: &Scan<'_>,
+        days: &[i64],
         take: &mut dyn FnMut(ScanPage) -> Result<bool, SearchError>,
     ) -> Result<(), SearchError> {
-        let statement = Statement::new(scan);
-        let connection = self.begin().map_err(unavailable)?;
-        let declaration = format!("DECLARE selected NO SCROLL CURSOR FOR {}", statement.select(scan));
-        connection.each(&declaration, &statement.texts, &mut |_| Ok(())).map_err(unavailable)?;
-        let mut row_count = PAGE_ROWS.0;
-        loop {
-            let (mut chunk, mut bytes) = (Chunk::new(scan.table), 0);
-            self.fetch(&connection, &format!("FETCH {row_count} FROM selected"), &mut chunk, &mut bytes)?;
-            let Some(last) = chunk.row_count().checked_sub(1) else { break };
-            let owners = array(chunk.owners().iter().copied().collect::<BTreeSet<i64>>());
-            let (sort_key, mut chunks) = (statement.sort_key(&chunk, last), vec![chunk]);
-            for table in &scan.related {
-                let (name, owner, days) = (SCHEMA[*table].name, SCHEMA[*table].owner, &statement.days);
-                let sql = format!(
-                    "SELECT {} FROM {name} WHERE {owner} = ANY({owners}) AND day = ANY({days})",
-                    columns(*table)
-                );
-                let mut chunk = Chunk::new(*table);
-                self.fetch(&connection, &sql, &mut chunk, &mut bytes)?;
-                chunks.push(chunk);
+        let (query, mut row_count) = (Query::new(scan, days), scan.first_page_rows.clamp(1, PAGE_ROWS_MAX));
+        let read_page = |connection: &Connection, row_count: usize, is_first: bool| {
+            let declaration = is_first
+                .then(|| (format!("DECLARE selected NO SCROLL CURSOR FOR {}", query.sql), &query.texts[..]));
+            let statements = declaration
+                .into_iter()
+                .chain([(format!("FETCH {row_count} FROM selected"), &[][..])])
+                .collect();
+            let mut rows = Rows::new(scan, 1, PAGE_BYTES_MAX);
+            let result = connection.pipeline(&[statements], true, &mut |_, row| rows.add_scanned(0, &row));
+            match result.and_then(|()| rows.add_related(connection, &[days.to_vec()])) {
+                Err(_) if rows.is_too_large() => Ok(None),
+                result => result.map(|()| Some(rows)),
             }
-            if !take(ScanPage { chunks, sort_key })? || last + 1 < row_count {
+        };
+        let (connection, mut page) =
+            self.start(|connection| read_page(connection, row_count, true)).map_err(unavailable)?;
+        loop {
+            let Rows { chunks, groups, last_partition, bytes, .. } = page.ok_or_else(too_large)?;
+            let Some(last) = last_partition.map(|partition| &chunks[&partition][0]) else { break };
+            let sort_key = query.sort_key(last, last.row_count() - 1);
+            if !take(ScanPage { chunks, sort_key })? || groups[0].0 < row_count {
                 break;
             }
             row_count =
-                if bytes < PAGE_BYTES { (row_count * 4).min(PAGE_ROWS.1) } else { (row_count / 2).max(1) };
+                if bytes < PAGE_BYTES { (row_count * 4).min(PAGE_ROWS_MAX) } else { (row_count / 2).max(1) };
+            page = read_page(&connection, row_count, false).map_err(unavailable)?;
         }
+        connection.release();
         self.finish(connection);
         Ok(())
     }
 }
 
-/// The columns that [`push_row`] reads.
-fn columns(table: usize) -> String {
-    SCHEMA[table].stored().map(|column| format!("{}, ", column.name)).collect::<String>() + "verbatim"
-}
-
-/// The column for a column of a chunk, if the table has one.
-fn column(table: usize, source: usize) -> Option<&'static Column> {
-    SCHEMA[table].stored().find(|column| column.source == source)
+fn too_large() -> SearchError {
+    SearchError::Invalid(format!(
+        "The search would read more than {} MiB from PostgreSQL at once; use a narrower filter",
+        PAGE_BYTES_MAX >> 20
+    ))
 }
 
 /// A field of any type, in the binary format.
@@ -228,7 +319,7 @@ fn push_row(row: &Row, chunk: &mut Chunk) -> Result<(), Error> {
     let (table, source) = (&SCHEMA[chunk.table], &TABLES[chunk.table]);
     let malformed = || Failure(format!("the table {} has a row that the sink has not written", table.name));
     let empty = |kind: &str| if kind == "TEXT" { ValueRef::Text(b"") } else { ValueRef::Integer(0) };
-    let verbatim: Option<&str> = row.try_get(row.len() - 1)?;
+    let verbatim: Option<&str> = row.try_get(row.len() - 2)?;
     let verbatim: Map<String, Value> =
         verbatim.map_or(Ok(Map::new()), serde_json::from_str).map_err(|_| malformed())?;
     let mut cells: Vec<ValueRef<'_>> = source.columns.iter().map(|(_, kind)| empty(kind)).collect();
@@ -248,128 +339,4 @@ fn push_row(row: &Row, chunk: &mut Chunk) -> Result<(), Error> {
     }
     chunk.push(0, cells.into_iter());
     Ok(())
-}
-
-fn timestamp(time_ms: i64) -> String {
-    format!("timestamptz '{}'", rfc3339(time_ms.clamp(TIME_MS.0, TIME_MS.1)))
-}
-
-/// The parts of a scan's query. Texts from clients are parameters; all other values are numbers or names of our own.
-struct Statement {
-    days: String,
-    texts: Vec<String>,
-    condition: String,
-    /// The leading columns of the requested order that the table has, each with whether it ascends.
-    order: Vec<(&'static Column, bool)>,
-}
-
-impl Statement {
-    fn new(scan: &Scan<'_>) -> Self {
-        let order =
-            scan.order.iter().map_while(|(source, ascends)| Some((column(scan.table, *source)?, *ascends)));
-        let days = date_array(scan.days.iter().copied());
-        let mut statement =
-            Self { days, texts: Vec::new(), condition: String::new(), order: order.collect() };
-        statement.condition = statement.selection(scan.table, scan.selection);
-        statement
-    }
-
-    fn select(&self, scan: &Scan<'_>) -> String {
-        let (table, Self { days, condition, .. }) = (&SCHEMA[scan.table], self);
-        let sorted = |(column, ascends): &(&Column, bool)| {
-            // NULL stands for 0, and is sorted like it.
-            let expression = match column.format {
-                Format::Key => format!("coalesce({}, 0)", column.name),
-                Format::Time => format!("coalesce({}, {})", column.name, timestamp(0)),
-                Format::Name(_) => format!("{} COLLATE \"C\"", column.name),
-                _ => column.name.to_owned(),
-            };
-            format!("{expression} {}", if *ascends { "ASC" } else { "DESC" })
-        };
-        let order = self.order.iter().map(sorted).collect::<Vec<_>>().join(", ");
-        format!(
-            "SELECT {} FROM {} t WHERE partition_id = {} AND day = ANY({days}) AND end_position < {}
-             AND coalesce({}, 0) <> ALL({}) AND {condition} {} {order}",
-            columns(scan.table),
-            table.name,
-            scan.partition,
-            scan.before_position,
-            table.owner,
-            array(scan.excluded.iter().copied()),
-            if order.is_empty() { "" } else { "ORDER BY" }
-        )
-    }
-
-    /// The start of a row's sort key. It ends before a time that was clamped, because the table has no order among those.
-    fn sort_key(&self, chunk: &Chunk, row: usize) -> Vec<i64> {
-        let value = |(column, _): &(&Column, bool)| {
-            let (value, is_time) = (chunk.integers(column.source)[row], column.format.is_time());
-            (!is_time || (TIME_MS.0 + 1..TIME_MS.1).contains(&value)).then_some(value)
-        };
-        self.order.iter().map_while(value).collect()
-    }
-
-    fn joined(&mut self, scanned: usize, parts: &[Selection], operator: &str, neutral: &str) -> String {
-        let parts: Vec<String> = parts.iter().map(|part| self.selection(scanned, part)).collect();
-        if parts.is_empty() { neutral.to_owned() } else { format!("({})", parts.join(operator)) }
-    }
-
-    /// Tests of the scanned table apply to the row itself, and others to any row of the same instance.
-    fn selection(&mut self, scanned: usize, selection: &Selection) -> String {
-        let (table, tests) = match selection {
-            Selection::All(all) => return self.joined(scanned, all, " AND ", "true"),
-            Selection::Any(any) => return self.joined(scanned, any, " OR ", "false"),
-            Selection::Row(table, tests) => (*table, tests),
-        };
-        let alias = if table == scanned { "t" } else { "r" };
-        let mut condition = "true".to_owned();
-        for (source, values) in tests {
-            if let Some(test) = column(table, *source).and_then(|column| self.test(alias, column, values)) {
-                condition = format!("{condition} AND {test}");
-            }
-        }
-        if table == scanned {
-            return format!("({condition})");
-        }
-        let (related, owner, days) = (&SCHEMA[table], SCHEMA[scanned].owner, &self.days);
-        format!(
-            "EXISTS (SELECT FROM {} r WHERE r.{} = t.{owner} AND r.day = ANY({days}) AND {condition})",
-            related.name, related.owner
-        )
-    }
-
-    /// Returns `None` if the test cannot be expressed. It is then left to the history.
-    fn test(&mut self, alias: &str, column: &Column, values: &Values) -> Option<String> {
-        let (name, format) = (format!("{alias}.{}", column.name), column.format);
-        let literal = |number: i64| if format.is_time() { timestamp(number) } else { number.to_string() };
-        let one_of = |items: Vec<String>| match items.is_empty() {
-            true => "false".to_owned(),
-            false => format!("{name} IN ({})", items.join(", ")),
-        };
-        let (test, includes_null) = match (format, values) {
-            (Format::Text, Values::Texts(texts)) => {
-                let mut marks = Vec::new();
-                for text in texts {
-                    self.texts.push(storable(&String::from_utf8_lossy(text)).into_owned());
-                    marks.push(format!("${}", self.texts.len()));
-                }
-                (one_of(marks), texts.first().is_some_and(Vec::is_empty))
-            }
-            (Format::Name(_), Values::Integers(numbers)) => (
-                one_of(numbers.iter().map(|number| format!("'{}'", format.name_of(*number))).collect()),
-                false,
-            ),
-            (Format::Text | Format::Json | Format::ExactJson | Format::Name(_), _)
-            | (_, Values::Texts(_)) => return None,
-            (_, Values::Integers(numbers)) => {
-                (one_of(numbers.iter().map(|it| literal(*it)).collect()), numbers.contains(&0))
-            }
-            (_, Values::Range(first, last)) => (
-                format!("{name} BETWEEN {} AND {}", literal(*first), literal(*last)),
-                (*first..=*last).contains(&0),
-            ),
-        };
-        let is_nullable = matches!(format, Format::Key | Format::Time | Format::Text);
-        Some(if includes_null && is_nullable { format!("({test} OR {name} IS NULL)") } else { test })
-    }
 }

@@ -32,11 +32,12 @@ pub struct Position {
 }
 
 impl Position {
-    /// The query for a partition's row.
-    pub fn query(partition: u32) -> String {
+    /// The query for the rows of partitions.
+    pub fn query(partitions: &[u32]) -> String {
         format!(
-            "SELECT stream_id, term, next_position, log_index, log_position, log_checksum, complete_since_ms
-             FROM positions WHERE partition_id = {partition}"
+            "SELECT stream_id, term, next_position, log_index, log_position, log_checksum, complete_since_ms, partition_id
+             FROM positions WHERE partition_id = ANY({})",
+            array(partitions.iter().copied().map(i64::from))
         )
     }
 
@@ -124,12 +125,12 @@ impl Store {
         claim: impl FnOnce(Option<Position>) -> Result<Position, Failure>,
     ) -> Result<Self, Error> {
         let connection = server.connect(REQUEST_TIMEOUT)?;
-        connection.execute("BEGIN")?;
+        connection.begin()?;
         // The lock that this takes also serializes two leaders that both find no row.
         schema::install(&connection, server.schema())?;
-        let rows = connection.query(&format!("{} FOR UPDATE", Position::query(partition)))?;
+        let rows = connection.query(&format!("{} FOR UPDATE", Position::query(&[partition])))?;
         let position = claim(rows.first().map(Position::read).transpose()?)?;
-        connection.execute(&format!("{} COMMIT", position.upsert(partition)))?;
+        connection.commit(&position.upsert(partition))?;
         Ok(Self {
             connection,
             schema: server.schema().to_owned(),
@@ -163,8 +164,8 @@ impl Store {
 
     /// Starts a fenced transaction.
     pub fn begin(&self) -> Result<(), Error> {
-        self.connection.execute("BEGIN")?;
-        let rows = self.connection.query(&format!("{} FOR UPDATE", Position::query(self.partition)))?;
+        self.connection.begin()?;
+        let rows = self.connection.query(&format!("{} FOR UPDATE", Position::query(&[self.partition])))?;
         let identity = |it: &Position| (it.stream_id, it.term, it.next_position, it.place);
         if rows.first().map(Position::read).transpose()?.as_ref().map(identity)
             != Some(identity(&self.position))
@@ -197,7 +198,7 @@ impl Store {
             )
             .expect("a string has no limit");
         }
-        self.connection.execute(&format!("{sql} COMMIT"))?;
+        self.connection.commit(&sql)?;
         self.position = position;
         self.days.extend(added);
         Ok(())
@@ -243,7 +244,7 @@ impl Store {
             }
             let days: std::collections::BTreeSet<i64> = column(1)?.into_iter().collect();
             self.begin()?;
-            self.connection.execute(&format!("{} COMMIT", delete(&array(column(0)?), &date_array(days))))?;
+            self.connection.commit(&delete(&array(column(0)?), &date_array(days)))?;
         }
     }
 
@@ -266,9 +267,10 @@ impl Store {
             let tables: Vec<String> = SCHEMA.iter().map(|table| table.of_day(day)).collect();
             self.days.remove(&day);
             // The timeout is below PostgreSQL's default deadlock_timeout, so a conflict never aborts a writer.
-            self.connection.execute(&format!(
-                "BEGIN; SET LOCAL lock_timeout = 200; {LOCK}; DROP TABLE IF EXISTS {}; DELETE FROM days WHERE day = '{}';
-                 UPDATE schema_info SET retained_since_ms = greatest(retained_since_ms, {}); COMMIT",
+            self.connection.begin()?;
+            self.connection.commit(&format!(
+                "SET LOCAL lock_timeout = 200; {LOCK}; DROP TABLE IF EXISTS {}; DELETE FROM days WHERE day = '{}';
+                 UPDATE schema_info SET retained_since_ms = greatest(retained_since_ms, {});",
                 tables.join(", "),
                 date(day),
                 (day + 1) * DAY_MS

@@ -1,69 +1,52 @@
 //! Chooses the proxy of an outbound request from `http_proxy`, `https_proxy`, `all_proxy` and `no_proxy`.
-//!
-//! The rules are those of curl. `ureq` has its own, but it uses one proxy for both schemes, and it ignores ranges,
-//! spaces and subdomains in `no_proxy`.
+//! The rules are those of curl.
 
-use http::{Request, Uri};
-use ureq::config::ConfigBuilder;
-use ureq::middleware::MiddlewareNext;
-use ureq::typestate::AgentScope;
-use ureq::{Agent, Proxy, ProxyProtocol, SendBody};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use http::HeaderValue;
+use tidemill_proxy::{IpRange, parse_address};
+use url::Url;
 
-use crate::range::{IpRange, parse_address};
+use crate::Destination;
 
-/// Makes an HTTP client with this configuration that respects the proxy variables.
-///
-/// The proxy is chosen for each request. A redirected request takes the same route as the original one.
-pub fn agent(config: impl Fn() -> ConfigBuilder<AgentScope>) -> Agent {
-    let rules = ProxyRules::from_environment();
-    // A middleware cannot reach its own agent, so a second agent provides the configuration for requests.
-    let template: Agent = config().proxy(None).build().into();
-    let choose_proxy = move |request: Request<SendBody<'_>>, next: MiddlewareNext<'_>| match rules
-        .proxy_for(request.uri())
-        .cloned()
-    {
-        None => next.handle(request),
-        proxy => next.handle(template.configure_request(request).proxy(proxy).build()),
-    };
-    config().proxy(None).middleware(choose_proxy).build().into()
+/// A proxy.
+pub(crate) struct ProxyServer {
+    pub(crate) server: Destination,
+    /// The value of `Proxy-Authorization`.
+    pub(crate) authorization: Option<HeaderValue>,
 }
 
-/// A proxy, for clients that open their own connections.
-pub struct ProxyServer {
-    /// Whether the connection to the proxy uses TLS.
-    pub is_tls: bool,
-    /// Its name or address.
-    pub host: String,
-    /// Its port.
-    pub port: u16,
-    /// `USER:PASSWORD`, percent-encoded as in the proxy's URL.
-    pub credentials: Option<String>,
+/// The user name and the password in a URL, as the value of a header.
+pub(crate) fn basic_credentials(url: &Url) -> Option<HeaderValue> {
+    (!url.username().is_empty()).then(|| {
+        let pair = format!("{}:{}", url.username(), url.password().unwrap_or_default());
+        let decoded: Vec<u8> = percent_encoding::percent_decode_str(&pair).collect();
+        HeaderValue::try_from(format!("Basic {}", STANDARD.encode(decoded)))
+            .expect("Base64 is valid in a header")
+    })
+}
+
+impl ProxyServer {
+    fn parse(text: &str) -> Option<Self> {
+        let url = Url::parse(&if text.contains("://") { text.to_owned() } else { format!("http://{text}") })
+            .ok()?;
+        Some(Self { server: Destination::of(&url)?, authorization: basic_credentials(&url) })
+    }
 }
 
 /// The values of the proxy variables.
-pub struct ProxyRules {
-    http: Option<Proxy>,
-    https: Option<Proxy>,
+#[derive(Default)]
+pub(crate) struct ProxyRules {
+    http: Option<ProxyServer>,
+    https: Option<ProxyServer>,
     /// The entries of `no_proxy`, in lower case.
     exceptions: Vec<String>,
 }
 
 impl ProxyRules {
     /// Reads the variables of this process.
-    pub fn from_environment() -> Self {
+    pub(crate) fn from_environment() -> Self {
         Self::read(|name| std::env::var(name).ok())
-    }
-
-    /// The proxy for a server, or `None` for a direct connection.
-    pub fn server_for(&self, is_tls: bool, host: &str, port: u16) -> Option<ProxyServer> {
-        self.choose(is_tls, host, port).map(|proxy| ProxyServer {
-            is_tls: proxy.protocol() == ProxyProtocol::Https,
-            host: proxy.host().to_owned(),
-            port: proxy.port(),
-            credentials: proxy
-                .username()
-                .map(|user| format!("{user}:{}", proxy.password().unwrap_or_default())),
-        })
     }
 
     fn read(variable: impl Fn(&str) -> Option<String>) -> Self {
@@ -74,9 +57,7 @@ impl ProxyRules {
         };
         let proxy = |name: &str| {
             let (name, url) = [name, "all_proxy"].into_iter().find_map(|name| Some((name, value(name)?)))?;
-            let is_http =
-                |proxy: &Proxy| matches!(proxy.protocol(), ProxyProtocol::Http | ProxyProtocol::Https);
-            let proxy = Proxy::new(url.trim()).ok().filter(is_http);
+            let proxy = ProxyServer::parse(url.trim());
             if proxy.is_none() {
                 // The value is not logged, because it can contain a password.
                 tracing::warn!("{name} is ignored: it is not the URL of an http:// or https:// proxy");
@@ -92,15 +73,12 @@ impl ProxyRules {
         }
     }
 
-    fn proxy_for(&self, uri: &Uri) -> Option<&Proxy> {
-        let is_tls = uri.scheme_str() == Some("https");
-        self.choose(is_tls, uri.host()?, uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 }))
-    }
-
-    fn choose(&self, is_tls: bool, host: &str, port: u16) -> Option<&Proxy> {
-        let proxy = if is_tls { &self.https } else { &self.http };
-        let host = host.trim_end_matches('.').to_ascii_lowercase();
-        proxy.as_ref().filter(|_| !self.exceptions.iter().any(|entry| matches(entry, &host, port)))
+    /// The proxy for a server, or `None` for a direct connection.
+    pub(crate) fn server_for(&self, destination: &Destination) -> Option<&ProxyServer> {
+        let proxy = if destination.is_tls { &self.https } else { &self.http }.as_ref()?;
+        let host = destination.host.to_string();
+        let is_exempt = |entry: &String| matches(entry, host.trim_end_matches('.'), destination.port);
+        (!self.exceptions.iter().any(is_exempt)).then_some(proxy)
     }
 }
 
@@ -139,7 +117,8 @@ mod tests {
     /// The host of the proxy for a URL.
     fn proxy(variables: &[(&str, &str)], url: &str) -> Option<String> {
         let variable = |name: &str| variables.iter().find(|it| it.0 == name).map(|it| it.1.to_owned());
-        ProxyRules::read(variable).proxy_for(&url.parse().unwrap()).map(|proxy| proxy.host().to_owned())
+        let destination = Destination::of(&url.parse().unwrap()).unwrap();
+        ProxyRules::read(variable).server_for(&destination).map(|proxy| proxy.server.host.to_string())
     }
 
     #[test]

@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::destinations::Destination;
+use crate::Destination;
 use crate::limits::LARGE_BODY_COUNT_MAX;
 
 /// The permits for [`LARGE_BODY_COUNT_MAX`] bodies.
-pub(crate) struct BodyBudget {
+pub struct BodyBudget {
     total: Arc<Semaphore>,
     /// Holders and waiters keep the semaphore of their destination alive.
     shares: Mutex<HashMap<Destination, Weak<Semaphore>>>,
@@ -18,13 +18,14 @@ pub(crate) struct BodyBudget {
 
 /// Counts one body for as long as it exists.
 #[derive(Debug)]
-pub(crate) struct BodyPermit {
+pub struct BodyPermit {
     _total: OwnedSemaphorePermit,
     _share: OwnedSemaphorePermit,
 }
 
 impl BodyBudget {
-    pub(crate) fn new(per_destination: usize) -> Self {
+    /// One destination may hold `per_destination` of the permits.
+    pub fn new(per_destination: usize) -> Self {
         Self {
             total: Arc::new(Semaphore::new(LARGE_BODY_COUNT_MAX)),
             shares: Mutex::default(),
@@ -33,7 +34,7 @@ impl BodyBudget {
     }
 
     /// Waits for the destination's share first, so that its waiters do not queue in front of other destinations.
-    pub(crate) async fn acquire(&self, destination: &Destination) -> BodyPermit {
+    pub async fn acquire(&self, destination: &Destination) -> BodyPermit {
         let share = self.share_of(destination).acquire_owned().await.expect("it is never closed");
         let total = self.total.clone().acquire_owned().await.expect("it is never closed");
         BodyPermit { _total: total, _share: share }

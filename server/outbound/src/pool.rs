@@ -5,12 +5,12 @@ use std::sync::{Mutex, PoisonError};
 
 use tidemill_core::time::Clock;
 
-use super::connect::Connection;
-use crate::destinations::Destination;
-use crate::limits::{IDLE_CONNECTION_COUNT_MAX, IDLE_CONNECTION_TIME_MAX};
+use crate::Destination;
+use crate::connect::Connection;
+use crate::limits::IDLE_CONNECTION_TIME_MAX;
 
-/// A destination, and the fingerprint of the certificates if they are not the defaults.
-pub(super) type PoolKey = (Destination, Option<[u8; 32]>);
+/// A destination, and the ID of the TLS settings if they are not the defaults.
+pub(crate) type PoolKey = (Destination, Option<u64>);
 
 struct Idle {
     key: PoolKey,
@@ -19,19 +19,19 @@ struct Idle {
 }
 
 /// The connections, oldest first.
-pub(super) struct Pool {
+pub(crate) struct Pool {
     idle: Mutex<VecDeque<Idle>>,
     count_max: usize,
     clock: Clock,
 }
 
 impl Pool {
-    pub(super) fn new(concurrency: usize, clock: Clock) -> Self {
-        Self { idle: Mutex::default(), count_max: concurrency.min(IDLE_CONNECTION_COUNT_MAX), clock }
+    pub(crate) fn new(count_max: usize) -> Self {
+        Self { idle: Mutex::default(), count_max, clock: Clock::system() }
     }
 
     /// Takes the most recently used connection for a key, and closes the expired ones.
-    pub(super) fn take(&self, key: &PoolKey) -> Option<Connection> {
+    pub(crate) fn take(&self, key: &PoolKey) -> Option<Connection> {
         let oldest_ns = self.clock.monotonic_ns().saturating_sub(IDLE_CONNECTION_TIME_MAX.as_nanos() as u64);
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         while idle.front().is_some_and(|entry| entry.since_ns < oldest_ns) {
@@ -42,7 +42,7 @@ impl Pool {
     }
 
     /// Stores a connection whose response has been read completely.
-    pub(super) fn put(&self, key: PoolKey, connection: Connection) {
+    pub(crate) fn put(&self, key: PoolKey, connection: Connection) {
         if connection.is_closed() {
             return;
         }

@@ -1,11 +1,8 @@
 //! Opens connections: name resolution, the check of the destination, proxies and TLS.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::header::{HOST, PROXY_AUTHORIZATION};
 use http::{HeaderValue, Request, Response};
@@ -13,19 +10,18 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
-use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use tidemill_proxy::{ProxyRules, ProxyServer};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio_rustls::TlsConnector;
 use url::Host;
 
-use super::spelling::{Recorded, Spelling};
-use super::{ClientTls, HttpError, HttpErrorKind, tls};
-use crate::destinations::{Destination, Destinations};
 use crate::limits::{RESPONSE_HEADER_BYTES_MAX, RESPONSE_HEADER_COUNT_MAX};
+use crate::proxy::{ProxyRules, ProxyServer};
+use crate::socket::Socket;
+use crate::spelling::{Recorded, Spelling};
+use crate::{ClientTls, Destination, Destinations, HttpError, HttpErrorKind};
 
 /// After this time, the next address of a host is tried in parallel (RFC 8305).
 const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(250);
@@ -34,20 +30,25 @@ trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 /// An open connection. Dropping it closes the socket.
-pub(super) struct Connection {
+pub(crate) struct Connection {
     sender: SendRequest<Full<Bytes>>,
-    pub(super) spelling: Spelling,
+    pub(crate) spelling: Spelling,
     /// Whether requests go to a proxy without a tunnel, and therefore need an absolute URI.
-    pub(super) is_to_proxy: bool,
-    pub(super) proxy_authorization: Option<HeaderValue>,
+    pub(crate) is_to_proxy: bool,
+    pub(crate) proxy_authorization: Option<HeaderValue>,
     _driver: JoinSet<()>,
 }
 
 impl Connection {
-    async fn over(stream: Box<dyn Stream>, destination: &Destination) -> Result<Self, HttpError> {
+    async fn over(
+        stream: Box<dyn Stream>,
+        destination: &Destination,
+        is_title_case: bool,
+    ) -> Result<Self, HttpError> {
         let spelling = Spelling::default();
         let (sender, connection) = http1::Builder::new()
-            .title_case_headers(true)
+            .title_case_headers(is_title_case)
+            .allow_obsolete_multiline_headers_in_responses(true)
             .max_buf_size(RESPONSE_HEADER_BYTES_MAX)
             .max_headers(RESPONSE_HEADER_COUNT_MAX)
             .handshake(TokioIo::new(Recorded(stream, spelling.clone())))
@@ -59,17 +60,23 @@ impl Connection {
         Ok(Self { sender, spelling, is_to_proxy: false, proxy_authorization: None, _driver: driver })
     }
 
-    pub(super) fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.sender.is_closed()
     }
 
+    /// Waits until the last request has been written, or the connection has ended.
+    pub(crate) async fn finish_sending(&mut self) {
+        let _ = self.sender.ready().await;
+    }
+
     /// Sends a request and waits for the response headers. The flag of an error is set if nothing was sent.
-    pub(super) async fn send(
+    pub(crate) async fn send(
         &mut self,
         request: Request<Full<Bytes>>,
+        header_names: &[String],
     ) -> Result<Response<Incoming>, (hyper::Error, bool)> {
         self.sender.ready().await.map_err(|error| (error, true))?;
-        self.spelling.start();
+        self.spelling.start(header_names);
         self.sender.try_send_request(request).await.map_err(|mut error| {
             let is_unsent = error.take_message().is_some();
             (error.into_error(), is_unsent)
@@ -77,30 +84,41 @@ impl Connection {
     }
 }
 
+/// Where a client may connect to, and whether it uses the proxy variables.
+#[derive(Clone, Debug)]
+pub enum Routing {
+    /// Anywhere, without a proxy. This is for the broker's own address, which web proxies usually do not know.
+    Direct,
+    /// Anywhere. This is for addresses that the operator has configured.
+    Proxied,
+    /// Only to these destinations. This is for addresses that come from models and their data.
+    Restricted(Destinations),
+}
+
 /// Opens connections.
-pub(super) struct Dialer {
-    /// `None` allows all destinations and uses no proxy.
-    rules: Option<(Destinations, ProxyRules)>,
-    /// Loading the system's certificates takes time, so it waits for the first TLS connection.
-    default_tls: OnceLock<Arc<ClientConfig>>,
+pub(crate) struct Dialer {
+    allowed: Option<Destinations>,
+    proxies: ProxyRules,
+    default_tls: ClientTls,
 }
 
 impl Dialer {
-    pub(super) fn restricted(destinations: Destinations) -> Self {
-        Self { rules: Some((destinations, ProxyRules::from_environment())), default_tls: OnceLock::new() }
-    }
-
-    pub(super) fn direct(tls: ClientConfig) -> Self {
-        Self { rules: None, default_tls: OnceLock::from(Arc::new(tls)) }
+    pub(crate) fn new(routing: Routing, default_tls: ClientTls) -> Self {
+        let (allowed, proxies) = match routing {
+            Routing::Direct => (None, ProxyRules::default()),
+            Routing::Proxied => (None, ProxyRules::from_environment()),
+            Routing::Restricted(allowed) => (Some(allowed), ProxyRules::from_environment()),
+        };
+        Self { allowed, proxies, default_tls }
     }
 
     /// Refuses a `Host` header that selects another virtual host behind the destination's address, unless a rule names it.
-    pub(super) fn check_host_header(
+    pub(crate) fn check_host_header(
         &self,
         destination: &Destination,
         value: &HeaderValue,
     ) -> Result<(), HttpError> {
-        let Some((allowed, _)) = &self.rules else { return Ok(()) };
+        let Some(allowed) = &self.allowed else { return Ok(()) };
         let text = value.to_str().unwrap_or_default();
         let name = text
             .rsplit_once(':')
@@ -117,29 +135,31 @@ impl Dialer {
         Err(HttpError::new(HttpErrorKind::NotAllowed, message))
     }
 
-    pub(super) async fn connect(
+    pub(crate) async fn connect(
         &self,
         destination: &Destination,
         tls: Option<&ClientTls>,
     ) -> Result<Connection, HttpError> {
-        let Some((allowed, proxies)) = &self.rules else {
+        let proxy = self.proxies.server_for(destination);
+        let Some(allowed) = &self.allowed else {
+            if let Some(proxy) = proxy {
+                return self.connect_through(proxy, destination, tls).await;
+            }
             let stream = open(resolve(destination).await?, destination).await?;
-            return Connection::over(self.secure(stream, destination, tls).await?, destination).await;
+            return self.establish(stream, destination, tls).await;
         };
         if !allowed.may_allow(destination) {
             return Err(not_allowed(destination, None));
         }
         let resolved = resolve(destination).await;
         let is_allowed = |address: &SocketAddr| allowed.allows(destination, address.ip());
-        let Some(proxy) =
-            proxies.server_for(destination.is_tls, &destination.host.to_string(), destination.port)
-        else {
+        let Some(proxy) = proxy else {
             let (addresses, refused): (Vec<_>, Vec<_>) = resolved?.into_iter().partition(is_allowed);
             if addresses.is_empty() {
                 return Err(not_allowed(destination, refused.first()));
             }
             let stream = open(addresses, destination).await?;
-            return Connection::over(self.secure(stream, destination, tls).await?, destination).await;
+            return self.establish(stream, destination, tls).await;
         };
         // The proxy chooses the address, so all of them must be allowed.
         match resolved {
@@ -155,25 +175,19 @@ impl Dialer {
 
     async fn connect_through(
         &self,
-        proxy: ProxyServer,
+        proxy: &ProxyServer,
         destination: &Destination,
         tls: Option<&ClientTls>,
     ) -> Result<Connection, HttpError> {
         let failed = |reason: &dyn std::fmt::Display| {
             HttpError::new(
-                HttpErrorKind::Connection,
+                HttpErrorKind::Unreachable,
                 format!("cannot reach {destination} through the proxy: {reason}"),
             )
         };
-        let host = Host::parse(&proxy.host).map_err(|error| failed(&error))?;
-        let server = Destination { is_tls: proxy.is_tls, host, port: proxy.port };
-        let stream = open(resolve(&server).await?, &server).await?;
-        let mut connection = Connection::over(self.secure(stream, &server, None).await?, &server).await?;
-        let credentials = proxy.credentials.map(|text| {
-            let decoded: Vec<u8> = percent_encoding::percent_decode_str(&text).collect();
-            HeaderValue::try_from(format!("Basic {}", STANDARD.encode(decoded)))
-                .expect("Base64 is valid in a header")
-        });
+        let (server, credentials) = (&proxy.server, proxy.authorization.clone());
+        let stream = open(resolve(server).await?, server).await?;
+        let mut connection = self.establish(stream, server, None).await?;
         if !destination.is_tls {
             (connection.is_to_proxy, connection.proxy_authorization) = (true, credentials);
             return Ok(connection);
@@ -183,13 +197,23 @@ impl Dialer {
             request = request.header(PROXY_AUTHORIZATION, credentials);
         }
         let request = request.body(Full::default()).map_err(|error| failed(&error))?;
-        let response = connection.send(request).await.map_err(|(error, _)| failed(&error))?;
+        let response = connection.send(request, &[]).await.map_err(|(error, _)| failed(&error))?;
         if !response.status().is_success() {
             return Err(failed(&format_args!("it responded with status {}", response.status().as_u16())));
         }
         connection.spelling.take_names();
         let tunnel = hyper::upgrade::on(response).await.map_err(|error| failed(&error))?;
-        Connection::over(self.secure(Box::new(TokioIo::new(tunnel)), destination, tls).await?, destination)
+        self.establish(Box::new(TokioIo::new(tunnel)), destination, tls).await
+    }
+
+    async fn establish(
+        &self,
+        stream: Box<dyn Stream>,
+        destination: &Destination,
+        tls: Option<&ClientTls>,
+    ) -> Result<Connection, HttpError> {
+        // Connectors call old servers that expect `Content-Type`. The receivers of sinks rely on `webhook-id`.
+        Connection::over(self.secure(stream, destination, tls).await?, destination, self.allowed.is_some())
             .await
     }
 
@@ -214,9 +238,15 @@ impl Dialer {
             Host::Ipv4(address) => IpAddr::from(*address).into(),
             Host::Ipv6(address) => IpAddr::from(*address).into(),
         };
-        let config = tls.map_or_else(|| self.default_tls.get_or_init(tls::default_config), |tls| &tls.config);
-        let stream =
-            TlsConnector::from(config.clone()).connect(name, stream).await.map_err(|error| failed(&error))?;
+        let connector = TlsConnector::from(tls.unwrap_or(&self.default_tls).config());
+        let stream = connector.connect(name, stream).await.map_err(|error| {
+            // A connection that breaks during the handshake may work the next time.
+            let is_refused = error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>());
+            HttpError {
+                kind: if is_refused { HttpErrorKind::Tls } else { HttpErrorKind::Unreachable },
+                ..failed(&error)
+            }
+        })?;
         Ok(Box::new(stream))
     }
 }
@@ -239,7 +269,7 @@ async fn resolve(destination: &Destination) -> Result<Vec<SocketAddr>, HttpError
         Host::Domain(name) => match tokio::net::lookup_host((name.as_str(), destination.port)).await {
             Ok(addresses) => Ok(addresses.collect()),
             Err(error) => {
-                Err(HttpError::new(HttpErrorKind::Connection, format!("cannot resolve {name}: {error}")))
+                Err(HttpError::new(HttpErrorKind::Unreachable, format!("cannot resolve {name}: {error}")))
             }
         },
     }
@@ -261,12 +291,12 @@ async fn open(addresses: Vec<SocketAddr>, destination: &Destination) -> Result<B
             Some(Ok(stream)) => {
                 // If the socket is already closed, the first write reports it.
                 let _ = stream.set_nodelay(true);
-                return Ok(Box::new(stream));
+                return Ok(Box::new(Socket(stream)));
             }
             Some(Err(error)) => reason = error.to_string(),
             None => {
                 return Err(HttpError::new(
-                    HttpErrorKind::Connection,
+                    HttpErrorKind::Unreachable,
                     format!("cannot connect to {destination}: {reason}"),
                 ));
             }

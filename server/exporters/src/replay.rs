@@ -1,0 +1,158 @@
+//! Lists and replays the dead letters that this broker has.
+
+use std::io;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tidemill_sinks::Failure;
+
+use crate::dead_letters::{DeadLetter, DeadLetterFile, DeadLetterStore};
+use crate::exporter::Replay;
+use crate::leader::LeaderOnly;
+use crate::limits::LISTED_DEAD_LETTER_COUNT_MAX;
+
+/// A step of a replay starts no batch after this time.
+const STEP_TIME: Duration = Duration::from_secs(5);
+/// The number of lines in a batch, and the size at which it ends earlier.
+const BATCH_LINES: usize = 100;
+const BATCH_BYTES: usize = 1 << 20;
+/// The length of a reason in a listing, in characters.
+const REASON_LENGTH_MAX: usize = 500;
+
+/// A dead letter without the value of its record. Fields that the entry does not have are null.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[allow(missing_docs, reason = "they are the fields of a record")]
+pub struct ListedLetter {
+    pub partition: u32,
+    pub position: Option<i64>,
+    pub timestamp: Option<i64>,
+    pub value_type: Option<String>,
+    pub intent: Option<String>,
+    /// The target's reason.
+    pub reason: String,
+}
+
+/// The dead letters of a sink on one broker.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct LetterListing {
+    /// The number of all of them.
+    pub total: u64,
+    /// The first ones.
+    pub items: Vec<ListedLetter>,
+}
+
+/// The result of a step of a replay on one broker.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReplayStep {
+    /// The entries that the target has accepted.
+    pub delivered: u64,
+    /// The entries that are dead letters again.
+    pub kept: u64,
+    /// Whether another step is needed.
+    pub has_more: bool,
+    /// Why the step has stopped. The remaining entries are kept.
+    pub error: Option<String>,
+}
+
+impl ReplayStep {
+    pub(crate) fn failed(error: String) -> Self {
+        Self { error: Some(error), ..Self::default() }
+    }
+}
+
+fn unreadable(error: io::Error) -> Failure {
+    Failure(format!("cannot use a dead-letter file: {error}"))
+}
+
+fn summary(partition: u32, line: &[u8]) -> ListedLetter {
+    let entry: Value = serde_json::from_slice(line).unwrap_or_default();
+    let (record, reason) = (&entry["record"], entry["reason"].as_str().unwrap_or("the line is incomplete"));
+    let text = |name: &str| record[name].as_str().map(str::to_owned);
+    ListedLetter {
+        partition,
+        position: record["position"].as_i64().or(record["firstPosition"].as_i64()),
+        timestamp: record["timestamp"].as_i64(),
+        value_type: text("valueType"),
+        intent: text("intent"),
+        reason: reason.chars().take(REASON_LENGTH_MAX).collect(),
+    }
+}
+
+/// Counts the dead letters of a sink, which may have been removed.
+pub fn list(store: &DeadLetterStore, sink: &str) -> Result<LetterListing, Failure> {
+    let mut listing = LetterListing::default();
+    for file in store.files(sink).map_err(unreadable)? {
+        for line in file.lines().map_err(unreadable)? {
+            let line = line.map_err(unreadable)?;
+            listing.total += u64::from(!line.is_empty());
+            if !line.is_empty() && listing.items.len() < LISTED_DEAD_LETTER_COUNT_MAX {
+                listing.items.push(summary(file.partition, &line));
+            }
+        }
+    }
+    Ok(listing)
+}
+
+/// Sends dead letters to the sink's target for a few seconds. The first step decides which ones belong to the replay.
+pub fn step(sink: &LeaderOnly, is_first: bool) -> ReplayStep {
+    let (store, mut step) = (&sink.broker.dead_letters, ReplayStep::default());
+    let end_ns = sink.broker.clock.monotonic_ns() + STEP_TIME.as_nanos() as u64;
+    let mut run = || {
+        if is_first {
+            store.start_replay(&sink.name).map_err(unreadable)?;
+        }
+        let files = store.files(&sink.name).map_err(unreadable)?.into_iter();
+        // The sink may have been changed, and must not disclose the records of a tenant that it no longer exports.
+        let is_covered =
+            |partition| sink.topic(partition).is_some_and(|topic| sink.definition.filter.covers(&topic));
+        files
+            .filter(|file| file.offset.is_some() && is_covered(file.partition))
+            .try_for_each(|file| replay_file(sink, file, end_ns, &mut step))
+    };
+    let error = run().err().map(|failure| failure.0);
+    ReplayStep { has_more: step.has_more && error.is_none(), error, ..step }
+}
+
+fn replay_file(
+    sink: &LeaderOnly,
+    mut file: DeadLetterFile,
+    end_ns: u64,
+    step: &mut ReplayStep,
+) -> Result<(), Failure> {
+    let (mut lines, dead_letters) = (
+        file.lines().map_err(unreadable)?,
+        sink.broker.dead_letters.writer(&sink.name, file.partition, None),
+    );
+    while sink.broker.clock.monotonic_ns() < end_ns {
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        while batch.len() < BATCH_LINES
+            && bytes < BATCH_BYTES
+            && let Some(line) = lines.next().transpose().map_err(unreadable)?
+        {
+            bytes += line.len() + 1;
+            batch.push(line);
+        }
+        if batch.is_empty() {
+            return file.remove().map_err(unreadable);
+        }
+        batch.retain(|line| !line.is_empty());
+        let (mut letters, mut malformed) = (Vec::<DeadLetter<'_>>::new(), Vec::new());
+        for line in &batch {
+            serde_json::from_slice(line).map_or_else(|_| malformed.push(line), |letter| letters.push(letter));
+        }
+        let filter = sink.definition.filter.clone();
+        let replay =
+            Replay { partition: file.partition, letters: &letters, filter, dead_letters: &dead_letters };
+        sink.definition.target.replay(replay)?;
+        malformed.into_iter().try_for_each(|line| dead_letters.add_line(line))?;
+        file.advance(bytes as u64).map_err(unreadable)?;
+        let kept = dead_letters.take_count();
+        (step.delivered, step.kept) =
+            (step.delivered + (batch.len() as u64).saturating_sub(kept), step.kept + kept);
+    }
+    step.has_more = true;
+    Ok(())
+}
