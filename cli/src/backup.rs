@@ -68,8 +68,8 @@ struct Create {
 /// A store that is read without a broker.
 #[derive(Args, Clone, Debug)]
 struct Place {
-    /// Backup store to access directly, without a broker: `file:///DIRECTORY` or `s3://BUCKET/PREFIX` (also `gs://` and `az://`). Credentials are read
-    /// from the environment
+    /// Backup store to access directly, without a broker: `file:///DIRECTORY` or `s3://BUCKET/PREFIX` (also `gs://` and
+    /// `az://`). Credentials are read from the environment
     #[arg(long, env = "TIDEMILL_BACKUP_STORE", value_name = "URL")]
     backup_store: Option<Location>,
     /// Key file of an encrypted backup store

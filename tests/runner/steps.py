@@ -243,7 +243,9 @@ def compatibility() -> Iterator[Step]:
     timed = SHARED / "findings" / "multi_instance_quadratic.py"
     yield shared("findings/fixed", "findings/run.py", *sorted(set(timed.parent.glob("*.py")) - {timed}))
     yield shared("findings/engine", "findings/run.py", timed.parent / "engine")
-    yield shared("findings/semantics", "findings/run.py", timed.parent / "semantics")
+    # These cases allow 2.5 seconds for each step, which other programs can use up.
+    semantics = shared("findings/semantics", "findings/run.py", timed.parent / "semantics")
+    yield replace(semantics, is_exclusive=True, environment={"JOBS": "3"})
     yield optimised(shared("findings/timed", "findings/run.py", timed))
     yield optimised(shared("findings/limits", "findings/run.py", timed.parent / "limits"))
     integrations = shared("findings/integrations", "findings/run.py", timed.parent / "integrations")

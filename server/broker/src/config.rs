@@ -359,8 +359,9 @@ pub struct Settings {
         help_heading = HISTORY
     )]
     pub history_leave_out: Option<Vec<String>>,
-    /// Location of documents: `file:///DIRECTORY` or `s3://BUCKET/PREFIX` (also `gs://` and `az://`). A cluster needs the same shared location on all
-    /// brokers. S3 credentials are read as for --backup-store [default: in the data directory of a single broker]
+    /// Location of documents: `file:///DIRECTORY` or `s3://BUCKET/PREFIX` (also `gs://` and `az://`). A cluster needs the
+    /// same shared location on all brokers. S3 credentials are read as for --backup-store [default: in the data directory of
+    /// a single broker]
     #[arg(long, env = "TIDEMILL_DOCUMENT_STORE", value_name = "URL", help_heading = DOCUMENTS)]
     #[serde(deserialize_with = "parsed", serialize_with = "shown")]
     pub document_store: Option<Location>,
@@ -385,8 +386,9 @@ pub struct Settings {
     /// [default: true if this broker runs the webhook connector]
     #[arg(long, env = "TIDEMILL_CHECK_WEBHOOKS", num_args = 0..=1, default_missing_value = "true", help_heading = CONNECTORS)]
     pub check_webhooks: Option<bool>,
-    /// Location of backups: `file:///DIRECTORY` on shared storage, or `s3://BUCKET/PREFIX` (also `gs://` and `az://`). It must be the same on all
-    /// brokers. S3 credentials are read from environment variables such as `AWS_ACCESS_KEY_ID` [default: disabled]
+    /// Location of backups: `file:///DIRECTORY` on shared storage, or `s3://BUCKET/PREFIX` (also `gs://` and `az://`). It
+    /// must be the same on all brokers. S3 credentials are read from environment variables such as `AWS_ACCESS_KEY_ID`
+    /// [default: disabled]
     #[arg(long, env = "TIDEMILL_BACKUP_STORE", value_name = "URL", help_heading = BACKUP)]
     #[serde(deserialize_with = "parsed", serialize_with = "shown")]
     pub backup_store: Option<Location>,

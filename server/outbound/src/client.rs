@@ -41,7 +41,8 @@ pub struct RequestOptions {
     pub body_bytes_max: usize,
     /// Certificates that replace those of the client.
     pub tls: Option<ClientTls>,
-    /// Header names that are sent in this spelling. Others are in title case with [`Routing::Restricted`], and else in lower case.
+    /// Header names that are sent in this spelling. Others are in title case with [`Routing::Restricted`], and else in lower
+    /// case.
     pub header_names: Vec<String>,
 }
 

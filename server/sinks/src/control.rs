@@ -48,7 +48,7 @@ pub struct State {
 }
 
 impl Control {
-    pub fn new() -> Self {
+    pub fn new(caught_up_ns: Option<u64>) -> Self {
         let state = State {
             is_stopped: false,
             paused_until_ns: None,
@@ -57,7 +57,7 @@ impl Control {
             first_wanted_index: 0,
             urgent_at_ns: None,
             acknowledged: Place::START,
-            caught_up_ns: None,
+            caught_up_ns,
             failure: String::new(),
             skipped_records: 0,
             unreported_skip: None,

@@ -90,8 +90,11 @@ impl SinkRunner {
         // All that there is, until the sink has said where it stands.
         let hold = Arc::new(journal.hold(1, setup.log_bytes, setup.on_lag == OnLag::Refuse));
         setup.sink.attach(partition, &journal);
-        let (control, feeding, backoff) =
-            (Arc::new(Control::new()), None, Backoff::new(RETRY_PAUSE, SINK_RETRY_PAUSE_MAX));
+        let (control, feeding, backoff) = (
+            Arc::new(Control::new((journal.durable_index() == 0).then(|| clock.monotonic_ns()))),
+            None,
+            Backoff::new(RETRY_PAUSE, SINK_RETRY_PAUSE_MAX),
+        );
         Self { partition, setup, journal, hold, control, clock, feeding, backoff, term: None }
     }
 
@@ -207,11 +210,13 @@ impl SinkRunner {
 
     /// Opens the sink where that has not happened, and takes the next step with it.
     fn feed(&self, feeding: Option<Feeding>) -> Result<Option<(Feeding, Rest)>, Failure> {
-        let (now_ns, readable_index) = (self.clock.monotonic_ns(), self.journal.readable_index());
+        // After a restart, entries are durable before they are known to be committed.
+        let (now_ns, last_index) =
+            (self.clock.monotonic_ns(), self.journal.readable_index().max(self.journal.durable_index()));
         let (is_stopped, is_paused, skips) = {
             let mut state = self.control.lock();
             // The clock was read first, so the lag includes a record that arrives right now.
-            if state.acknowledged.index >= readable_index {
+            if state.acknowledged.index >= last_index {
                 state.caught_up_ns = Some(now_ns);
             }
             (state.is_stopped, state.is_paused(now_ns), state.skips)

@@ -35,8 +35,11 @@ fn a_hanging_sink_neither_fills_the_disk_nor_holds_up_another_one() {
     for _ in 0..40 {
         log.append(20, 1_000);
         caught_up(&sinks, "fast");
-        log.compact();
-        assert!(log.handle().segment_bytes() <= bound + 2 * 64 * 1024, "log is held up to the bound");
+        // A segment stays while it is being read.
+        until("the log is within the bound", || {
+            log.compact();
+            log.handle().segment_bytes() <= bound + 2 * 64 * 1024
+        });
     }
     assert_eq!(fast.positions(), (1..=1_600).collect::<Vec<_>>());
     until("the lag is shown", || {

@@ -117,7 +117,7 @@ pub fn start(setups: Vec<Setup>) -> (Sinks, Registry) {
 }
 
 /// Waits until something holds; fails the test when it never does.
-pub fn until(what: &str, holds: impl Fn() -> bool) {
+pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let start = Instant::now();
     while !holds() {
         assert!(start.elapsed() < Duration::from_secs(30), "never: {what}");

@@ -188,6 +188,7 @@ fn threads_are_supervised_and_files_are_replaced_in_one_way() {
             "use `replace_file`",
             &[
                 "core/src/io/real_files.rs",
+                "server/exporters/src/dead_letters.rs",
                 "server/history/src/database.rs",
                 "server/history/src/replication.rs",
                 "server/identity/src/access/edit.rs",
