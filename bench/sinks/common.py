@@ -40,6 +40,9 @@ RATE_RATIO_MIN = 0.8
 LAG_SECONDS_MAX = 1.0
 # The highest load, in instances per second. A small machine must be able to run it next to the target.
 LOAD_RATE_MAX = 5_000
+# Adding and removing a sink writes records too, which would make the backlog differ between rounds.
+LOAD_VALUE_TYPES = ["DEPLOYMENT", "JOB", "JOB_BATCH", "PROCESS", "PROCESS_EVENT", "PROCESS_INSTANCE", "PROCESS_INSTANCE_CREATION",
+                    "VARIABLE"]
 POLL_SECONDS = 0.02
 DRAIN_SECONDS_MAX = 300
 RETAIN_LOG = ("--log-retention-bytes", "4G")
@@ -140,6 +143,8 @@ class SinkSystem:
 
     def drain(self, sink: str, settings: Json) -> tuple[float, float]:
         """Exports the log with a temporary sink. Returns the seconds that this took, and the growth of the heap in MiB."""
+        if settings["type"] in ("file", "kafka", "webhook"):
+            settings = settings | {"value-types": LOAD_VALUE_TYPES}
         heap, start = self.heap_mib(), time.monotonic()
         self.api.post(f"/sinks/{sink}", settings)
         peak = self.until_drained(sink)

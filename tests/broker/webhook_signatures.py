@@ -101,6 +101,10 @@ def twilio():
     send(200, hashed, BODY, JSON | signed(hashed))
     send(401, hashed, "{}", JSON | signed(hashed))
     send(401, "twilio", BODY, JSON | signed("twilio"))
+    deploy("twilio", "", shouldValidateHmac="enabled", hmacHeader="X-Twilio-Signature", hmacAlgorithm="sha_1",
+           hmacScopes="URL,PARAMETERS")
+    send(200, hashed, BODY, JSON | signed(hashed))
+    send(401, hashed, "{}", JSON | signed(hashed))
 
 
 @suite.check("Camunda's Slack template receives events and commands, and Slack can verify the address")

@@ -14,9 +14,9 @@ import socket
 import struct
 import sys
 import tempfile
+import threading
 import time
 import urllib.parse
-import threading
 
 from confluent_kafka import admin
 
@@ -299,7 +299,8 @@ def two_brokers():
     with Server(directory, joins=kafka()) as second, started() as broker:
         kafka().create("pair-process-instance", 1, replica_assignment=[[2, 1]])
         kafka().create("pair-variable", 1, replica_assignment=[[1, 2]])
-        add(broker, "pair", sink(url=f"{second.addresses['LINKED']},{kafka().addresses['LINKED']}", topic_prefix="pair", replication_factor=2))
+        # The only bootstrap server is the one that fails.
+        add(broker, "pair", sink(url=second.addresses["LINKED"], topic_prefix="pair", replication_factor=2))
         create(broker, a=1)
         wait_until_exported(broker, "pair", 1)
         kafka().check("pair", expected_documents(broker.records()))

@@ -204,7 +204,7 @@ def templates():
         sink.verify(broker)
         (index,) = server().call("GET", "/templates_*/_mapping").values()
         server().call("DELETE", "/_index_template/templates_*")
-        server().call("DELETE", "/_component_template/templates")
+        server().call("DELETE", "/_component_template/templates_tidemill_8.6.0")
         # The sink checks its templates at most once per second.
         time.sleep(1.1)
         pin_clock(broker, 4_102_444_800_000)

@@ -39,6 +39,23 @@ def ssl_modes():
                     broker.post(f"/sinks/{name}/remove")
 
 
+@suite.check("a client certificate is presented, and a URL with several hosts skips a read-only one")
+def identity():
+    with tempfile.TemporaryDirectory() as folder, Broker(partitions=1, flags=["--sink-dir", folder]) as broker:
+        own = Authority(pathlib.Path(folder), "own", P256)
+        server = Server(own.sign("server", "localhost"), ["fsync=off", "ssl_ca_file=ca.pem"])
+        (server.data / "ca.pem").write_text(own.pem.read_text())
+        (server.data / "pg_hba.conf").write_text("hostssl all postgres 127.0.0.1/32 trust clientcert=verify-ca\n")
+        with server, Server(own.sign("standby", "localhost"), ["fsync=off", "default_transaction_read_only=on"]) as standby:
+            url = f"postgres://postgres@localhost:{standby.port},localhost:{server.port}/postgres?sslrootcert={own.pem}"
+            add(broker, "mutual", {"type": "postgres", "url": url})
+            broker.fails("certificate", "sinks", "test", "mutual")
+            certificate, key = own.sign("client", "postgres")
+            broker.run("sinks", "change", "mutual", "--url", f"{url}&sslcert={certificate}&sslkey={key}")
+            broker.run("sinks", "test", "mutual")
+            broker.fails("--sink-dir", "sinks", "change", "mutual", "--url", f"{url}&sslcert={certificate}&sslkey=/key")
+
+
 def fill(broker, name, day_count, partition_count):
     """An instance on each partition for each day up to today. All but the last few expire."""
     broker.run("deploy", PROCESSES / "straight.bpmn")
