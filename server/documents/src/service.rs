@@ -381,7 +381,8 @@ impl Documents {
             Duration::from_secs(seconds as u64),
             &query,
         )?;
-        let no_links = "Links are available only if --document-store is in S3 or Google Cloud Storage; download the document instead";
+        let no_links = "Links are available only if --document-store is in S3 or Google Cloud Storage; \
+                        download the document instead";
         let url = url.ok_or_else(|| DocumentError::Invalid(no_links.to_owned()))?;
         Ok((url, (now_ms / 1000 + seconds) * 1000))
     }

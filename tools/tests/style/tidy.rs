@@ -167,6 +167,7 @@ fn threads_are_supervised_and_files_are_replaced_in_one_way() {
                 "server/recovery/src/coordinator/history.rs",
                 "server/recovery/src/coordinator/creation.rs",
                 "server/recovery/src/coordinator/participant.rs",
+                "server/recovery/src/store_settings.rs",
                 "server/sinks/src/registry.rs",
             ],
         ),
