@@ -92,7 +92,7 @@ UNOWNED = "backupRuntime backups clients config console documents global global-
 # Reading routes whose responses have no names or values of users, so that not even the administrator gets a marker.
 WITHOUT_DATA = re.compile(
     r"/|/console/.*|(/actuator)?/health.*|/operations|/stages|/sinks|/backups|/config|/query/(digest|inputs/.*)"
-    r"|/v2/documents/.*/links|/cluster/failover"
+    r"|/v2/documents/.*/links|/cluster/failover|/sinks/.*/dead-letters"
     r"|/actuator/(cluster|partitions|loggers|backup|clock).*|/v2/jobs/statistics/(global|time-series)"
     r"|/v2/cluster-variables/global/.*"
     r"|/v2/(status|license|openapi.json|topology|authentication/.*|system/configuration|secrets/list)"

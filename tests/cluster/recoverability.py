@@ -158,7 +158,7 @@ def hanging_broker():
         broker.pause()
         broker.run("doctor", "--bundle", directory / "bundle.tar.gz", "--data-dir", broker.data_dir, timeout=120)
         with tarfile.open(directory / "bundle.tar.gz") as archive:
-            contains(archive.extractfile("tidemill-bundle/missing.txt").read().decode(), "health.json", "metrics.txt", "timeout")
+            contains(archive.extractfile("tidemill-bundle/missing.txt").read().decode(), "health.json", "metrics.txt", "timed out")
 
 
 if __name__ == "__main__":

@@ -71,6 +71,7 @@ CORRECTIONS = [
         '            expect(behavior(case) == behavior(case, "agentType"), "the agent type has an effect")\n',
     ),
     Correction("the new route /config has no data of tenants", "tests/broker/isolation.py", "|/sinks|", "|/sinks|/config|"),
+    Correction("there is no sink with dead letters to list", "tests/broker/isolation.py", "|/sinks|", "|/sinks|/sinks/.*/dead-letters|"),
     Correction("the name in /config/{name} has no owner", "tests/broker/isolation.py", "clients console", "clients config console"),
     Correction("the new dry runs take the same request", "tests/broker/isolation.py", 'r"}/migration":', 'r"}/migration(/plan)?":'),
     Correction(

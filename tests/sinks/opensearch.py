@@ -124,7 +124,9 @@ def zeebe_format():
         expect(list(index["aliases"]) == [f"{prefix}-{value_type}"] and settings["queries"]["cache"]["enabled"] == "false", index)
         expect(mappings["dynamic"] == mappings["properties"]["value"]["dynamic"] == "strict", mappings)
     (template,) = server().call("GET", "/_index_template/zeebe-record_user-task_8.6.0")["index_templates"]
-    expected = {"index_patterns": ["zeebe-record_user-task_8.6.0_*"], "composed_of": ["zeebe-record"], "priority": 20, "version": 1}
+    expected = {"index_patterns": ["zeebe-record_user-task_8.6.0_*"], "priority": 20, "version": 1}
+    # Zeebe's own component template, `zeebe-record`, must not be overwritten.
+    expected["composed_of"] = ["zeebe-record_tidemill_8.6.0"]
     expect(expected.items() <= template["index_template"].items(), template)
     for alias, query in (("process-instance-creation", {"term": {"value.tags": "urgent"}}), ("variable", {"term": {"value.value": '"a"'}})):
         expect(server().call("POST", f"/zeebe-record-{alias}/_count", {"query": query})["count"] == 2, query)
