@@ -41,7 +41,7 @@ CORRECTIONS = [
         "so does a file",
         "tests/broker/secret_store.py",
         '''document = models.run(inputs(200, storeResponse="true"), {"resultExpression": "={file: document}"})["file"]
-    contains(models.download(document).text, "***")''',
+    contains(models.get(document)[1].decode(), "***")''',
         'contains(models.incident(inputs(200, storeResponse="true")), "cannot be stored")',
     ),
     Correction(
