@@ -14,7 +14,10 @@ from tests.cluster.load import read_ledger
 from tests.harness import Broker, Events, check_history, eventually, expect, is_optimised
 from tests.harness.rpc import Client, protocol
 
-IDLE_BYTES_MAX = 50 << 20
+# The resident part of the executable varies by 3 MB between copies of one binary, so allocated memory has its own limit.
+IDLE_BYTES_MAX = 54 << 20
+IDLE_ALLOCATED_BYTES_MAX = 26 << 20
+UNOPTIMISED_ALLOCATED_BYTES_MAX = 50 << 20
 # What a client may hear when the broker goes down under it.
 ENDINGS = {"OK", "UNAVAILABLE", "CANCELLED", "ABORTED", "RESOURCE_EXHAUSTED", "DEADLINE_EXCEEDED"}
 
@@ -28,10 +31,11 @@ def figures(io):
             seconds.append(broker.start())
         time.sleep(1)
         resident = broker.resident_bytes()
-        if not is_optimised():
-            # Unoptimised code is several times as large. `./test release` checks the total.
-            resident -= broker.resident_bytes("RssFile")
-        expect(resident < IDLE_BYTES_MAX, f"{resident / 1e6:.1f} MB resident when idle")
+        allocated = resident - broker.resident_bytes("RssFile")
+        limit = IDLE_ALLOCATED_BYTES_MAX if is_optimised() else UNOPTIMISED_ALLOCATED_BYTES_MAX
+        expect(allocated < limit, f"{allocated / 1e6:.1f} MB allocated when idle")
+        # Unoptimised code is several times as large. `./test release` checks the total.
+        expect(resident < IDLE_BYTES_MAX or not is_optimised(), f"{resident / 1e6:.1f} MB resident when idle")
         ready = f"ready after {min(seconds):.3f} s (worst {max(seconds):.3f} s)"
         return f"{ready}, {resident / 1e6:.1f} MB resident when idle"
 
