@@ -213,3 +213,13 @@ fn xml_errors_have_a_line() {
         "Error: URI=null Line=2: cvc-datatype-valid.1.2.1: '1' is not a valid value for 'NCName'.",
     );
 }
+
+#[test]
+fn a_root_element_with_an_empty_or_non_ascii_name_is_rejected() {
+    for xml in [r#"< id="a">"#, "<élément/>", "<流程/>"] {
+        let Err(violations) = tidemill_model::read_bpmn("root.bpmn", xml.as_bytes()) else {
+            panic!("{xml} was accepted");
+        };
+        assert!(tidemill_model::render("root.bpmn", &violations).contains("cvc-elt.1.a"), "{xml}");
+    }
+}

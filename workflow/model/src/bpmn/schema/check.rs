@@ -15,7 +15,8 @@ pub(crate) fn check(document: &Document) -> Result<(), XmlError> {
     if !document.is(root, Namespace::Bpmn, "definitions") {
         // Other elements that the schema declares globally are checked, too.
         let node = document.node(root);
-        let declared = format!("t{}{}", node.name[..1].to_ascii_uppercase(), &node.name[1..]);
+        let (initial, rest) = node.name.split_at_checked(1).unwrap_or_default();
+        let declared = format!("t{}{rest}", initial.to_ascii_uppercase());
         if node.namespace == Namespace::Bpmn && Table::get().complex(&declared).is_some() {
             checker.element(root, &declared)?;
         }
