@@ -254,7 +254,8 @@ fn check(case: &Case) -> Result<[usize; 3], String> {
 
 #[test]
 fn the_engine_agrees_with_the_model() {
-    let [cases, steps, inconclusive] = check_seeds(&[Profile::MODEL], &[325, 900, 8222, 8777], 100, check);
+    let [cases, steps, inconclusive] =
+        check_seeds(&[Profile::MODEL], &[325, 689, 900, 2521, 8222, 8777], 100, check);
     println!("{cases} processes, {steps} compared steps, {inconclusive} inconclusive");
     assert!(inconclusive <= 1 + cases / 100, "too many comparisons were inconclusive");
 }

@@ -89,6 +89,8 @@ enum Action {
     Terminate,
     /// Trigger this event of the instance, if its condition is true.
     Check(usize),
+    /// Trigger this event of the instance, whose condition was true during a suspension.
+    Fire(usize),
 }
 
 #[derive(Clone)]
@@ -268,13 +270,18 @@ impl<'g> Model<'g> {
         }
     }
 
-    /// As in Zeebe, an error does not leave a scope that an event sub-process has interrupted.
+    /// An error leaves an interrupted scope only if it comes from the event sub-process that has interrupted it.
     fn throw_error(&mut self, id: usize) {
         self.get(id).job = None;
-        for scope in
-            self.ancestors(id).into_iter().take_while(|id| self.instances[id].interrupted_by.is_none())
-        {
+        let mut inner = None;
+        for scope in self.ancestors(id) {
+            let Instance { node, interrupted_by, .. } = self.instances[&scope];
+            if interrupted_by.is_some() && interrupted_by != inner {
+                break;
+            }
+            inner = Some(node);
             let (handlers, boundary_events) = self.events_of(scope);
+            let handlers = if interrupted_by.is_some() { &[] } else { handlers };
             let is_error = |event: &&usize| matches!(self.graph.0[**event].trigger, Some(Trigger::Error(_)));
             if let Some(event) = handlers.iter().chain(boundary_events).find(is_error) {
                 return self.trigger(scope, *event);
@@ -293,10 +300,14 @@ impl<'g> Model<'g> {
 
     fn check_conditions(&mut self, id: usize, changed: Option<usize>) {
         for event in self.instances[&id].subscriptions.clone() {
-            if let Some(Trigger::Condition(variable, _)) = self.graph.0[event].trigger
+            if let Some(Trigger::Condition(variable, value)) = self.graph.0[event].trigger
                 && changed.is_none_or(|changed| changed == variable)
             {
-                self.actions.push((id, Action::Check(event)));
+                if !self.is_held(id) {
+                    self.actions.push((id, Action::Check(event)));
+                } else if self.variables(id)[variable] > value {
+                    self.actions.push((id, Action::Fire(event)));
+                }
             }
         }
     }
@@ -348,7 +359,7 @@ impl<'g> Model<'g> {
                 2 if random.below(8) > 0 => first(|action| action != Action::Terminate).unwrap_or(oldest),
                 _ => *random.pick(&ready).unwrap(),
             };
-            let at = first(|action| matches!(action, Action::Check(_))).unwrap_or(other);
+            let at = first(|action| matches!(action, Action::Check(_) | Action::Fire(_))).unwrap_or(other);
             match self.actions.remove(at) {
                 (scope, Action::Enter(node)) if self.admits(scope, node) => self.enter(scope, node),
                 (id, Action::Complete(change)) if self.may_continue(id) && self.is_empty(id) => {
@@ -356,6 +367,7 @@ impl<'g> Model<'g> {
                 }
                 (id, Action::Terminate) => self.terminate(id),
                 (id, Action::Check(event)) => self.check(id, event),
+                (id, Action::Fire(event)) => self.fire(id, event),
                 _ => {}
             }
         }
@@ -363,6 +375,12 @@ impl<'g> Model<'g> {
 
     fn check(&mut self, id: usize, event: usize) {
         let Some(Trigger::Condition(variable, value)) = self.graph.0[event].trigger else { unreachable!() };
+        if self.variables(id)[variable] > value {
+            self.fire(id, event);
+        }
+    }
+
+    fn fire(&mut self, id: usize, event: usize) {
         let process = self.process_of(id);
         let is_alive =
             self.ancestors(id).into_iter().filter(|id| *id >= process).all(|id| self.may_continue(id));
@@ -370,11 +388,7 @@ impl<'g> Model<'g> {
         let has_returned = matches!(self.node(id).kind, Kind::Call { .. })
             && instance.role == Role::Element
             && self.is_empty(id);
-        if is_alive
-            && !has_returned
-            && instance.subscriptions.contains(&event)
-            && self.variables(id)[variable] > value
-        {
+        if is_alive && !has_returned && instance.subscriptions.contains(&event) {
             self.trigger(id, event);
         }
     }
