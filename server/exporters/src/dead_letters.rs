@@ -50,8 +50,8 @@ impl DeadLetterStore {
         Self { directory, appends: Arc::default() }
     }
 
-    /// The file is created with its first record. A replay has no streak, because it only moves records between files. For
-    /// the same reason, it has no size limit.
+    /// The file is created with its first record. A replay only moves records between files, so it passes no streak and
+    /// is exempt from the size limit.
     pub fn writer(&self, sink: &str, partition: u32, streak: Option<Streak>) -> DeadLetters {
         let path = self.directory.join(sink).join(format!("{partition}.jsonl"));
         DeadLetters {

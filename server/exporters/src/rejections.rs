@@ -47,7 +47,7 @@ impl Streak {
         self.0.as_ref().map_or(0, |length| length.load(Ordering::Relaxed))
     }
 
-    /// Fails if so many rejections are the target's fault.
+    /// Returns a target failure if `length` consecutive rejections reach [`REJECTION_STREAK_MAX`].
     fn check(&self, length: usize) -> Result<(), Failure> {
         match self.0.is_some() && length >= REJECTION_STREAK_MAX {
             true => Err(target_at_fault(&format!(

@@ -164,7 +164,7 @@ impl Objects {
     }
 
     /// Whether the store refuses to create an object that exists. Some that imitate S3 ignore the condition. The first call
-    /// finds out with an object of its own.
+    /// probes the store with a test object.
     pub fn has_conditional_writes(&self) -> Result<bool, ObjectError> {
         if let Some(known) =
             self.is_conditional.get().or(matches!(self.kind, Kind::Directory(_)).then_some(&true))

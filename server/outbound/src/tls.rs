@@ -13,7 +13,7 @@ use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootC
 /// A client's certificate chain and its key.
 pub type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
-/// What is checked about a server's certificate.
+/// The verification level for a server's certificate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Verification {
     /// It is trusted, and is for the server's name.
@@ -32,7 +32,7 @@ pub struct Trust {
     pub certificates: Vec<CertificateDer<'static>>,
     /// Whether they replace the system's, which `SSL_CERT_FILE` and `SSL_CERT_DIR` can select.
     pub is_exclusive: bool,
-    /// What is checked.
+    /// The verification level.
     pub verification: Verification,
 }
 

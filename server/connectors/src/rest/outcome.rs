@@ -78,7 +78,7 @@ impl Outcome {
         }
     }
 
-    /// What the process continues with: the code of a BPMN error, and the variables. A failure is only a diagnosis.
+    /// Returns the BPMN error code and the variables that the process receives. A failure has only a diagnostic message.
     fn data(&self) -> Option<(Option<&str>, &Variables)> {
         match self {
             Self::Complete(variables) => Some((None, variables)),

@@ -111,7 +111,7 @@ impl HttpClient {
         Ok(Self(Arc::new(BlockingClient::new(Routing::Proxied, tls)?), options))
     }
 
-    /// The same client, for public documents.
+    /// Returns a copy of the client that follows redirects, for requests without credentials.
     pub(super) fn following_redirects(&self) -> Self {
         Self(Arc::clone(&self.0), RequestOptions { follows_redirects: true, ..self.1.clone() })
     }

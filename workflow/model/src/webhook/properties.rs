@@ -120,7 +120,7 @@ pub struct Jwt {
 pub struct Signature {
     /// The shared key.
     pub secret: String,
-    /// What is signed, and where the signature is.
+    /// The scheme, which defines the signed payload and the signature header.
     pub scheme: SignatureScheme,
     /// How far a signed time may be from the present.
     pub tolerance_ms: i64,
