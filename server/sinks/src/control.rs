@@ -25,6 +25,8 @@ pub struct State {
     pub wanted_index: u64,
     /// The entry of the reader that has waited longest. Later readers must not delay it.
     pub first_wanted_index: u64,
+    /// When a reader last asked for an entry, monotonic ns.
+    pub wanted_at_ns: Option<u64>,
     /// When a reader last waited for the sink, or its lag was large, monotonic ns.
     pub urgent_at_ns: Option<u64>,
     /// What the sink has acknowledged.
@@ -55,6 +57,7 @@ impl Control {
             skips: false,
             wanted_index: 0,
             first_wanted_index: 0,
+            wanted_at_ns: None,
             urgent_at_ns: None,
             acknowledged: Place::START,
             caught_up_ns,
@@ -93,7 +96,8 @@ impl Control {
             if state.wanted_index <= state.acknowledged.index {
                 state.first_wanted_index = index;
             }
-            (state.wanted_index, state.urgent_at_ns) = (state.wanted_index.max(index), Some(now_ns));
+            state.wanted_index = state.wanted_index.max(index);
+            (state.wanted_at_ns, state.urgent_at_ns) = (Some(now_ns), Some(now_ns));
         });
     }
 

@@ -29,6 +29,11 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// A sink keeps its normal priority for this long after a reader has waited for it, or it has fallen behind, ns.
 const URGENT_NS: u64 = 30_000_000_000;
+/// Further readers are expected for this long after one, ns.
+const READERS_EXPECTED_NS: u64 = 2_000_000_000;
+/// While readers are expected, a sink that has caught up publishes this many records without being asked. The next reader then
+/// waits only for the few that follow.
+const PUBLISH_AHEAD_RECORDS: i64 = 1_000;
 /// A shorter part of the log says little about the size of its records.
 const MEASURED_BYTES_MIN: u64 = 8 << 20;
 
@@ -435,15 +440,26 @@ impl SinkRunner {
             state.first_wanted_index
         };
         if acknowledged < wanted && wanted <= feeding.place.index {
-            feeding.sink.publish()?;
-            assert_eq!(feeding.sink.acknowledged(), feeding.place, "all delivered records are published");
-            feeding.unflushed_since_ns.take_if(|_| !feeding.sink.needs_flush());
-            self.acknowledge(feeding);
+            self.publish(feeding)?;
         }
         if u128::from(waited_ns) >= self.setup.flush_after.as_nanos() {
             self.flush(feeding)?;
         }
         Ok(())
+    }
+
+    fn publish(&self, feeding: &mut Feeding) -> Result<(), Failure> {
+        feeding.sink.publish()?;
+        assert_eq!(feeding.sink.acknowledged(), feeding.place, "all delivered records are published");
+        feeding.unflushed_since_ns.take_if(|_| !feeding.sink.needs_flush());
+        self.acknowledge(feeding);
+        Ok(())
+    }
+
+    fn should_publish_ahead(&self, feeding: &Feeding) -> bool {
+        let unpublished = feeding.place.next_position - feeding.sink.acknowledged().next_position;
+        let is_recent = |at_ns: u64| self.clock.monotonic_ns() < at_ns + READERS_EXPECTED_NS;
+        unpublished >= PUBLISH_AHEAD_RECORDS && self.control.lock().wanted_at_ns.is_some_and(is_recent)
     }
 
     fn flush(&self, feeding: &mut Feeding) -> Result<(), Failure> {
@@ -482,6 +498,9 @@ impl SinkRunner {
     /// Returns how long to wait for more records.
     fn rest(&self, feeding: &mut Feeding) -> Result<Rest, Failure> {
         self.flush_when_due(feeding)?;
+        if self.should_publish_ahead(feeding) {
+            self.publish(feeding)?;
+        }
         if feeding.unflushed_since_ns.is_none() {
             self.control.lock().failure.clear();
         }

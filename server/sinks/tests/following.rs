@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
-use tidemill_sinks::{OnLag, Sinks};
+use tidemill_sinks::{OnLag, Setup, SinkRunner, Sinks};
 
 use crate::log::Log;
 use crate::target::{Target, caught_up, setup, start, until};
@@ -35,6 +35,26 @@ fn a_sink_sees_all_records_in_order_and_goes_on_after_a_restart() {
     caught_up(&sinks, "a");
     assert_eq!(target.positions(), all(122));
     sinks.stop();
+}
+
+#[test]
+fn records_are_published_ahead_only_while_readers_are_expected() {
+    let (mut log, target) = (Log::new(1), Target::new());
+    let (clock, time) = Clock::simulated(Clock::system().wall());
+    let setup = Setup { flush_after: LONG, ..setup("a", &target, u64::MAX, OnLag::Skip) };
+    let mut runner = SinkRunner::new(setup, 1, log.handle(), clock);
+    let mut check = |runner: &mut SinkRunner, appended: u32, expected: usize| {
+        log.append_records(1, appended, 1);
+        while runner.turn().unwrap().time.is_zero() {}
+        assert_eq!(target.positions().len(), expected);
+    };
+    check(&mut runner, 1_000, 0);
+    runner.want_committed();
+    while runner.turn().unwrap().time.is_zero() {}
+    check(&mut runner, 999, 1_000);
+    check(&mut runner, 1, 2_000);
+    time.advance_ns(2_000_000_000);
+    check(&mut runner, 1_000, 2_000);
 }
 
 /// An empty log, and the sink "a" on it, which is paused.
