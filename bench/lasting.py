@@ -29,10 +29,10 @@ WARMUP_SECONDS = (TASK_COUNT - 1) * PAUSE_SECONDS + 1
 SEARCH_LOAD = 0.7
 
 
-def write_workload(folder: pathlib.Path) -> list[object]:
-    """Returns the options of `tidemill load`."""
+def write_files(folder: pathlib.Path, pause_seconds: int, variables: str) -> list[object]:
+    """Writes the process and its variables. Returns the options of `tidemill load` that name them."""
     task = '<serviceTask id="{}"><extensionElements><zeebe:taskDefinition type="bench"/></extensionElements></serviceTask>'
-    timer = f"<timerEventDefinition><timeDuration>PT{PAUSE_SECONDS}S</timeDuration></timerEventDefinition>"
+    timer = f"<timerEventDefinition><timeDuration>PT{pause_seconds}S</timeDuration></timerEventDefinition>"
     elements = {"start": '<startEvent id="{}"/>'}
     for number in range(TASK_COUNT):
         if number:
@@ -46,8 +46,13 @@ def write_workload(folder: pathlib.Path) -> list[object]:
         '<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:zeebe="http://camunda.org/schema/zeebe/1.0" '
         f'id="d" targetNamespace="t"><process id="lasting" isExecutable="true">{"".join(content)}</process></definitions>'
     )
-    (folder / "variables.json").write_text(json.dumps({f"field{number}": f"value {number}" for number in range(10)}))
-    files = ["--bpmn", folder / "lasting.bpmn", "--variables", folder / "variables.json"]
+    (folder / "variables.json").write_text(variables)
+    return ["--bpmn", folder / "lasting.bpmn", "--variables", folder / "variables.json"]
+
+
+def write_workload(folder: pathlib.Path) -> list[object]:
+    """Returns the options of `tidemill load`."""
+    files = write_files(folder, PAUSE_SECONDS, json.dumps({f"field{number}": f"value {number}" for number in range(10)}))
     return [*files, "--create-only", "--mode", "open", "--concurrency", 512, "--warmup", WARMUP_SECONDS]
 
 
