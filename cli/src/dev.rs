@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use std::os::unix::fs::PermissionsExt;
 use tempfile::TempDir;
 use tidemill_broker::config::{ConnectorKind, HistoryChoice, Settings};
 use tidemill_broker::start::Endpoints;
@@ -72,9 +73,13 @@ fn apply_defaults(settings: &mut Settings) -> Result<Option<TempDir>, CliError> 
     if settings.data_dir.is_some() {
         return Ok(None);
     }
-    let directory = TempDir::with_prefix("tidemill-dev-").map_err(|error| {
-        CliError::Other(format!("cannot create a temporary data directory: {error}; use --data-dir"))
-    })?;
+    let directory = tempfile::Builder::new()
+        .prefix("tidemill-dev-")
+        .permissions(PermissionsExt::from_mode(0o700))
+        .tempdir()
+        .map_err(|error| {
+            CliError::Other(format!("cannot create a temporary data directory: {error}; use --data-dir"))
+        })?;
     settings.data_dir = Some(directory.path().to_owned());
     settings.partitions = settings.partitions.or(file.partitions).or(Some(1));
     Ok(Some(directory))

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use tidemill_identity::access::Directory;
-use tidemill_identity::{Allowance, Permission, ROLES};
+use tidemill_identity::{Allowance, Permission};
 
 use super::{CliError, json, output};
 
@@ -34,7 +34,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let Verb::List(arguments) = &arguments.verb;
     let directory = arguments.users_file.as_deref().map(Directory::read).transpose();
     let directory = directory.map_err(|error| CliError::Other(error.to_string()))?.unwrap_or_default();
-    let built_in = ROLES.iter().map(|role| (role.name, role.permissions.into()));
+    let built_in = directory.built_in_roles().map(|role| (role.name, role.allowance()));
     let own = directory.own_roles().map(|(name, allowance)| (name, allowance.clone()));
     let roles: Vec<(&str, Allowance)> = built_in.chain(own).collect();
     if json::is_requested() {
@@ -45,6 +45,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         json::print_either(json::renamed(document.clone(), &[("roles", "items")]), document);
         return Ok(());
     }
+    let roles: Vec<_> =
+        roles.into_iter().map(|(name, allowance)| (name, allowance.with_included())).collect();
     let columns: Vec<&str> = ["PERMISSION"].into_iter().chain(roles.iter().map(|(name, ..)| *name)).collect();
     let columns: Vec<&str> = columns.into_iter().chain(["DESCRIPTION"]).collect();
     let row = |permission: &Permission| {

@@ -88,10 +88,10 @@ KEY_FIELDS = {
     "variables": "variableKey",
 }
 # Segments whose placeholders name nothing that a tenant or a process owns.
-UNOWNED = "backupRuntime backups clients config console documents global global-task-listeners loggers sinks".split()
+UNOWNED = "backupRuntime backups clients config processes tasklist console documents global global-task-listeners loggers sinks".split()
 # Reading routes whose responses have no names or values of users, so that not even the administrator gets a marker.
 WITHOUT_DATA = re.compile(
-    r"/|/console/.*|(/actuator)?/health.*|/operations|/stages|/sinks|/backups|/config|/query/(digest|inputs/.*)"
+    r"/|/console/.*|(/actuator)?/health.*|/operations|/stages|/sinks|/(operate|tasklist|task-documents|query/task-variables).*|/backups|/config|/query/(digest|inputs/.*)"
     r"|/v2/documents/.*/links|/cluster/failover|/sinks/.*/dead-letters"
     r"|/actuator/(cluster|partitions|loggers|backup|clock).*|/v2/jobs/statistics/(global|time-series)"
     r"|/v2/cluster-variables/global/.*"
@@ -290,6 +290,7 @@ class World:
             expect(items, f"there are no {resource}")
         choices = self.broker.search("element-instances", type="AD_HOC_SUB_PROCESS")
         self.keys["ad-hoc-activities"] = [item["elementInstanceKey"] for item in choices]
+        self.keys["task-variables"] = self.keys["task-documents"] = self.keys["user-tasks"]
         self.keys["inputs"] = self.keys["jobs"]
         self.keys["instance"] = self.keys["process-instances"]
         self.keys["forms"] = sorted({item["formKey"] for item in self.broker.search("user-tasks") if item["formKey"]})
@@ -478,7 +479,7 @@ def table_is_complete(world):
 
 @suite.check("only probes and the console are public, and changes of the cluster need system:change")
 def table_is_narrow(world):
-    public = r"/|/console/.*|(/actuator)?/health.*|/v2/(status|license)"
+    public = r"/|/console/.*|/(operate|tasklist).*|(/actuator)?/health.*|/v2/(status|license)"
     others = [rule for rule in world.routes if rule.is_public and not re.fullmatch(public, rule.path)]
     expect(not others, f"{others}")
     changes = [rule for rule in world.routes if rule.method != "GET" and re.match("/(cluster|actuator|sinks)/", rule.path)]

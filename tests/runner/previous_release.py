@@ -73,6 +73,20 @@ CORRECTIONS = [
     Correction("the new route /config has no data of tenants", "tests/broker/isolation.py", "|/sinks|", "|/sinks|/config|"),
     Correction("there is no sink with dead letters to list", "tests/broker/isolation.py", "|/sinks|", "|/sinks|/sinks/.*/dead-letters|"),
     Correction("the name in /config/{name} has no owner", "tests/broker/isolation.py", "clients console", "clients config console"),
+    Correction(
+        "the new redirects and routes for tasks have no marker",
+        "tests/broker/isolation.py",
+        "|/sinks|",
+        "|/sinks|/(operate|tasklist|task-documents|query/task-variables).*|",
+    ),
+    Correction(
+        "their keys are tested by the current suite",
+        "tests/broker/isolation.py",
+        "clients config",
+        "clients processes tasklist task-documents task-variables config",
+    ),
+    Correction("the redirects are public", "tests/broker/isolation.py", 'public = r"/|', 'public = r"/|/(operate|tasklist).*|'),
+    Correction("/records applies the masks", "tests/sinks/basics.py", 'broker.records("SECRET")', 'broker.records("cardNumber")'),
     Correction("the new dry runs take the same request", "tests/broker/isolation.py", 'r"}/migration":', 'r"}/migration(/plan)?":'),
     Correction(
         "there are new MCP tools for migrations and modifications",

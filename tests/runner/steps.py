@@ -183,6 +183,7 @@ def broker_suites() -> Iterator[Step]:
         yield suite(f"features/{name}", f"broker.{name}")
     yield suite("features/rest_connector", "broker.rest_connector", needs=["openssl"])
     yield suite("features/webhooks", "broker.webhooks", needs=["openssl"])
+    yield suite("features/task_permissions", "broker.task_permissions")
     yield suite("features/connector_data", "broker.connector_data", needs=["openssl"])
     yield suite("features/webhook_signatures", "broker.webhook_signatures", after=["install/octokit"])
     yield suite("features/secret_store", "broker.secret_store")
@@ -243,6 +244,8 @@ def compatibility() -> Iterator[Step]:
     timed = SHARED / "findings" / "multi_instance_quadratic.py"
     yield shared("findings/fixed", "findings/run.py", *sorted(set(timed.parent.glob("*.py")) - {timed}))
     yield shared("findings/engine", "findings/run.py", timed.parent / "engine")
+    yield shared("findings/access", "findings/run.py", timed.parent / "access")
+    yield replace(shared("findings/console", "findings/run.py", timed.parent / "console"), needs=["chromium"])
     # These cases allow 2.5 seconds for each step, which other programs can use up.
     semantics = shared("findings/semantics", "findings/run.py", timed.parent / "semantics")
     yield replace(semantics, is_exclusive=True, environment={"JOBS": "3"})

@@ -186,7 +186,8 @@ def masks():
         (job,) = broker.wait_for_jobs("a")
         broker.post(f"/v2/jobs/{job['jobKey']}/completion", {"variables": hidden})
         wait_until_exported(broker, "out", 1)
-        expect(len({it["valueType"] for it in broker.records("SECRET")}) >= 7, "the log has the values")
+        expect(len({it["valueType"] for it in broker.records("cardNumber")}) >= 7, "the log has the variables")
+        expect(not list(broker.records("SECRET")), "/records shows a hidden value")
         documents = out.read()
         expect("SECRET" not in json.dumps(documents), [it for it in documents if "SECRET" in json.dumps(it)])
         variables = {it["value"]["name"]: it["value"]["value"] for it in documents if it["valueType"] == "VARIABLE"}

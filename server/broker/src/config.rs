@@ -347,10 +347,10 @@ pub struct Settings {
     /// Number of days for which the history is retained [default: 30]
     #[arg(long, env = "TIDEMILL_HISTORY_DAYS", value_name = "DAYS", help_heading = HISTORY)]
     pub history_days: Option<u32>,
-    /// Variables whose values are not stored in the history. A trailing `*` matches any suffix
+    /// Variables whose values are hidden from the history, sinks and people. `*` matches any text
     #[arg(long, env = "TIDEMILL_HISTORY_MASK", value_name = "NAME,...", value_delimiter = ',', help_heading = HISTORY)]
     pub history_mask: Option<Vec<String>>,
-    /// Variables that are omitted from the history entirely, including their names. A trailing `*` matches any suffix
+    /// Variables that are omitted from the history entirely, including their names. `*` matches any text
     #[arg(
         long,
         env = "TIDEMILL_HISTORY_LEAVE_OUT",

@@ -13,7 +13,6 @@ use tidemill_size::ByteCount;
 use crate::dead_letters::DeadLetters;
 use crate::exporter::{Context, Exporter, Replay};
 use crate::limits::EXPORT_BATCH_BYTES_MAX;
-use crate::masks;
 use crate::pipeline::Pipeline;
 use crate::rejections::{Rejection, WriteError, write_splitting};
 
@@ -158,7 +157,7 @@ impl DocumentExporter {
         self.json.clear();
         print_record(partition, record, &mut self.json).map_err(Failure::of)?;
         if !self.context.masks.is_empty() {
-            let masked = masks::apply(&self.context.masks, header.value_type, &self.json);
+            let masked = tidemill_record::masks::apply(&self.context.masks, header.value_type, &self.json);
             let Some(masked) = masked.map_err(Failure::of)? else { return Ok(()) };
             self.json = masked;
         }

@@ -30,7 +30,6 @@ mod http;
 mod leader;
 mod limits;
 mod manager;
-mod masks;
 mod peers;
 mod pipeline;
 mod rejections;

@@ -25,6 +25,7 @@ use tidemill_dispatch::{
 use tidemill_feel::Zone;
 use tidemill_identity::{EndpointTls, Identity};
 use tidemill_proxy::TrustedProxies;
+use tidemill_record::masks::Masks;
 use tidemill_rest::{Backends, RestConfig, Routes, routers};
 use tokio::sync::watch;
 
@@ -96,6 +97,8 @@ pub struct GatewayConfig {
     pub allows_purge: bool,
     /// Whether the MCP server is enabled.
     pub has_mcp: bool,
+    /// The variables that routes for people hide.
+    pub masks: Masks,
     /// The secrets that are put into activated jobs.
     pub secrets: tidemill_secrets::Secrets,
     /// The time zone of expressions.
@@ -135,6 +138,7 @@ impl GatewayConfig {
             is_clock_controlled: false,
             allows_purge: false,
             has_mcp: false,
+            masks: Masks::default(),
             secrets: Default::default(),
             zone: Zone::UTC,
             memory_bytes: u64::MAX,
@@ -281,6 +285,7 @@ fn http_listeners(
         is_clock_controlled: config.is_clock_controlled,
         allows_purge: config.allows_purge,
         has_mcp: config.has_mcp,
+        masks: config.masks.clone(),
         secrets: config.secrets.clone(),
         zone: config.zone,
         clock: config.clock.clone(),

@@ -92,7 +92,8 @@ async fn a_cookie_is_as_good_as_its_login() {
 
     assert_eq!(browser.log_in("eye", "secret").await, 204);
     let known = session(&browser).await;
-    let permissions = json!(["process:read", "decision:read", "document:read", "topic:read", "system:read"]);
+    let permissions =
+        json!(["process:read", "decision:read", "document:read", "topic:read", "system:read", "task:read"]);
     assert_eq!((&known["name"], &known["permissions"]), (&json!("eye"), &permissions));
     assert_eq!(browser.get("/v2/topology").await.0, 200);
     let start = json!({"processDefinitionId": "order"});

@@ -10,7 +10,13 @@
 //! ```
 
 use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+
+/// Creates a directory and its parents. Other users cannot enter them, because the files contain variables and names.
+pub fn create_private(path: &Path) -> io::Result<()> {
+    std::fs::DirBuilder::new().recursive(true).mode(0o750).create(path)
+}
 
 /// The name of the file with deployed resources.
 pub const DEFINITIONS: &str = "definitions.db";
@@ -32,7 +38,7 @@ impl Files {
 
     /// Creates the directories.
     pub fn create(&self) -> io::Result<()> {
-        std::fs::create_dir_all(self.ended())
+        create_private(&self.ended())
     }
 
     /// The directory.

@@ -11,9 +11,9 @@ use tidemill_record::DEFAULT_TENANT;
 use tidemill_search::{Completeness, Part, Query, SearchError, Statistic, Visibility};
 use tidemill_sinks::{Failure, OpenSink, Sink};
 
+use crate::Masks;
 use crate::external::ExternalStore;
 use crate::gate::Gate;
-use crate::masks::Masks;
 use crate::query::{Limits, Sources, View};
 use crate::replication::{Export, Replica};
 use crate::settings::{Mode, Settings};

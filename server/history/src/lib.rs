@@ -33,7 +33,6 @@ mod gate;
 mod history;
 pub mod limits;
 mod list_items;
-mod masks;
 mod projector;
 mod query;
 mod recent;
@@ -48,8 +47,8 @@ mod values;
 
 pub use contents::{ContentRow, Contents};
 pub use history::{Cluster, History};
-pub use masks::{MASKED_VALUE, Masks, Shown};
 pub use query::{ElementIncident, ElementSummary, Span};
 pub use replication::{Export, HistoryFile, Import, Replica, Status};
 pub use settings::{Mode, Settings};
+pub use tidemill_record::masks::{MASKED_VALUE, Masks, Shown};
 pub use usage::Usage;

@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::Masks;
 use crate::files::Files;
 use crate::limits::{
     HISTORY_BYTES_PENDING_MAX, HISTORY_BYTES_PENDING_MIN, HISTORY_MEMORY_DIVISOR, RECENT_BYTES_MAX,
     RECENT_DISK_DIVISOR, RECENT_MEMORY_DIVISOR,
 };
-use crate::masks::Masks;
 
 /// The level of detail for ended instances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

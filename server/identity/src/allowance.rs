@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use tidemill_record::task_pattern::TaskPattern;
+
 use crate::limits::{ID_PATTERN_BYTES_MAX, ID_PATTERN_COUNT_MAX};
 use crate::{Permission, Permissions};
 
@@ -23,7 +25,7 @@ impl From<Permissions> for Allowance {
 }
 
 impl Allowance {
-    /// Reads a permission of a role: `process:start`, or `process:start@order-*`.
+    /// Reads a permission of a role: `process:start`, `process:start@order-*` or `task:read@order-*[assignee]`.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let (name, pattern) = text.split_once('@').map_or((text, None), |(name, it)| (name, Some(it)));
         let permission: Permission = name.parse()?;
@@ -32,8 +34,12 @@ impl Allowance {
         if !permission.is_by_id() {
             return Err(format!("{permission} cannot be limited to specific ids"));
         }
-        let is_usable = (1..=ID_PATTERN_BYTES_MAX).contains(&pattern.len())
-            && !pattern.contains(|it: char| it.is_whitespace() || it.is_control() || r"?\[]".contains(it));
+        let ids = if permission.is_for_tasks() { TaskPattern::parse(pattern).process } else { pattern };
+        if permission.is_for_tasks() && ids.contains('[') {
+            return Err(format!("'{text}' must end with [assignee], [candidateUsers] or [candidateGroups]"));
+        }
+        let is_usable = (1..=ID_PATTERN_BYTES_MAX).contains(&ids.len())
+            && !ids.contains(|it: char| it.is_whitespace() || it.is_control() || r"?\[]".contains(it));
         if !is_usable {
             return Err(format!(
                 "'{text}' needs a process or decision id after the @, or a pattern such as order-*"
@@ -57,6 +63,20 @@ impl Allowance {
             }
         }
         Self { permissions: self.permissions.and(other.permissions), limits }
+    }
+
+    /// Adds the permissions that its permissions [include](Permission::parent), with the same limits.
+    #[must_use]
+    pub fn with_included(&self) -> Self {
+        let mut all = self.clone();
+        for &permission in Permission::ALL {
+            let ancestors = std::iter::successors(permission.parent(), |it| it.parent());
+            for ancestor in ancestors.filter(|it| self.contains(*it)) {
+                let limits = self.ids(ancestor).map(|ids| (permission, ids.clone())).into_iter().collect();
+                all = all.and(&Self { permissions: Permissions::of(&[permission]), limits });
+            }
+        }
+        all
     }
 
     /// Whether each permission has few enough patterns.
@@ -114,12 +134,25 @@ mod tests {
     }
 
     #[test]
+    fn process_permissions_include_those_for_tasks() {
+        let read = |text: &str| Allowance::parse(text).unwrap();
+        let all = read("process:work@order").and(&read("task:claim@*[assignee]")).with_included();
+        assert_eq!(all.ids(Permission::TaskClaim).unwrap().as_ref(), ["*[assignee]", "order"]);
+        assert_eq!(all.ids(Permission::TaskComplete).unwrap().as_ref(), ["order"]);
+        assert!(!all.contains(Permission::TaskRead));
+        assert_eq!(read("task:complete").with_included(), read("task:complete"));
+    }
+
+    #[test]
     fn only_what_has_ids_is_limited_by_them() {
         for (text, expected) in [
             ("system:read@x", "cannot be limited"),
             ("process:deploy@x", "cannot be limited"),
             ("process:read@", "after the @"),
             ("process:read@a b", "after the @"),
+            ("process:read@*[assignee]", "after the @"),
+            ("task:read@[assignee]", "after the @"),
+            ("task:read@*[owner]", "must end with [assignee]"),
             ("process:fly@x", "unknown permission 'process:fly'"),
         ] {
             assert!(Allowance::parse(text).unwrap_err().contains(expected), "{text}");

@@ -43,13 +43,37 @@ permissions! {
     TenantAll = "tenant:all", "Access all tenants without being assigned to them";
     SystemRead = "system:read", "View metrics, brokers and partitions";
     SystemChange = "system:change", "Add and remove brokers, transfer leadership, manage users and set the clock";
+    TaskRead = "task:read", "View user tasks with their forms, variables and documents";
+    TaskClaim = "task:claim", "Assign an unassigned user task to oneself, and release it";
+    TaskComplete = "task:complete", "Complete user tasks";
+    TaskUpdate = "task:update", "Assign user tasks to anyone and change them; includes claiming and completing";
 }
 
 impl Permission {
-    /// Whether it only allows to look.
+    /// The permission that includes this one. Only task permissions have one.
+    pub fn parent(self) -> Option<Self> {
+        match self {
+            Self::TaskRead => Some(Self::ProcessRead),
+            Self::TaskClaim | Self::TaskComplete => Some(Self::TaskUpdate),
+            Self::TaskUpdate => Some(Self::ProcessWork),
+            _ => None,
+        }
+    }
+
+    /// The widest permission that includes this one, or else itself.
+    pub fn root(self) -> Self {
+        self.parent().map_or(self, Self::root)
+    }
+
+    /// Whether it is about user tasks only, and can be limited to those that name the caller.
+    pub fn is_for_tasks(self) -> bool {
+        self.parent().is_some()
+    }
+
+    /// Whether it only allows reading.
     pub fn is_read(self) -> bool {
         matches!(
-            self,
+            self.root(),
             Self::ProcessRead | Self::DecisionRead | Self::DocumentRead | Self::TopicRead | Self::SystemRead
         )
     }
@@ -59,6 +83,7 @@ impl Permission {
         match self {
             Self::ProcessRead | Self::ProcessStart | Self::ProcessWork | Self::ProcessChange => true,
             Self::DecisionRead | Self::DecisionEvaluate => true,
+            Self::TaskRead | Self::TaskClaim | Self::TaskComplete | Self::TaskUpdate => true,
             Self::ProcessDeploy | Self::TopicRead | Self::TopicCreate => false,
             Self::DocumentRead | Self::DocumentCreate | Self::DocumentDelete => false,
             Self::TenantAll | Self::SystemRead | Self::SystemChange => false,
@@ -67,7 +92,10 @@ impl Permission {
 
     /// Whether it is used all the time: by workers and applications, rather than by people.
     pub fn is_everyday(self) -> bool {
-        matches!(self, Self::ProcessStart | Self::ProcessWork | Self::DecisionEvaluate | Self::DocumentCreate)
+        matches!(
+            self.root(),
+            Self::ProcessStart | Self::ProcessWork | Self::DecisionEvaluate | Self::DocumentCreate
+        )
     }
 }
 

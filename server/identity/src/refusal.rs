@@ -35,7 +35,7 @@ pub enum Refusal {
     #[error("authentication is temporarily unavailable; try again later")]
     Busy,
     /// The caller is known and may not do this.
-    #[error("the permission {0} is required")]
+    #[error("the permission {} is required{}", .0.root(), alternative(*.0))]
     Forbidden(Permission),
     /// The caller may do this for some processes or decisions, and it is about any.
     #[error("the permission {0} is limited to specific ids, but this request requires it for all ids")]
@@ -43,6 +43,10 @@ pub enum Refusal {
     /// The caller may do less than when the request began.
     #[error("the caller's permissions have changed; send the request again")]
     Reduced,
+}
+
+fn alternative(permission: Permission) -> String {
+    if permission.is_for_tasks() { format!(", or {permission}") } else { String::new() }
 }
 
 /// What kind of answer a refusal is.

@@ -1,6 +1,6 @@
-//! The roles that are always there. Files may define more, and may not redefine these.
+//! The built-in roles.
 
-use super::{Permission, Permissions};
+use super::{Allowance, Permission, Permissions};
 
 /// A role with a fixed meaning.
 #[derive(Debug)]
@@ -9,13 +9,32 @@ pub struct BuiltInRole {
     pub name: &'static str,
     /// Whom it is for.
     pub meaning: &'static str,
-    /// What it allows.
-    pub permissions: Permissions,
+    permissions: Permissions,
+    /// Further permissions, in the syntax of a users file.
+    limited: &'static [&'static str],
 }
 
-/// All of them, the mightiest first.
-pub const ROLES: [BuiltInRole; 4] = [
-    BuiltInRole { name: "admin", meaning: "full access to all tenants", permissions: Permissions::all() },
+impl BuiltInRole {
+    /// What it allows.
+    pub fn allowance(&self) -> Allowance {
+        let limited =
+            self.limited.iter().map(|text| Allowance::parse(text).expect("built-in permissions are valid"));
+        limited.fold(self.permissions.into(), |all: Allowance, one| all.and(&one))
+    }
+}
+
+/// The role for people who work on their own tasks. A custom role of this name takes precedence, because release 0.3 allowed
+/// one.
+pub(crate) const CLERK: &str = "clerk";
+
+/// All built-in roles.
+pub const ROLES: [BuiltInRole; 5] = [
+    BuiltInRole {
+        name: "admin",
+        meaning: "full access to all tenants",
+        permissions: Permissions::all(),
+        limited: &[],
+    },
     BuiltInRole {
         name: "operator",
         meaning: "people who deploy and operate processes",
@@ -33,6 +52,7 @@ pub const ROLES: [BuiltInRole; 4] = [
             Permission::TopicRead,
             Permission::SystemRead,
         ]),
+        limited: &[],
     },
     BuiltInRole {
         name: "worker",
@@ -45,6 +65,7 @@ pub const ROLES: [BuiltInRole; 4] = [
             Permission::DocumentCreate,
             Permission::DocumentDelete,
         ]),
+        limited: &[],
     },
     BuiltInRole {
         name: "reader",
@@ -56,12 +77,31 @@ pub const ROLES: [BuiltInRole; 4] = [
             Permission::TopicRead,
             Permission::SystemRead,
         ]),
+        limited: &[],
+    },
+    BuiltInRole {
+        name: CLERK,
+        meaning: "people who work on the tasks that are assigned or offered to them",
+        permissions: Permissions::of(&[Permission::DocumentCreate]),
+        limited: &[
+            "task:read@*[assignee]",
+            "task:read@*[candidateUsers]",
+            "task:read@*[candidateGroups]",
+            "task:claim@*[candidateUsers]",
+            "task:claim@*[candidateGroups]",
+            "task:update@*[assignee]",
+        ],
     },
 ];
 
 /// The built-in role of this name.
 pub(crate) fn built_in(name: &str) -> Option<&'static BuiltInRole> {
     ROLES.iter().find(|role| role.name == name)
+}
+
+/// Whether no custom role can have this name.
+pub(crate) fn is_reserved(name: &str) -> bool {
+    name != CLERK && built_in(name).is_some()
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use serde_json::Value as Json;
-use tidemill_identity::Permission::{DecisionRead, ProcessRead, SystemRead};
+use tidemill_identity::Permission::{DecisionRead, ProcessRead, SystemRead, TaskRead};
 use tidemill_identity::Requirement::{self, ById, Full};
 use tidemill_identity::audit::EntityType;
 
@@ -155,7 +155,7 @@ fn history_routes(routes: &mut Routes) {
             _ => Err(SearchError::Invalid("No filter.errorHashCode provided.".into())),
         });
 
-    (routes.tag, routes.requirement) = ("User task", ById(ProcessRead));
+    (routes.tag, routes.requirement) = ("User task", ById(TaskRead));
     routes.lookup("GET user-tasks/{userTaskKey}/form", "Get the form of a user task", |it| Ok(TaskForm(it.key()?)));
     routes.lookup("POST user-tasks/{userTaskKey}/variables/search", "Search the variables of a user task",
         |it| Ok(TaskVariables(it.key()?, it.query(&VARIABLES)?)));

@@ -35,7 +35,7 @@ pub use page::{Completeness, Coverage, Page, PageInfo};
 pub use parse::parse_key;
 pub use part::{Aggregates, Found, Item, Part, add_to, rows_of};
 pub use query::{Condition, Operator, Order, PageRequest, Query, Start, Test};
-pub use request::{Lookup, RecordsQuery, Request, Response, Scope, Search, Searcher, Visibility};
+pub use request::{Lookup, RecordsQuery, Request, Response, Scope, Search, Searcher, TaskViewer, Visibility};
 pub use schema::{Entity, Field, Kind};
 pub use statistics::{HOUR_MS, JobStatistic, Statistic, TimeSpan};
 pub use usage::Usage;

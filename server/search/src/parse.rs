@@ -4,7 +4,7 @@ use serde_json::{Map, Value as Json};
 use tidemill_record::pattern::matches;
 
 use crate::limits::*;
-use crate::schema::VARIABLE_VALUE;
+use crate::schema::{Comparison, VARIABLE_VALUE};
 use crate::value::{decode_cursor, parse_date};
 use crate::{
     Condition, Entity, Field, Kind, Operator, Order, PageRequest, Query, SearchError, Start, Test, Value,
@@ -240,7 +240,8 @@ impl FilterParser {
     fn values(&mut self, field: &Field, values: &[Json], path: &str) -> Parsed<Vec<Value>> {
         match field.kind {
             Kind::Key => self.count_keys(values.len(), path)?,
-            _ => self.count(values.len(), path)?,
+            // The caller has counted the test itself.
+            _ => self.count(values.len().saturating_sub(1), path)?,
         }
         values.iter().map(|json| value(field, json, path)).collect()
     }
@@ -273,6 +274,15 @@ fn is_in_unused(field: &Field, operators: &Map<String, Json>) -> bool {
     has_other_test && (!has_both_lists || operators.contains_key("$notIn") || operators.contains_key("$eq"))
 }
 
+/// The JSON of a variable has escaped surrogate pairs for characters outside the basic multilingual plane, such as emoji.
+fn with_surrogate_pairs(pattern: &str) -> String {
+    let spell = |character: char| match *character.encode_utf16(&mut [0; 2]) {
+        [high, low] => format!(r"\\u{high:04X}\\u{low:04X}"),
+        _ => character.to_string(),
+    };
+    pattern.chars().map(spell).collect()
+}
+
 fn like(field: &Field, json: &Json, path: &str) -> Parsed<Test> {
     let pattern = json.as_str().ok_or_else(|| unreadable(path, "expected a string"))?;
     if pattern.chars().count() > SEARCH_PATTERN_LENGTH_MAX {
@@ -281,6 +291,9 @@ fn like(field: &Field, json: &Json, path: &str) -> Parsed<Test> {
         ));
     }
     match field.kind {
+        Kind::Text(_) if field.comparison == Comparison::Json => {
+            Ok(Test::Like(with_surrogate_pairs(pattern)))
+        }
         Kind::Text(_) => Ok(Test::Like(pattern.to_owned())),
         Kind::Choice(names) => {
             let pattern = pattern.to_ascii_uppercase();
@@ -374,7 +387,9 @@ fn parse_page(json: &Json, key_length: usize) -> Parsed<PageRequest> {
     };
     let limit =
         if json["limit"].is_null() { SEARCH_PAGE_DEFAULT } else { number("limit", 1, SEARCH_PAGE_MAX)? };
-    let start = match ["from", "after", "before"].map(|name| !json[name].is_null()) {
+    // Generated clients send an empty cursor for the first page.
+    let has_cursor = |name: &str| !json[name].is_null() && json[name] != "";
+    let start = match [!json["from"].is_null(), has_cursor("after"), has_cursor("before")] {
         [false, false, false] => Start::Offset(0),
         [true, false, false] => Start::Offset(number("from", 0, SEARCH_OFFSET_MAX)?),
         [false, true, false] => Start::After(cursor("after")?),

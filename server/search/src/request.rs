@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use tidemill_core::ids::PartitionId;
 use tidemill_record::ValueType;
@@ -175,13 +175,28 @@ pub enum Visibility {
     Processes(Arc<[String]>),
     /// These decisions and their data.
     Decisions(Arc<[String]>),
+    /// Some user tasks. It hides no other entity, so it is only for routes that are about tasks.
+    Tasks(Arc<TaskViewer>),
+}
+
+/// A caller who may read only some user tasks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskViewer {
+    /// The caller's name.
+    pub name: String,
+    /// The caller's groups.
+    pub groups: Vec<String>,
+    /// See [`tidemill_record::task_pattern`].
+    pub patterns: Vec<String>,
 }
 
 impl Visibility {
-    /// The patterns.
+    /// The patterns of the processes or decisions that are visible as a whole.
     pub fn patterns(&self) -> &[String] {
-        let (Self::Processes(patterns) | Self::Decisions(patterns)) = self;
-        patterns
+        match self {
+            Self::Processes(patterns) | Self::Decisions(patterns) => patterns,
+            Self::Tasks(_) => &[],
+        }
     }
 }
 

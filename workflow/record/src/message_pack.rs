@@ -36,6 +36,22 @@ impl<'a> Document<'a> {
         self.entries().find(|(key, _)| *key == name).map(|(_, value)| value)
     }
 
+    /// The encoding of a copy in which `name` has this text, or null.
+    pub fn with_text(self, name: &str, text: Option<&str>) -> Vec<u8> {
+        let (others, mut out) = (|| self.entries().filter(|(key, _)| *key != name), Vec::new());
+        put_map_header(&mut out, others().count() + 1);
+        for (key, value) in others() {
+            put_text(&mut out, key);
+            out.extend_from_slice(value);
+        }
+        put_text(&mut out, name);
+        match text {
+            Some(text) => put_text(&mut out, text),
+            None => out.extend_from_slice(NIL),
+        }
+        out
+    }
+
     /// Whether there are no variables.
     pub fn is_empty(self) -> bool {
         Reader::new(self.0).map_length() == Some(0)

@@ -12,6 +12,11 @@ pub const FORM_KEY: &str = "io.camunda.zeebe:formKey";
 pub const PRIORITY: &str = "io.camunda.zeebe:priority";
 pub const USER_TASK_KEY: &str = "io.camunda.zeebe:userTaskKey";
 
+/// A task header of a model: the variable that receives the name of the user who completes the task.
+pub const COMPLETED_BY_VARIABLE: &str = "io.tidemill:completedByVariable";
+/// The history adds this header to a completed task. Release 0.3 could not write to its table with another column.
+pub const COMPLETED_BY: &str = "io.tidemill:completedBy";
+
 /// The prefix of all reserved headers.
 pub const PREFIX: &str = "io.camunda.zeebe:";
 

@@ -142,7 +142,7 @@ impl Admission<'_> {
             let own = if tenant.is_empty() && !is_administration { caller.tenant_ids() } else { None };
             let change = Change {
                 caller,
-                permission: *permission,
+                permission: permission.map(Permission::root),
                 kind: self.operation.audit,
                 path: &self.operation.path,
                 request,

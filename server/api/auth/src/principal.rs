@@ -6,6 +6,7 @@ use tidemill_identity::access::Directory;
 use tidemill_identity::audit::Location;
 use tidemill_identity::{Caller, IdPatterns, Identity, Permission};
 use tidemill_record::pattern::matches;
+use tidemill_record::task_pattern::TaskPattern;
 
 /// The caller of a request. Everything that selects or filters data takes one.
 #[derive(Clone, Debug)]
@@ -50,6 +51,11 @@ impl AllowedIds {
     pub fn contains(&self, id: &str) -> bool {
         self.patterns.iter().any(|pattern| matches(pattern, id))
     }
+
+    /// Like [`Self::contains`], but ignores the relation that a task must have to the caller.
+    pub fn may_contain(&self, id: &str) -> bool {
+        self.patterns.iter().any(|pattern| matches(TaskPattern::parse(pattern).process, id))
+    }
 }
 
 impl Principal {
@@ -86,6 +92,16 @@ impl Principal {
     /// The ids to which the caller's `process:read` is limited, whichever permission the operation requires.
     pub fn readable_processes(&self) -> Option<AllowedIds> {
         self.ids_of(Permission::ProcessRead)
+    }
+
+    /// The patterns of the tasks for which the caller has a permission; `None` for all, and empty without the permission.
+    pub fn task_patterns(&self, permission: Permission) -> Option<IdPatterns> {
+        match self.caller() {
+            Some(caller) if caller.allowance.contains(permission) => {
+                caller.allowance.ids(permission).cloned()
+            }
+            _ => self.is_auth_enabled().then(IdPatterns::default),
+        }
     }
 
     fn ids_of(&self, permission: Permission) -> Option<AllowedIds> {

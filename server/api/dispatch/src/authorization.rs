@@ -46,9 +46,19 @@ pub(crate) async fn check(
         Some(Subject::Message(name)) => ("message", name),
         Some(Subject::Signal(name)) => ("signal", name),
     };
-    // Every partition of a topic has all its definitions.
-    let partition = topics::choose_own(context, command.tenants(), command.topic_key())?.first();
-    check_receivers(&context.principal, &ids, kind, name, partition).await
+    // A deleted definition remains only on the partitions where it has instances, and those can receive from any other.
+    let mut is_received = false;
+    for partition in topics::choose_own(context, command.tenants(), command.topic_key())?.partitions() {
+        is_received |= check_receivers(&context.principal, &ids, kind, name, partition).await?;
+    }
+    if !is_received {
+        let name = excerpt(name);
+        return Err(denied(
+            &ids,
+            &format!("the {kind} '{name}', which none of the permitted processes receives"),
+        ));
+    }
+    Ok(())
 }
 
 fn denied(ids: &AllowedIds, what: &str) -> ApiError {
@@ -70,21 +80,22 @@ async fn check_entities(
         topics::of_key(principal, key).ok_or_else(|| unknown_key(key))?;
         let owner = query_key(principal, "owner", key).await?.parse()?;
         let (Owner::ProcessId(id) | Owner::DecisionId(id)) = owner.ok_or_else(|| unknown_key(key))?;
-        if !ids.contains(&id) {
+        // The partition checks the assignee and the candidates of a task.
+        if !ids.may_contain(&id) {
             return Err(denied(ids, &format!("the entity with the key '{key}'")));
         }
     }
     Ok(())
 }
 
-/// Checks that at least one process receives a message or signal, and that all receivers are allowed.
+/// Checks that all of a partition's receivers of a message or signal are allowed. Returns whether it has any.
 async fn check_receivers(
     principal: &Principal,
     ids: &AllowedIds,
     kind: &str,
     name: &str,
     partition: PartitionId,
-) -> Result<(), ApiError> {
+) -> Result<bool, ApiError> {
     let mut texts = ListBuffer::default();
     [kind, name].into_iter().chain(ids.patterns.iter().map(|it| &**it)).for_each(|text| texts.push(&text));
     let (mut is_received, mut from, name) = (false, -1, excerpt(name));
@@ -98,13 +109,7 @@ async fn check_receivers(
         is_received |= receivers.is_taken;
         match response.next {
             0.. => from = response.next,
-            _ if is_received => return Ok(()),
-            _ => {
-                return Err(denied(
-                    ids,
-                    &format!("the {kind} '{name}', which none of the permitted processes receives"),
-                ));
-            }
+            _ => return Ok(is_received),
         }
     }
     Err(denied(ids, "a message or signal with too many receivers to check"))

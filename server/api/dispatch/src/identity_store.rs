@@ -105,6 +105,10 @@ impl<G: StoreGateway> Store for IdentityStore<G> {
         self.0.topics().level() >= Level::RELEASE_0_3
     }
 
+    fn knows_task_permissions(&self) -> bool {
+        self.0.topics().level() >= Level::RELEASE_0_4
+    }
+
     fn read(&self, from: i64) -> StoreFuture<'_, Page> {
         Box::pin(async move {
             let response =

@@ -220,6 +220,7 @@ fn commands_without_an_rpc() {
         key: 7,
         action: "plan".into(),
         step: commands::UserTaskStep::Update(changes),
+        caller: commands::TaskCaller::default(),
     };
     encode!(update, UserTaskValue,
         {"changedAttributes": ["candidateUsersList", "dueDate"], "candidateUsersList": ["ann"], "priority": 50,

@@ -94,7 +94,7 @@ pub(crate) fn build(operations: &[&Operation], openapi: &Value, registry: &Regis
         let mut description = format!("{summary}. {details}").trim_end().to_owned();
         let permission = operation.requirement.permission();
         if let Some(permission) = permission {
-            description += &format!(" Requires the permission {}.", permission.name());
+            description += &format!(" Requires the permission {}.", permission.root().name());
         }
         let body = &documented["requestBody"]["content"]["application/json"]["schema"];
         let input = schema::input(kind, key_name(operation), body, openapi);

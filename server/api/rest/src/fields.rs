@@ -11,9 +11,6 @@ use utoipa::{PartialSchema, ToSchema};
 /// Placeholder for the field name in an error. No name contains it.
 pub(crate) const FIELD: char = '\0';
 
-/// The error for an unsupported field.
-pub(crate) const NOT_OFFERED: &str = "not offered";
-
 /// Truncates client input for an error message.
 pub(crate) fn shown(text: &str) -> String {
     text.chars().filter(|character| *character != FIELD).take(100).collect()
@@ -41,37 +38,6 @@ impl PartialSchema for Variables {
 }
 
 impl ToSchema for Variables {}
-
-/// A field of Camunda's API that this broker does not support. Only an empty value is accepted.
-#[derive(Debug, Default, serde::Serialize)]
-pub(crate) struct NotOffered;
-
-fn means_nothing(value: &Value) -> bool {
-    match value {
-        Value::Null | Value::Bool(false) => true,
-        Value::Bool(true) => false,
-        Value::Number(number) => number.as_i64() == Some(0),
-        Value::String(text) => text.is_empty(),
-        Value::Array(all) => all.is_empty(),
-        Value::Object(fields) => fields.values().all(means_nothing),
-    }
-}
-
-impl<'de> Deserialize<'de> for NotOffered {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let value = Value::deserialize(deserializer)?;
-        if means_nothing(&value) { Ok(Self) } else { Err(D::Error::custom(NOT_OFFERED)) }
-    }
-}
-
-impl PartialSchema for NotOffered {
-    fn schema() -> RefOr<Schema> {
-        let text = "Not supported by this broker. A non-empty value is rejected with status 501.";
-        ObjectBuilder::new().schema_type(Type::Null).description(Some(text)).into()
-    }
-}
-
-impl ToSchema for NotOffered {}
 
 /// A string. As in Java's parsers, numbers and booleans are coerced.
 #[derive(Debug, Default, PartialEq)]

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
 use crate::extract::body_bytes;
-use crate::fields::{FIELD, NOT_OFFERED};
+use crate::fields::FIELD;
 use crate::problem::{ApiResult, Problem};
 
 /// Limit for an error's detail.
@@ -115,7 +115,6 @@ fn unreadable(path: &str, error: &serde_json::Error) -> Problem {
         _ if !error.is_data() => Problem::bad_request(format!("Failed to read request: {text}")),
         Some(name) if path == "." => Problem::invalid(format!("No {name} provided.")),
         Some(name) => Problem::invalid(format!("No {path}.{name} provided.")),
-        None if reason == NOT_OFFERED => Problem::not_offered(&format!("The field '{path}'")),
         None if reason.contains(FIELD) => {
             let detail = reason.replacen(FIELD, path, 1);
             // A bad key is an invalid argument; an unknown enumeration value is a parse error.
@@ -142,7 +141,7 @@ fn unreadable(path: &str, error: &serde_json::Error) -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fields::{NotOffered, Variables, words};
+    use crate::fields::{Variables, words};
     use crate::key::Key;
     use serde::Deserialize;
 
@@ -152,7 +151,6 @@ mod tests {
     struct Outer {
         filter: Option<Inner>,
         variables: Variables,
-        lease: NotOffered,
         items: Vec<Item>,
     }
 
@@ -199,11 +197,6 @@ mod tests {
             "Request property [variables] cannot be parsed: expected an object",
         );
         check(br#"{"items": [{"id": "a"}, {}]}"#, 400, "No items[1].id provided.");
-        check(
-            br#"{"lease": {"a": null, "b": 1}}"#,
-            501,
-            "The field 'lease' is not supported by this broker yet",
-        );
         for broken in [&b"{"[..], b"{} x", b"[]", b"7", b"{\"\xe4\": 1}", b"\xff\xfe{\0}\0", b"{\0}\0"] {
             check(broken, 400, "Failed to read request: ");
         }
@@ -213,6 +206,6 @@ mod tests {
     fn equivalent_forms_are_accepted() {
         let check = |json: &str| parse::<Outer>(json.as_bytes()).map(drop).expect("it can be read");
         check("{}");
-        check(r#" {"filter": {"kind": "SMALL"}, "variables": null, "lease": {"a": null, "b": []}}"#);
+        check(r#" {"filter": {"kind": "SMALL"}, "variables": null}"#);
     }
 }

@@ -129,7 +129,8 @@ fn describe(operation: &Operation, summary: Option<&str>) -> Value {
     json!({
         "method": method.as_str(), "path": path, "summary": summary,
         "isPublic": *requirement == Requirement::Public,
-        "permission": requirement.permission().map(|permission| permission.name()),
+        "permission": requirement.permission().map(|permission| permission.root().name()),
+        "taskPermission": requirement.permission().filter(|it| it.is_for_tasks()).map(|it| it.name()),
         "allowsLimitedRoles": matches!(requirement, Requirement::ById(_)),
         "isAudited": audit.is_some(), "isLongLived": is_long_lived, "isDryRun": is_dry_run,
     })

@@ -12,6 +12,7 @@ use tidemill_feel::Zone;
 use tidemill_identity::Identity;
 use tidemill_identity::limits::PROVIDER_CALL_COUNT_MAX;
 use tidemill_proxy::TrustedProxies;
+use tidemill_record::masks::Masks;
 use tidemill_search::Searcher;
 
 use crate::RecordSource;
@@ -69,6 +70,8 @@ pub struct RestConfig {
     pub allows_purge: bool,
     /// Whether the MCP server is enabled.
     pub has_mcp: bool,
+    /// The variables that routes for people hide.
+    pub masks: Masks,
     /// The secret store.
     pub secrets: tidemill_secrets::Secrets,
     /// The time zone of expressions.

@@ -32,7 +32,12 @@ impl HistoryConfig {
     pub(super) fn resolve(settings: &Settings, file: &Settings) -> Result<Self, ConfigError> {
         let names = |said: &Option<Vec<String>>, file: &Option<Vec<String>>| {
             let names = said.as_ref().or(file.as_ref()).cloned().unwrap_or_default();
-            names.into_iter().map(|name| name.trim().to_owned()).filter(|name| !name.is_empty()).collect()
+            names
+                .iter()
+                .flat_map(|name| name.split(','))
+                .map(|name| name.trim().to_owned())
+                .filter(|name| !name.is_empty())
+                .collect()
         };
         let config = Self {
             choice: settings.history.or(file.history),

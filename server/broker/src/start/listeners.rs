@@ -126,6 +126,7 @@ pub fn open(
     setup.is_clock_controlled = config.is_clock_controlled;
     setup.allows_purge = config.allows_purge;
     setup.has_mcp = config.has_mcp;
+    setup.masks = config.history.masks.clone();
     setup.secrets = config.secrets.clone();
     // An eighth of the files is never for clients: journals, snapshots and other brokers must always get theirs.
     let files = usize::try_from(descriptors::raise_limit()).unwrap_or(usize::MAX);

@@ -70,6 +70,12 @@ impl Following {
     ) -> Result<(Self, Option<Task>), Fatal> {
         let (wanted, held_count) = (&config.history, peers.view.map().held_count());
         let choice = history_mode(config, directory)?;
+        let is_doubtful = |mask: &&String| mask.contains(['.', '?', '[', '^', '$', '|', ';', ' ', '"', '\'']);
+        for mask in wanted.masks.masked.iter().chain(&wanted.masks.left_out).filter(is_doubtful) {
+            tracing::warn!(
+                "the mask '{mask}' may hide nothing: it must match the whole name of a variable, and only * is a wildcard"
+            );
+        }
         let history = choice.mode().map(|mode| {
             let default_bytes = (disk_bytes(&config.data_dir) / HISTORY_DISK_DIVISOR).max(HISTORY_BYTES_MIN);
             let (folder, bytes) = (config.data_dir.join(HISTORY), wanted.bytes.unwrap_or(default_bytes));

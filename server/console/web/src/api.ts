@@ -135,10 +135,12 @@ export interface Search {
   filter?: Filter;
   sort?: { field: string; order: "ASC" | "DESC" }[];
   limit?: number;
+  /** For variables: whether long values are returned in full. */
+  hasWholeValues?: boolean;
 }
 
-export function searchCall(what: string, { filter, sort, limit = 100 }: Search, after?: string): Call {
-  return { method: "POST", path: `${what}/search`, body: { filter, sort, page: { limit, after } } };
+export function searchCall(what: string, { filter, sort, limit = 100, hasWholeValues }: Search, after?: string): Call {
+  return { method: "POST", path: `${what}/search${hasWholeValues ? "?truncateValues=false" : ""}`, body: { filter, sort, page: { limit, after } } };
 }
 
 export const search = <T>(what: string, asked: Search = {}) => ask<Page<T>>(searchCall(what, asked));
@@ -269,7 +271,9 @@ export interface UserTask {
   creationDate: string;
   completionDate: string | null;
   dueDate: string | null;
+  followUpDate?: string | null;
   priority: number;
+  customHeaders: Record<string, string>;
   /** An address or a name, for forms that are kept elsewhere. */
   externalFormReference: string | null;
 }

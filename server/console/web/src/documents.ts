@@ -1,6 +1,7 @@
 // Documents in forms: the file picker uploads them, and the document preview downloads them.
 
 import { type Json, RawJson, postForm, urlOf } from "./api";
+import { may } from "./session";
 
 /** The files of a file picker. Until they are uploaded, a copied command shows a placeholder for them. */
 class PickedFiles extends RawJson {
@@ -71,9 +72,10 @@ export async function uploaded(value: Json, owner: Owner): Promise<Json> {
 }
 
 /** The service from which the document preview gets a document's address. It is always this broker's. */
-export const documentEndpointBuilder = {
+export const documentEndpointBuilder = (taskKey?: string) => ({
   buildUrl({ documentId, storeId, contentHash }: Reference): string {
-    const query = new URLSearchParams({ storeId: storeId ?? "", contentHash: contentHash ?? "" });
-    return new URL(urlOf(`documents/${encodeURIComponent(documentId)}?${query}`), document.baseURI).href;
+    const [id, query] = [encodeURIComponent(documentId), new URLSearchParams({ storeId: storeId ?? "", contentHash: contentHash ?? "" })];
+    const path = taskKey && !may("document:read") ? `/task-documents/${taskKey}/${id}` : `documents/${id}?${query}`;
+    return new URL(urlOf(path), document.baseURI).href;
   },
-};
+});

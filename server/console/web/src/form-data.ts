@@ -1,8 +1,7 @@
 // The variables that a form starts with, and the ones that it submits.
 //
-// The history does not have every value: long ones are truncated, and some are masked or left out. The form library also
-// converts values to the types of its fields. Therefore a variable is only submitted if the user changed it, or if it
-// does not exist yet.
+// The history does not have every value: some are masked or left out. The form library also converts values to the types of
+// its fields. Therefore a value is only submitted if the user changed it, or if it does not exist yet.
 
 import { type Json, RawJson, type Variable } from "./api";
 
@@ -37,9 +36,12 @@ const isSame = (one: unknown, other: unknown) => JSON.stringify(one) === JSON.st
 const isObject = (value: unknown): value is FormData =>
   typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof RawJson);
 
+/** The loop is unrolled, so that a string of several megabytes needs no deep backtracking. */
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+
 /** Parses JSON, but keeps numbers as they are written, so that no digit is lost. */
 function parseExactly(json: string): Json {
-  const tagged = json.replace(/"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*/g, (token) =>
+  const tagged = json.replace(STRING_OR_NUMBER, (token) =>
     token.startsWith('"') ? `"s${token.slice(1)}` : `"n${token}"`,
   );
   const untag = (value: unknown): Json => {
@@ -57,26 +59,35 @@ export const isLongInteger = (value: unknown): value is string =>
 
 /** Parses a variable for the form library. Long integers become strings, so that they are displayed with all their digits. */
 export function parseForDisplay(json: string): unknown {
-  return JSON.parse(json.replace(/"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*/g, (token) => (isLongInteger(token) ? `"${token}"` : token)));
+  return JSON.parse(json.replace(STRING_OR_NUMBER, (token) => (isLongInteger(token) ? `"${token}"` : token)));
 }
 
-/** Applies the difference between `initial` and `current` to a stored value. */
-function merged(stored: unknown, initial: unknown, current: unknown): Json {
-  if (stored === undefined || stored === null) return current as Json;
-  if (isSame(initial, current)) return stored as Json;
+const memberOf = (value: unknown, name: string | number) =>
+  typeof value === "object" && value !== null && Object.hasOwn(value, name) ? (value as FormData)[name] : undefined;
+
+/**
+ * Applies the difference between `initial` and `current` to a stored value, and adds the parts of `shown` that it lacks.
+ * Returns `stored` itself if nothing changes.
+ */
+function merged(stored: unknown, initial: unknown, current: unknown, shown: unknown): unknown {
+  const isChanged = !isSame(initial, current);
+  if (stored === undefined || stored === null) return shown !== undefined ? shown : isChanged ? current : stored;
   if (isObject(stored) && isObject(initial) && isObject(current)) {
-    const members = Object.keys(current).map((name) => [name, merged(stored[name], initial[name], current[name])]);
-    return Object.fromEntries(members) as Json;
+    const names = new Set([...Object.keys(stored).filter((name) => !Object.hasOwn(initial, name)), ...Object.keys(current)]);
+    const of = (name: string) => merged(memberOf(stored, name), memberOf(initial, name), memberOf(current, name), memberOf(shown, name));
+    const members = [...names].map((name) => [name, of(name)] as const).filter(([, value]) => value !== undefined);
+    return isChanged || members.some(([name, value]) => value !== memberOf(stored, name)) ? Object.fromEntries(members) : stored;
   }
   if (Array.isArray(stored) && Array.isArray(initial) && Array.isArray(current) && stored.length === initial.length) {
     // Rows may have been added or removed, so an unchanged row is looked for at every position.
-    return current.map((row, index) => {
+    const rows = current.map((row, index) => {
       const moved = isSame(initial[index], row) ? index : initial.findIndex((other) => isSame(other, row));
       const from = moved >= 0 ? moved : index;
-      return merged(stored[from], initial[from], row);
+      return merged(stored[from], initial[from], row, memberOf(shown, index));
     });
+    return isChanged || rows.some((row, index) => row !== stored[index]) ? rows : stored;
   }
-  return current as Json;
+  return isChanged ? current : stored;
 }
 
 /** The variables that differ from what the form started with. */
@@ -101,9 +112,11 @@ export function submitted({ fields, initial, current }: Filled, loaded: LoadedVa
   const valueOf = (name: string): Json => {
     const stored = Object.hasOwn(loaded.known, name) ? loaded.known[name] : undefined;
     const isUnset = stored === undefined ? loaded.isComplete && !loaded.withheld.includes(name) : stored === "null";
-    if (!isUnset && isSame(initial[name], current[name])) return undefined;
-    if (isUnset || stored === undefined) return fields[name] as Json;
-    return merged(parseExactly(stored), initial[name], current[name]);
+    if (isUnset) return fields[name] as Json;
+    if (stored === undefined) return isSame(initial[name], current[name]) ? undefined : (fields[name] as Json);
+    const before = parseExactly(stored);
+    const after = merged(before, initial[name], current[name], fields[name]);
+    return after === before ? undefined : (after as Json);
   };
   const values = Object.keys(fields).map((name) => [name, valueOf(name)] as const);
   return Object.fromEntries(values.filter(([, value]) => value !== undefined));

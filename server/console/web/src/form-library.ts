@@ -18,8 +18,16 @@ export interface OpenForm {
   destroy(): void;
 }
 
-/** Text that could start a tag or an image, or end an attribute, each with a private-use character that Markdown leaves alone. */
-const STAND_INS = [["<", "\uF8F0", "&lt;"], ['"', "\uF8F1", "&quot;"], ["'", "\uF8F2", "&#39;"], ["![", "\uF8F3", "!["]] as const;
+/** Each ASCII punctuation mark has a private-use character at this offset, which Markdown leaves alone. */
+const STAND_IN_OFFSET = 0xf800;
+const PUNCTUATION = /[!-/:-@[-`{-~]/g;
+/** In the address of a link, Markdown has percent-encoded them. */
+const STAND_INS = /[\uF821-\uF87E]|%EF%A[01]%[89AB][0-9A-F]/g;
+
+function withStandIns(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withStandIns);
+  return typeof value === "string" ? value.replace(PUNCTUATION, (mark) => String.fromCharCode(STAND_IN_OFFSET + mark.charCodeAt(0))) : value;
+}
 
 /**
  * The library puts values into the Markdown of a text component unescaped. With these services they stay text. They are
@@ -28,16 +36,10 @@ const STAND_INS = [["<", "\uF8F0", "&lt;"], ['"', "\uF8F1", "&quot;"], ["'", "\u
 function escapingServices({ FeelersTemplating, MarkdownRenderer }: typeof Library) {
   const [templating, markdown] = [new FeelersTemplating(), new MarkdownRenderer()];
   const [evaluate, render] = [templating.evaluate.bind(templating), markdown.render.bind(markdown)];
-  const sanitizer = (value: unknown) =>
-    typeof value === "string" ? STAND_INS.reduce((text, [plain, standIn]) => text.replaceAll(plain, standIn), value) : value;
   // Only text and HTML components pass `strict`; the latter bring their own sanitizer. Labels are not rendered as HTML.
   templating.evaluate = (template, context, options = {}) =>
-    evaluate(template, context, "strict" in options ? { sanitizer, ...options } : options);
-  markdown.render = (source) =>
-    STAND_INS.reduce(
-      (html, [, standIn, entity]) => html.replaceAll(standIn, entity).replaceAll(encodeURI(standIn), entity),
-      render(source),
-    );
+    evaluate(template, context, "strict" in options ? { sanitizer: withStandIns, ...options } : options);
+  markdown.render = (source) => render(source).replace(STAND_INS, (it) => `&#${decodeURI(it).charCodeAt(0) - STAND_IN_OFFSET};`);
   return { templating: ["value", templating], markdownRenderer: ["value", markdown] };
 }
 
@@ -55,7 +57,7 @@ function keepDigits({ Numberfield }: typeof Library): void {
 export async function openForm(
   container: HTMLElement,
   schema: Component,
-  { data, withheld, draft = {} }: { data: FormData; withheld: string[]; draft?: FormData },
+  { data, withheld, draft = {}, taskKey }: { data: FormData; withheld: string[]; draft?: FormData; taskKey?: string },
   onChange: (changes: FormData) => void,
 ): Promise<OpenForm> {
   const [library] = await Promise.all([import("./libraries/forms"), lateStyle("form-style")]);
@@ -63,7 +65,8 @@ export async function openForm(
   const options = {
     container,
     additionalModules: [
-      { translate: ["value", translate], documentEndpointBuilder: ["value", documentEndpointBuilder], ...escapingServices(library) },
+      { translate: ["value", translate], documentEndpointBuilder: ["value", documentEndpointBuilder(taskKey)] },
+      escapingServices(library),
     ],
     // The library drops what it has not taken over yet when it draws the form again.
     debounce: false,

@@ -20,6 +20,8 @@ export function TaskForm(props: {
   schema: string;
   loaded: LoadedVariables;
   draft?: FormData;
+  /** The key of a native user task, through which its documents can be read. */
+  taskKey?: string;
   isReadOnly: boolean;
   answer: Answer;
   onChange: (data: FormData) => void;
@@ -38,7 +40,7 @@ export function TaskForm(props: {
         const { openForm } = await import("./form-library");
         if (!isWanted) return;
         const values = Object.entries(loaded.known).map(([name, json]): [string, unknown] => [name, parseForDisplay(json)]);
-        const start = { data: Object.fromEntries(values), withheld: loaded.withheld, draft: props.draft };
+        const start = { data: Object.fromEntries(values), withheld: loaded.withheld, draft: props.draft, taskKey: props.taskKey };
         opened = await openForm(container.current!, JSON.parse(schema) as Component, start, (data) => changed.current(data));
         if (isWanted) setForm(opened);
         else opened.destroy();

@@ -20,7 +20,7 @@ import { Processes } from "./pages/processes";
 import { Act, Choice, Dialog, Empty, Languages, notice } from "./parts";
 import { ChangePassword } from "./password";
 import { isLoginAsked, lastName, loadSession, logOut, may, session } from "./session";
-import { isTasksOnly, setTasksOnly } from "./tasks-only";
+import { hasOnlyTasks, isTasksOnly, setTasksOnly } from "./tasks-only";
 import { loadTexts, text } from "./text";
 import { chooseTopic, topic } from "./topic";
 
@@ -156,7 +156,7 @@ function Bar({ page }: { page: string }) {
       <a class="product" href={href([])}>
         {text.product}
       </a>
-      <nav>
+      <nav aria-label={text.product}>
         {(isTasksOnly() ? TASK_PAGES : NAMES).map((name) => (
           <a key={name} href={href([name])} aria-current={page === name ? "page" : undefined}>
             {text.pages[name]}
@@ -175,9 +175,11 @@ function Bar({ page }: { page: string }) {
           {text.password.change}
         </button>
       )}
-      <button type="button" class="quiet view" onClick={switchView}>
-        {isTasksOnly() ? text.tasks.fullConsole : text.tasks.tasksOnly}
-      </button>
+      {!hasOnlyTasks() && (
+        <button type="button" class="quiet view" onClick={switchView}>
+          {isTasksOnly() ? text.tasks.fullConsole : text.tasks.tasksOnly}
+        </button>
+      )}
       <div class="tools">
         <button type="button" class="quiet live" aria-pressed={isLive.value} onClick={() => (isLive.value = !isLive.value)}>
           {isLive.value ? text.common.live : text.common.paused}

@@ -8,6 +8,7 @@
 import assert from "node:assert/strict";
 
 import { atProvider } from "./at-provider.mjs";
+import { approvals } from "./approvals.mjs";
 import { clerk } from "./clerk.mjs";
 import { developer } from "./developer.mjs";
 import { documents } from "./documents.mjs";
@@ -169,6 +170,8 @@ async function withoutHistory() {
   });
 }
 
-const TESTS = { operator, withoutHistory, standby, night, targets, developer, models, plans, lists, clerk, documents, people, atProvider };
+const TESTS = {
+  operator, withoutHistory, standby, night, targets, developer, models, plans, lists, clerk, approvals, documents, people, atProvider,
+};
 const chosen = process.env.ONLY?.split(",") ?? Object.keys(TESTS);
 await run(chosen.map((name) => TESTS[name]));

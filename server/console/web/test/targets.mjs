@@ -97,13 +97,13 @@ export async function targets() {
     let tasks;
     await until(async () => (tasks = (await call("user-tasks/search", { filter: { processInstanceKey } })).items).length, "the task");
     await visit(`#/tasks/${tasks[0].userTaskKey}`, "Tasks");
-    await see("hidden or too long to display: contract, iban, secret, dossier.");
+    await see("These values are hidden: iban, secret.");
     const form = page().locator(".form");
     assert.equal(await form.locator("strong").innerText(), "From");
     assert.equal(await form.locator("code").innerText(), before.sender);
     assert.equal(await form.getByText("here", { exact: true }).getAttribute("name"), before.sender);
     assert.equal(await form.locator("b, img, #x").count(), 0);
-    assert.ok(await page().getByLabel("Title", { exact: true }).isDisabled());
+    assert.equal(await page().getByLabel("Title", { exact: true }).inputValue(), "Lease");
     await page().getByLabel("Customer").fill("Bob");
     await page().getByLabel("Approved").check();
     // The draft has the same effect as the input.

@@ -127,7 +127,7 @@ impl Writer {
             empty => {
                 if let Some(folder) = self.path.parent() {
                     // Where this fails, opening the file says so.
-                    let _ = std::fs::create_dir_all(folder);
+                    let _ = crate::files::create_private(folder);
                 }
                 empty.insert(File::open(&self.path, self.broker)?)
             }

@@ -21,9 +21,9 @@ use tidemill_record::{
 };
 use twox_hash::XxHash3_64;
 
+use crate::Masks;
 use crate::draft::{Draft, Stored};
 use crate::limits::HISTORY_ROWS_PENDING_MAX;
-use crate::masks::Masks;
 use crate::row::Text;
 use crate::sampling::Budget;
 use crate::settings::{Mode, Settings};

@@ -1,7 +1,8 @@
 //! USER_TASK.
 
+use tidemill_record::task_headers::COMPLETED_BY;
 use tidemill_record::value::{UserTaskValue, Value};
-use tidemill_record::{RecordView, UserTaskIntent as Intent};
+use tidemill_record::{Document, RecordView, UserTaskIntent as Intent};
 
 use super::{Projected, Projector, json, json_list, some};
 use crate::draft::Stored;
@@ -43,6 +44,9 @@ impl Projector {
             }
         }
         let is_over = matches!(state, task_state::COMPLETED | task_state::CANCELED);
+        let completed_by =
+            Some(value.completed_by).filter(|name| state == task_state::COMPLETED && !name.is_empty());
+        let headers = completed_by.map(|name| value.custom_headers.with_text(COMPLETED_BY, Some(name)));
         self.draft.user_tasks.put(UserTask {
             key: header.key,
             instance,
@@ -60,7 +64,7 @@ impl Projector {
             priority: i64::from(value.priority),
             form: some(value.form_key),
             external_form: value.external_form_reference.into(),
-            headers: json(value.custom_headers),
+            headers: json(headers.as_deref().map_or(value.custom_headers, Document)),
         });
         Ok(())
     }

@@ -5,10 +5,10 @@ use tidemill_record::{RecordView, VariableIntent};
 
 use super::{Projected, Projector, json_of};
 use crate::draft::Stored;
-use crate::masks::{MASKED_VALUE, Shown};
 use crate::row::Row;
 use crate::tables::Variable;
 use crate::values;
+use crate::{MASKED_VALUE, Shown};
 
 impl Projector {
     pub(super) fn variable(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {

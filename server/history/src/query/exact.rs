@@ -29,7 +29,7 @@ impl ExactFilter {
         let mut definitions = match view.visibility() {
             None => Vec::new(),
             Some(Visibility::Processes(_)) => vec![Sql::new("1", [])],
-            Some(Visibility::Decisions(_)) => return Ok(None),
+            Some(Visibility::Decisions(_) | Visibility::Tasks(_)) => return Ok(None),
         };
         let (mut tests, mut element) = (Vec::new(), None::<(usize, Vec<(usize, Values)>)>);
         for condition in query.filter.conjuncts() {

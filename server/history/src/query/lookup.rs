@@ -6,7 +6,7 @@ use rusqlite::types::Value as SqlValue;
 use serde_json::{Value as Json, json};
 use tidemill_core::ids::PartitionId;
 use tidemill_search::entity::*;
-use tidemill_search::{Entity, Lookup, Query, Response, SearchError, Test, Value};
+use tidemill_search::{Entity, Lookup, Query, Response, SearchError, Test, Value, Visibility};
 
 use super::sources::Sources;
 use super::sql::Sql;
@@ -282,6 +282,11 @@ impl Sources {
             std::iter::successors(Some(element), |key| parents.get(key).copied()).collect();
         if scopes.last() != Some(&instance) {
             scopes.push(instance);
+        }
+        // The outer scopes go on changing after a task has ended, and its viewers have no right to their later values.
+        let is_limited = self.0.iter().any(|view| matches!(view.visibility(), Some(Visibility::Tasks(_))));
+        if is_limited && !task["completionDate"].is_null() {
+            scopes.truncate(1);
         }
         let (field, keys) = if only_effective {
             ("variableKey", self.innermost(instance, &scopes)?)

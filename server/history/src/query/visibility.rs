@@ -1,9 +1,10 @@
-//! Hides data from callers who are limited to some processes or decisions. Such a caller's connection has views that
+//! Hides data from callers who are limited to some processes, decisions or tasks. Such a caller's connection has views that
 //! shadow the tables, so no query has to filter for itself.
 
 use std::borrow::Cow;
 
-use tidemill_search::Visibility;
+use tidemill_record::task_pattern::{Relation, TaskPattern};
+use tidemill_search::{TaskViewer, Visibility};
 
 use super::sql::glob;
 use crate::tables::TABLES;
@@ -13,6 +14,45 @@ fn condition(column: &str, patterns: &[String]) -> String {
     let matches =
         patterns.iter().map(|pattern| format!(" OR {column} GLOB '{}'", glob(pattern).replace('\'', "''")));
     format!("0{}", matches.collect::<String>())
+}
+
+/// A literal for any text. Names come from identity providers, and may contain every character.
+fn literal(text: &str) -> String {
+    let digits: String = text.bytes().map(|byte| format!("{byte:02x}")).collect();
+    format!("CAST(x'{digits}' AS TEXT)")
+}
+
+/// The condition on the tasks that a caller may read.
+fn task_condition(viewer: &TaskViewer) -> String {
+    let has_one_of = |column: &str, names: &[String]| {
+        let names: Vec<String> = names.iter().map(|name| literal(name)).collect();
+        format!(
+            "{column} <> '' AND EXISTS (SELECT 1 FROM json_each({column}) c WHERE c.value IN ({}))",
+            names.join(", ")
+        )
+    };
+    let patterns: Vec<TaskPattern<'_>> =
+        viewer.patterns.iter().map(|pattern| TaskPattern::parse(pattern)).collect();
+    let mut alternatives = vec!["0".to_owned()];
+    for relation in Relation::ALL.map(Some).into_iter().chain([None]) {
+        let own = patterns.iter().filter(|pattern| pattern.relation == relation);
+        let processes: Vec<String> = own.map(|pattern| pattern.process.to_owned()).collect();
+        if processes.is_empty() {
+            continue;
+        }
+        let is_related = match relation {
+            None => "1".to_owned(),
+            Some(Relation::Assignee) => format!("assignee <> '' AND assignee = {}", literal(&viewer.name)),
+            Some(Relation::CandidateUsers) => {
+                has_one_of("candidate_users", std::slice::from_ref(&viewer.name))
+            }
+            Some(Relation::CandidateGroups) => has_one_of("candidate_groups", &viewer.groups),
+        };
+        let ids = condition("process_id", &processes);
+        alternatives
+            .push(format!("({is_related} AND definition IN (SELECT key FROM d.process WHERE {ids}))"));
+    }
+    alternatives.join(" OR ")
 }
 
 /// Views have no indexes: the database chooses for itself.
@@ -43,6 +83,15 @@ pub fn views(visibility: &Visibility) -> String {
                 .map(|table| view(table, &format!("main.{table}"), &which));
             tables.collect::<String>() + &view("seen_process", "d.process", &ids)
         }
+        // A filter must not reveal the local variables of other branches.
+        Visibility::Tasks(viewer) => {
+            view("user_task", "main.user_task", &task_condition(viewer))
+                + &view(
+                    "seen_variable",
+                    "main.variable",
+                    "scope = instance OR scope IN (SELECT element FROM temp.user_task)",
+                )
+        }
         Visibility::Decisions(patterns) => {
             let ids = condition("decision_id", patterns);
             let which = format!("key IN (SELECT requirements FROM d.decision WHERE {ids})");
@@ -59,6 +108,7 @@ pub fn rewritten<'a>(visibility: &Visibility, sql: &'a str) -> Cow<'a, str> {
     let sql = without_hints(sql);
     match visibility {
         Visibility::Processes(_) => sql.replace("d.process ", "seen_process ").into(),
+        Visibility::Tasks(_) => sql.replace("FROM variable v ", "FROM seen_variable v ").into(),
         Visibility::Decisions(_) => {
             let sql = sql.replace("d.decision ", "seen_decision ");
             sql.replace("d.requirements ", "seen_requirements ").into()

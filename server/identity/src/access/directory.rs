@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::{AccessError, ClaimRule, Document, UserEntry, text_of};
 use crate::limits::{ACCESS_ENTRY_COUNT_MAX, IDENTITY_NAME_CHARS_MAX};
 use crate::password::PasswordHash;
-use crate::role::built_in;
+use crate::role::{BuiltInRole, CLERK, ROLES, built_in, is_reserved};
 use crate::tenants::DEFAULT_TENANT;
 use crate::{Allowance, Caller, CallerKind, TenantScope};
 
@@ -52,6 +52,9 @@ struct Grants<'a> {
 }
 
 impl<'a> Grants<'a> {
+    /// Gives nothing, but prevents the fallback to the default tenant.
+    const NO_TENANT: Self = Self { roles: &[], tenants: Some(&[]) };
+
     fn new(roles: &'a [String], tenants: &'a Option<Vec<String>>) -> Self {
         Self { roles, tenants: tenants.as_deref() }
     }
@@ -95,7 +98,7 @@ impl Directory {
         }
         let mut known = Self { file, ..Self::default() };
         for (name, role) in &known.file.roles {
-            if built_in(name).is_some() {
+            if is_reserved(name) {
                 return Err(format!("'{name}' is a built-in role; choose another name"));
             }
             let all = role.permissions.iter().map(|permission| Allowance::parse(permission));
@@ -140,7 +143,21 @@ impl Directory {
 
     /// What a role allows.
     pub fn allowance_of(&self, role: &str) -> Option<Allowance> {
-        built_in(role).map(|role| role.permissions.into()).or_else(|| self.roles.get(role).cloned())
+        self.roles.get(role).cloned().or_else(|| built_in(role).map(BuiltInRole::allowance))
+    }
+
+    /// The built-in roles that no custom role replaces.
+    pub fn built_in_roles(&self) -> impl Iterator<Item = &'static BuiltInRole> {
+        ROLES.iter().filter(|role| !self.roles.contains_key(role.name))
+    }
+
+    /// Whether it has roles or permissions that release 0.3 does not know.
+    pub(crate) fn uses_task_permissions(&self) -> bool {
+        let Document { users, groups, claims, .. } = &self.file;
+        let lists = users.values().map(|it| &it.roles).chain(groups.values().map(|it| &it.roles));
+        let has_clerks = lists.chain(claims.iter().map(|it| &it.roles)).flatten().any(|role| role == CLERK);
+        (has_clerks && !self.roles.contains_key(CLERK))
+            || self.roles.values().any(|role| role.permissions().iter().any(crate::Permission::is_for_tasks))
     }
 
     /// The roles that the file defines.
@@ -198,6 +215,12 @@ impl Directory {
         let rules: Vec<&ClaimRule> = rules.collect();
         let of_rules = rules.iter().map(|rule| Grants::new(&rule.roles, &rule.tenants));
         let own = of_name.map(|user| Grants::new(&user.roles, &user.tenants)).into_iter().chain(of_rules);
+        let removed = &self.file.removed;
+        let has_claim = |(claim, value): &(String, String)| {
+            crate::oidc::claim(claims, claim).is_some_and(|it| says(it, value))
+        };
+        let had_tenants = removed.users.contains(name) || removed.claims.iter().any(has_claim);
+        let own = own.chain(had_tenants.then_some(Grants::NO_TENANT));
         let others = rules.iter().flat_map(|rule| &rule.groups);
         let others = of_name.iter().flat_map(|user| &user.groups).chain(others);
         for group in others {
@@ -217,9 +240,12 @@ impl Directory {
     ) -> Caller {
         let of_groups = groups.iter().filter_map(|group| self.file.groups.get(group));
         all.extend(of_groups.map(|group| Grants::new(&group.roles, &group.tenants)));
+        all.extend(
+            groups.iter().any(|group| self.file.removed.groups.contains(group)).then_some(Grants::NO_TENANT),
+        );
         let roles: BTreeSet<&String> = all.iter().flat_map(|grants| grants.roles).collect();
         let allowed = roles.iter().filter_map(|role| self.allowance_of(role));
-        let allowance = allowed.reduce(|one, other| one.and(&other)).unwrap_or_default();
+        let allowance = allowed.reduce(|one, other| one.and(&other)).unwrap_or_default().with_included();
         let tenants = all.iter().filter_map(|grants| grants.tenants).map(TenantScope::of);
         Caller {
             name: name.to_owned(),

@@ -11,7 +11,7 @@ use super::directory::{check_external_name, check_plain_name};
 use super::entry::{Entry, List};
 use super::{AccessError, Directory, Document, id_of_rule, text_of};
 use crate::limits::{ACCESS_FILE_BYTES_MAX, IDENTITY_TEXT_CHARS_MAX};
-use crate::role::built_in;
+use crate::role::{built_in, is_reserved};
 use crate::tenants::DEFAULT_TENANT;
 use crate::{HashedPassword, PasswordProof};
 
@@ -35,6 +35,8 @@ pub struct AccessFile {
     /// Empty for the cluster's directory.
     path: PathBuf,
     document: DocumentMut,
+    /// The entries before the changes.
+    before: Document,
     /// Excludes other editors of the file.
     _lock: Option<File>,
 }
@@ -56,14 +58,15 @@ impl AccessFile {
         };
         check(&path, &text)?;
         let document = text.parse::<DocumentMut>().map_err(|error| content(&path, error.message()))?;
-        Ok(Self { path, document, _lock: Some(folder) })
+        let before = Document::parse(&path, &text)?;
+        Ok(Self { path, document, before, _lock: Some(folder) })
     }
 
     /// An editor without a file. Its result is read with [`Self::validate`].
     pub(crate) fn in_memory(entries: &Document) -> Self {
         let text = toml::to_string(entries).expect("entries consist of strings and lists");
         let Ok(document) = text.parse() else { unreachable!("serialized TOML is valid") };
-        Self { path: PathBuf::new(), document, _lock: None }
+        Self { path: PathBuf::new(), document, before: entries.clone(), _lock: None }
     }
 
     /// Returns the edited directory if it is valid.
@@ -145,7 +148,11 @@ impl AccessFile {
             Entry::Role(_) | Entry::Tenant(_) | Entry::Rule(_) => check_plain_name(name),
         };
         checked.map_err(|rule| AccessError::Refused(format!("a {} name must have {rule}", entry.kind())))?;
-        if self.has(entry)? {
+        let replaces_built_in = matches!(entry, Entry::Role(_))
+            && built_in(name).is_some()
+            && !is_reserved(name)
+            && !self.section(entry.section())?.contains_key(name);
+        if !replaces_built_in && self.has(entry)? {
             return Err(AccessError::Exists(format!("{} '{name}' already exists", entry.kind())));
         }
         if let Entry::Rule(id) = entry {
@@ -219,7 +226,10 @@ impl AccessFile {
     /// # Errors
     /// There is no such entry, or it has no list of this kind.
     pub fn give(&mut self, entry: Entry<'_>, list: List, id: &str) -> Result<bool, AccessError> {
-        let ids = self.list(entry, list)?;
+        // A user who can already work in the default tenant keeps it. A new one gets only the tenants that are assigned.
+        let keeps_default =
+            list == List::Tenants && self.has_default_tenant(entry)? && self.has_roles(entry)?;
+        let ids = self.list(entry, list, keeps_default)?;
         let is_new = !ids.iter().any(|item| item.as_str() == Some(id));
         if is_new {
             ids.push(id);
@@ -232,7 +242,8 @@ impl AccessFile {
     /// # Errors
     /// As [`Self::give`].
     pub fn take(&mut self, entry: Entry<'_>, list: List, id: &str) -> Result<bool, AccessError> {
-        let ids = self.list(entry, list)?;
+        let has_default = list == List::Tenants && self.has_default_tenant(entry)?;
+        let ids = self.list(entry, list, has_default)?;
         let count = ids.len();
         ids.retain(|item| item.as_str() != Some(id));
         if ids.len() == count && list == List::Tenants && ids.iter().any(|item| item.as_str() == Some("*")) {
@@ -306,7 +317,10 @@ impl AccessFile {
 
     fn entry(&mut self, entry: Entry<'_>) -> Result<&mut dyn TableLike, AccessError> {
         let (kind, name) = (entry.kind(), entry.name());
-        if matches!(entry, Entry::Role(_)) && built_in(name).is_some() {
+        if matches!(entry, Entry::Role(_))
+            && built_in(name).is_some()
+            && !self.section("roles")?.contains_key(name)
+        {
             return Err(AccessError::Refused(format!("'{name}' is a built-in role and cannot be changed")));
         }
         let found = match entry {
@@ -319,10 +333,8 @@ impl AccessFile {
         found.ok_or_else(|| AccessError::Unknown(format!("{kind} '{name}' does not exist")))
     }
 
-    /// A list of an entry, to be changed.
-    fn list(&mut self, entry: Entry<'_>, list: List) -> Result<&mut Array, AccessError> {
-        // Whoever is assigned to no tenant has the default one, and keeps it when another is added.
-        let has_default = list == List::Tenants && self.has_default_tenant(entry)?;
+    /// A list of an entry. A missing one is created, with the default tenant if `has_default` is set.
+    fn list(&mut self, entry: Entry<'_>, list: List, has_default: bool) -> Result<&mut Array, AccessError> {
         let path = self.path.clone();
         let item = self.entry(entry)?.entry(list.name());
         let ids = item.or_insert_with(|| value(Array::from_iter(has_default.then_some(DEFAULT_TENANT))));
@@ -341,11 +353,35 @@ impl AccessFile {
         Ok(!groups_say(self.section("groups")?))
     }
 
-    /// Puts the new file in the place of the old one, when a broker can use it.
+    /// Whether a user has a role, itself or through a group.
+    fn has_roles(&mut self, user: Entry<'_>) -> Result<bool, AccessError> {
+        let user = self.entry(user)?;
+        let (roles, groups) = (texts(user.get(List::Roles.name())), texts(user.get(List::Groups.name())));
+        let all = self.section("groups")?;
+        let gives_roles =
+            |group: &String| !texts(all.get(group).and_then(|it| it.get(List::Roles.name()))).is_empty();
+        Ok(!roles.is_empty() || groups.iter().any(gives_roles))
+    }
+
+    /// Writes an empty list of tenants where the changes have removed the last list.
+    fn prevent_default_tenant(&mut self) -> Result<(), AccessError> {
+        let (users, rules) = self.validate()?.file().without_former_tenants(&self.before);
+        for name in users {
+            self.list(Entry::User(&name), List::Tenants, false)?;
+        }
+        for at in rules {
+            let rule = self.rules()?.get_mut(at).expect("the rule was parsed from this document");
+            rule.insert(List::Tenants.name(), value(Array::new()));
+        }
+        Ok(())
+    }
+
+    /// Replaces the file atomically, if the new one is valid.
     ///
     /// # Errors
     /// It cannot be written, or says something that cannot be: then the old one stays.
-    pub fn save(self) -> Result<(), AccessError> {
+    pub fn save(mut self) -> Result<(), AccessError> {
+        self.prevent_default_tenant()?;
         let text = self.document.to_string();
         check(&self.path, &text)?;
         let failed = |source| AccessError::File { path: self.path.clone(), source };

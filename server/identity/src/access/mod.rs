@@ -33,7 +33,7 @@ pub use edit::{AccessFile, UserChange};
 pub use entry::{Entry, List};
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
@@ -88,7 +88,7 @@ pub enum AccessError {
 }
 
 /// What the file says.
-#[derive(Debug, Default, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Document {
     /// People and applications.
@@ -102,6 +102,18 @@ pub struct Document {
     pub claims: Vec<ClaimRule>,
     /// Tenants that are called something.
     pub tenants: BTreeMap<String, TenantEntry>,
+    /// Only the cluster's directory knows these.
+    #[serde(skip)]
+    pub(crate) removed: Removed,
+}
+
+/// Deleted entries that had a list of tenants. Tokens can still match them, and must not fall back to the default tenant.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Removed {
+    pub(crate) users: BTreeSet<String>,
+    pub(crate) groups: BTreeSet<String>,
+    /// Claims and their values.
+    pub(crate) claims: Vec<(String, String)>,
 }
 
 /// A person or an application.
@@ -203,6 +215,30 @@ pub(crate) fn text_of(path: &Path) -> Result<String, AccessError> {
 }
 
 impl Document {
+    /// Whether a user or a rule has a list of tenants, itself or through a group. Without one, it has the default tenant.
+    pub(crate) fn has_tenant_list(&self, own: &Option<Vec<String>>, groups: &[String]) -> bool {
+        own.is_some()
+            || groups.iter().any(|group| self.groups.get(group).is_some_and(|it| it.tenants.is_some()))
+    }
+
+    /// The users and the rules that had a list of tenants in `before`, and have none here. They need an empty list, or the
+    /// change would give them the default tenant. Rules are identified by their position.
+    pub(crate) fn without_former_tenants(&self, before: &Self) -> (Vec<String>, Vec<usize>) {
+        let has_list = |all: &Self, name: &str| {
+            all.users.get(name).map(|it| all.has_tenant_list(&it.tenants, &it.groups))
+        };
+        let users = self
+            .users
+            .keys()
+            .filter(|name| (has_list(before, name), has_list(self, name)) == (Some(true), Some(false)));
+        let listed = before.claims.iter().filter(|rule| before.has_tenant_list(&rule.tenants, &rule.groups));
+        let listed: BTreeSet<_> = listed.map(ClaimRule::id).collect();
+        let has_lost = |rule: &ClaimRule| {
+            listed.contains(&rule.id()) && !self.has_tenant_list(&rule.tenants, &rule.groups)
+        };
+        (users.cloned().collect(), (0..self.claims.len()).filter(|at| has_lost(&self.claims[*at])).collect())
+    }
+
     pub(crate) fn parse(path: &Path, text: &str) -> Result<Self, AccessError> {
         toml::from_str(text).map_err(|error| {
             let before = &text[..error.span().map_or(0, |span| span.start)];

@@ -63,7 +63,10 @@ impl Directory {
         tenants.retain(|id, _| caller.may_act_for(id));
 
         // A part of a valid file is valid. Should it not be, the caller sees nothing.
-        Some(Self::of(Document { users, groups, roles, claims, tenants }).unwrap_or_default())
+        Some(
+            Self::of(Document { users, groups, roles, claims, tenants, removed: file.removed.clone() })
+                .unwrap_or_default(),
+        )
     }
 }
 

@@ -12,6 +12,7 @@
 mod executor;
 mod local_copy;
 mod merge;
+mod revocation;
 mod rows;
 mod simulated;
 mod sources;
@@ -22,12 +23,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use tidemill_core::level::UPGRADE_UNFINISHED;
 use tokio::sync::{Mutex, Notify, watch};
 
+use crate::access::Directory;
 use crate::{AccessError, AccessFile};
 pub(crate) use executor::Executor;
 pub(crate) use local_copy::LocalCopy;
-use rows::{Entries, Snapshot, document_of, entries_of};
+use rows::{Entries, Rows, Snapshot, document_of, entries_of};
 pub use simulated::SimulatedReplication;
 pub(crate) use sources::Sources;
 pub use store::{Page, Store, StoreError, StoreFuture, StoredSession, Write};
@@ -84,6 +87,22 @@ pub(crate) async fn joined<T>(task: tokio::task::JoinHandle<T>) -> T {
         // The runtime is shutting down, and drops the caller as well.
         Err(Err(_)) => std::future::pending().await,
     }
+}
+
+/// Applies a change from the API.
+fn edited_rows(
+    before: Rows,
+    edit: &dyn Fn(&mut AccessFile) -> Result<(), AccessError>,
+) -> Result<Rows, AccessError> {
+    let mut draft = AccessFile::in_memory(&document_of(&before).map_err(AccessError::Invalid)?);
+    edit(&mut draft)?;
+    let mut rows = before.clone();
+    rows.values_mut().for_each(|row| row.current = None);
+    for (name, fields) in entries_of(draft.validate()?.file()) {
+        rows.entry(name).or_default().current = Some(fields);
+    }
+    revocation::prevent_default_tenant(&before, &mut rows);
+    Ok(rows)
 }
 
 impl Replicator {
@@ -249,6 +268,10 @@ impl Replicator {
         (writes, result): (Vec<Write>, Snapshot),
         merged_file: Option<Arc<Entries>>,
     ) -> Result<(), StoreError> {
+        let directory = || result.parse().and_then(|rows| Directory::of(document_of(&rows)?));
+        if !self.store.knows_task_permissions() && directory().is_ok_and(|it| it.uses_task_permissions()) {
+            return Err(StoreError::Rejected(UPGRADE_UNFINISHED.to_owned()));
+        }
         for write in writes {
             self.store.write(write).await?;
         }
@@ -290,17 +313,19 @@ impl Replicator {
         if inputs.import_at_ns.is_some() {
             return Err(AccessError::Busy("the users file is being edited"));
         }
+        let (knows_task_permissions, unchecked) = (self.store.knows_task_permissions(), edit);
+        let edit: Edit = Arc::new(move |file| {
+            unchecked(file)?;
+            match knows_task_permissions || !file.validate()?.uses_task_permissions() {
+                true => Ok(()),
+                false => Err(AccessError::Refused(UPGRADE_UNFINISHED.to_owned())),
+            }
+        });
         if is_standalone && self.try_change_file(edit.clone()).await? {
             return Ok(());
         }
         let plan = move |_: &Sources| {
-            let mut rows = inputs.snapshot.parse().map_err(AccessError::Invalid)?;
-            let mut draft = AccessFile::in_memory(&document_of(&rows).map_err(AccessError::Invalid)?);
-            edit(&mut draft)?;
-            rows.values_mut().for_each(|row| row.current = None);
-            for (name, fields) in entries_of(draft.validate()?.file()) {
-                rows.entry(name).or_default().current = Some(fields);
-            }
+            let rows = edited_rows(inputs.snapshot.parse().map_err(AccessError::Invalid)?, &*edit)?;
             Ok::<_, AccessError>(inputs.snapshot.plan(rows))
         };
         Ok(self.commit(self.blocking(plan).await?, None).await?)

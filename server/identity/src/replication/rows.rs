@@ -38,6 +38,9 @@ pub(super) struct Row {
     /// The revision after which it became a tombstone.
     #[serde(skip_serializing_if = "Option::is_none")]
     deleted_at: Option<i64>,
+    /// The versions with a list of tenants that were deleted. For a rule they have its claim and value, and else no field.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) former: Vec<Fields>,
 }
 
 pub(super) fn entries_of(document: &Document) -> Entries {
@@ -45,7 +48,7 @@ pub(super) fn entries_of(document: &Document) -> Entries {
         let Ok(Value::Object(all)) = serde_json::to_value(entry) else { unreachable!("entries are structs") };
         all.into_iter().filter(|(_, value)| !value.is_null()).collect()
     }
-    let Document { users, groups, roles, claims, tenants } = document;
+    let Document { users, groups, roles, claims, tenants, removed: _ } = document;
     let mut entries = Entries::new();
     entries.extend(users.iter().map(|(name, user)| (format!("users/{name}"), fields(user))));
     entries.extend(groups.iter().map(|(name, group)| (format!("groups/{name}"), fields(group))));
@@ -64,6 +67,15 @@ pub(super) fn entries_of(document: &Document) -> Entries {
 pub(super) fn document_of(rows: &Rows) -> Result<Document, String> {
     let mut all = Document::default();
     for (row_name, row) in rows {
+        for former in &row.former {
+            let (section, name) = row_name.split_once('/').ok_or_else(|| malformed(row_name))?;
+            let text = |field: &str| former.get(field).and_then(Value::as_str).unwrap_or_default().to_owned();
+            match section {
+                "users" => drop(all.removed.users.insert(name.to_owned())),
+                "groups" => drop(all.removed.groups.insert(name.to_owned())),
+                _ => all.removed.claims.push((text("claim"), text("value"))),
+            }
+        }
         let Some(fields) = row.current.clone().map(Value::from_iter) else { continue };
         let added = match row_name.split_once('/').map(|(section, name)| (section, name.to_owned())) {
             Some(("users", name)) => from_value(fields).map(|it| drop(all.users.insert(name, it))),

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use tidemill_core::time::Clock;
 
 use super::rows::{Entries, Rows, Snapshot, document_of, entries_of};
-use super::{LocalCopy, merge};
+use super::{LocalCopy, merge, revocation};
 use crate::access::{AccessError, AccessFile, Directory};
 use crate::files::Stamp;
 use crate::identity::locked;
@@ -47,7 +47,12 @@ impl Inputs {
         if !self.is_adopted {
             merge::adopt(&mut rows, &self.base, &mut ignored);
         }
-        merge::apply_edits(&mut rows, &self.base, &self.file, &mut ignored);
+        if self.base != self.file {
+            let before = rows.clone();
+            merge::apply_edits(&mut rows, &self.base, &self.file, &mut ignored);
+            revocation::prevent_default_tenant(&before, &mut rows);
+            revocation::prevent_built_in_clerk(&before, &mut rows);
+        }
         merge::unassign_missing_roles(&mut rows, &mut ignored);
         Ok((rows, ignored))
     }

@@ -66,6 +66,11 @@ pub trait Store: Send + Sync {
     /// False until the upgrade from a release without replicated identity is finished.
     fn is_enabled(&self) -> bool;
 
+    /// False while brokers of release 0.3 may read the directory.
+    fn knows_task_permissions(&self) -> bool {
+        true
+    }
+
     /// Reads the rows that were written at revision `from` or later.
     fn read(&self, from: i64) -> StoreFuture<'_, Page>;
 

@@ -36,6 +36,7 @@ pub const USER_TASKS: Entity = Entity {
     from: "user_task t LEFT JOIN d.process p ON p.key = t.definition
            LEFT JOIN d.element_name n ON n.definition = t.definition AND n.element_id = t.element_id",
     key: &KEY,
+    permission: tidemill_identity::Permission::TaskRead,
     running_states: &[0, 1, 2, 3, 4, 6],
     fields: &[
         KEY,

@@ -17,6 +17,9 @@ pub(super) struct HistoryRequest {
     partitions: Vec<u32>,
     processes: Option<Vec<String>>,
     decisions: Option<Vec<String>>,
+    /// Release 0.3 ignores this, and finds nothing because `processes` is then empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    tasks: Option<crate::TaskViewer>,
     /// Release 0.2 neither sends nor reads this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) wants_completeness: bool,
@@ -59,6 +62,11 @@ impl HistoryRequest {
             partitions: numbers(partitions),
             processes,
             decisions,
+            tasks: if let Some(Visibility::Tasks(viewer)) = visibility {
+                Some((**viewer).clone())
+            } else {
+                None
+            },
             wants_completeness: true,
             body,
         }
@@ -66,7 +74,9 @@ impl HistoryRequest {
 
     pub(super) fn parse(self) -> (Result<Request, SearchError>, Scope) {
         let processes = self.processes.map(|patterns| Visibility::Processes(patterns.into()));
-        let visibility = processes.or(self.decisions.map(|patterns| Visibility::Decisions(patterns.into())));
+        let tasks = self.tasks.map(|viewer| Visibility::Tasks(viewer.into()));
+        let visibility =
+            tasks.or(processes).or(self.decisions.map(|patterns| Visibility::Decisions(patterns.into())));
         let scope = Scope { partitions: partition_ids(self.partitions), visibility, tenants: None };
         (Request::parse(&self.method, &self.path, &self.query, &without_page(&self.path, self.body)), scope)
     }

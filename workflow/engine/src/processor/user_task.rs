@@ -1,27 +1,39 @@
 //! Common code of user task commands.
 
+use tidemill_record::task_pattern::TaskPattern;
 use tidemill_record::value::UserTaskValue;
-use tidemill_record::{Intent, RejectionType, UserTaskIntent, ValueType};
+use tidemill_record::{Intent, List, RejectionType, UserTaskIntent, ValueType};
 
 use crate::behavior::task_listeners::{self, Listeners};
 use crate::behavior::user_tasks;
 use crate::context::{Context, Outcome};
 use crate::instance::Instance;
 
-/// Calls `act` with the command's user task and its element instance. Rejects the command if the task does not exist or
-/// waits for listeners.
+/// Calls `act` with the command's user task and its element instance. Rejects the command if the task does not exist, is
+/// not permitted to the caller, or waits for listeners.
 pub fn with_task<'e, 'b, 'm>(
     context: &mut Context<'e, 'b, 'm>,
     to: &str,
-    body: &[u8],
+    (command, body): (&UserTaskValue<'_>, &[u8]),
     act: impl FnOnce(&mut Context<'e, 'b, 'm>, &Instance<'_>, &UserTaskValue<'_>) -> Outcome,
 ) -> Outcome {
     let key = context.header.key;
-    let Some(element_instance_key) = context.state.user_task(key).map(|task| task.element_instance_key)
-    else {
+    let is_claim = context.header.intent == UserTaskIntent::Claim.into();
+    let found = context
+        .state
+        .user_task(key)
+        .map(|task| (task.element_instance_key, is_permitted(&task, command, is_claim)));
+    let Some((element_instance_key, is_permitted)) = found else {
         let reason = format!("Expected to {to} user task with key '{key}', but no such user task was found");
         return context.reject(RejectionType::NotFound, &reason, body);
     };
+    if !is_permitted {
+        let caller = command.caller;
+        let reason = format!(
+            "Expected to {to} user task with key '{key}', but the permissions of '{caller}' do not cover it"
+        );
+        return context.reject(RejectionType::Forbidden, &reason, body);
+    }
     reject_in_transition(context, to, element_instance_key, body)?;
     let row =
         context.state.element(element_instance_key).expect("a user task ends with its element instance");
@@ -29,6 +41,18 @@ pub fn with_task<'e, 'b, 'm>(
         context.definition(row.process_definition_key).expect("the definition of an instance exists");
     let instance = Instance::from_row(&definition, element_instance_key, &row);
     user_tasks::with_task(context, key, |context, task| act(context, &instance, task))
+}
+
+/// The partition decides this, because the assignee and the candidates can change while the command is on its way.
+fn is_permitted(task: &UserTaskValue<'_>, command: &UserTaskValue<'_>, is_claim: bool) -> bool {
+    let is_covered =
+        |patterns: List<'_, &str>| patterns.iter().any(|it| TaskPattern::parse(it).covers(task, command));
+    let is_own_or_free = |assignee: &str| assignee.is_empty() || assignee == command.caller;
+    // CLAIM never replaces another assignee, and has its own rejection for that.
+    let affects_only_caller = is_own_or_free(command.assignee) && (is_claim || is_own_or_free(task.assignee));
+    (command.permitted.is_empty() && command.claimable.is_empty())
+        || is_covered(command.permitted)
+        || (affects_only_caller && is_covered(command.claimable))
 }
 
 /// Rejects the command if the user task of an element instance waits for listeners.

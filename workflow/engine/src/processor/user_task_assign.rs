@@ -18,7 +18,7 @@ pub fn claim(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
 
 fn set_assignee(context: &mut Context<'_, '_, '_>, verb: &str, overrides: bool, body: &[u8]) -> Outcome {
     let value: UserTaskValue<'_> = decode(context, body)?;
-    user_task::with_task(context, verb, body, |context, instance, task| {
+    user_task::with_task(context, verb, (&value, body), |context, instance, task| {
         if !overrides && !task.assignee.is_empty() && task.assignee != value.assignee {
             let key = task.user_task_key;
             let reason =

@@ -1,7 +1,8 @@
 //! USER_TASK COMPLETE: completes the user task and its element instance.
 
-use tidemill_record::UserTaskIntent as Intent;
+use tidemill_record::task_headers::{self, COMPLETED_BY_VARIABLE};
 use tidemill_record::value::UserTaskValue;
+use tidemill_record::{Document, UserTaskIntent as Intent};
 
 use super::{decode, user_task};
 use crate::behavior::user_tasks;
@@ -9,10 +10,17 @@ use crate::context::{Context, Outcome};
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: UserTaskValue<'_> = decode(context, body)?;
-    user_task::with_task(context, "complete", body, |context, instance, task| {
+    user_task::with_task(context, "complete", (&value, body), |context, instance, task| {
+        // The client cannot forge this variable, because it is replaced.
+        let caller = Some(value.caller).filter(|caller| !caller.is_empty());
+        let name =
+            task_headers::text(task.custom_headers, COMPLETED_BY_VARIABLE).filter(|name| !name.is_empty());
+        let extended = name.map(|name| value.variables.with_text(name, caller));
+        let variables = extended.as_deref().map_or(value.variables, Document);
         let completed = UserTaskValue {
             action: user_task::action(&value, "complete"),
-            variables: value.variables,
+            variables,
+            completed_by: value.caller,
             ..*task
         };
         if user_task::transition(
@@ -22,7 +30,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             (task, &completed),
             body,
         )? {
-            user_tasks::complete_element(context, instance, value.variables);
+            user_tasks::complete_element(context, instance, variables);
         }
         Ok(())
     })

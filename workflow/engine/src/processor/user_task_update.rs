@@ -9,7 +9,7 @@ use crate::context::{Context, Outcome};
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: UserTaskValue<'_> = decode(context, body)?;
-    user_task::with_task(context, "update", body, |context, instance, task| {
+    user_task::with_task(context, "update", (&value, body), |context, instance, task| {
         let updated = UserTaskValue {
             action: user_task::action(&value, "update"),
             changed_attributes: value.changed_attributes,

@@ -1,6 +1,10 @@
-//! Variables that the history must not show.
+//! Variables that the history, the sinks and the routes for people must not show.
 
-/// What the history does with a variable.
+mod records;
+
+pub use records::apply;
+
+/// How much of a variable is shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shown {
     /// Name and value.
@@ -11,7 +15,7 @@ pub enum Shown {
     LeftOut,
 }
 
-/// Names of variables that are masked or left out; `*` at the end of a name stands for any rest.
+/// Names of variables that are masked or left out. A `*` matches any text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Masks {
     /// Their values are not kept.
@@ -31,12 +35,7 @@ impl Masks {
 
     /// What is done with the variable of this name.
     pub fn of(&self, name: &str) -> Shown {
-        let is_named = |names: &[String]| {
-            names.iter().any(|pattern| match pattern.strip_suffix('*') {
-                Some(start) => name.starts_with(start),
-                None => name == pattern,
-            })
-        };
+        let is_named = |patterns: &[String]| patterns.iter().any(|pattern| matches(pattern, name));
         if is_named(&self.left_out) {
             Shown::LeftOut
         } else if is_named(&self.masked) {
@@ -47,14 +46,44 @@ impl Masks {
     }
 }
 
+/// Unlike in [`crate::pattern`], only `*` has a meaning, because the other characters are literal in existing masks.
+fn matches(pattern: &str, name: &str) -> bool {
+    let Some((start, rest)) = pattern.split_once('*') else { return pattern == name };
+    let (middle, end) = rest.rsplit_once('*').unwrap_or(("", rest));
+    let inner = name.strip_prefix(start).and_then(|name| name.strip_suffix(end));
+    inner
+        .and_then(|inner| middle.split('*').try_fold(inner, |rest, part| Some(rest.split_once(part)?.1)))
+        .is_some()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn names_and_beginnings_are_masked() {
-        let masks = Masks { masked: vec!["iban".into(), "card*".into()], left_out: vec!["secret*".into()] };
-        let shown = ["iban", "iban2", "cardNumber", "secret", "mysecret"].map(|name| masks.of(name));
+    fn leaving_out_takes_precedence() {
+        let masks = Masks { masked: vec!["iban".into(), "*card*".into()], left_out: vec!["secret*".into()] };
+        let shown = ["iban", "iban2", "cardNumber", "secret card", "mysecret"].map(|name| masks.of(name));
         assert_eq!(shown, [Shown::Masked, Shown::Whole, Shown::Masked, Shown::LeftOut, Shown::Whole]);
+    }
+
+    #[test]
+    fn stars_match_as_in_other_patterns() {
+        let texts = |letters: [&str; 3]| {
+            let text = |number: usize| {
+                (0..4).filter_map(|at| letters.get(number >> (2 * at) & 3).copied()).collect::<String>()
+            };
+            (0..256).map(text).collect::<Vec<_>>()
+        };
+        let names = texts(["a", "b", "ä"]);
+        for pattern in texts(["a", "ä", "*"]) {
+            for name in &names {
+                assert_eq!(
+                    matches(&pattern, name),
+                    crate::pattern::matches(&pattern, name),
+                    "{pattern} {name}"
+                );
+            }
+        }
     }
 }

@@ -3,12 +3,16 @@
 use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
-use tidemill_history::{MASKED_VALUE, Masks, Shown};
-use tidemill_record::ValueType;
+
+use super::{MASKED_VALUE, Masks, Shown};
+use crate::ValueType;
 
 type Object<'a> = BTreeMap<String, &'a RawValue>;
 
 /// Returns the record without the hidden values, or `None` if the whole record is about a variable that is left out.
+///
+/// # Errors
+/// The text is not the JSON of a record.
 pub fn apply(masks: &Masks, value_type: ValueType, json: &str) -> serde_json::Result<Option<String>> {
     let is_variable = matches!(value_type, ValueType::Variable | ValueType::VariableItem);
     if !is_variable {

@@ -54,6 +54,17 @@ record_value! {
         newest global_listeners: List<'a, GlobalListenerValue<'a>> = List::EMPTY, "globalListeners";
         /// After a migration during a transition: the index of the next listener.
         newest listener_index: i32 = 0, "listenerIndex";
+        /// The authenticated caller who completes the task.
+        since_0_4 completed_by: &'a str = "", "completedBy";
+        /// The authenticated sender of a command.
+        since_0_4 caller: &'a str = "", "caller";
+        /// The sender's groups, if one of its patterns needs them.
+        since_0_4 caller_groups: List<'a, &'a str> = List::EMPTY, "callerGroups";
+        /// [Patterns](crate::task_pattern) of the tasks for which the sender may give this command. If this list and the next
+        /// one are empty, all tasks are permitted.
+        since_0_4 permitted: List<'a, &'a str> = List::EMPTY, "permitted";
+        /// Patterns of the tasks that the sender may only claim and release.
+        since_0_4 claimable: List<'a, &'a str> = List::EMPTY, "claimable";
     }
 }
 nested_value!(UserTaskValue);

@@ -1,7 +1,11 @@
 //! Commands for user tasks.
 
+use tidemill_auth::Principal;
+use tidemill_core::level::Level;
+use tidemill_identity::{IdPatterns, Permission};
+use tidemill_record::task_pattern::{Relation, TaskPattern};
 use tidemill_record::value::UserTaskValue;
-use tidemill_record::{Document, UserTaskIntent as Intent, ValueType};
+use tidemill_record::{Document, ListBuffer, UserTaskIntent as Intent, ValueType};
 
 use super::{Command, Header, Lane, Scratch, Subject, put_value};
 use crate::error::{ApiError, invalid};
@@ -63,18 +67,72 @@ impl UserTaskChanges {
     }
 }
 
+/// The sender of a command, as the partition needs it. The default is an anonymous sender without limits.
+#[derive(Debug, Default)]
+pub struct TaskCaller {
+    name: String,
+    groups: ListBuffer,
+    permitted: ListBuffer,
+    claimable: ListBuffer,
+}
+
+impl TaskCaller {
+    /// The route must have required the permission for this step.
+    pub fn new(principal: &Principal, step: &UserTaskStep) -> Self {
+        let Some(caller) = principal.caller() else { return Self::default() };
+        let patterns = |permission| principal.task_patterns(permission);
+        let (permitted, claimable) = match step {
+            UserTaskStep::Complete(_) => (patterns(Permission::TaskComplete), Some(IdPatterns::default())),
+            UserTaskStep::Update(_) => (patterns(Permission::TaskUpdate), Some(IdPatterns::default())),
+            UserTaskStep::Assign(_) | UserTaskStep::Claim(_) => {
+                (patterns(Permission::TaskUpdate), patterns(Permission::TaskClaim))
+            }
+        };
+        let mut sender = Self { name: caller.name.clone(), ..Self::default() };
+        let mut is_process_enough = true;
+        if let Some(permitted) = permitted {
+            let claimable = claimable.unwrap_or_else(|| IdPatterns::from(["*".to_owned()]));
+            assert!(!permitted.is_empty() || !claimable.is_empty(), "empty lists would permit every task");
+            let relations =
+                || permitted.iter().chain(claimable.iter()).filter_map(|it| TaskPattern::parse(it).relation);
+            if relations().any(|relation| relation == Relation::CandidateGroups) {
+                sender.groups.extend(caller.groups.iter().map(String::as_str));
+            }
+            sender.permitted.extend(permitted.iter().map(String::as_str));
+            sender.claimable.extend(claimable.iter().map(String::as_str));
+            is_process_enough =
+                relations().next().is_none() && claimable.iter().all(|it| permitted.contains(it));
+        }
+        // Release 0.3 ignores these fields. Unless the gateway's check of the process suffices, the command is refused.
+        if is_process_enough && crate::topics::agreed_level() < Level::RELEASE_0_4 {
+            Self::default()
+        } else {
+            sender
+        }
+    }
+}
+
 #[derive(Debug)]
 pub struct ChangeUserTask {
     pub key: i64,
     /// The client's name for the change; empty for the default.
     pub action: String,
     pub step: UserTaskStep,
+    pub caller: TaskCaller,
 }
 
 impl Command for ChangeUserTask {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
         let key = self.key;
-        let value = UserTaskValue { user_task_key: key, action: &self.action, ..UserTaskValue::default() };
+        let value = UserTaskValue {
+            user_task_key: key,
+            action: &self.action,
+            caller: &self.caller.name,
+            caller_groups: self.caller.groups.as_list(),
+            permitted: self.caller.permitted.as_list(),
+            claimable: self.caller.claimable.as_list(),
+            ..UserTaskValue::default()
+        };
         let (intent, lane) = match &self.step {
             UserTaskStep::Complete(variables) => {
                 read_document(variables, &mut scratch.document)?;
@@ -104,7 +162,7 @@ impl Command for ChangeUserTask {
 }
 
 fn put_changes(value: UserTaskValue<'_>, changes: &UserTaskChanges, scratch: &mut Scratch) {
-    let mut changed = tidemill_record::ListBuffer::default();
+    let mut changed = ListBuffer::default();
     changed.extend(changes.names());
     changes.candidate_groups.iter().flatten().for_each(|name| scratch.list.push(&name.as_str()));
     changes.candidate_users.iter().flatten().for_each(|name| scratch.other_list.push(&name.as_str()));

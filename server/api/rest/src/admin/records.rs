@@ -14,11 +14,12 @@ use axum::extract::State;
 use tidemill_auth::declare::*;
 use tidemill_cluster::DEFAULT_TOPIC;
 use tidemill_core::ids::PartitionId;
-use tidemill_dispatch::error::excerpt;
+use tidemill_dispatch::error::{excerpt, unreadable};
 use tidemill_dispatch::topics;
 use tidemill_record::{KeyForm, ValueType};
 use tokio::time::{sleep, timeout};
 
+use super::masking;
 use super::topics::check_partition;
 use crate::blocking::Work;
 use crate::extract::Caller;
@@ -131,9 +132,10 @@ async fn records(State(state): AppState, Caller(principal): Caller, query: Query
     let (source, mut deadline) = (&state.backends.records, pin!(sleep(wait)));
     loop {
         let (mark, reader, mut lines) = (source.mark(partition_id), source.clone(), String::new());
-        let read =
-            state.helpers.run(Work::Records, move || reader.read(&request, &mut lines).map(|()| lines));
-        let lines = read.await?.map_err(bad_request)?;
+        let masks = state.config.masks.clone();
+        let read = move || reader.read(&request, &mut lines).map(|()| masking::record_lines(&masks, lines));
+        let lines =
+            state.helpers.run(Work::Records, read).await?.map_err(bad_request)?.map_err(unreadable)?;
         if !lines.is_empty() || wait.is_zero() || deadline.is_elapsed() {
             let body = visibility::filter_record_lines(&principal, lines);
             return Ok(HttpResponse { status: 200, content_type: "application/x-ndjson", body });
@@ -166,7 +168,9 @@ async fn tail(State(state): AppState, Caller(principal): Caller, query: QueryPar
     let is_current = |position: &TailPosition| source.mark(position.partition) < position.next_index;
     let has_nothing_new = || !request.positions.is_empty() && request.positions.iter().all(is_current);
     let _ = timeout(wait_time(&query)?, poll_while(has_nothing_new)).await;
-    let json = state.helpers.run(Work::Records, move || source.tail(&request)).await?.map_err(bad_request)?;
+    let masks = state.config.masks.clone();
+    let read = move || source.tail(&request).map(|json| masking::record_tail(&masks, json));
+    let json = state.helpers.run(Work::Records, read).await?.map_err(bad_request)?.map_err(unreadable)?;
     Ok(HttpResponse::raw_json(visibility::filter_record_tail(&principal, json)))
 }
 

@@ -1,6 +1,6 @@
 //! Queries of the partitions' current state. They need no history. Most accept `?topic=NAME`.
 
-use axum::extract::Path;
+use axum::extract::{Path, State};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use tidemill_auth::Principal;
@@ -11,9 +11,10 @@ use tidemill_dispatch::{query, query_key, topics};
 use tidemill_record::frame::QueryFrame;
 use tidemill_record::partition_of_key;
 
-use super::called_instances;
 use super::topics::check_partition;
+use super::{called_instances, masking};
 use crate::extract::{Caller, parse_number};
+use crate::state::AppState;
 use crate::{HttpResponse, HttpResult, QueryParams, Routes};
 
 /// No further page of a partition is fetched after this many items.
@@ -53,7 +54,12 @@ pub(super) fn frame(question: &str, from: i64) -> QueryFrame<'_> {
     QueryFrame { question, key: -1, from, ..QueryFrame::default() }
 }
 
-async fn instance(Caller(principal): Caller, Path(key): Path<String>, params: QueryParams) -> HttpResult {
+async fn instance(
+    State(state): AppState,
+    Caller(principal): Caller,
+    Path(key): Path<String>,
+    params: QueryParams,
+) -> HttpResult {
     let key: i64 = parse_number("key", &key)?;
     if let Some(topic) = params.text("topic") {
         check_partition(&principal, topic, u32::try_from(partition_of_key(key)).unwrap_or(0))?;
@@ -64,6 +70,8 @@ async fn instance(Caller(principal): Caller, Path(key): Path<String>, params: Qu
         None => Some(response.json),
         Some(ids) => called_instances::filter(&response.json, |id| ids.contains(id)).map_err(unreadable)?,
     };
+    let json =
+        json.map(|json| masking::instance(&state.config.masks, json)).transpose().map_err(unreadable)?;
     json.map(HttpResponse::raw_json)
         .ok_or_else(|| HttpResponse::error(404, format_args!("no process instance has the key {key}")))
 }

@@ -7,7 +7,7 @@ mod sessions;
 mod ticket;
 
 use axum::body::Body;
-use axum::response::Response;
+use axum::response::{IntoResponse, Redirect, Response};
 use http::Uri;
 use http::header::{ACCEPT_ENCODING, HeaderMap, HeaderName, IF_NONE_MATCH};
 use tidemill_auth::declare::*;
@@ -27,6 +27,14 @@ pub(crate) fn routes(routes: &mut Routes, has_auth: bool) {
         move |caller, sessions| login::session(caller, sessions, is_standby),
         "Get the current console session",
     );
+    for path in ["operate", "operate/processes", "operate/processes/{key}", "tasklist", "tasklist/{key}"] {
+        routes.add_undocumented(
+            &format!("GET /{path}"),
+            Public,
+            redirect,
+            "Open the corresponding page of the console",
+        );
+    }
     if has_auth {
         routes.add_undocumented("POST /console/session", Public, login::log_in, "Log in");
         routes.add_undocumented("DELETE /console/session", Public, login::log_out, "Log out");
@@ -43,6 +51,18 @@ pub(crate) fn routes(routes: &mut Routes, has_auth: bool) {
             "Complete a login with the identity provider",
         );
     }
+}
+
+/// Camunda Modeler links to Operate and Tasklist. The location is relative, because a proxy may have removed a prefix.
+async fn redirect(uri: Uri) -> Response {
+    let segments: Vec<&str> = uri.path().split('/').skip(1).collect();
+    let page = if segments[0] == "tasklist" { "tasks" } else { "instances" };
+    let key = segments
+        .last()
+        .and_then(|key| key.parse::<u64>().ok())
+        .map(|key| format!("/{key}"))
+        .unwrap_or_default();
+    Redirect::temporary(&format!("./{}#/{page}{key}", "../".repeat(segments.len() - 1))).into_response()
 }
 
 async fn file(uri: Uri, headers: HeaderMap) -> Result<Response, HttpResponse> {

@@ -14,11 +14,13 @@ use tidemill_dispatch::variables::read_document;
 use tidemill_dispatch::{RequestContext, query, query_key, thread_local, topics};
 use tidemill_feel::{Environment, Evaluator, MessagePackMap, Property, Zone, budget};
 use tidemill_record::frame::QueryFrame;
+use tidemill_record::masks::Masks;
 use tidemill_record::{ListBuffer, json_to_message_pack, message_pack_to_json};
 use utoipa::ToSchema;
 
 use super::raw;
 use crate::Routes;
+use crate::admin::masking;
 use crate::extract::Context;
 use crate::fields::Variables;
 use crate::json_body::Body;
@@ -82,7 +84,9 @@ async fn evaluate(
     let mut document = Vec::new();
     let variables = match request.scope_key {
         None => request.variables.0,
-        Some(Key(scope_key)) => merge_scope(&context.principal, scope_key, &request.variables.0).await?,
+        Some(Key(scope_key)) => {
+            merge_scope(&context.principal, &state.config.masks, scope_key, &request.variables.0).await?
+        }
     };
     read_document(&variables, &mut document)?;
     let camunda = match expression.contains(CAMUNDA) {
@@ -103,7 +107,7 @@ async fn evaluate(
 }
 
 /// Merges the variables of an element or process instance with the client's, which take precedence.
-async fn merge_scope(principal: &Principal, scope_key: i64, given: &str) -> ApiResult<String> {
+async fn merge_scope(principal: &Principal, masks: &Masks, scope_key: i64, given: &str) -> ApiResult<String> {
     let reply = query_key(principal, "variables", scope_key).await?;
     if !reply.found {
         let detail = format!(
@@ -114,6 +118,7 @@ async fn merge_scope(principal: &Principal, scope_key: i64, given: &str) -> ApiR
     let read = |text: &str| serde_json::from_str::<BTreeMap<String, Box<RawValue>>>(text);
     let mut all = read(&reply.json)
         .map_err(|error| Problem::internal(format!("Failed to parse the variables of the scope: {error}")))?;
+    masking::variables(masks, &mut all);
     if !given.is_empty() {
         let given =
             read(given).map_err(|error| Problem::bad_request(format!("Failed to read request: {error}")))?;

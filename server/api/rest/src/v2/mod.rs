@@ -23,6 +23,7 @@ mod resources;
 mod search;
 mod secrets;
 mod system;
+mod task_content;
 mod user_tasks;
 mod version_tags;
 mod wait_state_search;

@@ -12,7 +12,10 @@ use tidemill_cluster::{DEFAULT_TOPIC, Topic};
 use tidemill_core::ids::{Key, PartitionId};
 use tidemill_dispatch::{RequestContext, topics};
 use tidemill_identity::Permission;
-use tidemill_search::{self as search, ENDPOINTS, Endpoint, Page, Scope, Searcher, Store, Visibility};
+use tidemill_record::task_pattern::TaskPattern;
+use tidemill_search::{
+    self as search, ENDPOINTS, Endpoint, Page, Request, Scope, Searcher, Store, TaskViewer, Visibility,
+};
 use utoipa::openapi::Type;
 
 use super::Done;
@@ -94,6 +97,27 @@ pub(super) fn history(state: &RestState) -> ApiResult<Arc<dyn Searcher>> {
     state.backends.history.clone().ok_or_else(|| Problem::new(403, "FORBIDDEN", NO_HISTORY))
 }
 
+/// The part of the history that the caller's permission for the route covers.
+pub(super) fn history_scope(context: &RequestContext, request: &Request) -> ApiResult<Scope> {
+    let principal = &context.principal;
+    let visibility =
+        principal.allowed_ids().zip(principal.caller()).map(|(ids, caller)| match ids.permission {
+            Permission::DecisionRead => Visibility::Decisions(ids.patterns),
+            Permission::TaskRead
+                if ids.patterns.iter().any(|it| TaskPattern::parse(it).relation.is_some()) =>
+            {
+                let (name, groups) = (caller.name.clone(), caller.groups.clone());
+                Visibility::Tasks(Arc::new(TaskViewer { name, groups, patterns: ids.patterns.to_vec() }))
+            }
+            _ => Visibility::Processes(ids.patterns),
+        });
+    Ok(Scope {
+        partitions: searched_partitions(context, &request.required_keys())?,
+        visibility,
+        tenants: None,
+    })
+}
+
 async fn serve(
     endpoint: &'static Endpoint,
     State(state): AppState,
@@ -111,14 +135,7 @@ async fn serve(
     };
     let principal = &context.principal;
     let scope = match endpoint.store {
-        Store::History => Scope {
-            partitions: searched_partitions(&context, &request.required_keys())?,
-            visibility: principal.allowed_ids().map(|ids| match ids.permission {
-                Permission::DecisionRead => Visibility::Decisions(ids.patterns),
-                _ => Visibility::Processes(ids.patterns),
-            }),
-            tenants: None,
-        },
+        Store::History => history_scope(&context, &request)?,
         // The audit log needs `system:read`, but also respects the limits of `process:read`.
         Store::Audit => Scope {
             partitions: Vec::new(),

@@ -7,7 +7,7 @@ use http::header::{CONTENT_TYPE, HeaderValue};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tidemill_auth::declare::*;
-use tidemill_dispatch::commands::{ChangeUserTask, UserTaskChanges, UserTaskStep};
+use tidemill_dispatch::commands::{ChangeUserTask, TaskCaller, UserTaskChanges, UserTaskStep};
 use tidemill_dispatch::{RequestContext, call};
 use utoipa::ToSchema;
 
@@ -22,22 +22,24 @@ use crate::problem::{ApiResult, Problem};
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "User task";
-    routes.add("POST /v2/user-tasks/{userTaskKey}/completion", ById(ProcessWork), complete, "Complete a user task")
+    routes.add("POST /v2/user-tasks/{userTaskKey}/completion", ById(TaskComplete), complete, "Complete a user task")
         .audit(AuditKind::new(EntityType::UserTask, Complete));
-    routes.add("POST /v2/user-tasks/{userTaskKey}/assignment", ById(ProcessWork), assign, "Assign a user task")
+    routes.add("POST /v2/user-tasks/{userTaskKey}/assignment", ById(TaskClaim), assign, "Assign a user task")
         .audit(AuditKind::new(EntityType::UserTask, Assign));
-    routes.add("DELETE /v2/user-tasks/{userTaskKey}/assignee", ById(ProcessWork), unassign, "Unassign a user task")
+    routes.add("DELETE /v2/user-tasks/{userTaskKey}/assignee", ById(TaskClaim), unassign, "Unassign a user task")
         .audit(AuditKind::new(EntityType::UserTask, Unassign));
-    routes.add("PATCH /v2/user-tasks/{userTaskKey}", ById(ProcessWork), update, "Update a user task")
+    routes.add("PATCH /v2/user-tasks/{userTaskKey}", ById(TaskUpdate), update, "Update a user task")
         .audit(AuditKind::new(EntityType::UserTask, Update));
+    routes.add_undocumented("GET /query/task-variables/{userTaskKey}", ById(TaskRead), super::task_content::variable_names,
+        "List the names of the variables that an open task can see");
     // Clients of Zeebe 8.5 use these paths.
-    routes.add_undocumented("POST /v1/user-tasks/{userTaskKey}/completion", ById(ProcessWork), complete,
+    routes.add_undocumented("POST /v1/user-tasks/{userTaskKey}/completion", ById(TaskComplete), complete,
         "Alias of the /v2 route").audit(AuditKind::new(EntityType::UserTask, Complete));
-    routes.add_undocumented("POST /v1/user-tasks/{userTaskKey}/assignment", ById(ProcessWork), assign, "Alias of the /v2 route")
+    routes.add_undocumented("POST /v1/user-tasks/{userTaskKey}/assignment", ById(TaskClaim), assign, "Alias of the /v2 route")
         .audit(AuditKind::new(EntityType::UserTask, Assign));
-    routes.add_undocumented("DELETE /v1/user-tasks/{userTaskKey}/assignee", ById(ProcessWork), unassign,
+    routes.add_undocumented("DELETE /v1/user-tasks/{userTaskKey}/assignee", ById(TaskClaim), unassign,
         "Alias of the /v2 route").audit(AuditKind::new(EntityType::UserTask, Unassign));
-    routes.add_undocumented("PATCH /v1/user-tasks/{userTaskKey}", ById(ProcessWork), update, "Alias of the /v2 route")
+    routes.add_undocumented("PATCH /v1/user-tasks/{userTaskKey}", ById(TaskUpdate), update, "Alias of the /v2 route")
         .audit(AuditKind::new(EntityType::UserTask, Update));
 }
 
@@ -81,7 +83,8 @@ async fn act(
     step: UserTaskStep,
     context: &RequestContext,
 ) -> ApiResult<Done> {
-    call(ChangeUserTask { key, action: action.unwrap_or_default(), step }, context).await?;
+    let caller = TaskCaller::new(&context.principal, &step);
+    call(ChangeUserTask { key, action: action.unwrap_or_default(), step, caller }, context).await?;
     Ok(Done)
 }
 

@@ -17,6 +17,28 @@ import { isTasksOnly } from "../tasks-only";
 import { text } from "../text";
 import { me } from "./tasks";
 
+/** The header in which the history records the authenticated user who has completed a task. */
+const COMPLETED_BY = "io.tidemill:completedBy";
+
+const mayComplete = (task: Task) => may(task.job ? "process:work" : "task:complete");
+
+/** The attributes that help to decide who works on a task, and when. */
+function Facts({ task }: { task: Task }) {
+  const candidates = [...task.candidateUsers, ...task.candidateGroups];
+  return (
+    <p class="hint">
+      {!task.job && text.tasks.priority(task.priority)}
+      {candidates.length > 0 && `${task.job ? "" : " · "}${text.tasks.offeredTo(candidates.join(", "))}`}
+      {task.followUpDate && (
+        <>
+          {" · "}
+          {text.tasks.followUp} <Time at={task.followUpDate} />
+        </>
+      )}
+    </p>
+  );
+}
+
 function HandOver({ path, label, onDone }: { path: string; label: string; onDone: (assignee: string) => void }) {
   const [name, setName] = useState("");
   const hand = async () => {
@@ -40,6 +62,7 @@ function HandOver({ path, label, onDone }: { path: string; label: string; onDone
 function Owner({ task, owner, onOwner }: { task: Task; owner: string; onOwner: (name: string) => void }) {
   const path = `user-tasks/${task.userTaskKey}`;
   const isMine = owner !== "" && owner === me();
+  const mayReassign = may("task:update");
   const claim = async () => {
     await ask({ method: "POST", path: `${path}/assignment`, body: { assignee: me(), allowOverride: owner !== "" } });
     onOwner(me());
@@ -52,15 +75,15 @@ function Owner({ task, owner, onOwner }: { task: Task; owner: string; onOwner: (
     <div class="owner">
       <span>{isMine ? text.tasks.isMine : owner ? text.tasks.isOf(owner) : text.tasks.isFree}</span>
       {task.job && <span class="hint">{text.tasks.fixedAssignee}</span>}
-      {may("process:work") && !task.job && (
+      {may("task:claim") && !task.job && (
         <>
-          {!isMine && me() !== "" && (
+          {!isMine && me() !== "" && (owner === "" || mayReassign) && (
             <Act kind={owner ? undefined : "main"} do={claim}>
               {owner ? text.tasks.takeOver : text.tasks.claim}
             </Act>
           )}
           {isMine && <Act do={release}>{text.tasks.release}</Act>}
-          <HandOver path={path} label={owner ? text.tasks.handOver : text.tasks.assign} onDone={onOwner} />
+          {mayReassign && <HandOver path={path} label={owner ? text.tasks.handOver : text.tasks.assign} onDone={onOwner} />}
         </>
       )}
     </div>
@@ -108,13 +131,14 @@ function Work({ task, content, isReadOnly, onDone }: {
         <TaskForm
           {...common}
           schema={schema}
+          taskKey={task.job ? undefined : key}
           draft={task.completionDate ? undefined : draftOf<FormData>(key)}
           onChange={(data) => !isReadOnly && keepDraft(key, data)}
         />
       ) : (
         <Fields {...common} draft={task.completionDate ? undefined : draftOf<Written>(key)} onChange={(written) => keepDraft(key, written)} />
       )}
-      {may("process:work") && !task.completionDate && (
+      {mayComplete(task) && !task.completionDate && (
         <p class="actions end">
           {isReadOnly && !task.job && task.state === "CREATED" && <span class="hint">{text.tasks.assignFirst}</span>}
           {!isTasksOnly() && may("process:change") && <CopyAs calls={() => [completion()]} />}
@@ -147,7 +171,7 @@ export function TaskDetails({ of, onDone }: { of: string; onDone: () => void }) 
         const current = owner ?? task.assignee ?? "";
         // Anonymous users can work on any task. A job cannot be assigned, so it is only locked if it belongs to someone else.
         const isOthers = task.job ? current !== "" && current !== me() && !may("process:change") : current !== me();
-        const isReadOnly = !isOpen || transition !== undefined || !may("process:work") || (me() !== "" && isOthers);
+        const isReadOnly = !isOpen || transition !== undefined || !mayComplete(task) || (me() !== "" && isOthers);
         return (
           <section class="panel task" aria-labelledby="task-title">
             <header>
@@ -170,6 +194,7 @@ export function TaskDetails({ of, onDone }: { of: string; onDone: () => void }) 
                   </>
                 )}
               </p>
+              {isOpen && <Facts task={task} />}
               {isOpen && <Due at={task.dueDate} />}
             </header>
             {transition ? (
@@ -187,7 +212,7 @@ export function TaskDetails({ of, onDone }: { of: string; onDone: () => void }) 
               />
             ) : (
               <p class="calm">
-                {task.state === "CANCELED" ? text.tasks.cancelled : text.tasks.doneBy(task.job ? "" : (task.assignee ?? ""))}{" "}
+                {task.state === "CANCELED" ? text.tasks.cancelled : text.tasks.doneBy(task.job ? "" : (task.customHeaders[COMPLETED_BY] ?? ""))}{" "}
                 <Time at={task.completionDate} />
               </p>
             )}

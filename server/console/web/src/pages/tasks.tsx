@@ -37,7 +37,7 @@ function hide(key: string): void {
 /** A few short values of each instance, which help to tell tasks with the same name apart. */
 async function summariesOf(tasks: Task[]): Promise<Map<string, string>> {
   const businessIds = new Map(tasks.map((task) => [task.processInstanceKey, task.businessId]));
-  if (businessIds.size === 0) return new Map();
+  if (businessIds.size === 0 || !may("process:read")) return new Map();
   const instances = { $in: [...businessIds.keys()] };
   const filter = { processInstanceKey: instances, scopeKey: instances };
   const { items } = await searchAll<Variable>("variables", { filter, sort: sortOf("name") }, VARIABLES_MAX);
@@ -137,7 +137,7 @@ async function load(asked: TaskQuery, views: View[]) {
 export function Tasks() {
   const { path, query } = address.value;
   const chosen = path[1];
-  const isWorker = me() !== "" && may("process:work");
+  const isWorker = me() !== "" && may("task:complete");
   const views = VIEWS.filter((view) => isWorker || !["todo", "mine"].includes(view));
   const view = views.find((view) => view === query.view) ?? (isWorker ? "todo" : "all");
   const [fallback, excluded]: [Order, Order] = view === "completed" ? ["completed", "due"] : ["due", "completed"];
@@ -181,7 +181,7 @@ export function Tasks() {
           </div>
           <div class="filters">
             <Typed label={tasks.search} hint={tasks.searchHint} value={query.search ?? ""} onValue={(search) => refine({ search })} />
-            <ProcessFilter />
+            {may("process:read") && <ProcessFilter />}
             <Choice
               label={tasks.sort}
               value={asked.order}

@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 
-import { type Call, type Instance, RawJson, type Step, type Variable, ask, searchAll } from "../api";
+import { type Call, type Instance, RawJson, type Step, type Variable, ask, get, searchAll } from "../api";
 import { isMasked } from "../form-data";
 import { clock } from "../instance/travel";
 import { type Changed, variablesAt } from "../instance/values";
@@ -143,7 +143,8 @@ export function Variables(props: {
             <Table head={[name, value, scope, ...(changes.size > 0 ? [text.variables.origin] : []), ""]}>
               {shown.map((variable) => {
                 const { name, value, scopeKey: scope } = variable;
-                const edit = () => setDraft({ name, value: isMasked(value) ? "" : tidy(value), scope, isNew: false });
+                const whole = async () => (variable.isTruncated ? (await get<Variable>(`variables/${variable.variableKey}`)).value : value);
+                const edit = async () => setDraft({ name, value: isMasked(value) ? "" : tidy(await whole()), scope, isNew: false });
                 return (
                   <tr key={variable.variableKey} data-row>
                     <th scope="row">{name}</th>
@@ -160,19 +161,15 @@ export function Variables(props: {
                       </td>
                     )}
                     <td class="actions end">
-                      <button type="button" class="quiet" onClick={() => copy(value)}>
-                        {text.common.copy}
-                      </button>
+                      {(isNow || !variable.isTruncated) && (
+                        <Act kind="quiet" do={async () => copy(await whole())}>
+                          {text.common.copy}
+                        </Act>
+                      )}
                       {isOpen(scope) && (
-                        <button
-                          type="button"
-                          class="quiet"
-                          disabled={variable.isTruncated}
-                          title={variable.isTruncated ? text.instance.truncated : undefined}
-                          onClick={edit}
-                        >
+                        <Act kind="quiet" do={edit}>
                           {text.instance.edit}
-                        </button>
+                        </Act>
                       )}
                     </td>
                   </tr>

@@ -1,6 +1,6 @@
 // Loads one task, its form and its variables.
 
-import { type Page, type Variable, ask, get, problemOf, searchAll } from "../api";
+import { type Variable, get, problemOf, searchAll } from "../api";
 import { loadedOf } from "../form-data";
 import { engineState } from "../instance/engine-state";
 import { sortOf } from "../query";
@@ -19,7 +19,7 @@ export async function loadTask(key: string): Promise<Task> {
   }
 }
 
-/** A task's scopes, innermost first, and the names of their variables. Undefined if the engine cannot list them. */
+/** A job's scopes, innermost first, and the names of their variables. Undefined if the engine cannot list them. */
 async function scopesOf(task: Task): Promise<{ scopes: string[]; names?: string[] } | undefined> {
   const state = await engineState(task.processInstanceKey).catch((error: unknown) => {
     // The instance has ended, or the user lacks the permission. After any other error the page tries again.
@@ -39,7 +39,7 @@ async function scopesOf(task: Task): Promise<{ scopes: string[]; names?: string[
 /** The variables that are visible in the first scope. An inner variable shadows an outer one with the same name. */
 async function visibleVariables(instance: string, scopes: string[]): Promise<Variable[]> {
   const filter = { processInstanceKey: instance, scopeKey: { $in: scopes } };
-  const { items } = await searchAll<Variable>("variables", { filter, sort: sortOf("name") }, VARIABLES_MAX);
+  const { items } = await searchAll<Variable>("variables", { filter, sort: sortOf("name"), hasWholeValues: true }, VARIABLES_MAX);
   const depth = ({ scopeKey }: Variable) => scopes.indexOf(scopeKey);
   const byName = [...Map.groupBy(items, ({ name }) => name).values()];
   // A full page may end among the variables of one name, so its innermost one may be missing.
@@ -49,17 +49,17 @@ async function visibleVariables(instance: string, scopes: string[]): Promise<Var
 
 /** The parts of a task that do not change while a user works on it. */
 export async function loadContent(task: Task) {
-  const engine = await scopesOf(task);
   if (task.job) {
+    const engine = await scopesOf(task);
     const scopes = engine?.scopes ?? [task.elementInstanceKey, task.processInstanceKey];
     const [schema, variables] = await Promise.all([jobForm(task), visibleVariables(task.processInstanceKey, scopes)]);
     return { schema, loaded: loadedOf(variables, engine?.names) };
   }
   const path = `user-tasks/${task.userTaskKey}`;
-  const body = { page: { limit: VARIABLES_MAX }, sort: sortOf("name") };
-  const [form, variables] = await Promise.all([
+  const [form, variables, { names }] = await Promise.all([
     get<{ schema: string } | undefined>(`${path}/form`),
-    ask<Page<Variable>>({ method: "POST", path: `${path}/effective-variables/search`, body }),
+    searchAll<Variable>(`${path}/effective-variables`, { sort: sortOf("name"), hasWholeValues: true }, VARIABLES_MAX),
+    get<{ names: string[] | null }>(`/query/task-variables/${task.userTaskKey}`),
   ]);
-  return { schema: form?.schema, loaded: loadedOf(variables.items, engine?.names) };
+  return { schema: form?.schema, loaded: loadedOf(variables.items, names ?? undefined) };
 }

@@ -6,6 +6,7 @@
 import { type Filter, type Job, OPEN_JOB_STATES, USER_TASK_JOB, type UserTask, get, getText, searchAll } from "../api";
 import { withNames } from "../names";
 import { sortOf } from "../query";
+import { may } from "../session";
 
 /** The number of open jobs (oldest first) and of completed jobs (newest first) that are loaded. */
 export const JOB_TASKS_MAX = 1_000;
@@ -36,6 +37,7 @@ function dateIn(header = ""): string | null {
 }
 
 export async function jobTasks(filter: Filter, sort = "creationTime"): Promise<{ items: Task[]; isTruncated: boolean }> {
+  if (!may("process:read")) return { items: [], isTruncated: false };
   const { items, page } = await searchAll<Job>("jobs", { filter: { ...filter, type: USER_TASK_JOB }, sort: sortOf(sort) }, JOB_TASKS_MAX);
   const tasks = (await withNames(items)).map((job): Task => {
     const header = (name: string) => job.customHeaders[`io.camunda.zeebe:${name}`];

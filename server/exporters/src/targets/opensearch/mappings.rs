@@ -362,6 +362,7 @@ const VALUES: &[(ValueType, Fields)] = &[
     (ValueType::TopicGrowth, &[(Keyword, "stage step"), (Integer, "partitionRanges")]),
     (ValueType::UserTask, &[
         (Keyword, "assignee dueDate followUpDate externalFormReference bpmnProcessId tenantId"),
+        (Keyword, "completedBy caller callerGroups permitted claimable"),
         (Text, "candidateGroupsList candidateUsersList changedAttributes action elementId deniedReason"),
         (Long, "userTaskKey formKey creationTimestamp elementInstanceKey processInstanceKey processDefinitionKey"),
         (Integer, "processDefinitionVersion priority listenerIndex"),

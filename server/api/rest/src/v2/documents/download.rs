@@ -14,19 +14,24 @@ use http::header::{
     CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS,
 };
 use serde::{Deserialize, Serialize};
+use tidemill_dispatch::error::unknown_key;
+use tidemill_dispatch::topics;
 use tidemill_documents::limits::DOCUMENT_BYTES_MAX;
 use tidemill_documents::{Document, Metadata};
+use tidemill_identity::Permission;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use utoipa::ToSchema;
 use utoipa::openapi::Type;
 
 use super::reference::{BINARY, date};
 use super::upload::Created;
-use super::{Scope, with_documents};
+use super::{Scope, with_documents, with_stored};
+use crate::extract::Context;
 use crate::json_body::Optional;
 use crate::openapi::{Describe, Description, plain};
 use crate::problem::{ApiResult, Problem};
 use crate::state::{AppState, RestState};
+use crate::v2::task_content::referenced_hash;
 
 /// The lifetime of a link, unless the request specifies one.
 const LINK_MS_DEFAULT: i64 = 3_600_000;
@@ -124,8 +129,8 @@ impl Describe for Download {
 }
 
 async fn find(state: &RestState, scope: &Scope, id: String) -> ApiResult<Document> {
-    let (tenant, hash) = (scope.tenant(None)?, scope.parameter("contentHash"));
-    with_documents(state, move |documents| documents.find(&tenant, &id, hash.as_deref())).await
+    let hash = scope.parameter("contentHash");
+    with_stored(state, scope, move |documents, tenant| documents.find(tenant, &id, hash.as_deref())).await
 }
 
 pub(super) async fn get_document(
@@ -133,9 +138,38 @@ pub(super) async fn get_document(
     Path(id): Path<String>,
     scope: Scope,
 ) -> ApiResult<Download> {
-    let document = find(&state, &scope, id).await?;
+    download(&state, find(&state, &scope, id).await?).await
+}
+
+pub(super) async fn get_task_document(
+    State(state): AppState,
+    Path((task, id)): Path<(String, String)>,
+    Context(context): Context,
+) -> ApiResult<Download> {
+    // `process:read` includes `task:read`, but has never given access to documents.
+    if let Some((caller, directory)) = context.principal.caller().zip(context.principal.directory()) {
+        let mut roles = caller.roles.iter().filter_map(|role| directory.allowance_of(role));
+        if !roles.any(|role| role.contains(Permission::TaskRead) || role.contains(Permission::DocumentRead)) {
+            return Err(Problem::new(
+                403,
+                "FORBIDDEN",
+                "the permission document:read is required, or task:read",
+            ));
+        }
+    }
+    let task = tidemill_search::parse_key("userTaskKey", &task)?;
+    let hash = referenced_hash(&state, &context, task, &id).await?;
+    let tenant = topics::of_key(&context.principal, task).ok_or_else(|| unknown_key(task))?.tenant;
+    download(
+        &state,
+        with_documents(&state, move |documents| documents.find(&tenant, &id, Some(&hash))).await?,
+    )
+    .await
+}
+
+async fn download(state: &RestState, document: Document) -> ApiResult<Download> {
     let permit = state.downloads.reserve(document.bytes).await?;
-    with_documents(&state, move |documents| {
+    with_documents(state, move |documents| {
         let content = documents.read(&document)?;
         Ok(Download { metadata: document.metadata, content, _permit: permit })
     })

@@ -39,6 +39,8 @@ pub(super) fn routes(routes: &mut Routes) {
         "Create a temporary download link").description().query("contentHash");
     routes.add("DELETE /v2/documents/{documentId}", Full(DocumentDelete), delete_document, "Delete a document")
         .audit(AuditKind::new(EntityType::Resource, Delete));
+    routes.add_undocumented("GET /task-documents/{userTaskKey}/{documentId}", ById(TaskRead), download::get_task_document,
+        "Download a document to which a variable of a user task refers");
     // A caller who can read all variables can already see the references.
     routes.add_undocumented("GET /documents", Full(ProcessRead), list, "List the references of documents");
 }
@@ -137,9 +139,32 @@ impl Scope {
     }
 }
 
+/// Runs an operation on a stored document. Documents outlive their tenant's last topic, so such a store can still be named.
+async fn with_stored<T: Send + 'static>(
+    state: &RestState,
+    scope: &Scope,
+    operation: impl FnOnce(&Documents, &str) -> Result<T, DocumentError> + Send + 'static,
+) -> ApiResult<T> {
+    let unknown = match scope.tenant(None) {
+        Ok(tenant) => return with_documents(state, move |documents| operation(documents, &tenant)).await,
+        Err(problem) => problem,
+    };
+    let principal = &scope.context.principal;
+    let is_plain = |id: &str| {
+        id.starts_with(|it: char| it != '.')
+            && id.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it))
+    };
+    let named = scope.parameter("storeId").and_then(|id| Some(id.strip_prefix("tenant-")?.to_owned()));
+    let Some(tenant) = named.filter(|id| is_plain(id) && principal.may_act_for(id)) else {
+        return Err(unknown);
+    };
+    principal.audit(|target| target.tenant.clone_from(&tenant));
+    let result = with_documents(state, move |documents| operation(documents, &tenant)).await;
+    result.map_err(|problem| if problem.status == 404 { unknown } else { problem })
+}
+
 async fn delete_document(State(state): AppState, Path(id): Path<String>, scope: Scope) -> ApiResult<Done> {
-    let tenant = scope.tenant(None)?;
-    with_documents(&state, move |documents| documents.delete(&tenant, &id)).await.map(|()| Done)
+    with_stored(&state, &scope, move |documents, tenant| documents.delete(tenant, &id)).await.map(|()| Done)
 }
 
 /// One page of the caller's documents. It may be empty although `next` is set.

@@ -6,7 +6,8 @@ use ring::digest::{SHA256, digest};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tidemill_identity::access::Directory;
-use tidemill_identity::{AccessError, AccessFile, Allowance, Permission, ROLES};
+use tidemill_identity::{AccessError, AccessFile, Allowance, Permission};
+use tidemill_record::task_pattern::{Relation, TaskPattern};
 
 use tidemill_auth::Principal;
 use tidemill_dispatch::error::excerpt;
@@ -14,7 +15,6 @@ use tidemill_search::Entity;
 use tidemill_search::schema::text;
 
 use super::changes::Users;
-use crate::fields::NotOffered;
 use crate::problem::{ApiResult, Problem};
 use crate::validation::Checks;
 
@@ -30,12 +30,16 @@ pub(super) const AUTHORIZATIONS: Entity = Entity::with_fields(&[
 
 /// The id that stands for every resource of a type.
 const ALL: &str = "*";
+const PROCESS: &str = "PROCESS_DEFINITION";
+const TASK: &str = "USER_TASK";
 
 /// What a role may do with one resource.
 struct Authorization {
     role: String,
     resource_type: &'static str,
     resource_id: String,
+    /// Only for tasks.
+    property: Option<Relation>,
     permissions: Vec<Permission>,
 }
 
@@ -47,15 +51,13 @@ pub(super) struct AuthorizationRequest {
     owner_id: String,
     owner_type: String,
     resource_type: String,
-    resource_id: String,
-    #[serde(rename = "resourcePropertyName")]
-    _resource_property_name: NotOffered,
+    resource_id: Option<String>,
+    resource_property_name: Option<String>,
     permission_types: Vec<String>,
 }
 
 /// Camunda's resource type and permission names; `None` if it has no equivalent.
 fn camunda_names(permission: Permission) -> Option<(&'static str, &'static [&'static str])> {
-    const PROCESS: &str = "PROCESS_DEFINITION";
     const DECISION: &str = "DECISION_DEFINITION";
     Some(match permission {
         Permission::ProcessRead => {
@@ -74,56 +76,89 @@ fn camunda_names(permission: Permission) -> Option<(&'static str, &'static [&'st
         Permission::DocumentDelete => ("DOCUMENT", &["DELETE"]),
         Permission::SystemRead => ("SYSTEM", &["READ"]),
         Permission::SystemChange => ("SYSTEM", &["UPDATE"]),
+        Permission::TaskRead => (PROCESS, &["READ_USER_TASK"]),
+        Permission::TaskClaim => (PROCESS, &["CLAIM_USER_TASK"]),
+        Permission::TaskComplete => (PROCESS, &["COMPLETE_USER_TASK"]),
+        Permission::TaskUpdate => (PROCESS, &["UPDATE_USER_TASK"]),
         Permission::TopicRead | Permission::TopicCreate | Permission::TenantAll => return None,
     })
 }
 
 /// All permissions that have Camunda names, with those names.
 fn known() -> impl Iterator<Item = (Permission, &'static str, &'static [&'static str])> {
+    const OF_TASKS: [(Permission, &str, &[&str]); 4] = [
+        (Permission::TaskRead, TASK, &["READ"]),
+        (Permission::TaskClaim, TASK, &["CLAIM"]),
+        (Permission::TaskComplete, TASK, &["COMPLETE"]),
+        (Permission::TaskUpdate, TASK, &["UPDATE"]),
+    ];
     let all = Permission::ALL.iter().copied();
     all.filter_map(|permission| {
         camunda_names(permission).map(|(resource, types)| (permission, resource, types))
     })
+    .chain(OF_TASKS)
 }
 
 impl Authorization {
     /// A stable key that depends only on the role and resource.
     fn key(&self) -> String {
-        let text = [&*self.role, self.resource_type, &*self.resource_id].join("\0");
+        let parts = [&*self.role, self.resource_type, &*self.resource_id]
+            .into_iter()
+            .chain(self.property.map(Relation::name));
+        let text = parts.collect::<Vec<_>>().join("\0");
         let hash = digest(&SHA256, text.as_bytes());
         let first: [u8; 8] = hash.as_ref()[..8].try_into().expect("a hash has more");
         (i64::from_le_bytes(first) & i64::MAX).to_string()
     }
 
     fn json(&self) -> Value {
-        let types = self.permissions.iter().filter_map(|permission| camunda_names(*permission));
-        let types: BTreeSet<&str> = types.flat_map(|(_, types)| types).copied().collect();
+        let own = known().filter(|(permission, resource, _)| {
+            *resource == self.resource_type && self.permissions.contains(permission)
+        });
+        let types: BTreeSet<&str> = own.flat_map(|(.., types)| types).copied().collect();
+        let resource_id = Some(&self.resource_id).filter(|id| self.property.is_none() || *id != ALL);
         json!({
             "authorizationKey": self.key(), "ownerId": self.role, "ownerType": "ROLE",
-            "resourceType": self.resource_type, "resourceId": self.resource_id, "resourcePropertyName": null,
-            "permissionTypes": types,
+            "resourceType": self.resource_type, "resourceId": resource_id,
+            "resourcePropertyName": self.property.map(Relation::name), "permissionTypes": types,
         })
     }
 
     /// Its permissions in the format of the users file.
     fn in_file(&self) -> impl Iterator<Item = String> {
-        let id = if self.resource_id == ALL { String::new() } else { format!("@{}", self.resource_id) };
-        self.permissions.iter().map(move |permission| format!("{permission}{id}"))
+        let id = &self.resource_id;
+        self.permissions.iter().map(move |permission| match self.property {
+            Some(property) => format!("{permission}@{id}[{}]", property.name()),
+            // `task:read@*` is listed with the processes, and `task:read` with the tasks.
+            None if id == ALL && !(permission.is_for_tasks() && self.resource_type == PROCESS) => {
+                permission.to_string()
+            }
+            None => format!("{permission}@{id}"),
+        })
     }
 }
 
 fn of_role(role: &str, allowance: &Allowance) -> Vec<Authorization> {
     let mut all: Vec<Authorization> = Vec::new();
     for (permission, resource_type, _) in known().filter(|(permission, ..)| allowance.contains(*permission)) {
-        let ids =
-            allowance.ids(permission).map_or_else(|| vec![ALL], |ids| ids.iter().map(|id| &**id).collect());
-        for id in ids {
-            match all.iter_mut().find(|it| it.resource_type == resource_type && it.resource_id == id) {
+        let limits = allowance.ids(permission);
+        let patterns = limits.map_or_else(|| vec![ALL], |ids| ids.iter().map(|id| &**id).collect());
+        for TaskPattern { process: id, relation: property } in patterns.into_iter().map(TaskPattern::parse) {
+            if permission.is_for_tasks()
+                && (resource_type == TASK) != (limits.is_none() || property.is_some())
+            {
+                continue;
+            }
+            match all
+                .iter_mut()
+                .find(|it| (it.resource_type, &*it.resource_id, it.property) == (resource_type, id, property))
+            {
                 Some(found) => found.permissions.push(permission),
                 None => all.push(Authorization {
                     role: role.to_owned(),
                     resource_type,
                     resource_id: id.to_owned(),
+                    property,
                     permissions: vec![permission],
                 }),
             }
@@ -133,7 +168,7 @@ fn of_role(role: &str, allowance: &Allowance) -> Vec<Authorization> {
 }
 
 fn all(directory: &Directory, principal: &Principal) -> Vec<Authorization> {
-    let built_in = ROLES.iter().flat_map(|role| of_role(role.name, &role.permissions.into()));
+    let built_in = directory.built_in_roles().flat_map(|role| of_role(role.name, &role.allowance()));
     let all = built_in.chain(directory.own_roles().flat_map(|(name, allowance)| of_role(name, allowance)));
     // Other roles name processes that a limited caller may not know of.
     let caller = principal.caller().filter(|caller| !caller.allowance.contains(Permission::SystemChange));
@@ -148,8 +183,18 @@ impl TryFrom<AuthorizationRequest> for Authorization {
     /// Errors name the invalid field. Never grants more than was requested.
     fn try_from(request: AuthorizationRequest) -> ApiResult<Self> {
         let AuthorizationRequest {
-            owner_id, owner_type, resource_type, resource_id, permission_types, ..
+            owner_id,
+            owner_type,
+            resource_type,
+            resource_id,
+            resource_property_name,
+            permission_types,
         } = request;
+        let property_name = resource_property_name.filter(|name| !name.is_empty());
+        let resource_id = resource_id
+            .filter(|id| !id.is_empty())
+            .or(property_name.as_ref().map(|_| ALL.to_owned()))
+            .unwrap_or_default();
         let mut checks = Checks::default();
         checks.text("ownerId", Some(owner_id.clone()));
         checks.text("ownerType", Some(owner_type.clone()));
@@ -175,6 +220,21 @@ impl TryFrom<AuthorizationRequest> for Authorization {
                 excerpt(&resource_type)
             ));
         };
+        let property =
+            property_name.as_deref().and_then(Relation::from_name).filter(|_| resource_type == TASK);
+        if property_name.is_some() && property.is_none() {
+            return refused(format!(
+                "resourcePropertyName: only {TASK} has properties: assignee, candidateUsers and candidateGroups"
+            ));
+        }
+        if resource_type == TASK && property.is_none() && resource_id != ALL {
+            return refused(format!(
+                "resourceId: {TASK} permissions cannot be limited to individual tasks; use '*' or a property"
+            ));
+        }
+        if resource_id.contains('[') {
+            return Err(Problem::invalid("resourceId: an ID cannot contain '['"));
+        }
         let mut wanted: BTreeSet<String> =
             permission_types.iter().map(|name| name.to_ascii_uppercase()).collect();
         // The set of `process:change` allows suspensions too, but clients before Camunda 8.10 cannot name that type.
@@ -203,13 +263,21 @@ impl TryFrom<AuthorizationRequest> for Authorization {
                 }
             });
         }
-        let permissions: Vec<Permission> = whole.into_iter().map(|(permission, ..)| permission).collect();
+        let is_included = |permission: &Permission| {
+            permission.is_for_tasks()
+                && whole.iter().any(|(other, _, types)| {
+                    !other.is_for_tasks()
+                        && camunda_names(*permission).is_some_and(|(_, own)| types.contains(&own[0]))
+                })
+        };
+        let permissions: Vec<Permission> =
+            whole.iter().map(|(permission, ..)| *permission).filter(|it| !is_included(it)).collect();
         if resource_id != ALL && !permissions.iter().all(|permission| permission.is_by_id()) {
             return refused(format!(
                 "resourceId: {resource_type} permissions cannot be limited to individual resources; use '*'"
             ));
         }
-        Ok(Self { role: owner_id, resource_type, resource_id, permissions })
+        Ok(Self { role: owner_id, resource_type, resource_id, property, permissions })
     }
 }
 
@@ -294,11 +362,14 @@ mod tests {
             read("PROCESS_DEFINITION", "order", &all).unwrap(),
             ["process:read@order", "process:start@order"]
         );
+        assert_eq!(read("PROCESS_DEFINITION", "*", &all[..1]).unwrap(), ["task:read@*"]);
+        assert_eq!(read("USER_TASK", "*", &["READ", "CLAIM"]).unwrap(), ["task:read", "task:claim"]);
         assert_eq!(read("system", "*", &["READ"]).unwrap(), ["system:read"]);
         for (resource_type, id, types, expected) in [
-            ("PROCESS_DEFINITION", "*", &all[..1], "READ_USER_TASK can only be granted as part of"),
+            ("PROCESS_DEFINITION", "*", &all[1..2], "READ_PROCESS_DEFINITION can only be granted as part of"),
             ("PROCESS_DEFINITION", "*", &["FLY"], "'FLY' is not supported for PROCESS_DEFINITION"),
             ("MESSAGE", "*", &["CREATE"], "resourceType: 'MESSAGE'"),
+            ("USER_TASK", "7", &["READ"], "resourceId: "),
             ("SYSTEM", "x", &["READ"], "resourceId: "),
         ] {
             let problem = read(resource_type, id, types).unwrap_err();
@@ -309,11 +380,16 @@ mod tests {
     #[test]
     fn listed_authorizations_round_trip() {
         let all = all(&Directory::default(), &Principal::unrestricted());
-        for item in all.iter().map(Authorization::json) {
-            let texts = |name: &str| item[name].as_str().expect("a text").to_owned();
-            let types = item["permissionTypes"].as_array().expect("a list").iter();
-            let types: Vec<&str> = types.map(|name| name.as_str().expect("a text")).collect();
-            assert!(read(&texts("resourceType"), &texts("resourceId"), &types).is_ok(), "{item}");
+        for listed in &all {
+            let mut item = listed.json();
+            item.as_object_mut().unwrap().remove("authorizationKey");
+            let parsed =
+                Authorization::try_from(serde_json::from_value::<AuthorizationRequest>(item).unwrap())
+                    .unwrap();
+            assert_eq!(
+                (parsed.key(), Vec::from_iter(parsed.in_file())),
+                (listed.key(), listed.in_file().collect())
+            );
         }
         let keys: BTreeSet<String> = all.iter().map(Authorization::key).collect();
         assert_eq!(keys.len(), all.len());

@@ -3,7 +3,6 @@
 use std::sync::LazyLock;
 
 use serde_json::{Value, json};
-use tidemill_identity::ROLES;
 use tidemill_identity::access::{Directory, Entry, List};
 use tidemill_identity::audit::EntityType;
 use tidemill_search::Entity;
@@ -76,7 +75,7 @@ pub(super) static ALL_ROLES: Kind = Kind {
     audited_as: EntityType::Role,
     texts: &[required("name", "name"), optional("description")],
     items: |directory| {
-        let built_in = ROLES.iter().map(|role| {
+        let built_in = directory.built_in_roles().map(|role| {
             let meaning = Some(role.meaning.to_owned());
             named("roleId", role.name, [&None, &meaning])
         });

@@ -1,0 +1,86 @@
+//! Applies the history's masks to responses that come from the log or from the engine's state.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::Result;
+use serde_json::value::{RawValue, to_raw_value};
+use tidemill_record::ValueType;
+use tidemill_record::masks::{self, MASKED_VALUE, Masks, Shown};
+
+use crate::visibility::HIDDEN_NAME;
+
+/// Values stay raw JSON, so that numbers keep their digits and deep nesting is no error.
+type Object = BTreeMap<String, Box<RawValue>>;
+
+/// A variable that is left out keeps its record, because readers continue after the last position that they have received.
+fn record(masks: &Masks, json: &str) -> Result<String> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Header {
+        value_type: String,
+    }
+    let name = serde_json::from_str::<Header>(json)?.value_type;
+    let value_type =
+        ValueType::from_name(&name).ok_or_else(|| serde::de::Error::custom("unknown value type"))?;
+    if let Some(masked) = masks::apply(masks, value_type, json)? {
+        return Ok(masked);
+    }
+    replace_member(json, "value", |variable| {
+        let variable = replace_member(variable, "name", |_| serde_json::to_string(HIDDEN_NAME))?;
+        replace_member(&variable, "value", |_| serde_json::to_string(MASKED_VALUE))
+    })
+}
+
+fn replace_member(json: &str, name: &str, replace: impl FnOnce(&str) -> Result<String>) -> Result<String> {
+    let mut object: Object = serde_json::from_str(json)?;
+    if let Some(member) = object.get_mut(name) {
+        *member = RawValue::from_string(replace(member.get())?)?;
+    }
+    serde_json::to_string(&object)
+}
+
+fn replace_items(json: &str, list: &str, replace: impl Fn(&str) -> Result<String>) -> Result<String> {
+    replace_member(json, list, |items| {
+        let items =
+            serde_json::from_str::<Vec<&RawValue>>(items)?.into_iter().map(|item| replace(item.get()));
+        Ok(format!("[{}]", items.collect::<Result<Vec<_>>>()?.join(",")))
+    })
+}
+
+/// The response of `/records`.
+pub(super) fn record_lines(masks: &Masks, lines: String) -> Result<String> {
+    if masks.is_empty() {
+        Ok(lines)
+    } else {
+        lines.lines().map(|line| Ok(record(masks, line)? + "\n")).collect()
+    }
+}
+
+/// The response of `/records/tail`.
+pub(super) fn record_tail(masks: &Masks, json: String) -> Result<String> {
+    if masks.is_empty() { Ok(json) } else { replace_items(&json, "records", |item| record(masks, item)) }
+}
+
+/// The state of an instance. It keeps all names, because a form must know which variables exist.
+pub(super) fn instance(masks: &Masks, json: String) -> Result<String> {
+    #[derive(Deserialize)]
+    struct Variable {
+        name: String,
+    }
+    if masks.is_empty() {
+        return Ok(json);
+    }
+    replace_items(&json, "variables", |item| match masks.of(&serde_json::from_str::<Variable>(item)?.name) {
+        Shown::Whole => Ok(item.to_owned()),
+        Shown::Masked | Shown::LeftOut => replace_member(item, "value", |_| Ok(MASKED_VALUE.to_owned())),
+    })
+}
+
+/// The variables of a scope, by name.
+pub(crate) fn variables(masks: &Masks, variables: &mut Object) {
+    variables.retain(|name, _| masks.of(name) != Shown::LeftOut);
+    for (_, value) in variables.iter_mut().filter(|(name, _)| masks.of(name) == Shown::Masked) {
+        *value = to_raw_value(HIDDEN_NAME).expect("a string is JSON");
+    }
+}

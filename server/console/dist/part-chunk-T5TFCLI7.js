@@ -1,1 +1,0 @@
-import{h as e}from"./part-chunk-BW5TPJFW.js";import{i as l}from"./part-chunk-WDEHBLYG.js";var s="tidemill-view",o=l(localStorage.getItem(s));function n(){return o.value!==null?o.value==="tasks":e("process:work")&&!e("process:change")&&!e("process:deploy")}function c(t){o.value=t?"tasks":"all",localStorage.setItem(s,o.value)}export{n as a,c as b};

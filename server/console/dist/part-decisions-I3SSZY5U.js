@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-S3VQUGDL.js";import"./part-chunk-QC2XSB3V.js";import"./part-chunk-P6EU6OTL.js";import"./part-chunk-SFREIHTJ.js";import"./part-chunk-FO22JG2D.js";import"./part-chunk-BW5TPJFW.js";import"./part-chunk-WDEHBLYG.js";export{b as Decisions,a as Evaluations};
