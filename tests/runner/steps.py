@@ -224,7 +224,8 @@ def broker_suites() -> Iterator[Step]:
 
 def compatibility() -> Iterator[Step]:
     def shared(name: str, script: str, *arguments: str | Path) -> Step:
-        return Step(name, ALL, [PYTHON, SHARED / script, BINARY, *arguments], ["build"], [SHARED], cores=0.3)
+        wrapper = ["-m", "tests.runner.findings"] if script == "findings/run.py" else []
+        return Step(name, ALL, [PYTHON, *wrapper, SHARED / script, BINARY, *arguments], ["build"], [SHARED], cores=0.3)
 
     yield suite("compat/mirror", "released.mirror", cores=0.3)
     yield suite("compat/released", "released.check", cores=0.3)
