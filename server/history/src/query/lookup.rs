@@ -283,7 +283,7 @@ impl Sources {
         if scopes.last() != Some(&instance) {
             scopes.push(instance);
         }
-        // The outer scopes go on changing after a task has ended, and its viewers have no right to their later values.
+        // Outer variables can change after a task has ended. A caller who is limited to tasks must not read the new values.
         let is_limited = self.0.iter().any(|view| matches!(view.visibility(), Some(Visibility::Tasks(_))));
         if is_limited && !task["completionDate"].is_null() {
             scopes.truncate(1);

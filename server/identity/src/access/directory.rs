@@ -52,7 +52,7 @@ struct Grants<'a> {
 }
 
 impl<'a> Grants<'a> {
-    /// Gives nothing, but prevents the fallback to the default tenant.
+    /// Grants nothing, but prevents the fallback to the default tenant.
     const NO_TENANT: Self = Self { roles: &[], tenants: Some(&[]) };
 
     fn new(roles: &'a [String], tenants: &'a Option<Vec<String>>) -> Self {

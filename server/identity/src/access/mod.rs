@@ -102,7 +102,7 @@ pub struct Document {
     pub claims: Vec<ClaimRule>,
     /// Tenants that are called something.
     pub tenants: BTreeMap<String, TenantEntry>,
-    /// Only the cluster's directory knows these.
+    /// Stored in the cluster's directory, but not in users files.
     #[serde(skip)]
     pub(crate) removed: Removed,
 }

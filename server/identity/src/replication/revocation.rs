@@ -53,7 +53,7 @@ pub(super) fn prevent_default_tenant(before: &Rows, after: &mut Rows) {
             new.insert("tenants".to_owned(), Value::Array(Vec::new()));
         }
     }
-    // An entry that is created again decides for itself.
+    // A re-created entry replaces the record of its deletion.
     for row in after.values_mut() {
         row.former.retain(|former| row.current.as_ref().is_none_or(|entry| selector(entry) != *former));
     }

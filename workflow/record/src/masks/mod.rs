@@ -18,9 +18,9 @@ pub enum Shown {
 /// Names of variables that are masked or left out. A `*` matches any text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Masks {
-    /// Their values are not kept.
+    /// Patterns of the variables whose values are replaced.
     pub masked: Vec<String>,
-    /// They are not kept at all.
+    /// Patterns of the variables that are omitted.
     pub left_out: Vec<String>,
 }
 
@@ -33,7 +33,7 @@ impl Masks {
         self.masked.is_empty() && self.left_out.is_empty()
     }
 
-    /// What is done with the variable of this name.
+    /// Returns the visibility of the variable with this name.
     pub fn of(&self, name: &str) -> Shown {
         let is_named = |patterns: &[String]| patterns.iter().any(|pattern| matches(pattern, name));
         if is_named(&self.left_out) {

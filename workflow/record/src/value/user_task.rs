@@ -60,7 +60,7 @@ record_value! {
         since_0_4 caller: &'a str = "", "caller";
         /// The sender's groups, if one of its patterns needs them.
         since_0_4 caller_groups: List<'a, &'a str> = List::EMPTY, "callerGroups";
-        /// [Patterns](crate::task_pattern) of the tasks for which the sender may give this command. If this list and the next
+        /// [Patterns](crate::task_pattern) of the tasks for which the sender may send this command. If this list and the next
         /// one are empty, all tasks are permitted.
         since_0_4 permitted: List<'a, &'a str> = List::EMPTY, "permitted";
         /// Patterns of the tasks that the sender may only claim and release.
