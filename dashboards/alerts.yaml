@@ -73,6 +73,13 @@ groups:
         annotations:
           summary: Nothing can wake {{ $value }} process instances
           runbook: docs/operate/runbook.md#instancesstuck
+      - alert: InstancesOverdue
+        expr: sum by (cluster, namespace, service, job, process) (tidemill_process_overdue_instances) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: Process {{ $labels.process }} has {{ $value }} instances that exceed a duration target
+          runbook: docs/operate/runbook.md#instancesoverdue
       - alert: NobodyWorksOnType
         expr: max by (cluster, namespace, service, job, type) (tidemill_waiting_jobs_seconds) > 600
         for: 1m

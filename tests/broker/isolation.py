@@ -333,6 +333,7 @@ class World:
             r"statistics/process-instances-by-definition": [
                 {"filter": {"errorHashCode": code}} for code in self.error_hashes
             ],
+            r"statistics/analytics": [{"processDefinitionId": name, "groupBy": f"{name}_name"} for name, _ in owners],
             r"statistics/durations": [{"since": period["from"]}],
             r"statistics/by-types": [{"filter": period}],
             r"jobs/statistics/.*": [{"filter": period | {"jobType": f"{name}-job"}} for name, _ in owners],

@@ -67,6 +67,7 @@ FAULTS = [
         },
     ),
     ("IncidentsForgotten", {"zeebe_pending_incidents_total{}": constant(1)}),
+    ("InstancesOverdue", {'tidemill_process_overdue_instances{process="a"}': constant(1)}),
     ("InstancesStuck", {"tidemill_stuck_process_instances{}": constant(1)}),
     ("NobodyWorksOnType", {'tidemill_waiting_jobs_seconds{type="a"}': growing(60)}),
     (

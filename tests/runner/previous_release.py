@@ -70,6 +70,12 @@ CORRECTIONS = [
 """,
         '            expect(behavior(case) == behavior(case, "agentType"), "the agent type has an effect")\n',
     ),
+    Correction(
+        "the new route for analytics needs a process",
+        "tests/broker/isolation.py",
+        'r"statistics/durations":',
+        'r"statistics/analytics": [{"processDefinitionId": name} for name, _ in owners], r"statistics/durations":',
+    ),
     Correction("the new route /config has no data of tenants", "tests/broker/isolation.py", "|/sinks|", "|/sinks|/config|"),
     Correction("there is no sink with dead letters to list", "tests/broker/isolation.py", "|/sinks|", "|/sinks|/sinks/.*/dead-letters|"),
     Correction("the name in /config/{name} has no owner", "tests/broker/isolation.py", "clients console", "clients config console"),

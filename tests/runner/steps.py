@@ -171,6 +171,7 @@ def broker_suites() -> Iterator[Step]:
     golden = [f"--golden={TARGET}/records-auto-{part}" for part in (1, 2)]
     after = ["install/opensearch", "records/auto/1", "records/auto/2"]
     yield suite("sinks/opensearch", "sinks.opensearch", *golden, after=after, needs=["openssl"], cores=0.8)
+    yield suite("history/analytics", "history.analytics")
     yield suite("history/lifecycle", "history.lifecycle")
     yield suite("history/durability", "history.durability")
     yield history_oracle("history/oracle", "--seeds", "0..16", "--per-cluster", "8")
@@ -234,6 +235,7 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/restored", "released.restored", cores=0.3)
     yield suite("compat/joined", "released.joined", cores=0.3)
     yield suite("compat/running", "released.running", cores=0.3)
+    yield suite("compat/analytics", "released.analytics", cores=0.3)
     yield suite("compat/redo", "released.redo", cores=0.3)
     yield shared("compat/data", "compat/check.py")
     yield shared("compat/stores", "compat/stores.py")

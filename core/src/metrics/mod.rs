@@ -4,7 +4,12 @@
 //! operation. The HTTP thread renders the same atomics in the text format of Prometheus. Only registering and rendering
 //! take the registry's lock.
 
+mod long_durations;
 mod render;
+mod series_limit;
+
+pub use long_durations::LongDurations;
+pub use series_limit::SeriesLimit;
 
 use crate::histogram::Histogram;
 use crossbeam_utils::CachePadded;
@@ -99,6 +104,7 @@ enum Value {
     Counter(Counter),
     Gauge(Gauge),
     Histogram(Arc<Histogram>),
+    LongDurations(Arc<LongDurations>),
 }
 
 /// Names and values of labels, in the order of display.
@@ -139,6 +145,14 @@ impl Registry {
     pub fn histogram(&self, name: &str, help: &str, labels: Labels<'_>) -> Arc<Histogram> {
         match self.register(name, help, labels, || Value::Histogram(Arc::new(Histogram::new()))) {
             Value::Histogram(histogram) => histogram,
+            other => panic!("{name} is registered as a {}", other.kind()),
+        }
+    }
+
+    /// Like [`Registry::histogram`], for long durations.
+    pub fn long_durations(&self, name: &str, help: &str, labels: Labels<'_>) -> Arc<LongDurations> {
+        match self.register(name, help, labels, || Value::LongDurations(Arc::default())) {
+            Value::LongDurations(histogram) => histogram,
             other => panic!("{name} is registered as a {}", other.kind()),
         }
     }
@@ -218,7 +232,7 @@ impl Value {
         match self {
             Self::Counter(_) => "counter",
             Self::Gauge(_) => "gauge",
-            Self::Histogram(_) => "histogram",
+            Self::Histogram(_) | Self::LongDurations(_) => "histogram",
         }
     }
 
@@ -227,6 +241,7 @@ impl Value {
         match self {
             Self::Counter(_) => Self::Counter(Counter::default()),
             Self::Gauge(_) => Self::Gauge(Gauge::default()),
+            Self::LongDurations(_) => Self::LongDurations(Arc::default()),
             Self::Histogram(_) => Self::Histogram(Arc::new(Histogram::new())),
         }
     }

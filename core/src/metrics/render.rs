@@ -60,19 +60,34 @@ fn series_lines(text: &mut String, name: &str, series: &Series) {
     match &series.value {
         Value::Counter(counter) => put(text, format_args!("{name}{braces} {}\n", counter.get())),
         Value::Gauge(gauge) => put(text, format_args!("{name}{braces} {}\n", gauge.get())),
-        Value::Histogram(values) => histogram(text, name, labels, &braces, &values.snapshot()),
+        Value::Histogram(values) => histogram(text, name, labels, &braces, &Buckets::of(&values.snapshot())),
+        Value::LongDurations(values) => histogram(text, name, labels, &braces, &values.buckets()),
     }
 }
 
-fn histogram(text: &mut String, name: &str, labels: &str, braces: &str, values: &HistogramSnapshot) {
-    let comma = if labels.is_empty() { "" } else { "," };
-    for bound in BOUNDS_NS {
-        let count = values.count_up_to(bound);
-        put(text, format_args!("{name}_bucket{{{labels}{comma}le=\"{}\"}} {count}\n", seconds(bound)));
+/// A histogram as Prometheus reads it.
+pub(super) struct Buckets {
+    /// Upper bounds in seconds, with cumulative counts.
+    pub bounds: Vec<(f64, u64)>,
+    pub count: u64,
+    pub sum_seconds: f64,
+}
+
+impl Buckets {
+    fn of(values: &HistogramSnapshot) -> Self {
+        let bounds = BOUNDS_NS.map(|bound| (seconds(bound), values.count_up_to(bound))).into();
+        Self { bounds, count: values.count(), sum_seconds: seconds(values.sum_ns()) }
     }
-    put(text, format_args!("{name}_bucket{{{labels}{comma}le=\"+Inf\"}} {}\n", values.count()));
-    put(text, format_args!("{name}_sum{braces} {}\n", seconds(values.sum_ns())));
-    put(text, format_args!("{name}_count{braces} {}\n", values.count()));
+}
+
+fn histogram(text: &mut String, name: &str, labels: &str, braces: &str, values: &Buckets) {
+    let comma = if labels.is_empty() { "" } else { "," };
+    for (bound, count) in &values.bounds {
+        put(text, format_args!("{name}_bucket{{{labels}{comma}le=\"{bound}\"}} {count}\n"));
+    }
+    put(text, format_args!("{name}_bucket{{{labels}{comma}le=\"+Inf\"}} {}\n", values.count));
+    put(text, format_args!("{name}_sum{braces} {}\n", values.sum_seconds));
+    put(text, format_args!("{name}_count{braces} {}\n", values.count));
 }
 
 fn seconds(ns: u64) -> f64 {

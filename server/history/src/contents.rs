@@ -30,7 +30,9 @@ impl History {
                 .prepare("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%'")?;
             for name in names.query_map([], |row| row.get::<_, String>(0))? {
                 let name = name?;
-                if name != "list_item" && !REDO_TABLES.contains(&name.as_str()) {
+                if !["list_item", "task_party"].contains(&name.as_str())
+                    && !REDO_TABLES.contains(&name.as_str())
+                {
                     contents.insert(format!("{file}/{name}"), rows_of(&connection, &name)?);
                 }
             }

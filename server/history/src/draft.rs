@@ -10,8 +10,10 @@ use tidemill_record::HistoryDeletionType;
 use crate::counts::Counts;
 use crate::document::{Changeable, Documents};
 use crate::list_items::Items;
+use crate::process_metrics::Activity;
+use crate::projector::ParsedModel;
 use crate::recent::Recent;
-use crate::row::{Row, Text};
+use crate::row::Row;
 use crate::sampling::Level;
 use crate::tables::*;
 use crate::with_instance_rows;
@@ -149,6 +151,8 @@ macro_rules! draft {
             pub deletions: Vec<(HistoryDeletionType, i64)>,
             /// Additions to the counters.
             pub counts: Counts,
+            /// Additions to the metrics, by definition.
+            pub activity: KeyMap<Activity>,
             /// Deployed and deleted resources.
             pub definitions: Definitions,
         }
@@ -221,8 +225,8 @@ pub struct Ended {
 /// What was deployed or deleted.
 #[derive(Debug, Default)]
 pub struct Definitions {
-    /// Processes, with the names of their elements.
-    pub processes: Vec<(Process, Vec<(Text, Text)>)>,
+    /// Processes.
+    pub processes: Vec<(Process, ParsedModel)>,
     /// Decisions.
     pub decisions: Vec<Decision>,
     /// Decision requirements.

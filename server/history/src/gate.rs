@@ -4,6 +4,8 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use crate::archive::Summary;
+use crate::draft::KeyMap;
+use crate::process_metrics::Activity;
 use crate::query::Connections;
 use crate::recent::Recent;
 
@@ -22,6 +24,12 @@ pub struct Catalog {
     pub recorded_since_ms: i64,
     /// Retention has removed the instances that finished before this position.
     pub expired_position: i64,
+    /// Whether any instance is running.
+    pub has_running: bool,
+    /// The time at which the engine's clock is pinned.
+    pub pinned_ms: Option<i64>,
+    /// How far the engine's clock is ahead of the machine's.
+    pub offset_ms: i64,
 }
 
 impl Catalog {
@@ -48,6 +56,8 @@ pub struct Gate {
     pub external_since: Mutex<Option<(i64, i64)>>,
     /// The idle connections of searches.
     pub connections: Connections,
+    /// The activity that the metrics do not include yet, by definition.
+    pub activity: Mutex<KeyMap<Activity>>,
 }
 
 impl Gate {

@@ -180,6 +180,14 @@ impl History {
         let sources = self.check_corruption(self.sources())?;
         let part = self.check_corruption(match statistic {
             None => sources.find(query).map(Part::Found),
+            Some(Statistic::Analytics(request)) => match &request.group_by {
+                Some(name) if !matches!(self.masks().of(name), crate::Shown::Whole) => {
+                    Err(SearchError::Invalid(format!(
+                        "Cannot group by the variable '{name:.100}', because the history masks or omits it."
+                    )))
+                }
+                _ => sources.analytics(request).map(|figures| Part::Figures(figures.into())),
+            },
             Some(statistic) => {
                 sources.aggregate(statistic, query).map(|sums| Part::Aggregates(sums.into_iter().collect()))
             }

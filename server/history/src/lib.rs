@@ -20,6 +20,7 @@
 //! 4. The [`audit`] log cannot be derived from the partition logs, so it has its own file and is never rebuilt.
 //! 5. Values from clients are passed to SQL only as bound parameters.
 
+mod analytics;
 mod archive;
 pub mod audit;
 mod contents;
@@ -33,6 +34,7 @@ mod gate;
 mod history;
 pub mod limits;
 mod list_items;
+mod process_metrics;
 mod projector;
 mod query;
 mod recent;
@@ -42,11 +44,13 @@ mod sampling;
 mod settings;
 mod store;
 mod tables;
+mod task_index;
 mod usage;
 mod values;
 
 pub use contents::{ContentRow, Contents};
 pub use history::{Cluster, History};
+pub use process_metrics::ProcessMetrics;
 pub use query::{ElementIncident, ElementSummary, Span};
 pub use replication::{Export, HistoryFile, Import, Replica, Status};
 pub use settings::{Mode, Settings};

@@ -46,3 +46,10 @@ pub const RECENT_DISK_DIVISOR: u64 = 4;
 pub const RECENT_INSTANCE_BYTES_MAX: usize = 256 << 10;
 /// A recent instance is evicted after this time.
 pub const RECENT_TIME_MAX: Duration = Duration::from_secs(120);
+
+/// A value whose JSON is longer gets no group of its own in analytics.
+pub const GROUP_VALUE_BYTES_MAX: usize = 200;
+/// Analytics group at most this many running instances of a process on a broker.
+pub const GROUPED_RUNNING_MAX: i64 = 100_000;
+/// The variables of a definition that a rollup groups by. Grouping by another one reads the blocks.
+pub const ROLLUP_VARIABLES_MAX: usize = 200;

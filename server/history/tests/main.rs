@@ -14,3 +14,4 @@ mod retention;
 mod scale;
 mod searches;
 mod stuck;
+mod tasks;

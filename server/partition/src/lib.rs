@@ -70,7 +70,7 @@ pub use consistency_check::ComparisonMetrics;
 pub use fairness::Pause;
 pub use membership::{BOOTSTRAP_GRACE_NS, ReplicaState};
 pub use partition::{Partition, PartitionMemory, RESOURCE_EXHAUSTED, Unavailable, UnavailableCause};
-pub use record_metrics::{JOB_TYPE_SERIES_MAX, JobTypes, OTHER, RecordMetrics};
+pub use record_metrics::RecordMetrics;
 pub use recovery::{
     BrokerSurvey, FailoverOrder, FailoverVerdict, ReplicaReport, ReplicaSurvey, StoppedReplica, Verdict,
     judge, judge_failover,

@@ -3,22 +3,13 @@
 //! An entry is counted when it is appended, while its bytes are in the cache of the processor. The rare one that is lost
 //! with its leader has been counted nevertheless. Only leaders count, so that sums over brokers are right.
 
-use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::collections::HashMap;
 
-use tidemill_core::metrics::{Counter, Labels, Registry};
+use tidemill_core::metrics::{Counter, Labels, Registry, SeriesLimit};
 use tidemill_record::value::{ElementKind, JobBatchValue, JobPlace};
 use tidemill_record::{
     BpmnElementType, IncidentIntent, JobBatchIntent, JobIntent, ProcessInstanceIntent, RawRecord, ValueType,
 };
-
-/// Job types with series of their own, counted for each partition. Users choose the types, so there can be any number;
-/// the others are added up under [`OTHER`].
-pub const JOB_TYPE_SERIES_MAX: usize = 1_000;
-/// Longer types have no series of their own.
-const JOB_TYPE_BYTES_MAX: usize = 200;
-/// The label of all other job types.
-pub const OTHER: &str = "other";
 
 const JOB_ACTIONS: [&str; 7] =
     ["created", "activated", "completed", "failed", "timed out", "canceled", "error thrown"];
@@ -26,42 +17,12 @@ const ELEMENT_ACTIONS: [&str; 3] = ["activated", "completed", "terminated"];
 /// More than there are types of events.
 const EVENT_SLOTS: usize = 16;
 
-/// A job type of a partition.
-type TypeOfPartition = (u32, Box<str>);
-
-/// Which job types have series of their own, over all partitions of a broker.
-#[derive(Clone, Debug, Default)]
-pub struct JobTypes {
-    known: Arc<Mutex<HashSet<TypeOfPartition>>>,
-    /// A copy of `known` once it is full. Every job of a further type is looked up, which must not take a shared lock.
-    full: Arc<OnceLock<HashSet<TypeOfPartition>>>,
-}
-
-impl JobTypes {
-    /// The label for a type of a partition.
-    pub fn label<'a>(&self, partition: u32, job_type: &'a str) -> &'a str {
-        if job_type.len() > JOB_TYPE_BYTES_MAX {
-            return OTHER;
-        }
-        let pair = (partition, Box::from(job_type));
-        if let Some(full) = self.full.get() {
-            return if full.contains(&pair) { job_type } else { OTHER };
-        }
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let has_series = known.contains(&pair) || known.len() < JOB_TYPE_SERIES_MAX && known.insert(pair);
-        if known.len() == JOB_TYPE_SERIES_MAX {
-            self.full.get_or_init(|| known.clone());
-        }
-        if has_series { job_type } else { OTHER }
-    }
-}
-
 /// The counters of one partition. They are registered when something is counted for the first time.
 #[derive(Clone, Debug)]
 pub struct RecordMetrics {
     registry: Registry,
     partition: u32,
-    job_types: JobTypes,
+    job_types: SeriesLimit,
     written: Counter,
     processed: Counter,
     /// By type of the element, type of the event and action; as long as the largest one that was counted.
@@ -83,7 +44,7 @@ struct JobCounters {
 
 impl RecordMetrics {
     /// The counters of a partition.
-    pub fn register(registry: &Registry, partition: u32, job_types: &JobTypes) -> Self {
+    pub fn register(registry: &Registry, partition: u32, job_types: &SeriesLimit) -> Self {
         let number = partition.to_string();
         let counter = |name: &str, help: &str, labels: Labels<'_>| {
             let mut all = vec![("partition", number.as_str())];
@@ -270,7 +231,7 @@ mod tests {
     #[test]
     fn records_are_counted_under_the_names_of_zeebe() {
         let registry = Registry::new();
-        let mut metrics = RecordMetrics::register(&registry, 3, &JobTypes::default());
+        let mut metrics = RecordMetrics::register(&registry, 3, &SeriesLimit::default());
         let mut entry = Vec::new();
         let bpmn_element_type = BpmnElementType::Process;
         let process = encoded(&ProcessInstanceValue { bpmn_element_type, ..ProcessInstanceValue::default() });
@@ -298,20 +259,20 @@ mod tests {
     #[test]
     fn job_types_beyond_the_bound_share_a_series() {
         let registry = Registry::new();
-        let types = JobTypes::default();
+        let types = SeriesLimit::default();
         let mut partitions = [1, 2].map(|partition| RecordMetrics::register(&registry, partition, &types));
-        for number in 0..JOB_TYPE_SERIES_MAX {
+        for number in 0..SeriesLimit::COUNT_MAX {
             let mut entry = Vec::new();
             event(&mut entry, ValueType::Job, JobIntent::Created, &job(&format!("order-{number}")));
             partitions.iter_mut().for_each(|metrics| metrics.note(&entry));
         }
         let text = rendered(&registry);
         let series = text.lines().filter(|line| line.starts_with("zeebe_job_events_total"));
-        assert_eq!(series.count(), (JOB_TYPE_SERIES_MAX + 2) * JOB_ACTIONS.len());
+        assert_eq!(series.count(), (SeriesLimit::COUNT_MAX + 2) * JOB_ACTIONS.len());
         let others = text.lines().filter_map(|line| line.strip_prefix("zeebe_job_events_total"));
         let others = others.filter(|line| line.contains("type=\"other\""));
         let counts = others.map(|line| line.rsplit_once(' ').unwrap().1.parse::<usize>().unwrap());
-        assert_eq!(counts.sum::<usize>(), JOB_TYPE_SERIES_MAX);
-        assert_eq!(types.label(1, &"x".repeat(JOB_TYPE_BYTES_MAX + 1)), OTHER);
+        assert_eq!(counts.sum::<usize>(), SeriesLimit::COUNT_MAX);
+        assert_eq!(types.label(1, &"x".repeat(SeriesLimit::BYTES_MAX + 1)), SeriesLimit::OTHER);
     }
 }

@@ -7,6 +7,7 @@ use tidemill_identity::Permission::{DecisionRead, ProcessRead, SystemRead, TaskR
 use tidemill_identity::Requirement::{self, ById, Full};
 use tidemill_identity::audit::EntityType;
 
+use crate::analytics::Analytics;
 use crate::entity::statistics::*;
 use crate::entity::*;
 use crate::parse::{check_members, read};
@@ -85,6 +86,11 @@ fn history_routes(routes: &mut Routes) {
         let (definition, query) = (it.key()?, Query::with_filter(&DURATIONS, &read(it.body)?, "")?);
         let since_ms = if let Some(Value::Integer(since_ms)) = query.parameter("since") { *since_ms } else { 0 };
         Ok(Search::All(query, Some(Statistic::Durations { definition, since_ms })))
+    });
+    routes.add("POST process-definitions/statistics/analytics", "Get the volume, durations and outcomes of a process", |it| {
+        let query = Query::with_filter(&ANALYTICS, &read(it.body)?, "")?;
+        let analytics = Analytics::of(&query)?.into();
+        Ok(Search::All(query, Some(Statistic::Analytics(analytics))))
     });
     routes.statistic(&format!("POST {definition}/variable-names/search"), "Search the variable names of a process",
         &VARIABLE_NAMES, |it, _| it.key().map(Statistic::VariableNames));

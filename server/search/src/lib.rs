@@ -13,6 +13,7 @@
 //! so a filter has the same meaning on every route. This crate has no storage of its own; `tidemill-history` evaluates
 //! the queries in SQL.
 
+pub mod analytics;
 mod endpoint;
 pub mod entity;
 mod error;

@@ -28,3 +28,5 @@ pub const SEARCH_PATTERN_LENGTH_MAX: usize = 1_000;
 pub const SEARCH_DEPTH_MAX: usize = 8;
 /// Sort fields of one search.
 pub const SEARCH_SORTS_MAX: usize = 8;
+/// Values of the variable by which analytics are grouped. Stored rollups depend on it.
+pub const ANALYTICS_GROUPS_MAX: usize = 500;

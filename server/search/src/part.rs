@@ -15,6 +15,8 @@ pub enum Part {
     /// The entries of [`Aggregates`].
     #[serde(rename = "Sums")]
     Aggregates(Vec<(Vec<String>, Vec<i64>)>),
+    /// The figures for the analytics of a process.
+    Figures(Box<crate::analytics::Figures>),
 }
 
 impl Part {

@@ -222,7 +222,7 @@ impl Response {
     /// Merges the parts of a list or a statistic.
     ///
     /// # Errors
-    /// An item is not valid JSON.
+    /// An item is not valid JSON, or the statistic cannot be rendered.
     pub fn merge(
         query: &Query,
         statistic: Option<&Statistic>,
@@ -230,22 +230,25 @@ impl Response {
         coverage: Coverage,
     ) -> Result<Self, SearchError> {
         let (mut found, mut aggregates) = (Vec::<Found>::new(), crate::Aggregates::new());
+        let mut figures = crate::analytics::Figures::default();
         for part in parts {
             match part {
+                Part::Figures(part) => figures.add(&part),
                 Part::Found(part) => found.push(part),
                 Part::Aggregates(rows) => {
                     rows.into_iter().for_each(|(names, sums)| crate::add_to(&mut aggregates, names, &sums))
                 }
             }
         }
-        let mut page = match statistic.map(|statistic| statistic.render(aggregates, &coverage)) {
-            None => Page::merge(query, found)?,
-            Some(serde_json::Value::Array(items)) => crate::memory::page(query, (0..).zip(items)),
-            Some(mut object) => {
-                object["page"] = serde_json::json!(coverage);
-                return Ok(Self::json(&object));
-            }
-        };
+        let mut page =
+            match statistic.map(|statistic| statistic.render(aggregates, &figures, &coverage)).transpose()? {
+                None => Page::merge(query, found)?,
+                Some(serde_json::Value::Array(items)) => crate::memory::page(query, (0..).zip(items)),
+                Some(mut object) => {
+                    object["page"] = serde_json::json!(coverage);
+                    return Ok(Self::json(&object));
+                }
+            };
         page.page.coverage = coverage;
         Ok(Self::Page(page))
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::{Span, SpanRelativeTo};
 use serde_json::{Value as Json, json};
 
+use crate::analytics::{Analytics, Figures};
 use crate::limits::SEARCH_PAGE_MAX;
 use crate::{Aggregates, Coverage, Query, SearchError, Usage, Value, rfc3339, rows_of};
 
@@ -43,6 +44,8 @@ pub enum Statistic {
     Jobs(JobStatistic, TimeSpan),
     /// Usage in a period: `[tenant, assignee or ""]`, `[root instances, decisions]`.
     Usage(Usage),
+    /// The analytics of a process. They consist of [`Figures`] instead of aggregates.
+    Analytics(Box<Analytics>),
 }
 
 /// The grouping of a job statistic.
@@ -106,8 +109,16 @@ impl TimeSpan {
 
 impl Statistic {
     /// Returns an array of items that are still to be paged, or an object that is the complete response.
-    pub fn render(&self, aggregates: Aggregates, coverage: &Coverage) -> Json {
-        match self {
+    ///
+    /// # Errors
+    /// Analytics have too many groups.
+    pub fn render(
+        &self,
+        aggregates: Aggregates,
+        figures: &Figures,
+        coverage: &Coverage,
+    ) -> Result<Json, SearchError> {
+        Ok(match self {
             Self::ByProcess => by_process(aggregates),
             Self::ByVersion(process) => {
                 let versions = rows_of(aggregates).filter(|([id, ..], _): &([String; 5], _)| id == process);
@@ -140,7 +151,8 @@ impl Statistic {
             })),
             Self::Jobs(statistic, span) => jobs(*statistic, *span, aggregates, coverage),
             Self::Usage(usage) => usage.render(aggregates),
-        }
+            Self::Analytics(analytics) => analytics.render(figures)?,
+        })
     }
 }
 

@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, HashMap};
 
 use tidemill_core::limits::UNCOMMITTED_ENTRY_COUNT_MAX;
-use tidemill_core::metrics::{Gauge, Registry};
+use tidemill_core::metrics::{Gauge, Registry, SeriesLimit};
 use tidemill_engine::state::{JobRow, NumberRow, State};
 use tidemill_engine::table::Registry as _;
-use tidemill_partition::{JobTypes, Partition};
+use tidemill_partition::Partition;
 use tidemill_record::value::Value;
 
 /// Time between two looks, ns ...
@@ -54,7 +54,7 @@ const GAUGES: [(&str, &str); 19] = [
 /// Gauges of all partitions of a shard.
 pub struct Workload {
     registry: Registry,
-    job_types: JobTypes,
+    job_types: SeriesLimit,
     next_look_ns: u64,
     partitions: BTreeMap<u32, Shown>,
 }
@@ -107,7 +107,7 @@ struct ShownType {
 
 impl Workload {
     /// Shows partitions in this registry.
-    pub fn new(registry: &Registry, job_types: &JobTypes) -> Self {
+    pub fn new(registry: &Registry, job_types: &SeriesLimit) -> Self {
         let partitions = BTreeMap::new();
         Self { registry: registry.clone(), job_types: job_types.clone(), next_look_ns: 0, partitions }
     }
@@ -263,7 +263,7 @@ fn by_type(mut run: &[(u128, i64)]) -> impl Iterator<Item = &[(u128, i64)]> {
 
 impl WaitingJobs {
     /// Goes on counting; `true` when there is more.
-    fn look(&mut self, partition: &mut Partition, place: (&Registry, &JobTypes), now_ns: u64) -> bool {
+    fn look(&mut self, partition: &mut Partition, place: (&Registry, &SeriesLimit), now_ns: u64) -> bool {
         if !partition.is_serving() {
             (self.next, self.counted) = (None, BTreeMap::new());
             self.publish(partition.id(), place.0, now_ns);

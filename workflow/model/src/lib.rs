@@ -15,6 +15,7 @@
 
 pub mod bpmn;
 pub mod dmn;
+pub mod duration_target;
 pub mod encoding;
 pub mod graph;
 pub mod input_branches;

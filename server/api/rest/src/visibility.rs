@@ -103,7 +103,7 @@ fn redact_topic<'a>(principal: &Principal, record: &'a str) -> Cow<'a, str> {
 }
 
 /// Removes the series of other tenants' partitions from Prometheus text. A job type can belong to any process, so
-/// callers who are limited to some processes get no series per job type.
+/// callers who are limited to some processes get no series per job type, and none per process.
 pub(crate) fn filter_metrics(principal: &Principal, text: String) -> String {
     let (partitions, hides_job_types) = (partitions(principal), principal.readable_processes().is_some());
     if partitions.is_none() && !hides_job_types {
@@ -119,7 +119,7 @@ fn is_series_visible(line: &str, partitions: Option<&[u32]>, hides_job_types: bo
         !partition.parse().is_ok_and(|partition| visible.contains(&partition))
     });
     let has_job_type = name.contains("_job") && label(labels, "type").is_some();
-    !(is_foreign || (hides_job_types && has_job_type))
+    !(is_foreign || (hides_job_types && (has_job_type || label(labels, "process").is_some())))
 }
 
 /// The value of a label, still escaped. `labels` is the text after the opening brace of a series.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tidemill_cluster::ClusterView;
 use tidemill_core::io::Token;
 use tidemill_core::limits;
-use tidemill_core::metrics::Registry;
+use tidemill_core::metrics::{Registry, SeriesLimit};
 use tidemill_core::stages::StageHistograms;
 use tidemill_core::time::Clock;
 use tidemill_directory::DataDirectory;
@@ -14,8 +14,7 @@ use tidemill_engine::EngineConfig;
 use tidemill_journal::{Identity, Options};
 use tidemill_partition::snapshot::{CheckpointSettings, Helper, LoadAhead, SnapshotSettings};
 use tidemill_partition::{
-    ComparisonMetrics, ConsensusSettings, JobTypes, LagMetrics, PartitionSettings, QueryMetrics,
-    RecordMetrics,
+    ComparisonMetrics, ConsensusSettings, LagMetrics, PartitionSettings, QueryMetrics, RecordMetrics,
 };
 use tidemill_shard::disk_space::{disk_bytes, journal_lacks_space};
 use tidemill_shard::memory::{HOT_ROWS_PART, MemoryBudget};
@@ -45,7 +44,7 @@ pub(super) struct Plan {
     pub(super) helper: Helper,
     pub(super) memory: Arc<MemoryBudget>,
     /// Job types with series of their own in the metrics.
-    pub(super) job_types: JobTypes,
+    pub(super) job_types: SeriesLimit,
 }
 
 impl Plan {

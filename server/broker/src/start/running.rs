@@ -12,14 +12,13 @@ use tidemill_connectors::Connectors;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::ShardId;
 use tidemill_core::limits;
-use tidemill_core::metrics::Registry;
+use tidemill_core::metrics::{Registry, SeriesLimit};
 use tidemill_core::shard::{Shard, ShardConfig, ShardMetrics, StopHandle, allowed_cpus, spawn_pinned};
 use tidemill_core::task::Task;
 use tidemill_core::time::Clock;
 use tidemill_directory::DataDirectory;
 use tidemill_gateway::GatewayHandle;
 use tidemill_net::ListenerThread;
-use tidemill_partition::JobTypes;
 use tidemill_partition::snapshot::Helper;
 use tidemill_recovery::HistoryPeers;
 use tidemill_recovery::coordinator::{HistoryBackup, Participant};
@@ -151,7 +150,7 @@ impl Running {
             shard_count,
             helper: Helper::start()?,
             memory: MemoryBudget::new(config.memory_bytes, shard_count, &registry),
-            job_types: JobTypes::default(),
+            job_types: SeriesLimit::default(),
         };
         let (reconciler, replicas) = Reconciler::start(view.clone(), bootstrap);
         let partitions: Vec<_> = replicas.into_iter().map(|it| (it.shard, settings(&plan, it))).collect();
@@ -169,7 +168,7 @@ impl Running {
         // The writer repeats a command that is lost.
         let submit = move |command| drop(to_catalog.send(ShardOrder::PutMetadata(command)));
         let metadata = MetadataWriter::new(view.clone(), submit.clone(), clock.clone());
-        let (following, archiving) =
+        let (following, sink_tasks) =
             Following::start(config, directory, (peers, metadata), (&clock, &registry))?;
         let records = Records::new(Vec::new(), view.clone(), &registry);
         let receivers =
@@ -203,7 +202,7 @@ impl Running {
             connectors: None,
             view,
             peer_port,
-            tasks: [reconciler].into_iter().chain(archiving).collect(),
+            tasks: [reconciler].into_iter().chain(sink_tasks).collect(),
             following: following_too,
         };
         Ok((running, inside))

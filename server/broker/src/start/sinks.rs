@@ -14,7 +14,7 @@ use tidemill_directory::{AUDIT, DataDirectory, HISTORY, choose_mode};
 use tidemill_exporters::Exporters;
 use tidemill_history::audit::AuditLog;
 use tidemill_history::limits::HISTORY_DISK_DIVISOR;
-use tidemill_history::{History, Settings};
+use tidemill_history::{History, ProcessMetrics, Settings};
 use tidemill_journal::JournalHandle;
 use tidemill_recovery::coordinator::Archiving;
 use tidemill_recovery::{HistoryPeers, serve_copies};
@@ -58,7 +58,8 @@ pub(super) fn history_mode(config: &Config, directory: &DataDirectory) -> Result
 }
 
 impl Following {
-    /// Starts sinks for partitions that are added later. The task turns the log archiver on and off.
+    /// Starts sinks for partitions that are added later. The tasks turn the log archiver on and off, and update the
+    /// metrics of processes.
     ///
     /// # Errors
     /// The system gives no thread.
@@ -67,7 +68,7 @@ impl Following {
         directory: &DataDirectory,
         (peers, metadata): (HistoryPeers, MetadataWriter),
         (clock, registry): (&Clock, &Registry),
-    ) -> Result<(Self, Option<Task>), Fatal> {
+    ) -> Result<(Self, Vec<Task>), Fatal> {
         let (wanted, held_count) = (&config.history, peers.view.map().held_count());
         let choice = history_mode(config, directory)?;
         let is_doubtful = |mask: &&String| mask.contains(['.', '?', '[', '^', '$', '|', ';', ' ', '"', '\'']);
@@ -114,8 +115,18 @@ impl Following {
                 )
             })
         });
-        let archiving = archiving.transpose().map_err(|error| no_thread("backup-log", &error))?;
+        let mut tasks =
+            Vec::from_iter(archiving.transpose().map_err(|error| no_thread("backup-log", &error))?);
         if let Some(history) = &history {
+            let (mut metrics, view) =
+                (ProcessMetrics::new(history.clone(), registry.clone()), peers.view.clone());
+            let task = Task::start("process-metrics", move || {
+                let leaders = view.live_leaders();
+                metrics.update(|partition| {
+                    leaders.get(&partition).is_some_and(|(node, _)| *node == view.broker_id().node())
+                })
+            });
+            tasks.push(task.map_err(|error| no_thread("process-metrics", &error))?);
             serve_copies(history.clone(), sinks.clone(), peers.clone(), clock.clone())
                 .map_err(|error| no_thread("rpc-history", &error))?;
         }
@@ -139,7 +150,7 @@ impl Following {
             AuditReplication::start(Arc::new(log), Arc::clone(&search_client))
         });
         let audit = audit.transpose().map_err(|error| no_thread("audit", &error))?;
-        Ok((Self { sinks, history, exporters, audit, search_client, metadata, archive_gaps }, archiving))
+        Ok((Self { sinks, history, exporters, audit, search_client, metadata, archive_gaps }, tasks))
     }
 
     /// Follows the logs of partitions. A sink that gets no thread is told and missed; the partition goes on.

@@ -28,6 +28,23 @@ pub fn column_number(table: usize, name: &str) -> Option<usize> {
     TABLES[table].columns.iter().position(|(column, _)| *column == name).map(|at| at + 1)
 }
 
+/// Compresses bytes in the zlib format, which includes a checksum.
+pub fn compress(plain: &[u8]) -> Vec<u8> {
+    // For a whole buffer, libdeflate's first level is faster than that of flate2, and its output is a quarter smaller.
+    let mut compressor = Compressor::new(CompressionLvl::new(1).expect("the level is valid"));
+    let mut stored = vec![0; compressor.zlib_compress_bound(plain.len())];
+    let length = compressor.zlib_compress(plain, &mut stored).expect("the buffer has the maximal size");
+    stored.truncate(length);
+    stored
+}
+
+/// Reverses [`compress`].
+pub fn decompress(stored: &[u8]) -> rusqlite::Result<Vec<u8>> {
+    let mut plain = Vec::with_capacity(8 * stored.len());
+    let read = ZlibDecoder::new(stored).read_to_end(&mut plain);
+    read.map(|_| plain).map_err(|error| corruption(format!("cannot decompress an archived block: {error}")))
+}
+
 /// The values of a column.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Column {
@@ -161,20 +178,12 @@ impl Chunk {
     pub fn encode(&self) -> Vec<u8> {
         let mut plain = Vec::new();
         self.put_plain(&mut plain);
-        // For a whole buffer, libdeflate's first level is faster than that of flate2, and its output is a quarter smaller.
-        let mut compressor = Compressor::new(CompressionLvl::new(1).expect("the level is valid"));
-        let mut stored = vec![0; compressor.zlib_compress_bound(plain.len())];
-        let length = compressor.zlib_compress(&plain, &mut stored).expect("the buffer has the maximal size");
-        stored.truncate(length);
-        stored
+        compress(&plain)
     }
 
     /// Reads the stored form.
     pub fn decode(table: usize, stored: &[u8]) -> rusqlite::Result<Self> {
-        let mut plain = Vec::with_capacity(8 * stored.len());
-        ZlibDecoder::new(stored)
-            .read_to_end(&mut plain)
-            .map_err(|error| corruption(format!("cannot decompress an archived block: {error}")))?;
+        let plain = decompress(stored)?;
         let mut input = &plain[..];
         let chunk = Self::take_plain(table, &mut input).filter(|_| input.is_empty());
         chunk.ok_or_else(|| corruption("an archived block is malformed"))

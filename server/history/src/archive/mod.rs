@@ -5,7 +5,7 @@
 //! ```
 //!
 //! All rows of an instance are in one block. Only the last block of the last segment grows. Earlier segments change only
-//! when data is erased, and retention removes them whole.
+//! when data is erased or a rollup is added, and retention removes them whole.
 
 mod chunk;
 mod segment;
@@ -13,15 +13,17 @@ mod selection;
 mod terms;
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use rusqlite::Connection;
 
-pub use chunk::{Bounds, Chunk, POSITION, column_number};
-pub use segment::{Segment, Summary};
+pub use chunk::{Bounds, Chunk, POSITION, column_number, compress, decompress};
+pub use segment::{Block, RUN_BITS, Segment, Summary};
 pub use selection::{Selection, Values};
 
+use crate::analytics::rollup::Rollups;
 use crate::database::{self, io_error};
 use crate::document::Document;
 use crate::files::Files;
@@ -53,6 +55,8 @@ pub struct Archive {
     earlier_bytes: Cell<Option<((i64, i64), u64)>>,
     /// The segment that was the last one at the previous commit. Searches read it, so its transaction waits for the next.
     closing: Option<Tail>,
+    /// The segments in which rollups may be missing.
+    without_rollups: BTreeSet<i64>,
 }
 
 /// The last segment, while it is open for writing.
@@ -79,6 +83,7 @@ impl Archive {
         let next_number = segments.last().map_or(0, |last| last.number + 1).max(first_number);
         Ok(Self {
             files: files.clone(),
+            without_rollups: segments.iter().map(|segment| segment.number).collect(),
             cache_bytes,
             segments,
             next_number,
@@ -161,6 +166,9 @@ impl Archive {
         let segment = Segment(&tail.connection);
         segment.write_block(tail.number, &tail.stored, &tail.chunks)?;
         let summary = Arc::make_mut(self.segments.last_mut().expect("the tail is a segment"));
+        if tail.stored.is_empty() && tail.number > 0 && tail.number.trailing_zeros() >= RUN_BITS {
+            self.without_rollups.insert(summary.number);
+        }
         for (whole, chunk) in summary.bounds.iter_mut().zip(&tail.chunks) {
             whole.include(&chunk.bounds());
             whole.row_count -= tail.stored.get(chunk.table).map_or(0, Chunk::row_count) as i64;
@@ -171,6 +179,7 @@ impl Archive {
 
     fn next_segment(&mut self) -> rusqlite::Result<()> {
         self.write_block()?;
+        self.without_rollups.extend(self.segments.last().map(|closed| closed.number));
         match self.tail.take() {
             Some(tail) if tail.is_new => tail.close()?,
             Some(tail) => self.closing = Some(tail),
@@ -213,6 +222,32 @@ impl Archive {
         database::sync(&tail.path)
     }
 
+    /// Whether [`Self::build_rollup`] has work to do.
+    pub fn needs_rollups(&self) -> bool {
+        !self.without_rollups.is_empty()
+    }
+
+    /// Builds one missing rollup, or finds that a segment has all of them. All changes must be committed.
+    pub fn build_rollup(&mut self, definitions: &Connection) -> rusqlite::Result<()> {
+        let Some(number) = self.without_rollups.pop_last() else { return Ok(()) };
+        let Ok(at) = self.segments.binary_search_by_key(&number, |segment| segment.number) else {
+            return Ok(());
+        };
+        let is_closed = at + 1 < self.segments.len();
+        let is_built = match self.tail.as_ref().filter(|_| !is_closed) {
+            Some(tail) => Rollups(&tail.connection).build_next(false, definitions)?,
+            None => {
+                self.earlier_bytes.set(None);
+                let connection = database::open_existing(&self.files.segment(number))?;
+                // A page that is split must not keep a copy of values that are erased later.
+                connection.execute_batch("PRAGMA secure_delete = ON")?;
+                Rollups(&connection).build_next(is_closed, definitions)?
+            }
+        };
+        self.without_rollups.extend(is_built.then_some(number));
+        Ok(())
+    }
+
     /// Closes the file that is written. All changes must be durable.
     fn close_tail(&mut self) {
         self.earlier_bytes.set(None);
@@ -235,11 +270,13 @@ impl Archive {
             }
             let connection = database::open(&self.files.segment(summary.number))?;
             let (segment, transaction) = (Segment(&connection), connection.unchecked_transaction()?);
+            Rollups(&connection).create()?;
             let mut is_changed = false;
             for number in segment.candidates(selection)?.into_keys() {
                 is_changed |= erase_in_block(segment, number, erasure)?;
             }
             if is_changed {
+                self.without_rollups.insert(summary.number);
                 Arc::make_mut(summary).bounds = segment.combined_bounds()?;
                 segment.write_summary(summary)?;
             }

@@ -6,6 +6,7 @@
 //! | `bounds` | their [`Bounds`], and as block -1 those of the whole segment |
 //! | `term` | the index from [terms](super::terms) to blocks |
 //! | `instance` | a copy of the instances' own rows, so that lists of instances can use ordinary indexes |
+//! | `rollup` | the [rollups](crate::analytics::rollup) for analytics |
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::Path;
@@ -16,6 +17,7 @@ use twox_hash::XxHash3_64;
 use super::chunk::{Bounds, Chunk, POSITION, column_number};
 use super::selection::Selection;
 use super::terms;
+use crate::analytics::rollup::Rollups;
 use crate::database::{self, corruption};
 use crate::row::{Row, existing_columns};
 use crate::tables::{DecisionInstance, Instance, TABLES, table_number};
@@ -25,7 +27,7 @@ const VERSION: i64 = 1;
 /// The block number of the whole segment's bounds.
 const WHOLE: i64 = -1;
 /// The index of terms is sorted within runs of 2^6 blocks, so that a write changes only the pages of the last run.
-const RUN_BITS: u32 = 6;
+pub const RUN_BITS: u32 = 6;
 /// The key of a chunk has this many bits for its table.
 const TABLE_BITS: u32 = 8;
 
@@ -138,6 +140,7 @@ impl<'c> Segment<'c> {
     /// Creates the tables, unless they exist.
     pub fn create(self) -> rusqlite::Result<()> {
         Instance::create(self.0)?;
+        Rollups(self.0).create()?;
         self.0.execute_batch(&format!(
             "CREATE TABLE IF NOT EXISTS chunk (key INTEGER PRIMARY KEY, data BLOB NOT NULL) STRICT;
              CREATE TABLE IF NOT EXISTS bounds (table_number INTEGER NOT NULL, block INTEGER NOT NULL, data BLOB NOT NULL,
@@ -222,7 +225,8 @@ impl<'c> Segment<'c> {
         Ok(())
     }
 
-    fn bounds_of(self, block: i64, tables: impl Iterator<Item = usize>) -> rusqlite::Result<Vec<Bounds>> {
+    /// The bounds of some tables in a block. Those of the others are empty.
+    pub fn bounds_of(self, block: i64, tables: impl Iterator<Item = usize>) -> rusqlite::Result<Vec<Bounds>> {
         let mut statement =
             self.0.prepare_cached("SELECT data FROM main.bounds WHERE table_number = ? AND block = ?")?;
         let mut bounds = empty_bounds();
@@ -249,6 +253,7 @@ impl<'c> Segment<'c> {
         for chunk in
             new.iter().filter(|new| new.row_count() != old.get(new.table).map_or(0, Chunk::row_count))
         {
+            Rollups(self.0).invalidate(number)?;
             let key = chunk_key(number, chunk.table);
             if chunk.row_count() == 0 {
                 self.0.prepare_cached("DELETE FROM main.chunk WHERE key = ?")?.execute([key])?;
@@ -307,8 +312,9 @@ impl<'c> Segment<'c> {
             .try_for_each(|(table, bounds)| self.put_bounds(WHOLE, table, bounds))
     }
 
-    /// Reads every block. SQLite's own check does not cover their content.
+    /// Reads every block, and discards corrupt rollups. SQLite's own check does not cover their content.
     pub fn verify(self) -> rusqlite::Result<()> {
+        Rollups(self.0).discard_corrupt()?;
         self.combined_bounds()?;
         (0..=self.last_block()?).try_for_each(|number| self.block(number).into_chunks().map(drop))
     }

@@ -37,6 +37,8 @@ pub enum Values {
     Integers(BTreeSet<i64>),
     /// One of these.
     Texts(BTreeSet<Vec<u8>>),
+    /// A text that contains one of these.
+    Substrings(Vec<String>),
 }
 
 impl Values {
@@ -45,11 +47,16 @@ impl Values {
         Self::Integers(integers.into_iter().collect())
     }
 
+    /// A JSON list that may have one of these texts.
+    pub fn listing<'a>(texts: impl Iterator<Item = &'a str>) -> Self {
+        Self::Substrings(texts.map(|text| serde_json::Value::from(text).to_string()).collect())
+    }
+
     fn overlaps(&self, (low, high): (i64, i64)) -> bool {
         match self {
             Self::Range(first, last) => *first <= high && low <= *last,
             Self::Integers(values) => values.range(low..).next().is_some_and(|value| *value <= high),
-            Self::Texts(_) => true,
+            Self::Texts(_) | Self::Substrings(_) => true,
         }
     }
 
@@ -58,7 +65,7 @@ impl Values {
         match self {
             Self::Range(first, last) => *first <= low && high <= *last,
             Self::Integers(values) => low == high && values.contains(&low),
-            Self::Texts(_) => false,
+            Self::Texts(_) | Self::Substrings(_) => false,
         }
     }
 
@@ -66,6 +73,9 @@ impl Values {
     pub fn contains(&self, value: ValueRef<'_>) -> bool {
         match (self, value) {
             (Self::Texts(texts), ValueRef::Text(text)) => texts.contains(text),
+            (Self::Substrings(parts), ValueRef::Text(text)) => {
+                str::from_utf8(text).is_ok_and(|text| parts.iter().any(|part| text.contains(part)))
+            }
             (_, ValueRef::Integer(value)) => self.overlaps((value, value)),
             _ => true,
         }
@@ -73,7 +83,7 @@ impl Values {
 
     fn terms(&self, indexing: Indexing) -> Option<BTreeSet<u32>> {
         match self {
-            Self::Range(..) => None,
+            Self::Range(..) | Self::Substrings(_) => None,
             Self::Integers(values) => {
                 Some(values.iter().map(|it| indexing.term(ValueRef::Integer(*it))).collect())
             }
@@ -93,8 +103,14 @@ impl Selection {
 
     /// Instances with a row whose column has one of these values.
     pub fn column(table: &str, column: &str, values: Values) -> Self {
+        Self::columns(table, vec![(column, values)])
+    }
+
+    /// Instances with a row that passes the tests of all these columns.
+    pub fn columns(table: &str, tests: Vec<(&str, Values)>) -> Self {
         let table = table_number(table).expect("a table of instances");
-        Self::Row(table, vec![(column_number(table, column).expect("a column of the table"), values)])
+        let number = |column| column_number(table, column).expect("a column of the table");
+        Self::Row(table, tests.into_iter().map(|(column, values)| (number(column), values)).collect())
     }
 
     /// The tables that it tests.

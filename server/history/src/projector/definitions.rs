@@ -18,20 +18,20 @@ impl Projector {
         match ProcessIntent::from_intent(header.intent) {
             Some(ProcessIntent::Created) => {
                 let value = ProcessValue::take(record.body)?;
-                let model = Model::read(&value);
+                let model = ParsedModel::read(value.bpmn_process_id, value.resource_name, value.resource);
                 let row = Process {
                     key: header.key,
                     process_id: value.bpmn_process_id.into(),
                     version: i64::from(value.version),
                     version_tag: value.version_tag.into(),
-                    name: model.name,
+                    name: model.name.clone(),
                     resource_name: value.resource_name.into(),
                     resource: value.resource.into(),
                     tenant: value.tenant_id.into(),
                     has_start_form: i64::from(model.has_start_form),
                     state: 0,
                 };
-                definitions.processes.push((row, model.element_names));
+                definitions.processes.push((row, model));
             }
             // The event's key is that of the deletion, not of the process.
             Some(ProcessIntent::Deleted) => {
@@ -125,30 +125,36 @@ impl Projector {
     }
 }
 
-/// What records do not say of a process.
-#[derive(Default)]
-struct Model {
+/// The attributes of a process that are only in its file.
+#[derive(Debug, Default)]
+pub struct ParsedModel {
     name: Text,
-    /// Names by the ids of elements.
-    element_names: Vec<(Text, Text)>,
+    /// Names by element ID.
+    pub element_names: Vec<(Text, Text)>,
+    /// Duration targets by element ID, which is empty for the process.
+    pub targets: Vec<(Text, i64)>,
     has_start_form: bool,
 }
 
-impl Model {
-    fn read(value: &ProcessValue<'_>) -> Self {
-        // It was deployed, so it can be read; a file of another version may not.
-        let Ok(file) = tidemill_model::read_deployed_bpmn(value.resource_name, value.resource) else {
+impl ParsedModel {
+    /// The result is empty for a file that only another release can read.
+    pub fn read(process_id: &str, resource_name: &str, resource: &[u8]) -> Self {
+        let Ok(file) = tidemill_model::read_deployed_bpmn(resource_name, resource) else {
             return Self::default();
         };
-        let Some(process) = file.processes.iter().find(|process| &*process.id == value.bpmn_process_id)
-        else {
+        let Some(process) = file.processes.iter().find(|process| &*process.id == process_id) else {
             return Self::default();
         };
         let named = process
             .elements
             .iter()
             .filter_map(|element| Some((Text::from(&*element.id), Text::from(&**element.name.as_ref()?))));
+        let targets = process.elements.iter().enumerate().filter_map(|(index, element)| {
+            let id = if index == 0 { "" } else { &element.id };
+            tidemill_model::duration_target::of(element).map(|target_ms| (id.into(), target_ms))
+        });
         Self {
+            targets: targets.collect(),
             name: process.name.as_deref().unwrap_or_default().into(),
             element_names: named.collect(),
             has_start_form: process.elements[0].start_event.is_some_and(|start| {

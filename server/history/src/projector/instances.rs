@@ -9,6 +9,7 @@ use tidemill_record::{
 };
 
 use super::{Projected, Projector, json_list, some};
+use crate::analytics::elapsed_ms;
 use crate::draft::{Ended, Stored};
 use crate::limits::ARCHIVED_INSTANCE_BYTES_MAX;
 use crate::row::Row;
@@ -57,6 +58,7 @@ impl Projector {
             Intent::ElementActivating => {
                 instance.started = time_ms;
                 self.draft.counts.of(definition, value.element_id, time_ms).activated += 1;
+                self.draft.activity.entry(definition).or_default().started += 1;
             }
             Intent::Suspended => {
                 (instance.state, instance.suspended, instance.is_remarkable) = (state::SUSPENDED, time_ms, 1);
@@ -74,6 +76,15 @@ impl Projector {
                 let ended_as =
                     if intent == Intent::ElementCompleted { state::COMPLETED } else { state::TERMINATED };
                 self.draft.counts.of(definition, value.element_id, time_ms).end(ended_as, started, time_ms);
+                let activity = self.draft.activity.entry(definition).or_default();
+                if ended_as == state::COMPLETED {
+                    activity.completed += 1;
+                    elapsed_ms(started, time_ms)
+                        .into_iter()
+                        .for_each(|it| activity.durations.record(it.unsigned_abs()));
+                } else {
+                    activity.canceled += 1;
+                }
                 self.add_incidents(key, 0, -incidents, time_ms, stored)?;
                 self.end_instance(header, ended_as);
             }

@@ -13,6 +13,7 @@ mod messages;
 mod user_tasks;
 mod variables;
 
+pub use definitions::ParsedModel;
 use thiserror::Error;
 use tidemill_record::value::{HistoryDeletionValue, Value};
 use tidemill_record::{

@@ -100,7 +100,7 @@ impl Connections {
 
     /// Keeps a connection for the next search, without its cached pages.
     pub fn give_back(&self, lent: Lent) {
-        lent.session.reset(None);
+        lent.session.reset(None, 0);
         let is_ready = lent.connection.execute_batch("ROLLBACK; PRAGMA shrink_memory").is_ok();
         let mut kept = self.lock();
         let is_current = lent.generation == self.generation.load(Ordering::Acquire);

@@ -284,7 +284,10 @@ impl Sources {
 
     /// The time from which the store is complete, if it has everything before the boundary.
     fn external_since_ms(&self, view: &View) -> Option<i64> {
-        let expired = view.expired.as_ref().filter(|it| it.boundary > 0 && !it.has_failed.get())?;
+        let expired = view
+            .expired
+            .as_ref()
+            .filter(|it| it.is_enabled.get() && it.boundary > 0 && !it.has_failed.get())?;
         let cache = || view.gate.external_since.lock().unwrap_or_else(PoisonError::into_inner);
         // A search that has not needed the store does not contact it just for this value.
         let cached = *cache();

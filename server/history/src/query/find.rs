@@ -18,6 +18,7 @@ use super::pruning::Tier;
 use super::reader::Reader;
 use super::sources::{Sources, View, blocks};
 use super::sql::{self, MANY, Plan, Sql};
+use super::tasks::{self, Slice};
 use super::{pruning, render};
 use crate::archive::{Bounds, Selection, Summary, Values};
 use crate::external::Day;
@@ -84,8 +85,10 @@ impl Sources {
         let scope = |view| Scope::new(query, view, Tier::Ended);
         let scopes = self.0.iter().map(scope).collect::<Result<Vec<_>, _>>()?;
         for scope @ Scope { view, selection, .. } in &scopes {
-            // Instances leave this file when they end, so searching it for ended ones would usually read all rows in vain.
-            if !is_for_ended_instances(query) || has_ended_instances(&view.running)? {
+            // Instances leave `open.db` when they end, so searching it for ended ones would usually read all rows in vain.
+            if let Some(slices) = tasks::slices(query, &view.running)? {
+                finder.read_slices(&view.running, &slices)?;
+            } else if !is_for_ended_instances(query) || has_ended_instances(&view.running)? {
                 finder.read_file(&view.running, true)?;
             }
             let recent = Scope::new(query, view, Tier::Recent)?;
@@ -363,6 +366,28 @@ impl<'q> Finder<'q> {
                         finder.last().is_none_or(|last| finder.query.compare(sort_key, last).is_le())
                     },
                 )?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Searches the tasks of some parties. Each slice is read in the requested order until it cannot improve the page.
+    fn read_slices(&mut self, reader: &Reader, slices: &[Slice]) -> Result<(), SearchError> {
+        let items = sql::items(self.query, &Plan::InOrder(None), &[], self.merged.wanted);
+        let mut keys = HashSet::<i64>::new();
+        for slice in slices {
+            merge(self.query, &slice.restrict(&items), reader, &mut self.merged)?;
+            if !self.counts() {
+                continue;
+            }
+            let take = |row: &rusqlite::Row<'_>| {
+                self.total += u64::from(keys.insert(row.get(0)?));
+                Ok(self.total < SEARCH_COUNT_MAX)
+            };
+            match reader.limited(self.count_steps_left, || reader.rows(&slice.keys(&self.of_block[1]), take))
+            {
+                Err(SearchError::TimedOut) => self.has_more = true,
+                steps => self.count_steps_left -= steps?,
             }
         }
         Ok(())

@@ -22,6 +22,8 @@ pub struct Session(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     limits: Option<Arc<Limits>>,
+    /// The engine's time.
+    now_ms: i64,
     /// The results of subqueries in the current statement, by the subquery's number and an instance.
     remembered: HashMap<(i64, i64), bool>,
 }
@@ -36,8 +38,8 @@ impl Session {
     }
 
     /// Starts a statement, or ends the search with `None`.
-    pub fn reset(&self, limits: Option<&Arc<Limits>>) {
-        *self.lock() = State { limits: limits.cloned(), remembered: HashMap::new() };
+    pub fn reset(&self, limits: Option<&Arc<Limits>>, now_ms: i64) {
+        *self.lock() = State { limits: limits.cloned(), now_ms, remembered: HashMap::new() };
     }
 
     fn is_late(&self) -> bool {
@@ -54,6 +56,9 @@ impl Session {
     pub fn register(&self, connection: &Connection, tenant: String) -> rusqlite::Result<()> {
         let flags = FunctionFlags::SQLITE_UTF8 | FunctionFlags::SQLITE_DETERMINISTIC;
         connection.create_scalar_function("tenant", 0, flags, move |_| Ok(tenant.clone()))?;
+        // SQLite evaluates a deterministic function once for each execution of a statement.
+        let session = self.clone();
+        connection.create_scalar_function("now_ms", 0, flags, move |_| Ok(session.lock().now_ms))?;
         let of_text = |name: &str, change: fn(&str) -> String| {
             let session = self.clone();
             connection.create_scalar_function(name, 1, flags, move |call| session.text(call, 0).map(change))

@@ -11,6 +11,8 @@
 //! All three run the same SQL, and their results are merged. A selection only saves work: it may select too much, but never
 //! too little.
 
+mod analytics;
+mod backlog;
 mod connections;
 mod elements;
 mod exact;
@@ -18,6 +20,7 @@ mod expired;
 mod find;
 mod functions;
 mod lookup;
+mod overdue;
 mod parts;
 mod pruning;
 mod reader;
@@ -25,6 +28,7 @@ mod render;
 mod sources;
 mod sql;
 mod statistics;
+mod tasks;
 mod visibility;
 
 pub use connections::Connections;

@@ -9,9 +9,10 @@ use tidemill_search::{Condition, Entity, Field, Query, SearchError, Test, Value,
 use super::parts::Needed;
 use super::sources::View;
 use super::sql::{self, Link, Sql};
+use super::tasks;
 use crate::archive::{Selection, Values, column_number};
 use crate::row::Row;
-use crate::tables::{DecisionInstance, TABLES, Variable, state, table_number};
+use crate::tables::{DecisionInstance, TABLES, UserTask, Variable, state, table_number};
 use crate::values;
 
 /// Columns of instances that have terms, but no index in SQL.
@@ -58,8 +59,12 @@ pub fn of_filter(
 ) -> Result<Selection, SearchError> {
     let Some(table) = table_of(entity) else { return Ok(Selection::NOTHING) };
     let mut all = vec![of_condition(entity, table, filter, view, tier)?, Selection::Row(table, Vec::new())];
-    if let Some(Visibility::Processes(_)) = view.visibility() {
-        all.push(of_definitions(table, &Sql::new("1", []), view)?);
+    match view.visibility() {
+        Some(Visibility::Processes(_)) => all.push(of_definitions(table, &Sql::new("1", []), view)?),
+        Some(Visibility::Tasks(viewer)) if TABLES[table].name == UserTask::TABLE => {
+            all.push(tasks::visible_to(viewer))
+        }
+        _ => {}
     }
     Ok(Selection::All(all))
 }
@@ -89,6 +94,15 @@ fn of_condition(
     };
     if requires_indexed(field, test) || (tier == Tier::Ended && requires_running(entity, field, test)) {
         return Ok(Selection::NOTHING);
+    }
+    if field.name == "isOverdue" && *test == Test::Compare(Eq, Value::Integer(1)) {
+        return Ok(match tier {
+            Tier::Recent => Selection::Any(view.overdue_selections()?.into_values().collect()),
+            Tier::Ended => Selection::NOTHING,
+        });
+    }
+    if let Some((relation, names)) = tasks::named_parties(field, test) {
+        return Ok(tasks::selection(relation, names.into_iter()));
     }
     let table = match Link::of(condition) {
         Some(link) if link.rows == "d.process" => {
@@ -133,7 +147,7 @@ pub fn definition_keys(condition: &Sql, view: &View) -> Result<Values, SearchErr
 }
 
 /// The only values that pass a test.
-fn operands(test: &Test) -> Option<&[Value]> {
+pub fn operands(test: &Test) -> Option<&[Value]> {
     match test {
         Test::Compare(Eq, value) => Some(std::slice::from_ref(value)),
         Test::In(true, values) => Some(values),

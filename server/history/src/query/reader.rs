@@ -21,7 +21,7 @@ const STEPS_PER_CHECK: i64 = 1_000;
 
 /// The limits of one search.
 pub struct Limits {
-    clock: Clock,
+    pub(super) clock: Clock,
     deadline_ns: u64,
     /// The steps that the current statement may still take.
     steps_left: AtomicI64,
@@ -58,6 +58,8 @@ pub struct Reader {
     pub(super) limits: Arc<Limits>,
     /// Whether the values of variables must be combined with their changed items.
     pub(super) has_list_items: bool,
+    /// The engine's time at the start of the search.
+    pub(super) now_ms: i64,
 }
 
 impl Drop for Reader {
@@ -93,6 +95,7 @@ impl Reader {
             gate: Arc::clone(gate),
             limits: Arc::clone(limits),
             has_list_items: false,
+            now_ms: 0,
         })
     }
 
@@ -111,7 +114,7 @@ impl Reader {
         for alias in ["t", "v"].into_iter().filter(|_| self.has_list_items) {
             text = text.replace(&format!("{alias}.value"), &list_items::current_value(alias)).into();
         }
-        self.lent.as_ref().expect("it is not dropped").session.reset(Some(&self.limits));
+        self.lent.as_ref().expect("it is not dropped").session.reset(Some(&self.limits), self.now_ms);
         let mut run = || {
             let mut statement = self.connection().prepare_cached(&text)?;
             let mut rows = statement.query(params_from_iter(&sql.parameters))?;

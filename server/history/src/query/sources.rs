@@ -15,6 +15,7 @@ use super::pruning::Tier;
 use super::reader::{Limits, Reader, search_error};
 use super::sql::Sql;
 use crate::archive::{Bounds, Chunk, Segment, Selection, Summary};
+use crate::document::Document;
 use crate::files::Files;
 use crate::gate::Gate;
 use crate::list_items;
@@ -23,7 +24,7 @@ use crate::row::Row;
 use crate::tables::{Instance, table_number};
 
 /// The cost of reading a block or a page and of copying a row, in steps of SQLite that take the same time.
-const STEPS_PER_BLOCK: u64 = 500;
+pub(super) const STEPS_PER_BLOCK: u64 = 500;
 const STEPS_PER_PAGE: u64 = 50;
 const STEPS_PER_ROW: u64 = 8;
 /// The number of rows in the first page from an external store.
@@ -36,7 +37,7 @@ pub struct Sources(pub Vec<View>);
 pub struct View {
     files: Files,
     pub(super) gate: Arc<Gate>,
-    tenant: String,
+    pub(super) tenant: String,
     pub(super) limits: Arc<Limits>,
     /// `None` unless the partition is exported to a store that can be searched.
     pub(super) expired: Option<Expired>,
@@ -64,6 +65,8 @@ impl View {
         let mut running = Reader::open(target(&files, Some(files.running()), &tenant, limits), &gate, limits)
             .map_err(search_error)?;
         running.has_list_items = list_items::exist(running.connection()).map_err(search_error)?;
+        running.now_ms =
+            catalog.pinned_ms.unwrap_or(limits.clock.wall().ms().saturating_add(catalog.offset_ms));
         let (segments, limits) = (catalog.segments.clone(), Arc::clone(limits));
         let mut view = Self {
             files,
@@ -82,7 +85,15 @@ impl View {
     }
 
     fn reader(&self, path: Option<PathBuf>) -> rusqlite::Result<Reader> {
-        Reader::open(target(&self.files, path, &self.tenant, &self.limits), &self.gate, &self.limits)
+        let mut reader =
+            Reader::open(target(&self.files, path, &self.tenant, &self.limits), &self.gate, &self.limits)?;
+        reader.now_ms = self.running.now_ms;
+        Ok(reader)
+    }
+
+    /// The running instances that are in memory.
+    pub(super) fn recent_documents(&self) -> impl Iterator<Item = &Document> {
+        self.pages.iter().flat_map(|page| page.documents()).map(|(_, document)| document)
     }
 
     pub(super) fn visibility(&self) -> Option<&Visibility> {

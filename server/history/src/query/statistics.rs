@@ -2,6 +2,7 @@
 
 use rusqlite::types::Value;
 use serde_json::json;
+use tidemill_search::analytics::Figures;
 use tidemill_search::entity::{JOBS, MESSAGE_SUBSCRIPTIONS, PROCESS_INSTANCES, VARIABLES};
 use tidemill_search::{
     Aggregates, Condition, Coverage, HOUR_MS, JobStatistic, Query, Response, SearchError, Statistic,
@@ -126,6 +127,7 @@ impl Sources {
             }
             Statistic::Jobs(statistic, span) => self.jobs(statistic, span, &query.filter),
             Statistic::Usage(ref usage) => self.usage(usage),
+            Statistic::Analytics(_) => unreachable!("analytics have no aggregates"),
         }
     }
 
@@ -197,9 +199,11 @@ impl Sources {
     pub(super) fn element_counts(&self, instance: i64) -> Result<Response, SearchError> {
         let sql = Sql::new(elements("t.instance = ? GROUP BY t.element_id"), [instance.into()]);
         let own = |_: &View, _| Ok(Selection::column("element", "instance", Values::of([instance])));
-        Ok(Response::json(
-            &Statistic::Elements(instance).render(self.sum(own, 1, &[sql])?, &Coverage::default()),
-        ))
+        Ok(Response::json(&Statistic::Elements(instance).render(
+            self.sum(own, 1, &[sql])?,
+            &Figures::default(),
+            &Coverage::default(),
+        )?))
     }
 
     pub(super) fn sequence_flows(&self, key: i64) -> Result<Response, SearchError> {

@@ -3,6 +3,7 @@
 use rusqlite::{Connection, params};
 
 use crate::draft::Definitions;
+use crate::projector::ParsedModel;
 use crate::row::Row;
 use crate::tables::{Decision, Form, Process, Requirements, Resource};
 
@@ -20,19 +21,46 @@ pub fn create(connection: &Connection) -> rusqlite::Result<()> {
     connection.execute_batch(
         "CREATE TABLE IF NOT EXISTS main.element_name (definition INTEGER NOT NULL, element_id TEXT NOT NULL,
            name TEXT NOT NULL, PRIMARY KEY (definition, element_id)) STRICT, WITHOUT ROWID",
-    )
+    )?;
+    if connection.table_exists(None, "duration_target")? {
+        return Ok(());
+    }
+    // The target of the process itself has an empty element ID.
+    let transaction = connection.unchecked_transaction()?;
+    connection.execute_batch(
+        "CREATE TABLE main.duration_target (definition INTEGER NOT NULL, element_id TEXT NOT NULL,
+           target_ms INTEGER NOT NULL, PRIMARY KEY (definition, element_id)) STRICT, WITHOUT ROWID",
+    )?;
+    // Release 0.3 has stored models without reading their targets.
+    let mut statement =
+        connection.prepare("SELECT * FROM main.process WHERE instr(resource, CAST(? AS BLOB))")?;
+    for process in statement.query_map([tidemill_model::duration_target::PROPERTY], Process::take)? {
+        let Process { key, process_id, resource_name, resource, .. } = process?;
+        put_elements(connection, key, &ParsedModel::read(&process_id, &resource_name, &resource))?;
+    }
+    transaction.commit()
+}
+
+fn put_elements(connection: &Connection, definition: i64, model: &ParsedModel) -> rusqlite::Result<()> {
+    let mut statement =
+        connection.prepare_cached("INSERT OR IGNORE INTO main.element_name VALUES (?, ?, ?)")?;
+    for (element_id, name) in &model.element_names {
+        statement.execute(params![definition, element_id.as_str(), name.as_str()])?;
+    }
+    let mut statement =
+        connection.prepare_cached("INSERT OR IGNORE INTO main.duration_target VALUES (?, ?, ?)")?;
+    for (element_id, target_ms) in &model.targets {
+        statement.execute(params![definition, element_id.as_str(), target_ms])?;
+    }
+    Ok(())
 }
 
 /// Writes changes. Writing them a second time, after a crash, has no effect.
 pub fn write(connection: &mut Connection, new: &Definitions) -> rusqlite::Result<()> {
     let transaction = connection.transaction()?;
-    for (process, names) in &new.processes {
+    for (process, model) in &new.processes {
         put_all(&transaction, std::slice::from_ref(process))?;
-        let mut statement =
-            transaction.prepare_cached("INSERT OR IGNORE INTO main.element_name VALUES (?, ?, ?)")?;
-        for (element_id, name) in names {
-            statement.execute(params![process.key, element_id.as_str(), name.as_str()])?;
-        }
+        put_elements(&transaction, process.key, model)?;
     }
     put_all(&transaction, &new.decisions)?;
     put_all(&transaction, &new.requirements)?;
@@ -61,7 +89,11 @@ pub fn erase(connection: &mut Connection, keys: &[i64]) -> rusqlite::Result<()> 
     for (table, column) in [Process::TABLE, Requirements::TABLE, Form::TABLE, Resource::TABLE]
         .map(|table| (table, "key"))
         .into_iter()
-        .chain([("decision", "requirements"), ("element_name", "definition")])
+        .chain([
+            ("decision", "requirements"),
+            ("element_name", "definition"),
+            ("duration_target", "definition"),
+        ])
     {
         let mut statement = transaction.prepare(&format!("DELETE FROM main.{table} WHERE {column} = ?"))?;
         keys.iter().try_for_each(|key| statement.execute([key]).map(drop))?;
@@ -72,7 +104,7 @@ pub fn erase(connection: &mut Connection, keys: &[i64]) -> rusqlite::Result<()> 
 /// Deletes all resources.
 pub fn clear(connection: &mut Connection) -> rusqlite::Result<()> {
     let transaction = connection.transaction()?;
-    for table in TABLES.into_iter().chain(["element_name"]) {
+    for table in TABLES.into_iter().chain(["element_name", "duration_target"]) {
         transaction.execute(&format!("DELETE FROM main.{table}"), [])?;
     }
     transaction.commit()

@@ -48,6 +48,10 @@ pub struct Marks {
     /// The archive already has what ended before this position, although the log is read again. If this is [`UNKNOWN`],
     /// the archive is truncated at the next record.
     pub archive_from: i64,
+    /// The time at which the engine's clock is pinned.
+    pub clock_pinned: Option<i64>,
+    /// How far the engine's clock is ahead of the machine's.
+    pub clock_offset: Option<i64>,
 }
 
 impl Marks {

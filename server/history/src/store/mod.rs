@@ -31,7 +31,8 @@ use std::sync::{Arc, LazyLock};
 use rusqlite::Connection;
 use tidemill_core::background::Backoff;
 use tidemill_core::level::Level;
-use tidemill_record::{HistoryDeletionIntent, RecordView, ValueType};
+use tidemill_record::value::{ClockValue, Value};
+use tidemill_record::{ClockIntent, HistoryDeletionIntent, RecordView, ValueType};
 use tidemill_sinks::{Batch, Failure, Gap, Place, Present, Sink};
 
 use crate::archive::Archive;
@@ -61,6 +62,9 @@ fn of_instance(verb: &str) -> Vec<String> {
         .map(|Table { name, owner, .. }| format!("{verb} FROM main.{name} WHERE {owner} = ?"))
         .collect()
 }
+
+/// The rollups that a flush builds while the log is idle. Otherwise it builds one.
+const ROLLUPS_PER_IDLE_FLUSH: usize = 8;
 
 /// When a write becomes durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,6 +103,8 @@ pub struct Store {
     accepts_gaps: bool,
     /// When an incomplete erasure is repeated, monotonic ns.
     erasure_due_ns: Option<u64>,
+    /// The time at which it was opened. Metrics do not count older records, which are being read again.
+    opened_ms: i64,
 }
 
 impl Store {
@@ -152,6 +158,7 @@ impl Store {
             copy_due_ns: 0,
             accepts_gaps: false,
             erasure_due_ns: None,
+            opened_ms: history.clock.wall().ms(),
         };
         gate.erasure_position.store(store.durable.next_position - 1, Ordering::Release);
         store.recover()?;
@@ -237,6 +244,9 @@ impl Store {
         }
         draft.counts.write(&self.running)?;
         self.commit_with(durability, update)?;
+        if self.marks.last_ms >= self.opened_ms || self.marks.clock_pinned.is_some() {
+            self.gate.add_activity(&draft.activity);
+        }
         if durability == Durability::Synced {
             self.erase()?;
         }
@@ -259,6 +269,7 @@ impl Store {
             redo::clear_archived(&self.running)?;
         }
         self.archive.prepare()?;
+        let has_running = self.running.prepare_cached("SELECT 1 FROM main.now")?.exists([])?;
         let mut catalog = self.gate.write();
         self.archive.commit()?;
         if is_synced {
@@ -277,6 +288,9 @@ impl Store {
             is_incomplete: marks.unsure_key.is_some(),
             recorded_since_ms: marks.recorded_since_ms(),
             expired_position: marks.expired_position,
+            has_running,
+            pinned_ms: marks.clock_pinned,
+            offset_ms: marks.clock_offset.unwrap_or(0),
         };
         drop(catalog);
         self.visible = marks.place();
@@ -297,6 +311,25 @@ impl Store {
         self.recent_log = RecentLog::default();
         let removed = self.gate.recent().documents().map(|(key, _)| key).collect();
         self.commit_with(Durability::Synced, Update { removed, ..Update::default() })
+    }
+
+    /// Release 0.3 would not delete a rollup together with an instance, and after a gap the targets may be missing.
+    fn needs_rollups(&self) -> bool {
+        self.archive.needs_rollups() && self.has_current_formats() && self.marks.unsure_key.is_none()
+    }
+
+    /// Searches work without rollups, so a failure does not stop the history. A search reports corrupt blocks itself.
+    fn build_rollups(&mut self, count: usize) {
+        for _ in 0..count {
+            if self.needs_rollups()
+                && let Err(error) = self.archive.build_rollup(&self.definitions)
+            {
+                tracing::warn!(
+                    partition = self.partition,
+                    "cannot build a rollup, so analytics will be slower: {error}"
+                );
+            }
+        }
     }
 
     fn segment_bytes(&self) -> u64 {
@@ -328,6 +361,12 @@ impl Store {
                 && record.header.intent == HistoryDeletionIntent::Deleted.into();
             if is_deletion || record.header.value_type == ValueType::Purge {
                 self.gate.erasure_position.store(record.header.position, Ordering::Release);
+            }
+            if record.header.value_type == ValueType::Clock {
+                let is_set = record.header.intent == ClockIntent::Pinned.into();
+                let clock = ClockValue::take(record.body).ok().filter(|_| is_set);
+                self.marks.clock_pinned = clock.as_ref().filter(|it| it.offset == 0).map(|it| it.time);
+                self.marks.clock_offset = clock.map(|it| it.offset);
             }
             if record.header.value_type == ValueType::Purge {
                 recent = None;
@@ -372,7 +411,10 @@ impl Sink for Store {
     }
 
     fn flush(&mut self) -> Result<(), Failure> {
-        self.write(Durability::Synced).and_then(|_| self.expire()).map_err(|error| self.failed(&error))
+        let is_idle = self.marks.place() == self.durable;
+        self.write(Durability::Synced).and_then(|_| self.expire()).map_err(|error| self.failed(&error))?;
+        self.build_rollups(if is_idle { ROLLUPS_PER_IDLE_FLUSH } else { 1 });
+        Ok(())
     }
 
     fn publish(&mut self) -> Result<(), Failure> {
@@ -384,7 +426,7 @@ impl Sink for Store {
     }
 
     fn needs_flush(&self) -> bool {
-        self.visible != self.durable || self.is_eviction_due()
+        self.visible != self.durable || self.is_eviction_due() || self.needs_rollups()
     }
 
     fn skip(&mut self, gap: Gap, next: Place) -> Result<(), Failure> {

@@ -15,6 +15,7 @@ impl Store {
         // Whatever was missing has been deleted, so the history is complete again.
         (marks.sampled_until, marks.expired_until, marks.gap_end) = (0, 0, 0);
         (marks.known_since, marks.unsure_key, marks.expired_position) = (None, None, 0);
+        (marks.clock_pinned, marks.clock_offset) = (None, None);
         marks.first_segment =
             self.archive.segments().last().map_or(marks.first_segment, |last| last.number + 1);
         self.erasure_due_ns = None;

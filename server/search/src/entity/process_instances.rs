@@ -19,6 +19,40 @@ const STUCK_REASONS: &[(i64, &str)] =
 
 const HAS_TAG: &str = "EXISTS (SELECT 1 FROM json_each(iif(t.tags = '', '[]', t.tags)) c WHERE {})";
 
+/// The duration of the instance `t` or the element `e`, or its age while it runs. It is NULL, and thus passes no comparison,
+/// if the start is unknown, and for the body of a multi-instance activity.
+macro_rules! duration {
+    (t) => {
+        "iif(t.started > 0, max(iif(t.ended = 0, now_ms(), t.ended) - t.started, 0), NULL)"
+    };
+    (e) => {
+        "iif(e.started > 0 AND e.element_type <> 19, max(iif(e.state = 0, now_ms(), e.ended) - e.started, 0), NULL)"
+    };
+}
+
+#[rustfmt::skip]
+macro_rules! exceeds_target {
+    ($row:tt, $id:literal) => {
+        concat!("ifnull(", duration!($row), " > (SELECT target_ms FROM d.duration_target g WHERE g.definition = ",
+                stringify!($row), ".definition AND g.element_id = ", $id, "), 0)")
+    };
+}
+
+/// `CROSS JOIN` makes SQLite start with the targets, and the subqueries show the history which tables are read.
+macro_rules! overdue {
+    () => {
+        "SELECT i.key, g.definition FROM d.duration_target g CROSS JOIN (SELECT * FROM instance) i
+           WHERE g.element_id = '' AND i.definition = g.definition AND i.ended = 0
+             AND i.started > 0 AND i.started < now_ms() - g.target_ms
+         UNION ALL SELECT e.instance, g.definition FROM d.duration_target g CROSS JOIN (SELECT * FROM element) e
+           WHERE e.definition = g.definition AND e.element_id = g.element_id AND e.state = 0 AND e.element_type <> 19
+             AND e.started > 0 AND e.started < now_ms() - g.target_ms"
+    };
+}
+
+/// The SQL for the `key` and `definition` of a running instance, once for each target that it exceeds.
+pub const OVERDUE: &str = overdue!();
+
 pub const PROCESS_INSTANCES: Entity = Entity {
     name: "process-instances",
     tag: "Process instance",
@@ -54,6 +88,11 @@ pub const PROCESS_INSTANCES: Entity = Entity {
         variables("variables", "t.key IN (SELECT v.instance FROM variable v WHERE {})"),
         text("elementId", "e.element_id").within(OF_ELEMENT),
         choice("elementInstanceState", "e.state", STATES).within(OF_ELEMENT),
+        integer("duration", duration!(t)).hidden(),
+        flag("exceedsTarget", exceeds_target!(t, "''")).hidden(),
+        integer("elementDuration", duration!(e)).within(OF_ELEMENT),
+        flag("elementExceedsTarget", exceeds_target!(e, "e.element_id")).within(OF_ELEMENT),
+        flag("isOverdue", concat!("(t.key IN (SELECT key FROM (", overdue!(), ")))")).hidden(),
         text("errorMessage", "i.message").compared(Comparison::Phrase).within(OF_INCIDENT),
         key("batchOperationKey", "b.batch").within(OF_BATCH),
         key("batchOperationId", "b.batch").within(OF_BATCH),

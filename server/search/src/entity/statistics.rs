@@ -55,3 +55,13 @@ pub const USAGE: Entity = Entity::with_fields(&[
     text("tenantId", "").parameter(),
     text("withTenants", "").parameter(),
 ]);
+
+pub const ANALYTICS: Entity = Entity::with_fields(&[
+    PROCESS_ID.parameter(),
+    integer("processDefinitionVersion", "").parameter(),
+    text("tenantId", "").parameter(),
+    date("from", "").parameter(),
+    date("to", "").parameter(),
+    text("timeZone", "").parameter(),
+    text("groupBy", "").parameter(),
+]);

@@ -46,12 +46,14 @@ pub fn read_bpmn(resource_name: &str, bytes: &[u8]) -> Result<Definitions, Vec<V
     let warnings = rules::check(&model)?;
     let processes = build::processes(&model)?;
     let executable = || processes.iter().filter(|process| process.is_executable);
-    let mut straight_through: Vec<Violation> = executable().filter_map(straight_through::find).collect();
-    if straight_through.is_empty() {
-        straight_through.extend(recursion::find(executable()));
+    let mut violations: Vec<Violation> = executable().filter_map(straight_through::find).collect();
+    if violations.is_empty() {
+        violations.extend(recursion::find(executable()));
     }
-    if !straight_through.is_empty() {
-        return Err(straight_through);
+    violations.extend(executable().flat_map(crate::duration_target::violations));
+    if !violations.is_empty() {
+        violations.truncate(crate::limits::VIOLATIONS_MAX);
+        return Err(violations);
     }
     Ok(Definitions { resource_name: resource_name.into(), processes, warnings })
 }

@@ -1,0 +1,262 @@
+//! Computes the analytics of a process from rollups, from the blocks that no rollup covers, and from the running instances.
+//!
+//! The caller's visibility applies to the list of definitions. All other statements are limited to those.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rusqlite::{Connection, OptionalExtension, Params, params};
+use tidemill_search::SearchError;
+use tidemill_search::analytics::{Analytics, Figures, Label, Tally};
+
+use super::reader::search_error;
+use super::sources::{STEPS_PER_BLOCK, Sources, View};
+use super::sql::Sql;
+use crate::analytics::rollup::{Rollups, WHOLE, blocks_of};
+use crate::analytics::{Collector, Grouping, Models, elapsed_ms, group_name};
+use crate::archive::{RUN_BITS, Segment, Selection, Values};
+use crate::document::Document;
+use crate::limits::{GROUP_VALUE_BYTES_MAX, GROUPED_RUNNING_MAX};
+use crate::row::Row;
+use crate::tables::{ACTIVE_ELEMENTS, Element, Instance, RUNNING_INSTANCES, state};
+
+/// The cost of reading a rollup, in steps of SQLite.
+const STEPS_PER_ROLLUP: u64 = 100;
+
+impl Sources {
+    /// Instances that have expired here are not included, because an external store would have to send all of their rows.
+    pub fn analytics(&self, request: &Analytics) -> Result<Figures, SearchError> {
+        self.include_expired(false);
+        let mut figures = Figures::default();
+        for view in self.0.iter().filter(|view| request.tenant.as_ref().is_none_or(|it| *it == view.tenant)) {
+            let sql =
+                "SELECT key, version FROM d.process WHERE process_id = ? AND version = ifnull(?, version)";
+            let sql = Sql::new(sql, [request.process_id.clone().into(), request.version.into()]);
+            let mut versions = BTreeMap::new();
+            view.running.rows(&sql, |row| {
+                versions.insert(row.get(0)?, row.get(1)?);
+                Ok(true)
+            })?;
+            let grouping = request.group_by.as_deref().map_or(Grouping::None, Grouping::One);
+            let open = view.running.connection();
+            let (collector, models) =
+                (Collector::new(open, request.period.clone(), grouping), Models::new(open));
+            Scan { request, view, open, versions: &versions, collector, models, figures: &mut figures }
+                .run()?;
+        }
+        figures.volume.retain(|time_ms, _| request.period.contains(time_ms));
+        Ok(figures)
+    }
+}
+
+/// Adds the figures of one partition.
+struct Scan<'a> {
+    request: &'a Analytics,
+    view: &'a View,
+    /// `open.db`.
+    open: &'a Connection,
+    /// The selected definitions, by key.
+    versions: &'a BTreeMap<i64, i64>,
+    collector: Collector<'a>,
+    models: Models<'a>,
+    figures: &'a mut Figures,
+}
+
+fn each_row(
+    connection: &Connection,
+    sql: &str,
+    parameters: impl Params,
+    take: impl FnMut(&rusqlite::Row<'_>) -> rusqlite::Result<()>,
+) -> rusqlite::Result<()> {
+    connection.prepare_cached(sql)?.query_map(parameters, take)?.collect()
+}
+
+fn add_running(tally: &mut Tally, age_ms: Option<i64>, target_ms: Option<i64>) {
+    tally.running += 1;
+    tally.overdue += i64::from(target_ms.is_some() && age_ms > target_ms);
+    if let Some(age_ms) = age_ms {
+        tally.age.record(age_ms);
+    }
+}
+
+impl Scan<'_> {
+    fn run(mut self) -> Result<(), SearchError> {
+        let (view, period) = (self.view, &self.request.period);
+        let column = |name, values| Selection::column(Instance::TABLE, name, values);
+        let in_period =
+            ["started", "ended"].map(|name| column(name, Values::Range(period.start, period.end - 1)));
+        let own = column("definition", Values::of(self.versions.keys().copied()));
+        let selection = Selection::All(vec![own, Selection::Any(in_period.into())]);
+        for summary in view.segments.iter().filter(|summary| selection.overlaps(&summary.bounds)) {
+            if let Some(segment) = view.segment(summary)? {
+                self.add_segment(segment.connection(), &selection)?;
+            }
+        }
+        self.add_unarchived().map_err(search_error)?;
+        for collected in self.collector.collected.values() {
+            self.figures.add(&collected.figures);
+            collected.groups.values().for_each(|groups| self.figures.groups.add(groups));
+        }
+        for definition in self.versions.keys() {
+            self.add_stored(*definition).and_then(|()| self.add_labels(*definition)).map_err(search_error)?;
+        }
+        for document in view.recent_documents() {
+            self.add_recent(document).map_err(search_error)?;
+        }
+        self.figures.instances.overdue +=
+            view.overdue_counts(self.versions.keys().copied())?.values().sum::<i64>();
+        Ok(())
+    }
+
+    fn add_segment(&mut self, connection: &Connection, selection: &Selection) -> Result<(), SearchError> {
+        let (segment, rollups) = (Segment(connection), Rollups(connection));
+        let definitions = self.add_rollup(rollups, WHOLE, &self.versions.keys().copied().collect())?;
+        if definitions.is_empty() {
+            return Ok(());
+        }
+        for run in 0..=segment.last_block().map_err(search_error)? >> RUN_BITS {
+            let unread = self.add_rollup(rollups, run, &definitions)?;
+            for number in blocks_of(run).filter(|_| !unread.is_empty()) {
+                let bounds =
+                    segment.bounds_of(number, selection.tables().into_iter()).map_err(search_error)?;
+                if selection.overlaps(&bounds) {
+                    self.view.limits.charge(STEPS_PER_BLOCK)?;
+                    self.collector
+                        .add_block(segment.block(number), |it| unread.contains(&it))
+                        .map_err(search_error)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the definitions for which the rollup is missing, or cannot be used because the period starts or ends in it.
+    fn add_rollup(
+        &mut self,
+        rollups: Rollups<'_>,
+        run: i64,
+        definitions: &BTreeSet<i64>,
+    ) -> Result<BTreeSet<i64>, SearchError> {
+        let Some(present) = rollups.definitions(run).map_err(search_error)? else {
+            return Ok(definitions.clone());
+        };
+        let (mut unread, Analytics { period, group_by, .. }) = (BTreeSet::new(), self.request);
+        for definition in present.into_iter().filter(|it| definitions.contains(it)) {
+            self.view.limits.charge(STEPS_PER_ROLLUP)?;
+            let rollup = rollups.figures(run, definition).map_err(search_error)?;
+            let Figures { instances, volume, .. } = &rollup.figures;
+            let finished: i64 = volume.range(period.clone()).map(|(_, it)| it.completed + it.canceled).sum();
+            if finished == 0 {
+                for (time_ms, volume) in volume.range(period.clone()) {
+                    self.figures.volume_at(*time_ms).started += volume.started;
+                }
+            } else if finished == instances.completed + instances.canceled
+                && group_by.iter().all(|it| rollup.covers(it))
+            {
+                self.figures.add(&rollup.figures);
+                if let Some(name) = group_by {
+                    self.figures.groups.add(&rollups.groups(run, definition, name).map_err(search_error)?);
+                }
+            } else {
+                unread.insert(definition);
+            }
+        }
+        if self.figures.groups.has_overflowed { Err(self.request.too_many_groups()) } else { Ok(unread) }
+    }
+
+    /// The value of the grouping variable in `open.db`. A long one is cut, but stays too long for a group of its own.
+    fn stored_value(&self, instance: i64) -> rusqlite::Result<Option<String>> {
+        let sql = "SELECT substr(value, 1, ?3 + 1) FROM main.variable INDEXED BY variable_by_0
+                   WHERE instance = ?1 AND scope = ?1 AND name = ?2";
+        let parameters = params![instance, self.request.group_by, GROUP_VALUE_BYTES_MAX as i64];
+        self.open.prepare_cached(sql)?.query_row(parameters, |row| row.get(0)).optional()
+    }
+
+    /// Adds the finished instances that were too large for the archive.
+    fn add_unarchived(&mut self) -> rusqlite::Result<()> {
+        each_row(self.open, "SELECT * FROM main.instance WHERE ended > 0", [], |row| {
+            let instance = Instance::take(row)?;
+            if self.versions.contains_key(&instance.definition) {
+                self.collector.add_instance(&instance)?;
+                let sql = "SELECT * FROM main.element WHERE instance = ? ORDER BY key";
+                each_row(self.open, sql, [instance.key], |row| {
+                    self.collector.add_element(&Element::take(row)?)
+                })?;
+                if let Some(name) = &self.request.group_by
+                    && let Some(json) = self.stored_value(instance.key)?
+                {
+                    self.collector.add_variable(instance.key, name, &json);
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn add_instance(&mut self, started_ms: i64, value: Option<&str>) {
+        let age_ms = elapsed_ms(started_ms, self.view.running.now_ms);
+        add_running(&mut self.figures.instances, age_ms, None);
+        if started_ms > 0 {
+            self.figures.volume_at(started_ms).started += 1;
+        }
+        if let Some(group) = value.and_then(|json| self.figures.groups.of(&group_name(json))) {
+            add_running(group, age_ms, None);
+        }
+    }
+
+    /// Adds the running instances of a definition in `open.db`. Without groups, this reads only indexes.
+    fn add_stored(&mut self, definition: i64) -> rusqlite::Result<()> {
+        let (model, open, now_ms) = (self.models.get(definition)?, self.open, self.view.running.now_ms);
+        each_row(open, "SELECT element_id, running FROM main.now WHERE definition = ?", [definition], |row| {
+            let (element_id, count): (String, i64) = (row.get(0)?, row.get(1)?);
+            if element_id.is_empty() {
+                self.figures.has_ungrouped |= self.figures.instances.running + count > GROUPED_RUNNING_MAX;
+                let is_grouped = self.request.group_by.is_some() && !self.figures.has_ungrouped;
+                let sql = format!("SELECT started, key FROM {RUNNING_INSTANCES}");
+                return each_row(open, &sql, [definition], |row| {
+                    let value = if is_grouped { self.stored_value(row.get(1)?)? } else { None };
+                    row.get(0).map(|started_ms| self.add_instance(started_ms, value.as_deref()))
+                });
+            }
+            let element = params![definition, element_id];
+            let mut first = open.prepare_cached(&format!("SELECT element_type FROM {ACTIVE_ELEMENTS}"))?;
+            let Some(element_type) = first.query_row(element, |row| row.get(0)).optional()? else {
+                return Ok(());
+            };
+            let (tally, target_ms) =
+                (self.figures.step(&element_id, element_type), model.target_ms(&element_id));
+            each_row(open, &format!("SELECT started FROM {ACTIVE_ELEMENTS}"), element, |row| {
+                row.get(0).map(|started_ms| add_running(tally, elapsed_ms(started_ms, now_ms), target_ms))
+            })
+        })
+    }
+
+    fn add_recent(&mut self, document: &Document) -> rusqlite::Result<()> {
+        let Some(instance) =
+            document.instances.first().filter(|it| self.versions.contains_key(&it.definition))
+        else {
+            return Ok(());
+        };
+        let find = |name| document.variables.iter().find(|it| it.scope == instance.key && it.name == name);
+        self.add_instance(
+            instance.started,
+            self.request.group_by.as_ref().and_then(find).map(|it| &*it.value),
+        );
+        let model = self.models.get(instance.definition)?;
+        for element in document.elements.iter().filter(|it| it.state == state::ACTIVE && !it.is_body()) {
+            let (id, age_ms) = (&element.element_id, elapsed_ms(element.started, self.view.running.now_ms));
+            add_running(self.figures.step(id, element.element_type), age_ms, model.target_ms(id));
+        }
+        Ok(())
+    }
+
+    fn add_labels(&mut self, definition: i64) -> rusqlite::Result<()> {
+        let (model, version) = (self.models.get(definition)?, self.versions[&definition]);
+        let sql =
+            "SELECT '', NULL UNION ALL SELECT element_id, name FROM d.element_name WHERE definition = ?1
+                   UNION ALL SELECT element_id, NULL FROM d.duration_target WHERE definition = ?1";
+        each_row(self.open, sql, [definition], |row| {
+            let id: String = row.get(0)?;
+            self.figures.label(&id, &Label { version, name: row.get(1)?, target_ms: model.target_ms(&id) });
+            Ok(())
+        })
+    }
+}

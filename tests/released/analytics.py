@@ -1,0 +1,47 @@
+"""Opens a history of release 0.4 with a rollup, duration targets, a pinned clock and the index of tasks.
+`--record BINARY` replaces the archive."""
+
+import json
+import sys
+import tarfile
+from pathlib import Path
+
+from tests.harness import Broker, Suite, eventually, expect, same
+from tests.history.analytics import DAY, Workload, model, report, rollups
+from tests.released.released import HERE, unpack
+
+ARCHIVE, FLAGS = "0.4-analytics", ["--history-days", 36_500, "--controlled-clock"]
+suite = Suite("released")
+
+
+def record(binary: str) -> None:
+    with Broker(binary=Path(binary).resolve(), partitions=1, flags=FLAGS) as broker:
+        workload = Workload(broker, 1)
+        offered = '<zeebe:userTask/><zeebe:assignmentDefinition candidateGroups="sales"/>'
+        for _ in range(6):
+            workload.step(5, DAY)
+        broker.deploy({"offer.bpmn": model("offer", 1).replace("<zeebe:userTask/>", offered)})
+        # This instance is too large to stay in the history's memory.
+        broker.create("offer", {"padding": "x" * 300_000})
+        eventually("a rollup", lambda: rollups(broker))
+        (broker.directory / "report.json").write_text(json.dumps(report(broker, groupBy="country")))
+        broker.stop()
+        with tarfile.open(HERE / f"{ARCHIVE}.tar.xz", "w:xz") as archive:
+            for name in ("data", "report.json"):
+                archive.add(broker.directory / name, name)
+
+
+@suite.check("the rollups, targets and task index of 0.4 are read")
+def continues() -> None:
+    broker = Broker(partitions=1, flags=FLAGS)
+    unpack(ARCHIVE, broker.directory)
+    expect(rollups(broker), "the archive has a rollup")
+    with broker:
+        same(report(broker, groupBy="country"), json.loads((broker.directory / "report.json").read_text()))
+        [task] = broker.search("user-tasks", candidateGroup="sales", state="CREATED")
+        broker.post(f"user-tasks/{task['userTaskKey']}/assignment", {"assignee": "ann"})
+        same([it["userTaskKey"] for it in broker.search("user-tasks", assignee="ann")], [task["userTaskKey"]])
+
+
+if __name__ == "__main__":
+    sys.exit(record(*sys.argv[2:]) if sys.argv[1:2] == ["--record"] else suite.main())
