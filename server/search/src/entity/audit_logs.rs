@@ -44,7 +44,10 @@ pub const AUDIT_LOGS: Entity = Entity {
         text("relatedEntityKey", "t.related"),
         choice("relatedEntityType", "t.related_type", EntityType::NAMES),
         // Brokers, topics and backups have no entity type, so the request describes the change.
-        text("entityDescription", "iif(t.entity_type = 10 AND t.category = 1, t.request, '')"),
+        text(
+            "entityDescription",
+            "iif(t.entity_type = 10 AND t.category = 1, t.request, iif(t.related_type = 10, t.related, ''))",
+        ),
         text("inboundChannelType", "''"),
         text("inboundChannelToolName", "''"),
         // Not part of Camunda's API.
