@@ -8,7 +8,7 @@ use tonic::{Code, Status};
 
 use super::connection::{Connection, block_on, with_hints};
 use super::error::without_rejection_prefix;
-use super::{CliError, json, output, variables};
+use super::{CliError, incidents, json, output, variables};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -61,8 +61,18 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         }
         Made::GoesOn(key, code, why) => {
             arguments.print(&json::keyed(json!({"processInstanceKey": key})));
-            let text =
+            let mut text =
                 format!("instance {key} of {} was created, but has no result: {why}", arguments.process);
+            // The caller may not have the permission to read the instance.
+            let instance = arguments.connection.glance(&format!("/query/instance/{key}")).unwrap_or_default();
+            if let Some([incident, element, message]) =
+                incidents::rows(&instance["incidents"], &["elementId", "errorMessage"])
+                    .first()
+                    .map(Vec::as_slice)
+            {
+                text += &format!("\nit is blocked by incident {incident} at '{element}': {message}");
+                text += &format!("\nafter fixing the cause, run `tidemill resolve {incident}`");
+            }
             return Err(CliError::Coded(code, text));
         }
     }

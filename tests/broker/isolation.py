@@ -94,7 +94,7 @@ WITHOUT_DATA = re.compile(
     r"/|/console/.*|(/actuator)?/health.*|/operations|/stages|/sinks|/(operate|tasklist|task-documents|query/task-variables).*|/backups|/config|/query/(digest|inputs/.*)"
     r"|/v2/documents/.*/links|/cluster/failover|/sinks/.*/dead-letters"
     r"|/actuator/(cluster|partitions|loggers|backup|clock).*|/v2/jobs/statistics/(global|time-series)"
-    r"|/v2/cluster-variables/global/.*"
+    r"|/v2/cluster-variables/global/.*|/v2/user-tasks/.*/actions"
     r"|/v2/(status|license|openapi.json|topology|authentication/.*|system/configuration|secrets/list)"
     r"|/v2/global-task-listeners/.*"
 )
@@ -291,6 +291,7 @@ class World:
         choices = self.broker.search("element-instances", type="AD_HOC_SUB_PROCESS")
         self.keys["ad-hoc-activities"] = [item["elementInstanceKey"] for item in choices]
         self.keys["task-variables"] = self.keys["task-documents"] = self.keys["user-tasks"]
+        self.keys["start-forms"] = self.keys["process-definitions"]
         self.keys["inputs"] = self.keys["jobs"]
         self.keys["instance"] = self.keys["process-instances"]
         self.keys["forms"] = sorted({item["formKey"] for item in self.broker.search("user-tasks") if item["formKey"]})
@@ -346,6 +347,7 @@ class World:
             r"v2/process-instances": [{"processDefinitionId": name, "tenantId": tenant} for name, tenant in owners]
             + [{"processDefinitionId": name, "tenantId": tenant, "processDefinitionVersionTag": "v"} for name, tenant in owners]
             + [{"processDefinitionKey": key} for key in self.keys["process-definitions"]],
+            r"start-forms/submission": [{"processDefinitionKey": key} for key in self.keys["process-definitions"]],
             r"}/modification(/plan)?": [{"activateInstructions": [{"elementId": "a"}]}],
             r"}/activation": [{"elements": [{"elementId": "a"}]}],
             r"}/migration(/plan)?": [plan],

@@ -83,7 +83,9 @@ def documents():
     assign_role("clerk")
     store = Documents(broker, "root")
     own, guessed = store.upload(b"own"), store.upload(b"guessed")
-    key = create_task(users=["cy"], files=[{"file": own}], other=guessed | {"contentHash": ""})["userTaskKey"]
+    # The reference is beyond the first page of variables.
+    others = {f"a{number}": guessed | {"contentHash": ""} for number in range(150)}
+    key = create_task(users=["cy"], **others, files=[{"file": own}])["userTaskKey"]
     same(broker.client("cy").request("GET", f"/task-documents/{key}/{own['documentId']}").content, b"own")
     for name, document in (("cy", guessed), ("bob", own)):
         same(broker.client(name).request("GET", f"/task-documents/{key}/{document['documentId']}").status, 404)
@@ -102,6 +104,14 @@ def authorization(role, kind, process, name):
     if name is None:
         return owner | {"resourceType": "PROCESS_DEFINITION", "permissionTypes": [f"{kind}_USER_TASK"]}
     return owner | {"resourceType": "USER_TASK", "resourcePropertyName": name, "permissionTypes": [kind]}
+
+
+def check_offer(name, task, kind, is_claim, is_allowed):
+    """`is_allowed` is None for a user who may not read the task."""
+    own = "unassign" if task["assignee"] else "claim"
+    action = own if is_claim or kind == "release" else kind
+    status, body = broker.client(name).request("GET", f"user-tasks/{task['userTaskKey']}/actions")
+    same((action, None if status == 404 else action in body["actions"]), (action, is_allowed))
 
 
 @suite.check("random roles, tasks and commands agree with a naive model, for running and finished instances")
@@ -130,6 +140,8 @@ def random_roles():
                 is_claim = "assignee" in change and {task["assignee"], change["assignee"]} <= {None, name}
                 kinds = ["UPDATE", *["CLAIM"] * is_claim, *["COMPLETE"] * (kind == "complete")]
                 is_allowed = is_granted(grants, kinds, name, task)
+                if kind != "release" or task["assignee"]:
+                    check_offer(name, task, kind, is_claim, is_allowed if is_granted(grants, ["READ"], name, task) else None)
                 status = broker.client(name).request(method, path + route, body).status
                 expect(status == (204 if is_allowed else 403), f"seed {seed}: {kind} {change} by {name} gave {status}: {grants} {task}")
                 task |= change if is_allowed else {}

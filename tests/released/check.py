@@ -6,7 +6,7 @@ import sys
 import tempfile
 
 from tests.harness import Suite, tidemill
-from tests.released import identity, input_branches, newer, open_call, task_access
+from tests.released import identity, input_branches, newer, open_call, start_forms, task_access
 from tests.released.released import (
     RELEASES,
     archived_broker,
@@ -59,6 +59,7 @@ suite.one("the replicated users of 0.3 open", identity.check)
 suite.one("the recorded input branches of 0.3 apply", input_branches.check)
 suite.one("an open call of 0.3 keeps its idempotency key", open_call.check)
 suite.one("the task permissions of 0.4 open", task_access.check)
+suite.one("the start forms of 0.4 open", start_forms.check)
 suite.one("task permissions wait for the end of the upgrade", task_access.check_upgrade)
 suite.one("sim --json has all fields of 0.2", simulator_fields_remain)
 sys.exit(suite.tally())

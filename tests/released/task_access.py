@@ -5,6 +5,7 @@ import subprocess
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
+from tests.broker.clerks import deploy, resources, submit
 from tests.broker.task_permissions import LISTENER, MODEL
 from tests.harness import PASSWORD as OTHERS_PASSWORD
 from tests.harness import add_user, contains, eventually, same
@@ -65,7 +66,11 @@ def check_upgrade():
             contains(broker.call("PUT", "roles/clerk/users/late", status=400)["detail"], "upgrade --finish")
             broker.deploy({"expense.bpmn": MODEL.format(id="expense", more="")})
             broker.post(f"{create_task(broker, 'ann')}/completion", {})
-            same(list(broker.records('"caller"')) + list(broker.records('"completedBy"')), [])
+            contains(submit(broker, deploy(broker, resources("form")), 409)["detail"], "upgrade --finish")
+            broker.post("roles", {"roleId": "jobs", "name": "Jobs"})
+            jobs = {"ownerId": "jobs", "ownerType": "ROLE", "resourceType": "PROCESS_DEFINITION", "resourceId": "*"}
+            contains(broker.post("authorizations", jobs | {"permissionTypes": ["UPDATE_PROCESS_INSTANCE"]}, 400)["detail"], "upgrade --finish")
+            same([record for field in ("caller", "completedBy", "startedBy") for record in broker.records(f'"{field}"')], [])
             broker.run("cluster", "upgrade", "--finish")
             eventually("the role", lambda: broker.request("PUT", "roles/clerk/users/late").status == 204)
             broker.post(f"{create_task(broker, 'ann')}/completion", {})

@@ -184,7 +184,9 @@ def broker_suites() -> Iterator[Step]:
         yield suite(f"features/{name}", f"broker.{name}")
     yield suite("features/rest_connector", "broker.rest_connector", needs=["openssl"])
     yield suite("features/webhooks", "broker.webhooks", needs=["openssl"])
-    yield suite("features/task_permissions", "broker.task_permissions")
+    for name in ("task_permissions", "clerks", "access"):
+        yield suite(f"features/{name}", f"broker.{name}")
+    yield slow(suite("cluster/clerks", "cluster.clerks", needs=["openssl"]))
     yield suite("features/connector_data", "broker.connector_data", needs=["openssl"])
     yield suite("features/webhook_signatures", "broker.webhook_signatures", after=["install/octokit"])
     yield suite("features/secret_store", "broker.secret_store")

@@ -1,6 +1,6 @@
 //! A caller whose login was verified.
 
-use super::{Allowance, Permission, Refusal, Requirement, TenantScope};
+use super::{Allowance, IdPatterns, Permission, Refusal, Requirement, TenantScope};
 
 /// By what a caller is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +61,14 @@ impl Caller {
         let has_tenants = has_all_tenants || (!had_all_tenants && self.tenants.covers(&before.tenants));
         let has_ids = requirement.permission().is_none_or(|it| self.allowance.covers(&before.allowance, it));
         if has_tenants && has_ids { Ok(()) } else { Err(Refusal::Reduced) }
+    }
+
+    /// The patterns to which a permission is limited; `None` for no limit, and empty without the permission.
+    pub fn patterns(&self, permission: Permission) -> Option<IdPatterns> {
+        match self.allowance.contains(permission) {
+            true => self.allowance.ids(permission).cloned(),
+            false => Some(IdPatterns::default()),
+        }
     }
 
     /// The ids of the tenants that it may act for; `None` for all.

@@ -47,15 +47,18 @@ permissions! {
     TaskClaim = "task:claim", "Assign an unassigned user task to oneself, and release it";
     TaskComplete = "task:complete", "Complete user tasks";
     TaskUpdate = "task:update", "Assign user tasks to anyone and change them; includes claiming and completing";
+    FormStart = "form:start", "List the processes that have a start form, and start them with that form";
+    JobWork = "job:work", "Activate, complete and fail jobs";
 }
 
 impl Permission {
-    /// The permission that includes this one. Only task permissions have one.
-    pub fn parent(self) -> Option<Self> {
+    /// The permission that includes this one. Release 0.3 knows only the permissions without a parent.
+    pub const fn parent(self) -> Option<Self> {
         match self {
             Self::TaskRead => Some(Self::ProcessRead),
             Self::TaskClaim | Self::TaskComplete => Some(Self::TaskUpdate),
-            Self::TaskUpdate => Some(Self::ProcessWork),
+            Self::TaskUpdate | Self::JobWork => Some(Self::ProcessWork),
+            Self::FormStart => Some(Self::ProcessStart),
             _ => None,
         }
     }
@@ -67,7 +70,7 @@ impl Permission {
 
     /// Whether it is about user tasks only, and can be limited to those that name the caller.
     pub fn is_for_tasks(self) -> bool {
-        self.parent().is_some()
+        matches!(self, Self::TaskRead | Self::TaskClaim | Self::TaskComplete | Self::TaskUpdate)
     }
 
     /// Whether it only allows reading.
@@ -82,7 +85,7 @@ impl Permission {
     pub fn is_by_id(self) -> bool {
         match self {
             Self::ProcessRead | Self::ProcessStart | Self::ProcessWork | Self::ProcessChange => true,
-            Self::DecisionRead | Self::DecisionEvaluate => true,
+            Self::DecisionRead | Self::DecisionEvaluate | Self::FormStart | Self::JobWork => true,
             Self::TaskRead | Self::TaskClaim | Self::TaskComplete | Self::TaskUpdate => true,
             Self::ProcessDeploy | Self::TopicRead | Self::TopicCreate => false,
             Self::DocumentRead | Self::DocumentCreate | Self::DocumentDelete => false,
@@ -153,6 +156,16 @@ impl Permissions {
     /// All.
     pub const fn all() -> Self {
         Self((1 << Permission::ALL.len()) - 1)
+    }
+
+    /// The permissions that no other one includes. Together they allow everything.
+    pub(crate) const fn roots() -> Self {
+        let (mut bits, mut index) = (0, 0);
+        while index < Permission::ALL.len() {
+            bits |= (Permission::ALL[index].parent().is_none() as u32) << index;
+            index += 1;
+        }
+        Self(bits)
     }
 
     /// These.

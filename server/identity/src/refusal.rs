@@ -46,7 +46,7 @@ pub enum Refusal {
 }
 
 fn alternative(permission: Permission) -> String {
-    if permission.is_for_tasks() { format!(", or {permission}") } else { String::new() }
+    if permission.parent().is_some() { format!(", or {permission}") } else { String::new() }
 }
 
 /// What kind of answer a refusal is.

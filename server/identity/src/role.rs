@@ -32,7 +32,7 @@ pub const ROLES: [BuiltInRole; 5] = [
     BuiltInRole {
         name: "admin",
         meaning: "full access to all tenants",
-        permissions: Permissions::all(),
+        permissions: Permissions::roots(),
         limited: &[],
     },
     BuiltInRole {
@@ -81,8 +81,8 @@ pub const ROLES: [BuiltInRole; 5] = [
     },
     BuiltInRole {
         name: CLERK,
-        meaning: "people who work on the tasks that are assigned or offered to them",
-        permissions: Permissions::of(&[Permission::DocumentCreate]),
+        meaning: "people who submit start forms and work on the tasks that are assigned or offered to them",
+        permissions: Permissions::of(&[Permission::DocumentCreate, Permission::FormStart]),
         limited: &[
             "task:read@*[assignee]",
             "task:read@*[candidateUsers]",

@@ -91,7 +91,8 @@ struct Following {
     journal: JournalHandle,
     hold: Arc<LogHold>,
     control: Arc<Control>,
-    metrics: SinkMetrics,
+    /// `None` if the sink excludes the partition, whose tenant must not learn of the sink.
+    metrics: Option<SinkMetrics>,
     thread: JoinHandle<()>,
     /// The last acknowledged entry at the previous status, and the timestamp of the record after it.
     oldest_record: Cell<Option<(u64, i64)>>,
@@ -304,7 +305,7 @@ impl Inner {
         let (hold, control) = (Arc::clone(&follower.hold), Arc::clone(&follower.control));
         running.overrides.get(&*sink).copied().unwrap_or_default().apply(&control, &hold, on_lag);
         let thread = background::spawn(&format!("{sink}-{partition}"), move || follower.run())?;
-        let metrics = SinkMetrics::register(&self.metrics, &sink, partition);
+        let metrics = Some(SinkMetrics::register(&self.metrics, &sink, partition));
         Ok(Following {
             sink,
             partition,
@@ -329,8 +330,13 @@ impl Inner {
 
     /// Looks at lag also where a sink hangs.
     fn update_metrics(&self) -> Next {
-        for following in &self.lock().followers {
-            following.metrics.show(&following.status(&self.clock));
+        for following in &mut self.lock().followers {
+            if following.control.lock().duty != Duty::Excluded {
+                let status = following.status(&self.clock);
+                following.metrics.iter().for_each(|metrics| metrics.show(&status));
+            } else if following.metrics.take().is_some() {
+                SinkMetrics::remove(&self.metrics, &following.sink, following.partition);
+            }
         }
         Next::After(WATCH_EVERY)
     }

@@ -1,5 +1,6 @@
 //! Patterns that limit a permission to some user tasks: `PROCESS` or `PROCESS[RELATION]`, such as `expense-*[assignee]`.
 
+use crate::List;
 use crate::pattern::matches;
 use crate::value::UserTaskValue;
 
@@ -63,4 +64,21 @@ impl<'a> TaskPattern<'a> {
                 Relation::CandidateGroups => task.candidate_groups.iter().any(is_joined),
             })
     }
+}
+
+/// Whether the patterns of a command permit it for a task. `is_claim` is set for CLAIM, which never replaces another assignee.
+pub fn is_permitted(task: &UserTaskValue<'_>, command: &UserTaskValue<'_>, is_claim: bool) -> bool {
+    let is_covered =
+        |patterns: List<'_, &str>| patterns.iter().any(|it| TaskPattern::parse(it).covers(task, command));
+    let is_own_or_free = |assignee: &str| assignee.is_empty() || assignee == command.caller;
+    let affects_only_caller = is_own_or_free(command.assignee) && (is_claim || is_own_or_free(task.assignee));
+    (command.permitted.is_empty() && command.claimable.is_empty())
+        || is_covered(command.permitted)
+        || (affects_only_caller && is_covered(command.claimable))
+}
+
+/// Whether a completion may change any variable. That requires the permission for all tasks of the process.
+pub fn may_overwrite_variables(task: &UserTaskValue<'_>, command: &UserTaskValue<'_>) -> bool {
+    let mut patterns = command.permitted.iter().map(TaskPattern::parse);
+    command.permitted.is_empty() || patterns.any(|it| it.relation.is_none() && it.covers(task, command))
 }

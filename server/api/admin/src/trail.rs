@@ -12,14 +12,14 @@
 use std::collections::HashSet;
 
 use memchr::memmem::Finder;
-use serde_json::{Map, Value as Json, json};
+use serde_json::{Value as Json, json};
 use tidemill_core::time::Clock;
-use tidemill_history::{Masks, Shown, Span};
+use tidemill_history::{Masks, Span};
 use tidemill_journal::{JournalHandle, ReadError, Reader};
 use tidemill_record::compact;
 use tidemill_record::pattern::matches;
 use tidemill_record::print::print_record_keys;
-use tidemill_record::{KeyForm, Out, ValueType, records};
+use tidemill_record::{KeyForm, Out, ValueType, masks, records};
 use tidemill_search::RecordsQuery;
 use tidemill_search::limits::{SEARCH_PART_BYTES_MAX, SEARCH_TIME_MAX};
 
@@ -165,10 +165,15 @@ fn read_entry(bytes: &[u8], query: &RecordsQuery, context: &Instance<'_>) -> Vec
         if print_record_keys(context.partition, &record, KeyForm::NumbersAndTexts, &mut text).is_err() {
             continue;
         }
-        let mut item: Json = serde_json::from_str(&text).expect("records are printed as JSON");
+        let masked = (!context.masks.is_empty()).then(|| {
+            masks::apply(context.masks, record.header.value_type, &text).expect("records are printed as JSON")
+        });
+        let is_left_out = masked == Some(None);
+        let mut item: Json =
+            serde_json::from_str(&masked.flatten().unwrap_or(text)).expect("records are printed as JSON");
         let whose = whose(&mut item, query.instance);
         names_it |= whose == Whose::Its;
-        if whose != Whose::Others && mask(&mut item, context.masks) {
+        if whose != Whose::Others && !is_left_out {
             items.push((whose, item));
         }
     }
@@ -238,49 +243,6 @@ fn is_end(item: &Json, instance: i64) -> bool {
     item["valueType"] == ValueType::ProcessInstance.name()
         && item["key"] == instance
         && (item["intent"] == "ELEMENT_COMPLETED" || item["intent"] == "ELEMENT_TERMINATED")
-}
-
-/// Applies the history's masks. Returns `false` if the whole record is hidden.
-fn mask(item: &mut Json, masks: &Masks) -> bool {
-    if masks.is_empty() {
-        return true;
-    }
-    let is_variable = item["valueType"] == ValueType::Variable.name()
-        || item["valueType"] == ValueType::VariableItem.name();
-    if is_variable {
-        match masks.of(item["value"]["name"].as_str().unwrap_or_default()) {
-            Shown::Whole => {}
-            Shown::Masked => item["value"]["value"] = tidemill_history::MASKED_VALUE.into(),
-            Shown::LeftOut => return false,
-        }
-    }
-    mask_documents(item, masks);
-    true
-}
-
-/// Masks every variable document in a value.
-fn mask_documents(json: &mut Json, masks: &Masks) {
-    match json {
-        Json::Object(members) => {
-            for (name, member) in members {
-                match member {
-                    Json::Object(variables) if name == "variables" => mask_document(variables, masks),
-                    other => mask_documents(other, masks),
-                }
-            }
-        }
-        Json::Array(items) => items.iter_mut().for_each(|item| mask_documents(item, masks)),
-        _ => {}
-    }
-}
-
-fn mask_document(variables: &mut Map<String, Json>, masks: &Masks) {
-    variables.retain(|name, _| masks.of(name) != Shown::LeftOut);
-    for (name, value) in variables {
-        if masks.of(name) == Shown::Masked {
-            *value = "***".into();
-        }
-    }
 }
 
 #[cfg(test)]

@@ -134,7 +134,7 @@ impl Admission<'_> {
     fn audit(&mut self, outcome: impl FnOnce() -> String) {
         let Some((request, admitted)) = self.request.take().zip(self.principal.0.as_ref()) else { return };
         let Admitted { identity, caller: Some(caller), permission, .. } = &**admitted else { return };
-        self.principal.audit(|AuditTarget { key, name, tenant, location }| {
+        self.principal.audit(|AuditTarget { key, name, related, tenant, location }| {
             // A request that was refused before it reached a topic belongs to its caller's tenant, if there is only one.
             // Changes of the cluster and of users belong to no tenant.
             let is_administration =
@@ -147,6 +147,7 @@ impl Admission<'_> {
                 path: &self.operation.path,
                 request,
                 name: name.as_deref(),
+                related: related.as_ref(),
                 key: *key,
                 tenant: if let Some([only]) = own.as_deref() { only } else { tenant },
                 location,

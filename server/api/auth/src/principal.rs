@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tidemill_identity::access::Directory;
-use tidemill_identity::audit::Location;
+use tidemill_identity::audit::{EntityType, Location};
 use tidemill_identity::{Caller, IdPatterns, Identity, Permission};
 use tidemill_record::pattern::matches;
 use tidemill_record::task_pattern::TaskPattern;
@@ -31,10 +31,20 @@ pub struct AuditTarget {
     pub key: i64,
     /// Its name, if it has no key and the path does not contain it.
     pub name: Option<String>,
+    /// An entity that the path does not name, such as the assignee of a task or the files of a deployment.
+    pub related: Option<(EntityType, String)>,
     /// Its tenant; empty if it has none.
     pub tenant: String,
     /// Its process and instance.
     pub location: Location,
+}
+
+impl AuditTarget {
+    /// Records the names of deployed or uploaded files.
+    pub fn name_files<'a>(&mut self, names: impl IntoIterator<Item = &'a String>) {
+        let names: Vec<&str> = names.into_iter().map(String::as_str).collect();
+        self.related = Some((EntityType::Resource, names.join(", ")));
+    }
 }
 
 /// The process or decision ids to which a permission is limited.
@@ -92,16 +102,6 @@ impl Principal {
     /// The ids to which the caller's `process:read` is limited, whichever permission the operation requires.
     pub fn readable_processes(&self) -> Option<AllowedIds> {
         self.ids_of(Permission::ProcessRead)
-    }
-
-    /// The patterns of the tasks for which the caller has a permission; `None` for all, and empty without the permission.
-    pub fn task_patterns(&self, permission: Permission) -> Option<IdPatterns> {
-        match self.caller() {
-            Some(caller) if caller.allowance.contains(permission) => {
-                caller.allowance.ids(permission).cloned()
-            }
-            _ => self.is_auth_enabled().then(IdPatterns::default),
-        }
     }
 
     fn ids_of(&self, permission: Permission) -> Option<AllowedIds> {

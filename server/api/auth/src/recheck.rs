@@ -9,9 +9,6 @@ use tidemill_identity::{Caller, Identity, Refusal, Requirement};
 
 use crate::Client;
 
-/// Time between two checks. Credentials that were verified before cost one cache lookup.
-const INTERVAL: Duration = Duration::from_secs(1);
-
 /// The credentials with which a long-lived request started.
 #[derive(Clone, Debug)]
 pub struct AuthRecheck {
@@ -23,10 +20,13 @@ pub struct AuthRecheck {
 }
 
 impl AuthRecheck {
+    /// Time between two checks. Credentials that were verified before cost one cache lookup.
+    pub const INTERVAL: Duration = Duration::from_secs(1);
+
     /// Completes when the caller is no longer authorized.
     pub async fn revoked(self) -> Refusal {
         loop {
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(Self::INTERVAL).await;
             match self.check().await {
                 Err(refusal) if !refusal.is_passing() => return refusal,
                 _ => {}

@@ -127,6 +127,7 @@ pub(crate) async fn call_attempt(
     attempt: &mut Attempt,
 ) -> Result<Event, ApiError> {
     let principal = &context.principal;
+    principal.audit(|target| command.describe(target));
     // The rare steps are boxed to keep this future small.
     if let Some(ids) = principal.allowed_ids() {
         Box::pin(authorization::check(&command, context, ids)).await?;

@@ -105,7 +105,7 @@ impl<G: StoreGateway> Store for IdentityStore<G> {
         self.0.topics().level() >= Level::RELEASE_0_3
     }
 
-    fn knows_task_permissions(&self) -> bool {
+    fn knows_narrow_permissions(&self) -> bool {
         self.0.topics().level() >= Level::RELEASE_0_4
     }
 

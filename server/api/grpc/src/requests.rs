@@ -180,6 +180,7 @@ fn creation(
         tags: request.tags,
         business_id: request.business_id.unwrap_or_default(),
         await_result,
+        is_form_submission: false,
     })
 }
 

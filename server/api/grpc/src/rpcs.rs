@@ -22,15 +22,15 @@ fn declarations() -> Vec<Rpc> {
     use EntityType::{Incident, ProcessInstance, Resource, Variable};
     use responses::empty;
     vec![
-        Rpc::streaming(&gateway("ActivateJobs"), ById(ProcessWork), jobs::activate).returns_jobs(),
-        Rpc::streaming(&gateway("StreamActivatedJobs"), ById(ProcessWork), jobs::stream)
+        Rpc::streaming(&gateway("ActivateJobs"), ById(JobWork), jobs::activate).returns_jobs(),
+        Rpc::streaming(&gateway("StreamActivatedJobs"), ById(JobWork), jobs::stream)
             .with_fast_path(jobs::stream_fast).returns_jobs(),
-        command("CompleteJob", ById(ProcessWork), requests::complete_job, empty),
-        command("FailJob", ById(ProcessWork), requests::fail_job, empty),
-        command("ThrowError", ById(ProcessWork), requests::throw_error, empty),
-        command("UpdateJobRetries", ById(ProcessWork), requests::update_job_retries, empty),
-        command("UpdateJobTimeout", ById(ProcessWork), requests::update_job_timeout, empty),
-        command("UpdateJobPriority", ById(ProcessWork), requests::update_job_priority, empty),
+        command("CompleteJob", ById(JobWork), requests::complete_job, empty),
+        command("FailJob", ById(JobWork), requests::fail_job, empty),
+        command("ThrowError", ById(JobWork), requests::throw_error, empty),
+        command("UpdateJobRetries", ById(JobWork), requests::update_job_retries, empty),
+        command("UpdateJobTimeout", ById(JobWork), requests::update_job_timeout, empty),
+        command("UpdateJobPriority", ById(JobWork), requests::update_job_priority, empty),
 
         command("CreateProcessInstance", ById(ProcessStart), requests::create, responses::created),
         Rpc::unary(&gateway("CreateProcessInstanceWithResult"), ById(ProcessStart), create_with_result).long_lived(),

@@ -80,6 +80,7 @@ pub(crate) trait Describe {
 impl<T> Describe for State<T> {}
 impl<T> Describe for Path<T> {}
 impl Describe for Uri {}
+impl Describe for crate::QueryParams {}
 impl Describe for Caller {}
 impl Describe for Context {}
 impl Describe for KeyOf {}

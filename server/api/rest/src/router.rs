@@ -130,7 +130,7 @@ fn describe(operation: &Operation, summary: Option<&str>) -> Value {
         "method": method.as_str(), "path": path, "summary": summary,
         "isPublic": *requirement == Requirement::Public,
         "permission": requirement.permission().map(|permission| permission.root().name()),
-        "taskPermission": requirement.permission().filter(|it| it.is_for_tasks()).map(|it| it.name()),
+        "narrowPermission": requirement.permission().filter(|it| it.parent().is_some()).map(|it| it.name()),
         "allowsLimitedRoles": matches!(requirement, Requirement::ById(_)),
         "isAudited": audit.is_some(), "isLongLived": is_long_lived, "isDryRun": is_dry_run,
     })
@@ -140,7 +140,8 @@ async fn not_found(method: Method, uri: Uri) -> Response {
     if v2::is_api_path(uri.path()) {
         return v2::no_route(&method, &uri).into_response();
     }
-    admin::not_found().into_response()
+    v2::retired_route(&method, &uri)
+        .map_or_else(|| admin::not_found().into_response(), Problem::into_response)
 }
 
 async fn wrong_method(method: Method) -> Problem {

@@ -24,7 +24,7 @@ const FILES_PER_JOB: u64 = 32;
 const PERMISSIONS: [Permission; 6] = [
     Permission::ProcessRead,
     Permission::ProcessStart,
-    Permission::ProcessWork,
+    Permission::JobWork,
     Permission::DocumentRead,
     Permission::DocumentCreate,
     Permission::TopicRead,

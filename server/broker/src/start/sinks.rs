@@ -1,5 +1,7 @@
 //! Starts the sinks that follow the log of each partition (the history, the log archiver and the exporters), and the audit log.
 
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -57,6 +59,16 @@ pub(super) fn history_mode(config: &Config, directory: &DataDirectory) -> Result
     })
 }
 
+/// Closes a directory to other users. Release 0.3 left it readable.
+fn restrict(path: &Path) {
+    if let Ok(mode) = path.metadata().map(|metadata| metadata.permissions().mode())
+        && mode & 0o007 != 0
+        && let Err(error) = std::fs::set_permissions(path, PermissionsExt::from_mode(mode & !0o007))
+    {
+        tracing::warn!("cannot close {} to other users: {error}", path.display());
+    }
+}
+
 impl Following {
     /// Starts sinks for partitions that are added later. The tasks turn the log archiver on and off, and update the
     /// metrics of processes.
@@ -71,6 +83,9 @@ impl Following {
     ) -> Result<(Self, Vec<Task>), Fatal> {
         let (wanted, held_count) = (&config.history, peers.view.map().held_count());
         let choice = history_mode(config, directory)?;
+        for name in [HISTORY, AUDIT] {
+            restrict(&config.data_dir.join(name));
+        }
         let is_doubtful = |mask: &&String| mask.contains(['.', '?', '[', '^', '$', '|', ';', ' ', '"', '\'']);
         for mask in wanted.masks.masked.iter().chain(&wanted.masks.left_out).filter(is_doubtful) {
             tracing::warn!(

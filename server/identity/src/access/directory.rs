@@ -152,12 +152,12 @@ impl Directory {
     }
 
     /// Whether it has roles or permissions that release 0.3 does not know.
-    pub(crate) fn uses_task_permissions(&self) -> bool {
+    pub(crate) fn uses_narrow_permissions(&self) -> bool {
         let Document { users, groups, claims, .. } = &self.file;
         let lists = users.values().map(|it| &it.roles).chain(groups.values().map(|it| &it.roles));
         let has_clerks = lists.chain(claims.iter().map(|it| &it.roles)).flatten().any(|role| role == CLERK);
         (has_clerks && !self.roles.contains_key(CLERK))
-            || self.roles.values().any(|role| role.permissions().iter().any(crate::Permission::is_for_tasks))
+            || self.roles.values().any(|role| role.permissions().iter().any(|it| it.parent().is_some()))
     }
 
     /// The roles that the file defines.

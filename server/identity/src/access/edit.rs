@@ -1,5 +1,6 @@
 //! Changes of the users file. The new one takes the old one's place at once and whole, with what people wrote into it.
 
+use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
@@ -11,6 +12,7 @@ use super::directory::{check_external_name, check_plain_name};
 use super::entry::{Entry, List};
 use super::{AccessError, Directory, Document, id_of_rule, text_of};
 use crate::limits::{ACCESS_FILE_BYTES_MAX, IDENTITY_TEXT_CHARS_MAX};
+use crate::replication::revocation;
 use crate::role::{built_in, is_reserved};
 use crate::tenants::DEFAULT_TENANT;
 use crate::{HashedPassword, PasswordProof};
@@ -364,14 +366,25 @@ impl AccessFile {
     }
 
     /// Writes an empty list of tenants where the changes have removed the last list.
-    fn prevent_default_tenant(&mut self) -> Result<(), AccessError> {
-        let (users, rules) = self.validate()?.file().without_former_tenants(&self.before);
-        for name in users {
-            self.list(Entry::User(&name), List::Tenants, false)?;
+    pub(crate) fn prevent_default_tenant(&mut self) -> Result<(), AccessError> {
+        let edited = self.validate()?;
+        let (edited, completed) = (edited.file(), revocation::completed(&self.before, edited.file()));
+        for (name, _) in
+            completed.users.iter().filter(|(name, user)| user.tenants != edited.users[*name].tenants)
+        {
+            self.list(Entry::User(name), List::Tenants, false)?;
         }
-        for at in rules {
-            let rule = self.rules()?.get_mut(at).expect("the rule was parsed from this document");
-            rule.insert(List::Tenants.name(), value(Array::new()));
+        let mut lists = BTreeMap::<_, Vec<_>>::new();
+        completed
+            .claims
+            .iter()
+            .rev()
+            .for_each(|rule| lists.entry(rule.id()).or_default().push(&rule.tenants));
+        for (at, rule) in edited.claims.iter().enumerate() {
+            if lists.get_mut(&rule.id()).and_then(Vec::pop) != Some(&rule.tenants) {
+                let rule = self.rules()?.get_mut(at).expect("the rule was parsed from this document");
+                rule.insert(List::Tenants.name(), value(Array::new()));
+            }
         }
         Ok(())
     }

@@ -215,30 +215,6 @@ pub(crate) fn text_of(path: &Path) -> Result<String, AccessError> {
 }
 
 impl Document {
-    /// Whether a user or a rule has a list of tenants, itself or through a group. Without one, it has the default tenant.
-    pub(crate) fn has_tenant_list(&self, own: &Option<Vec<String>>, groups: &[String]) -> bool {
-        own.is_some()
-            || groups.iter().any(|group| self.groups.get(group).is_some_and(|it| it.tenants.is_some()))
-    }
-
-    /// The users and the rules that had a list of tenants in `before`, and have none here. They need an empty list, or the
-    /// change would give them the default tenant. Rules are identified by their position.
-    pub(crate) fn without_former_tenants(&self, before: &Self) -> (Vec<String>, Vec<usize>) {
-        let has_list = |all: &Self, name: &str| {
-            all.users.get(name).map(|it| all.has_tenant_list(&it.tenants, &it.groups))
-        };
-        let users = self
-            .users
-            .keys()
-            .filter(|name| (has_list(before, name), has_list(self, name)) == (Some(true), Some(false)));
-        let listed = before.claims.iter().filter(|rule| before.has_tenant_list(&rule.tenants, &rule.groups));
-        let listed: BTreeSet<_> = listed.map(ClaimRule::id).collect();
-        let has_lost = |rule: &ClaimRule| {
-            listed.contains(&rule.id()) && !self.has_tenant_list(&rule.tenants, &rule.groups)
-        };
-        (users.cloned().collect(), (0..self.claims.len()).filter(|at| has_lost(&self.claims[*at])).collect())
-    }
-
     pub(crate) fn parse(path: &Path, text: &str) -> Result<Self, AccessError> {
         toml::from_str(text).map_err(|error| {
             let before = &text[..error.span().map_or(0, |span| span.start)];

@@ -64,6 +64,8 @@ impl Entry {
         let mut location = change.location.clone();
         let of_path = parameters.first().filter(|_| batch.is_none());
         let entity_key = match (of_path, key) {
+            // A path can spell a key as `+7` or `007`, which a search for the key must still find.
+            (Some(text), 1..) if text.parse() == Ok(key) => key.to_string(),
             (Some(key), _) => key.clone(),
             (None, 0) => name.unwrap_or_default().to_owned(),
             (None, key) => key.to_string(),
@@ -74,7 +76,8 @@ impl Entry {
             location.process_instance_key =
                 named.filter(|_| is_instance).and_then(|key| key.parse().ok()).unwrap_or(0);
         }
-        let related = member.zip(parameters.get(1)).map(|(kind, id)| (kind, cut(id, AUDIT_NAME_CHARS_MAX)));
+        let related = member.zip(parameters.get(1)).or(change.related.map(|(kind, id)| (*kind, id)));
+        let related = related.map(|(kind, id)| (kind, cut(id, AUDIT_NAME_CHARS_MAX)));
         let request = name.map_or_else(|| request.to_owned(), |name| format!("{request} {name}"));
         let is_client = caller.kind == CallerKind::TokenClient;
         Self {
@@ -134,7 +137,19 @@ pub(super) mod tests {
     pub fn change<'a>(caller: &'a Caller, location: &'a Location, request: &'a str) -> Change<'a> {
         let (permission, kind) = (Some(crate::Permission::ProcessChange), None);
         let (path, name, tenant) = ("", None, "acme");
-        Change { caller, permission, kind, path, request, name, key: 0, tenant, location, outcome: "done" }
+        Change {
+            caller,
+            permission,
+            kind,
+            path,
+            request,
+            name,
+            related: None,
+            key: 0,
+            tenant,
+            location,
+            outcome: "done",
+        }
     }
 
     #[test]

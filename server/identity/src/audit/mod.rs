@@ -54,6 +54,8 @@ pub struct Change<'a> {
     pub request: &'a str,
     /// The name of what was made, where it has no key.
     pub name: Option<&'a str>,
+    /// A related entity that the path does not name.
+    pub related: Option<&'a (EntityType, String)>,
     /// The key of what was changed or made; 0 for none.
     pub key: i64,
     /// Whose it is; empty for what belongs to no tenant.

@@ -12,7 +12,7 @@
 mod executor;
 mod local_copy;
 mod merge;
-mod revocation;
+pub(crate) mod revocation;
 mod rows;
 mod simulated;
 mod sources;
@@ -30,7 +30,7 @@ use crate::access::Directory;
 use crate::{AccessError, AccessFile};
 pub(crate) use executor::Executor;
 pub(crate) use local_copy::LocalCopy;
-use rows::{Entries, Rows, Snapshot, document_of, entries_of};
+use rows::{Entries, Rows, Snapshot, document_of};
 pub use simulated::SimulatedReplication;
 pub(crate) use sources::Sources;
 pub use store::{Page, Store, StoreError, StoreFuture, StoredSession, Write};
@@ -96,13 +96,15 @@ fn edited_rows(
 ) -> Result<Rows, AccessError> {
     let mut draft = AccessFile::in_memory(&document_of(&before).map_err(AccessError::Invalid)?);
     edit(&mut draft)?;
-    let mut rows = before.clone();
-    rows.values_mut().for_each(|row| row.current = None);
-    for (name, fields) in entries_of(draft.validate()?.file()) {
-        rows.entry(name).or_default().current = Some(fields);
+    Ok(revocation::with_entries(&before, draft.validate()?.file()))
+}
+
+/// Refuses a directory that release 0.3 could not read while a rollback is possible.
+fn check_upgrade(store: &dyn Store, directory: impl FnOnce() -> Option<Directory>) -> Result<(), StoreError> {
+    match !store.knows_narrow_permissions() && directory().is_some_and(|it| it.uses_narrow_permissions()) {
+        true => Err(StoreError::Rejected(UPGRADE_UNFINISHED.to_owned())),
+        false => Ok(()),
     }
-    revocation::prevent_default_tenant(&before, &mut rows);
-    Ok(rows)
 }
 
 impl Replicator {
@@ -268,10 +270,9 @@ impl Replicator {
         (writes, result): (Vec<Write>, Snapshot),
         merged_file: Option<Arc<Entries>>,
     ) -> Result<(), StoreError> {
-        let directory = || result.parse().and_then(|rows| Directory::of(document_of(&rows)?));
-        if !self.store.knows_task_permissions() && directory().is_ok_and(|it| it.uses_task_permissions()) {
-            return Err(StoreError::Rejected(UPGRADE_UNFINISHED.to_owned()));
-        }
+        check_upgrade(&*self.store, || {
+            result.parse().and_then(|rows| Directory::of(document_of(&rows)?)).ok()
+        })?;
         for write in writes {
             self.store.write(write).await?;
         }
@@ -313,14 +314,6 @@ impl Replicator {
         if inputs.import_at_ns.is_some() {
             return Err(AccessError::Busy("the users file is being edited"));
         }
-        let (knows_task_permissions, unchecked) = (self.store.knows_task_permissions(), edit);
-        let edit: Edit = Arc::new(move |file| {
-            unchecked(file)?;
-            match knows_task_permissions || !file.validate()?.uses_task_permissions() {
-                true => Ok(()),
-                false => Err(AccessError::Refused(UPGRADE_UNFINISHED.to_owned())),
-            }
-        });
         if is_standalone && self.try_change_file(edit.clone()).await? {
             return Ok(());
         }
@@ -334,10 +327,15 @@ impl Replicator {
     /// Makes the change in the users file if that is writable and complete, so that it stays complete for the commands and
     /// scripts that read it. Returns false otherwise.
     async fn try_change_file(&self, edit: Edit) -> Result<bool, AccessError> {
+        let store = self.store.clone();
+        let edit = move |file: &mut AccessFile| {
+            edit(file)?;
+            Ok(check_upgrade(&*store, || file.validate().ok())?)
+        };
         let change = move |sources: &Sources| {
             let is_mirrored =
                 sources.users_file().is_some_and(Path::exists) && sources.inputs().is_mirrored();
-            is_mirrored.then(|| sources.edit_file(&*edit))
+            is_mirrored.then(|| sources.edit_file(&edit))
         };
         match self.blocking(change).await {
             None | Some(Err(AccessError::File { .. })) => Ok(false),

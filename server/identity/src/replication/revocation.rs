@@ -5,7 +5,8 @@
 
 use serde_json::Value;
 
-use super::rows::{Fields, ROLES, Row, Rows};
+use super::rows::{Fields, ROLES, Row, Rows, document_of, entries_of};
+use crate::access::Document;
 use crate::role::CLERK;
 
 /// The number of earlier versions that are remembered for one rule.
@@ -57,6 +58,23 @@ pub(super) fn prevent_default_tenant(before: &Rows, after: &mut Rows) {
     for row in after.values_mut() {
         row.former.retain(|former| row.current.as_ref().is_none_or(|entry| selector(entry) != *former));
     }
+}
+
+/// Returns the rows that have exactly the entries of `edited` in effect, completed by [`prevent_default_tenant`].
+pub(super) fn with_entries(before: &Rows, edited: &Document) -> Rows {
+    let mut rows = before.clone();
+    rows.values_mut().for_each(|row| row.current = None);
+    for (name, fields) in entries_of(edited) {
+        rows.entry(name).or_default().current = Some(fields);
+    }
+    prevent_default_tenant(before, &mut rows);
+    rows
+}
+
+/// Completes the change of a users file. Rules that have the same ID keep their order.
+pub(crate) fn completed(before: &Document, edited: &Document) -> Document {
+    document_of(&with_entries(&with_entries(&Rows::new(), before), edited))
+        .expect("the rows come from documents")
 }
 
 /// Unassigns a deleted custom role `clerk`, whose members would otherwise get the built-in one.

@@ -67,7 +67,7 @@ pub trait Store: Send + Sync {
     fn is_enabled(&self) -> bool;
 
     /// False while brokers of release 0.3 may read the directory.
-    fn knows_task_permissions(&self) -> bool {
+    fn knows_narrow_permissions(&self) -> bool {
         true
     }
 

@@ -42,6 +42,7 @@ pub mod runtime_instructions;
 pub mod scopes;
 pub mod signals;
 pub mod start_events;
+pub mod submissions;
 pub mod subscriptions;
 pub mod suspension;
 pub mod task_listener_jobs;

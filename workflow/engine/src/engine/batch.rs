@@ -148,8 +148,11 @@ impl Engine {
             CommandResult::Done => {}
             CommandResult::Preempted => unreachable!("the entry is abandoned"),
             CommandResult::Overflow => {
-                let reason =
-                    "Expected to process the command, but what follows from it exceeds the size of a batch";
+                let reason = &format!(
+                    "Expected to process the command, but what follows from it exceeds the size of a batch, in bytes or in \
+                     records. A batch has at most {} records, and each variable needs one",
+                    crate::limits::RECORDS_IN_BATCH_MAX
+                );
                 self.reject_current(
                     log,
                     effects,

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use tidemill_core::level::Level;
 use tidemill_record::value::{ProcessInstanceCreationValue, Value};
-use tidemill_record::{ListBuffer, ProcessInstanceCreationIntent, RejectionType, ValueType};
+use tidemill_record::{Document, ListBuffer, ProcessInstanceCreationIntent, RejectionType, ValueType};
 
 use super::{decode, start_instructions};
 use crate::awaiting_clients::AwaitingClient;
+use crate::behavior::submissions::Submission;
 use crate::behavior::variables;
 use crate::behavior::variables::Owner;
 use crate::behavior::{business_ids, deletions, runtime_instructions, transitions};
@@ -15,6 +16,9 @@ use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
 use crate::instance::{Caller, Instance};
 use crate::state::LabelsRow;
+
+/// A property of the none start event: the variable that receives the name of the user who creates the instance.
+const STARTED_BY_VARIABLE: &str = "io.tidemill:startedByVariable";
 
 /// Processes CREATE. The client gets the answer immediately.
 pub fn create(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
@@ -55,6 +59,19 @@ fn create_instance(
     let value: ProcessInstanceCreationValue<'_> = decode(context, body)?;
     let definition = find_definition(context, &value, body)?;
     check(context, &definition, &value, body)?;
+    let starter_variable = starter_variable(&definition);
+    if value.is_form_submission {
+        let form_key = start_form(context, &definition, body)?;
+        Submission { variables: value.variables, form_key, scope_key: None, replaced: starter_variable }
+            .check(context, body)?;
+    }
+    // The client cannot forge this variable, because it is replaced.
+    let starter = Some(value.started_by).filter(|name| !name.is_empty());
+    let extended = starter_variable.map(|name| value.variables.with_text(name, starter));
+    let value = ProcessInstanceCreationValue {
+        variables: extended.as_deref().map_or(value.variables, Document),
+        ..value
+    };
     business_ids::check_unique(context, &definition.process.id, value.business_id, body)?;
     let process_instance_key = context.next_key();
     if !value.business_id.is_empty() {
@@ -86,6 +103,7 @@ fn create_instance(
         process_instance_key,
         // The gateway may learn before this broker that an upgrade is finished. That must not fail the request.
         traceparent: if context.level >= Level::RELEASE_0_3 { value.traceparent } else { "" },
+        started_by: if context.level >= Level::RELEASE_0_4 { value.started_by } else { "" },
         ..value
     };
     let key = context.next_key();
@@ -100,6 +118,33 @@ fn create_instance(
     let written = context.log.versioned_event(version, key, value_type, intent, &created);
     context.apply(written);
     Ok((process_instance_key, written))
+}
+
+fn starter_variable(definition: &Definition) -> Option<&str> {
+    let properties = &definition.element(definition.process.root().start_event?).properties;
+    let (_, name) = properties.iter().rfind(|(property, _)| &**property == STARTED_BY_VARIABLE)?;
+    Some(&**name).filter(|name| !name.is_empty())
+}
+
+/// The key of the start form. Earlier versions of a process are rejected, because they may lack a later approval.
+fn start_form(
+    context: &mut Context<'_, '_, '_>,
+    definition: &Definition,
+    body: &[u8],
+) -> Result<i64, Rejected> {
+    let id = &definition.process.id;
+    let start = definition.process.root().start_event.map(|start| definition.element(start));
+    let form_id = start.and_then(|start| start.user_task.as_ref()?.form_id.as_ref());
+    let form_key = form_id.and_then(|id| context.state.latest_form(id.source())).map(|form| form.form_key);
+    let is_latest =
+        context.state.latest_process(id).is_some_and(|it| it.process_definition_key == definition.key);
+    let obstacle = match form_key {
+        _ if !is_latest => "a newer version has been deployed",
+        Some(key @ 0..) => return Ok(key),
+        _ => "its start event links to no deployed form",
+    };
+    let reason = format!("Expected to start process '{id}' with its form, but {obstacle}");
+    Err(context.reject(RejectionType::InvalidState, &reason, body).expect_err("a rejection was written"))
 }
 
 /// Finds the definition by key, by id and version, or the latest version by id.

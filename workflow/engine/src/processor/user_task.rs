@@ -1,8 +1,8 @@
 //! Common code of user task commands.
 
-use tidemill_record::task_pattern::TaskPattern;
+use tidemill_record::task_pattern::is_permitted;
 use tidemill_record::value::UserTaskValue;
-use tidemill_record::{Intent, List, RejectionType, UserTaskIntent, ValueType};
+use tidemill_record::{Intent, RejectionType, UserTaskIntent, ValueType};
 
 use crate::behavior::task_listeners::{self, Listeners};
 use crate::behavior::user_tasks;
@@ -19,6 +19,7 @@ pub fn with_task<'e, 'b, 'm>(
 ) -> Outcome {
     let key = context.header.key;
     let is_claim = context.header.intent == UserTaskIntent::Claim.into();
+    // The partition decides this, because the assignee and the candidates can change while the command is on its way.
     let found = context
         .state
         .user_task(key)
@@ -41,18 +42,6 @@ pub fn with_task<'e, 'b, 'm>(
         context.definition(row.process_definition_key).expect("the definition of an instance exists");
     let instance = Instance::from_row(&definition, element_instance_key, &row);
     user_tasks::with_task(context, key, |context, task| act(context, &instance, task))
-}
-
-/// The partition decides this, because the assignee and the candidates can change while the command is on its way.
-fn is_permitted(task: &UserTaskValue<'_>, command: &UserTaskValue<'_>, is_claim: bool) -> bool {
-    let is_covered =
-        |patterns: List<'_, &str>| patterns.iter().any(|it| TaskPattern::parse(it).covers(task, command));
-    let is_own_or_free = |assignee: &str| assignee.is_empty() || assignee == command.caller;
-    // CLAIM never replaces another assignee, and has its own rejection for that.
-    let affects_only_caller = is_own_or_free(command.assignee) && (is_claim || is_own_or_free(task.assignee));
-    (command.permitted.is_empty() && command.claimable.is_empty())
-        || is_covered(command.permitted)
-        || (affects_only_caller && is_covered(command.claimable))
 }
 
 /// Rejects the command if the user task of an element instance waits for listeners.

@@ -1,10 +1,12 @@
 //! USER_TASK COMPLETE: completes the user task and its element instance.
 
 use tidemill_record::task_headers::{self, COMPLETED_BY_VARIABLE};
+use tidemill_record::task_pattern::may_overwrite_variables;
 use tidemill_record::value::UserTaskValue;
 use tidemill_record::{Document, UserTaskIntent as Intent};
 
 use super::{decode, user_task};
+use crate::behavior::submissions::Submission;
 use crate::behavior::user_tasks;
 use crate::context::{Context, Outcome};
 
@@ -15,6 +17,15 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         let caller = Some(value.caller).filter(|caller| !caller.is_empty());
         let name =
             task_headers::text(task.custom_headers, COMPLETED_BY_VARIABLE).filter(|name| !name.is_empty());
+        if !may_overwrite_variables(task, &value) {
+            let submission = Submission {
+                variables: value.variables,
+                form_key: task.form_key,
+                scope_key: Some(instance.key),
+                replaced: name,
+            };
+            submission.check(context, body)?;
+        }
         let extended = name.map(|name| value.variables.with_text(name, caller));
         let variables = extended.as_deref().map_or(value.variables, Document);
         let completed = UserTaskValue {

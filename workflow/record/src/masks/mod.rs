@@ -2,7 +2,7 @@
 
 mod records;
 
-pub use records::apply;
+pub use records::{apply, document, replace_member};
 
 /// How much of a variable is shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

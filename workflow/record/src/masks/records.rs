@@ -28,16 +28,26 @@ pub fn apply(masks: &Masks, value_type: ValueType, json: &str) -> serde_json::Re
         Shown::Whole => Ok(Some(json.to_owned())),
         Shown::LeftOut => Ok(None),
         // The value of a variable record is a string that contains JSON.
-        Shown::Masked => {
-            let masked = replace(&variable, "value", &serde_json::to_string(MASKED_VALUE)?)?;
-            replace(&record, "value", &masked).map(Some)
-        }
+        Shown::Masked => replace_member(json, "value", |variable| {
+            replace_member(variable, "value", |_| serde_json::to_string(MASKED_VALUE))
+        })
+        .map(Some),
     }
 }
 
-fn replace(object: &Object<'_>, name: &str, json: &str) -> serde_json::Result<String> {
-    let mut object = object.clone();
-    object.insert(name.to_owned(), serde_json::from_str(json)?);
+/// Replaces a member of a JSON object, if it exists. The others stay raw, so that numbers keep their digits.
+///
+/// # Errors
+/// The text is not an object, or `replace` fails.
+pub fn replace_member(
+    json: &str,
+    name: &str,
+    replace: impl FnOnce(&str) -> serde_json::Result<String>,
+) -> serde_json::Result<String> {
+    let object: Object<'_> = serde_json::from_str(json)?;
+    let Some(member) = object.get(name) else { return Ok(json.to_owned()) };
+    let (replaced, mut object) = (replace(member.get())?, object);
+    object.insert(name.to_owned(), serde_json::from_str(&replaced)?);
     serde_json::to_string(&object)
 }
 
@@ -64,7 +74,11 @@ fn walk(masks: &Masks, json: &str) -> serde_json::Result<String> {
     serde_json::to_string(&fields)
 }
 
-fn document(masks: &Masks, json: &str) -> serde_json::Result<String> {
+/// Hides the masked variables in a JSON object of variables.
+///
+/// # Errors
+/// The text is not an object.
+pub fn document(masks: &Masks, json: &str) -> serde_json::Result<String> {
     let (mut variables, masked): (Object<'_>, &RawValue) =
         (serde_json::from_str(json)?, serde_json::from_str(MASKED_VALUE)?);
     variables.retain(|name, value| {

@@ -155,6 +155,10 @@ record_value! {
         newest traceparent: &'a str = "", "traceparent";
         /// The elements after which the process instance is terminated.
         newest runtime_instructions: List<'a, RuntimeInstruction<'a>> = List::EMPTY, "runtimeInstructions";
+        /// The authenticated sender of the command.
+        since_0_4 started_by: &'a str = "", "startedBy";
+        /// Whether the variables come from the start form, to which they are then limited.
+        since_0_4 is_form_submission: bool = false, "formSubmission";
     }
 }
 

@@ -29,6 +29,7 @@ pub use process_instances::*;
 pub use resources::*;
 pub use user_tasks::*;
 
+use tidemill_auth::AuditTarget;
 use tidemill_core::limits::NAME_BYTES_MAX;
 use tidemill_record::limits::BUSINESS_ID_CHARS_MAX;
 use tidemill_record::value::Value;
@@ -60,6 +61,9 @@ pub trait Command: std::fmt::Debug + Send + Sync + 'static {
     fn subject(&self) -> Option<Subject<'_>> {
         None
     }
+
+    /// Adds details to the request's audit entry.
+    fn describe(&self, _target: &mut AuditTarget) {}
 
     /// The key of the resource that the request deletes, if it deletes one.
     fn deleted_resource(&self) -> Option<i64> {
@@ -117,6 +121,8 @@ pub struct Scratch {
     pub(crate) tenant: String,
     /// The trace context for a new instance.
     pub(crate) trace: Option<TraceContext>,
+    /// The name of the authenticated caller, for a new instance.
+    pub(crate) caller: String,
 }
 
 impl Scratch {
@@ -134,6 +140,7 @@ impl Scratch {
         }
         self.tenant.clear();
         self.trace = None;
+        self.caller.clear();
         self.process_ids.clear();
         (self.from_key, self.from_priority) = (i64::MIN, 0);
         for list in [&mut self.list, &mut self.other_list] {

@@ -45,6 +45,8 @@ pub struct CreateProcessInstance {
     pub business_id: String,
     /// If set, the response is the instance's result and comes when it has ended.
     pub await_result: Option<AwaitResult>,
+    /// Whether the partition limits the variables to the start form.
+    pub is_form_submission: bool,
 }
 
 impl Command for CreateProcessInstance {
@@ -82,6 +84,8 @@ impl Command for CreateProcessInstance {
             tags: tags.as_list(),
             business_id: &self.business_id,
             traceparent: &traceparent,
+            started_by: &scratch.caller,
+            is_form_submission: self.is_form_submission,
             ..Default::default()
         };
         put_value(&value, &mut scratch.value);

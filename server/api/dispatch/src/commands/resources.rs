@@ -1,5 +1,6 @@
 //! Commands for deployed resources: deploying and deleting them, and evaluating decisions.
 
+use tidemill_auth::AuditTarget;
 use tidemill_record::value::{
     DecisionEvaluationValue, DeploymentResource, DeploymentValue, HistoryDeletionValue, ResourceDeletionValue,
 };
@@ -35,6 +36,10 @@ impl Command for DeployResource {
         Ok(Header::without_key(ValueType::Deployment, DeploymentIntent::Create, Route::Deployment))
     }
 
+    fn describe(&self, target: &mut AuditTarget) {
+        target.name_files(self.resources.iter().map(|(name, _)| name));
+    }
+
     fn tenants(&self) -> Tenants<'_> {
         Tenants::One(&self.tenant_id)
     }
@@ -54,6 +59,7 @@ impl Command for DeleteResource {
             return DeleteHistory {
                 key: resource_key,
                 kind: HistoryDeletionType::Resource,
+                process_id: String::new(),
                 operation_reference,
             }
             .encode(scratch);
@@ -83,6 +89,8 @@ impl Command for DeleteResource {
 pub struct DeleteHistory {
     pub key: i64,
     pub kind: HistoryDeletionType,
+    /// The process of an instance according to the history, because the partition no longer knows it.
+    pub process_id: String,
     pub operation_reference: Option<u64>,
 }
 
@@ -102,6 +110,14 @@ impl Command for DeleteHistory {
 
     fn topic_key(&self) -> i64 {
         self.key
+    }
+
+    fn subject(&self) -> Option<Subject<'_>> {
+        Subject::definition(&self.process_id, 0)
+    }
+
+    fn describe(&self, target: &mut AuditTarget) {
+        target.location.process_definition_id.clone_from(&self.process_id);
     }
 }
 

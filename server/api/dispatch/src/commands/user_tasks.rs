@@ -1,8 +1,9 @@
 //! Commands for user tasks.
 
-use tidemill_auth::Principal;
+use tidemill_auth::{AuditTarget, Principal};
 use tidemill_core::level::Level;
-use tidemill_identity::{IdPatterns, Permission};
+use tidemill_identity::audit::EntityType;
+use tidemill_identity::{Caller, IdPatterns, Permission};
 use tidemill_record::task_pattern::{Relation, TaskPattern};
 use tidemill_record::value::UserTaskValue;
 use tidemill_record::{Document, ListBuffer, UserTaskIntent as Intent, ValueType};
@@ -77,37 +78,52 @@ pub struct TaskCaller {
 }
 
 impl TaskCaller {
-    /// The route must have required the permission for this step.
+    /// The sender of a step. The route must have required the permission for it.
     pub fn new(principal: &Principal, step: &UserTaskStep) -> Self {
-        let Some(caller) = principal.caller() else { return Self::default() };
-        let patterns = |permission| principal.task_patterns(permission);
-        let (permitted, claimable) = match step {
-            UserTaskStep::Complete(_) => (patterns(Permission::TaskComplete), Some(IdPatterns::default())),
-            UserTaskStep::Update(_) => (patterns(Permission::TaskUpdate), Some(IdPatterns::default())),
-            UserTaskStep::Assign(_) | UserTaskStep::Claim(_) => {
-                (patterns(Permission::TaskUpdate), patterns(Permission::TaskClaim))
-            }
+        let permission = match step {
+            UserTaskStep::Complete(_) => Permission::TaskComplete,
+            UserTaskStep::Update(_) => Permission::TaskUpdate,
+            UserTaskStep::Assign(_) | UserTaskStep::Claim(_) => Permission::TaskClaim,
+        };
+        let sender = Self::with_permission(principal.caller(), permission).expect("the route requires it");
+        // Release 0.3 ignores these fields. Unless the gateway's check of the process suffices, the command is refused.
+        let UserTaskValue { permitted, claimable, .. } = sender.command();
+        let is_omitted = crate::topics::agreed_level() < Level::RELEASE_0_4
+            && permitted.iter().all(|it| TaskPattern::parse(it).relation.is_none())
+            && claimable.iter().all(|it| permitted.iter().any(|other| other == it));
+        if is_omitted { Self::default() } else { sender }
+    }
+
+    /// A caller with the patterns of one task permission; `None` if it has that permission for no task.
+    pub fn with_permission(caller: Option<&Caller>, permission: Permission) -> Option<Self> {
+        let Some(caller) = caller else { return Some(Self::default()) };
+        let (permitted, claimable) = match permission {
+            _ if !caller.allowance.contains(permission) => return None,
+            Permission::TaskClaim => (caller.patterns(Permission::TaskUpdate), caller.patterns(permission)),
+            _ => (caller.patterns(permission), Some(IdPatterns::default())),
         };
         let mut sender = Self { name: caller.name.clone(), ..Self::default() };
-        let mut is_process_enough = true;
         if let Some(permitted) = permitted {
             let claimable = claimable.unwrap_or_else(|| IdPatterns::from(["*".to_owned()]));
             assert!(!permitted.is_empty() || !claimable.is_empty(), "empty lists would permit every task");
-            let relations =
-                || permitted.iter().chain(claimable.iter()).filter_map(|it| TaskPattern::parse(it).relation);
-            if relations().any(|relation| relation == Relation::CandidateGroups) {
+            let mut patterns = permitted.iter().chain(claimable.iter());
+            if patterns.any(|it| TaskPattern::parse(it).relation == Some(Relation::CandidateGroups)) {
                 sender.groups.extend(caller.groups.iter().map(String::as_str));
             }
             sender.permitted.extend(permitted.iter().map(String::as_str));
             sender.claimable.extend(claimable.iter().map(String::as_str));
-            is_process_enough =
-                relations().next().is_none() && claimable.iter().all(|it| permitted.contains(it));
         }
-        // Release 0.3 ignores these fields. Unless the gateway's check of the process suffices, the command is refused.
-        if is_process_enough && crate::topics::agreed_level() < Level::RELEASE_0_4 {
-            Self::default()
-        } else {
-            sender
+        Some(sender)
+    }
+
+    /// A command with only the fields that describe its sender.
+    pub fn command(&self) -> UserTaskValue<'_> {
+        UserTaskValue {
+            caller: &self.name,
+            caller_groups: self.groups.as_list(),
+            permitted: self.permitted.as_list(),
+            claimable: self.claimable.as_list(),
+            ..UserTaskValue::default()
         }
     }
 }
@@ -124,15 +140,7 @@ pub struct ChangeUserTask {
 impl Command for ChangeUserTask {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
         let key = self.key;
-        let value = UserTaskValue {
-            user_task_key: key,
-            action: &self.action,
-            caller: &self.caller.name,
-            caller_groups: self.caller.groups.as_list(),
-            permitted: self.caller.permitted.as_list(),
-            claimable: self.caller.claimable.as_list(),
-            ..UserTaskValue::default()
-        };
+        let value = UserTaskValue { user_task_key: key, action: &self.action, ..self.caller.command() };
         let (intent, lane) = match &self.step {
             UserTaskStep::Complete(variables) => {
                 read_document(variables, &mut scratch.document)?;
@@ -154,6 +162,20 @@ impl Command for ChangeUserTask {
             }
         };
         Ok(Header::for_key(ValueType::UserTask, intent, key, lane))
+    }
+
+    /// The history of a task shows these details.
+    fn describe(&self, target: &mut AuditTarget) {
+        match &self.step {
+            UserTaskStep::Assign(name) | UserTaskStep::Claim(name) => {
+                target.related = (!name.is_empty()).then(|| (EntityType::User, name.clone()));
+            }
+            UserTaskStep::Update(changes) => {
+                let names: Vec<&str> = changes.names().map(|name| name.trim_end_matches("List")).collect();
+                target.name = (!names.is_empty()).then(|| names.join(" "));
+            }
+            UserTaskStep::Complete(_) => {}
+        }
     }
 
     fn subject(&self) -> Option<Subject<'_>> {

@@ -41,6 +41,10 @@ impl PendingRequests {
         // Instrumented clients send a trace context with every request, so an unfinished upgrade must not refuse it.
         self.scratch.trace =
             context.options.trace.filter(|_| self.config.topics.level() >= Level::RELEASE_0_3);
+        if let Some(caller) = context.principal.caller().filter(|_| self.agreed_level() >= Level::RELEASE_0_4)
+        {
+            self.scratch.caller.push_str(&caller.name);
+        }
         let mut header = command.encode(&mut self.scratch)?;
         if let Route::BusinessId(hash) = header.route
             && self

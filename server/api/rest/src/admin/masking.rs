@@ -1,17 +1,12 @@
 //! Applies the history's masks to responses that come from the log or from the engine's state.
 
-use std::collections::BTreeMap;
-
 use serde::Deserialize;
 use serde_json::Result;
-use serde_json::value::{RawValue, to_raw_value};
+use serde_json::value::RawValue;
 use tidemill_record::ValueType;
-use tidemill_record::masks::{self, MASKED_VALUE, Masks, Shown};
+use tidemill_record::masks::{self, MASKED_VALUE, Masks, Shown, replace_member};
 
 use crate::visibility::HIDDEN_NAME;
-
-/// Values stay raw JSON, so that numbers keep their digits and deep nesting is no error.
-type Object = BTreeMap<String, Box<RawValue>>;
 
 /// A variable that is left out keeps its record, because readers continue after the last position that they have received.
 fn record(masks: &Masks, json: &str) -> Result<String> {
@@ -30,14 +25,6 @@ fn record(masks: &Masks, json: &str) -> Result<String> {
         let variable = replace_member(variable, "name", |_| serde_json::to_string(HIDDEN_NAME))?;
         replace_member(&variable, "value", |_| serde_json::to_string(MASKED_VALUE))
     })
-}
-
-fn replace_member(json: &str, name: &str, replace: impl FnOnce(&str) -> Result<String>) -> Result<String> {
-    let mut object: Object = serde_json::from_str(json)?;
-    if let Some(member) = object.get_mut(name) {
-        *member = RawValue::from_string(replace(member.get())?)?;
-    }
-    serde_json::to_string(&object)
 }
 
 fn replace_items(json: &str, list: &str, replace: impl Fn(&str) -> Result<String>) -> Result<String> {
@@ -75,12 +62,4 @@ pub(super) fn instance(masks: &Masks, json: String) -> Result<String> {
         Shown::Whole => Ok(item.to_owned()),
         Shown::Masked | Shown::LeftOut => replace_member(item, "value", |_| Ok(MASKED_VALUE.to_owned())),
     })
-}
-
-/// The variables of a scope, by name.
-pub(crate) fn variables(masks: &Masks, variables: &mut Object) {
-    variables.retain(|name, _| masks.of(name) != Shown::LeftOut);
-    for (_, value) in variables.iter_mut().filter(|(name, _)| masks.of(name) == Shown::Masked) {
-        *value = to_raw_value(HIDDEN_NAME).expect("a string is JSON");
-    }
 }

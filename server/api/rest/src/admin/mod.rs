@@ -1,7 +1,7 @@
 //! Routes for operators, monitors and tests, outside Camunda's API. The broker adds its own, such as `/cluster`.
 
 mod called_instances;
-pub(crate) mod masking;
+mod masking;
 pub(crate) mod probes;
 pub(crate) mod purge;
 pub(crate) mod records;

@@ -17,17 +17,19 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::State;
 use axum::middleware::Next;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use http::Request;
 use http::header::{AUTHORIZATION, COOKIE, HeaderMap, HeaderValue, ORIGIN};
 use serde::{Deserialize, Serialize};
-use tidemill_auth::Client;
+use tidemill_auth::{AuthRecheck, Client};
 use tidemill_core::time::Clock;
 use tidemill_identity::oidc::Tokens;
 use tidemill_identity::{Identity, PasswordProof, Refusal};
 
 use super::session_store::{LockedSession, Logout, SessionStore};
 use super::ticket::Ticket;
+use crate::middleware::MatchedRoute;
+use crate::problem::Problem;
 
 const HOUR_MS: i64 = 3_600_000;
 /// The absolute session lifetime: one working day.
@@ -211,20 +213,34 @@ impl Sessions {
     }
 }
 
-/// Adds the session's `Authorization` header to requests that have none.
+/// Adds the session's `Authorization` header to requests that have none. A long-lived request ends with its session.
 pub(crate) async fn resume_session(
     State(sessions): State<Arc<Sessions>>,
     mut request: Request<Body>,
     next: Next,
 ) -> Response {
+    let mut watched = None;
     if request.headers().contains_key(COOKIE) && !request.headers().contains_key(AUTHORIZATION) {
         let client = request.extensions().get::<Client>().cloned().expect("each connection has its client");
         if let Some(login) = sessions.login_of(request.headers(), &client).await {
             request.headers_mut().insert(AUTHORIZATION, login);
+            let route = request.extensions().get::<Arc<MatchedRoute>>();
+            watched =
+                route.filter(|it| it.operation.is_long_lived).and_then(|_| Ticket::of(request.headers()));
         }
     }
-    request.extensions_mut().insert(sessions);
-    next.run(request).await
+    request.extensions_mut().insert(sessions.clone());
+    let Some(ticket) = watched else { return next.run(request).await };
+    let ended = async {
+        while sessions.store.lock(&ticket).await.is_some_and(|session| session.get().is_some()) {
+            tokio::time::sleep(AuthRecheck::INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        response = next.run(request) => response,
+        () = ended => Problem::new(401, "Unauthorized", "the session has ended").into_response(),
+    }
 }
 
 #[cfg(test)]

@@ -14,13 +14,12 @@ use tidemill_dispatch::variables::read_document;
 use tidemill_dispatch::{RequestContext, query, query_key, thread_local, topics};
 use tidemill_feel::{Environment, Evaluator, MessagePackMap, Property, Zone, budget};
 use tidemill_record::frame::QueryFrame;
-use tidemill_record::masks::Masks;
+use tidemill_record::masks::{self, Masks};
 use tidemill_record::{ListBuffer, json_to_message_pack, message_pack_to_json};
 use utoipa::ToSchema;
 
 use super::raw;
 use crate::Routes;
-use crate::admin::masking;
 use crate::extract::Context;
 use crate::fields::Variables;
 use crate::json_body::Body;
@@ -116,9 +115,9 @@ async fn merge_scope(principal: &Principal, masks: &Masks, scope_key: i64, given
         return Err(Problem::new(404, "NOT_FOUND", detail));
     }
     let read = |text: &str| serde_json::from_str::<BTreeMap<String, Box<RawValue>>>(text);
-    let mut all = read(&reply.json)
+    let mut all = masks::document(masks, &reply.json)
+        .and_then(|json| read(&json))
         .map_err(|error| Problem::internal(format!("Failed to parse the variables of the scope: {error}")))?;
-    masking::variables(masks, &mut all);
     if !given.is_empty() {
         let given =
             read(given).map_err(|error| Problem::bad_request(format!("Failed to read request: {error}")))?;

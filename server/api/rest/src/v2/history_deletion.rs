@@ -11,7 +11,7 @@ use tidemill_search::{Request, Response, Scope, SearchError};
 
 use super::Done;
 use super::process_instances::Reference;
-use super::search::{history, searched_partitions};
+use super::search::{history, history_scope, searched_partitions};
 use crate::Routes;
 use crate::blocking::Work;
 use crate::extract::Context;
@@ -23,7 +23,7 @@ use crate::state::{AppState, RestState};
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Process instance";
-    routes.add("POST /v2/process-instances/{processInstanceKey}/deletion", Full(ProcessChange), process_instance,
+    routes.add("POST /v2/process-instances/{processInstanceKey}/deletion", ById(ProcessChange), process_instance,
         "Delete a finished process instance from the history").audit(AuditKind::new(EntityType::ProcessInstance, Delete));
     routes.tag = "Decision instance";
     routes.add("POST /v2/decision-instances/{decisionEvaluationKey}/deletion", Full(ProcessChange), decision_instance,
@@ -37,8 +37,7 @@ async fn process_instance(
     Optional(request): Optional<Reference>,
 ) -> ApiResult<Done> {
     let kind = HistoryDeletionType::ProcessInstance;
-    delete(DeleteHistory { key, kind, operation_reference: request.operation_reference }, &state, &context)
-        .await
+    delete((key, kind), request, &state, &context).await
 }
 
 async fn decision_instance(
@@ -48,20 +47,25 @@ async fn decision_instance(
     Optional(request): Optional<Reference>,
 ) -> ApiResult<Done> {
     let kind = HistoryDeletionType::DecisionInstance;
-    delete(DeleteHistory { key, kind, operation_reference: request.operation_reference }, &state, &context)
-        .await
+    delete((key, kind), request, &state, &context).await
 }
 
 /// Only the history knows whether the key exists.
-async fn delete(deletion: DeleteHistory, state: &RestState, context: &RequestContext) -> ApiResult<Done> {
-    let (key, history) = (deletion.key, history(state)?);
-    let (entity, field) = match deletion.kind {
+async fn delete(
+    (key, kind): (i64, HistoryDeletionType),
+    request: Reference,
+    state: &RestState,
+    context: &RequestContext,
+) -> ApiResult<Done> {
+    let (operation_reference, history) = (request.operation_reference, history(state)?);
+    let (entity, field) = match kind {
         HistoryDeletionType::DecisionInstance => (&DECISION_INSTANCES, "decisionEvaluationKey"),
         _ => (&PROCESS_INSTANCES, "processInstanceKey"),
     };
     let body = json!({"filter": {field: key}, "page": {"limit": 1}}).to_string();
     let request = Request::parse("POST", &format!("{}/search", entity.name), "", body.as_bytes())?;
-    let scope = Scope { partitions: searched_partitions(context, &[key])?, ..Scope::default() };
+    let scope =
+        Scope { partitions: searched_partitions(context, &[key])?, ..history_scope(context, &request)? };
     let is_exported = scope.partitions.iter().any(|partition| history.is_exported(partition.get()));
     let Response::Page(found) =
         state.helpers.run(Work::Search, move || history.search(&request, &scope)).await??
@@ -77,6 +81,9 @@ async fn delete(deletion: DeleteHistory, state: &RestState, context: &RequestCon
     {
         return Err(SearchError::not_found(entity, key).into());
     }
-    call(deletion, context).await?;
+    let item =
+        found.items.first().and_then(|item| serde_json::from_str::<serde_json::Value>(item.get()).ok());
+    let process_id = item.unwrap_or_default()["processDefinitionId"].as_str().unwrap_or_default().to_owned();
+    call(DeleteHistory { key, kind, process_id, operation_reference }, context).await?;
     Ok(Done)
 }

@@ -29,12 +29,12 @@ use crate::validation::Checks;
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Job";
-    routes.add("POST /v2/jobs/activation", ById(ProcessWork), activate, "Activate jobs, with long polling").long_lived();
-    routes.add("POST /v2/jobs/{jobKey}/completion", ById(ProcessWork), complete, "Complete a job");
-    routes.add("POST /v2/jobs/{jobKey}/failure", ById(ProcessWork), fail,
+    routes.add("POST /v2/jobs/activation", ById(JobWork), activate, "Activate jobs, with long polling").long_lived();
+    routes.add("POST /v2/jobs/{jobKey}/completion", ById(JobWork), complete, "Complete a job");
+    routes.add("POST /v2/jobs/{jobKey}/failure", ById(JobWork), fail,
         "Fail a job, which raises an incident if no retries are left");
-    routes.add("POST /v2/jobs/{jobKey}/error", ById(ProcessWork), throw_error, "Throw a BPMN error");
-    routes.add("PATCH /v2/jobs/{jobKey}", ById(ProcessWork), update, "Update the retries, timeout or priority of a job");
+    routes.add("POST /v2/jobs/{jobKey}/error", ById(JobWork), throw_error, "Throw a BPMN error");
+    routes.add("PATCH /v2/jobs/{jobKey}", ById(JobWork), update, "Update the retries, timeout or priority of a job");
 }
 
 /// Above this size, no further partition's jobs are added. Clients fail beyond 5 MB.

@@ -22,8 +22,11 @@ mod process_instances;
 mod resources;
 mod search;
 mod secrets;
+mod start_forms;
 mod system;
+mod task_actions;
 mod task_content;
+mod task_history;
 mod user_tasks;
 mod version_tags;
 mod wait_state_search;
@@ -35,7 +38,7 @@ use serde_json::value::RawValue;
 use crate::Routes;
 use crate::openapi::{Describe, Description};
 use crate::problem::{ApiResult, Problem};
-pub(crate) use not_implemented::no_route;
+pub(crate) use not_implemented::{no_route, retired_route};
 
 pub(crate) fn routes(routes: &mut Routes) {
     ad_hoc::routes(routes);
@@ -59,6 +62,7 @@ pub(crate) fn routes(routes: &mut Routes) {
     process_instances::routes(routes);
     search::routes(routes);
     secrets::routes(routes);
+    start_forms::routes(routes);
     system::routes(routes);
     user_tasks::routes(routes);
     wait_state_search::routes(routes);

@@ -55,3 +55,18 @@ pub(crate) fn no_route(method: &Method, uri: &Uri) -> Problem {
     }
     problem
 }
+
+/// The response to a request for the `/v1` API of Operate or Tasklist. It names the replacement.
+pub(crate) fn retired_route(method: &Method, uri: &Uri) -> Option<Problem> {
+    let successor = match uri.path().strip_prefix("/v1/")?.split('/').next()? {
+        "tasks" => "user-tasks",
+        "flownode-instances" => "element-instances",
+        "drd" => "decision-requirements",
+        same @ ("process-definitions" | "process-instances" | "incidents" | "variables" | "forms") => same,
+        same @ ("decision-definitions" | "decision-instances") => same,
+        _ => return None,
+    };
+    let mut problem = Problem::not_offered(&format!("{method} {}", uri.path()));
+    problem.detail += &format!(". Use /v2/{successor} instead of the /v1 APIs of Operate and Tasklist.");
+    Some(problem)
+}

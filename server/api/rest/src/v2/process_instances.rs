@@ -113,8 +113,8 @@ words! {
 /// The instance that was created.
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct CreationResponse {
-    process_definition_id: String,
+pub(super) struct CreationResponse {
+    pub(super) process_definition_id: String,
     process_definition_version: i32,
     tenant_id: String,
     #[schema(value_type = Object)]
@@ -158,8 +158,17 @@ async fn create(
             request_timeout: request.request_timeout.unwrap_or_default(),
             fetch_variables: request.fetch_variables.unwrap_or_default(),
         }),
+        is_form_submission: false,
     };
-    let event = call(command, &context).await?;
+    send_creation(command, &context).await
+}
+
+pub(super) async fn send_creation(
+    command: CreateProcessInstance,
+    context: &RequestContext,
+) -> ApiResult<Json<CreationResponse>> {
+    let awaits_result = command.await_result.is_some();
+    let event = call(command, context).await?;
     macro_rules! response {
         ($value:ident, $variables:expr) => {
             CreationResponse {

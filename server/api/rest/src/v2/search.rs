@@ -62,6 +62,19 @@ impl From<Page> for Found {
     }
 }
 
+impl From<search::Response> for Found {
+    fn from(response: search::Response) -> Self {
+        match response {
+            search::Response::Page(page) => page.into(),
+            search::Response::Json(json) => Self::json(&json),
+            search::Response::Xml(text) => {
+                Self(([(CONTENT_TYPE, "text/xml; charset=utf-8")], text).into_response())
+            }
+            search::Response::Empty => Self(Done.into_response()),
+        }
+    }
+}
+
 impl IntoResponse for Found {
     fn into_response(self) -> Response {
         self.0
@@ -118,6 +131,16 @@ pub(super) fn history_scope(context: &RequestContext, request: &Request) -> ApiR
     })
 }
 
+/// Searches the history within the limits of the caller's permission for the route.
+pub(super) async fn look_up(
+    state: &RestState,
+    context: &RequestContext,
+    request: Request,
+) -> ApiResult<search::Response> {
+    let (searcher, scope) = (history(state)?, history_scope(context, &request)?);
+    Ok(state.helpers.run(Work::Search, move || searcher.search(&request, &scope)).await??)
+}
+
 async fn serve(
     endpoint: &'static Endpoint,
     State(state): AppState,
@@ -143,13 +166,5 @@ async fn serve(
             tenants: visibility::tenants(principal),
         },
     };
-    let respond = |response| match response {
-        search::Response::Page(page) => page.into(),
-        search::Response::Json(json) => Found::json(&json),
-        search::Response::Xml(text) => {
-            Found(([(CONTENT_TYPE, "text/xml; charset=utf-8")], text).into_response())
-        }
-        search::Response::Empty => Found(Done.into_response()),
-    };
-    Ok(state.helpers.run(Work::Search, move || searcher.search(&request, &scope).map(respond)).await??)
+    Ok(state.helpers.run(Work::Search, move || searcher.search(&request, &scope).map(Found::from)).await??)
 }

@@ -7,23 +7,47 @@ use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tidemill_dispatch::error::unreadable;
-use tidemill_dispatch::{RequestContext, query_key};
+use tidemill_dispatch::{RequestContext, query_key, topics};
+use tidemill_identity::Permission;
+use tidemill_identity::audit::Location;
 use tidemill_search::{Request, Response};
 
-use super::search::{history, history_scope};
-use crate::blocking::Work;
+use super::search::look_up;
 use crate::extract::Context;
-use crate::key::KeyOf;
+use crate::key::{Key, KeyOf};
 use crate::problem::{ApiResult, Problem};
 use crate::state::{AppState, RestState};
 
-/// The number of variables that are searched for a reference to a document.
-const REFERRING_VARIABLES_MAX: usize = 100;
+/// The number of variables that are read at a time in the search for a reference to a document.
+const REFERRING_VARIABLES_PER_PAGE: usize = 100;
+/// The number of these pages after which the search fails.
+const REFERRING_PAGE_COUNT_MAX: usize = 100;
 
-/// Runs a lookup with the caller's limits, so a task that it may not read is not found.
-async fn look_up(state: &RestState, context: &RequestContext, request: Request) -> ApiResult<Response> {
-    let (searcher, scope) = (history(state)?, history_scope(context, &request)?);
-    Ok(state.helpers.run(Work::Search, move || searcher.search(&request, &scope)).await??)
+/// A user task as the history has it.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Task {
+    pub(super) state: String,
+    pub(super) assignee: Option<String>,
+    pub(super) candidate_groups: Vec<String>,
+    pub(super) candidate_users: Vec<String>,
+    pub(super) process_definition_id: String,
+    pub(super) tenant_id: String,
+    pub(super) creation_date: Option<String>,
+    pub(super) completion_date: Option<String>,
+    pub(super) custom_headers: Value,
+    process_instance_key: Key,
+    element_instance_key: Key,
+}
+
+impl Task {
+    /// Fails with 404 unless the caller may read the task.
+    pub(super) async fn find(state: &RestState, context: &RequestContext, key: i64) -> ApiResult<Self> {
+        match look_up(state, context, Request::parse("GET", &format!("user-tasks/{key}"), "", b"")?).await? {
+            Response::Json(task) => Ok(serde_json::from_str(task.get()).map_err(unreadable)?),
+            _ => Err(unreadable("it is not a task").into()),
+        }
+    }
 }
 
 /// The engine's state of an instance.
@@ -49,10 +73,13 @@ struct Variable {
 }
 
 /// The variables that exist in the scopes of a task, including those that the history leaves out.
-#[derive(Serialize, utoipa::ToSchema)]
+#[derive(Default, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct VariableNames {
     /// `None` if the task has ended, or its instance is too large to be listed.
     names: Option<BTreeSet<String>>,
+    /// The scopes, innermost first; `None` if the task has ended or is not among the listed elements.
+    scope_keys: Option<Vec<Key>>,
 }
 
 pub(super) async fn variable_names(
@@ -60,34 +87,46 @@ pub(super) async fn variable_names(
     KeyOf(key): KeyOf,
     Context(context): Context,
 ) -> ApiResult<Json<VariableNames>> {
-    let request = Request::parse("GET", &format!("user-tasks/{key}"), "", b"")?;
-    let Response::Json(task) = look_up(&state, &context, request).await? else {
-        return Err(unreadable("it is not a task").into());
+    let (instance, element) = match Task::find(&state, &context, key).await {
+        Ok(task) => (task.process_instance_key.0, task.element_instance_key.0),
+        Err(problem) if problem.status == 404 => {
+            let job = readable_job(&context, key).await?.ok_or(problem)?;
+            (job.process_instance_key, job.element_instance_key)
+        }
+        Err(problem) => return Err(problem),
     };
-    let task: Value = serde_json::from_str(task.get()).map_err(unreadable)?;
-    let [instance, element] = ["processInstanceKey", "elementInstanceKey"]
-        .map(|name| task[name].as_str().and_then(|key| key.parse().ok()).unwrap_or(0));
     let instance: Option<Instance> = query_key(&context.principal, "instance", instance).await?.parse()?;
-    Ok(Json(VariableNames { names: instance.and_then(|instance| visible_names(instance, element)) }))
+    Ok(Json(instance.map(|instance| visible_names(instance, element)).unwrap_or_default()))
 }
 
-fn visible_names(instance: Instance, element: i64) -> Option<BTreeSet<String>> {
+/// The location of a job-based task, for a caller who may read its process.
+async fn readable_job(context: &RequestContext, key: i64) -> ApiResult<Option<Location>> {
+    let principal = &context.principal;
+    let is_reader =
+        principal.caller().is_none_or(|caller| caller.allowance.contains(Permission::ProcessRead));
+    if !is_reader || topics::of_key(principal, key).is_none() {
+        return Ok(None);
+    }
+    let location: Option<Location> = query_key(principal, "place", key).await?.parse()?;
+    let is_readable = |id: &str| principal.readable_processes().is_none_or(|ids| ids.contains(id));
+    Ok(location.filter(|it| it.job_key == key && is_readable(&it.process_definition_id)))
+}
+
+fn visible_names(instance: Instance, element: i64) -> VariableNames {
     let parents: HashMap<i64, i64> =
         instance.elements.iter().map(|it| (it.element_instance_key, it.flow_scope_key)).collect();
-    if !parents.contains_key(&element) || instance.incomplete.iter().any(|list| list == "variables") {
-        return None;
+    let outwards = std::iter::successors(Some(element), |key| parents.get(key).copied());
+    let scopes: Vec<Key> =
+        outwards.take(parents.len()).filter(|key| parents.contains_key(key)).map(Key).collect();
+    if scopes.is_empty() {
+        return VariableNames::default();
     }
-    let scopes: Vec<i64> = std::iter::successors(Some(element), |key| parents.get(key).copied())
-        .take(parents.len() + 1)
-        .collect();
-    Some(
-        instance
-            .variables
-            .into_iter()
-            .filter(|it| scopes.contains(&it.scope_key))
-            .map(|it| it.name)
-            .collect(),
-    )
+    let is_complete = !instance.incomplete.iter().any(|list| list == "variables");
+    let visible = instance.variables.into_iter().filter(|it| scopes.contains(&Key(it.scope_key)));
+    VariableNames {
+        names: is_complete.then(|| visible.map(|it| it.name).collect()),
+        scope_keys: Some(scopes),
+    }
 }
 
 /// The content hash of a document to which a variable of the task refers. A clerk can write variables, so a reference without
@@ -98,19 +137,32 @@ pub(super) async fn referenced_hash(
     task: i64,
     id: &str,
 ) -> ApiResult<String> {
-    let body = json!({"filter": {"value": {"$like": "*camunda.document.type*"}}, "page": {"limit": REFERRING_VARIABLES_MAX}});
+    let mut body = json!({"filter": {"value": {"$like": "*camunda.document.type*"}}, "page": {"limit": REFERRING_VARIABLES_PER_PAGE}});
     let path = format!("user-tasks/{task}/effective-variables/search");
-    let request = Request::parse("POST", &path, "truncateValues=false", body.to_string().as_bytes())?;
-    let Response::Page(page) = look_up(state, context, request).await? else {
-        return Err(unreadable("it is not a page").into());
-    };
-    let hash = page.items.iter().find_map(|item| {
-        let variable: Value = serde_json::from_str(item.get()).ok()?;
-        hash_in(&serde_json::from_str(variable["value"].as_str()?).ok()?, id)
-    });
-    hash.ok_or_else(|| {
-        Problem::new(404, "NOT_FOUND", format!("No variable of the task refers to the document '{id:.100}'"))
-    })
+    for _ in 0..REFERRING_PAGE_COUNT_MAX {
+        let request = Request::parse("POST", &path, "truncateValues=false", body.to_string().as_bytes())?;
+        let Response::Page(page) = look_up(state, context, request).await? else {
+            return Err(unreadable("it is not a page").into());
+        };
+        let hash = page.items.iter().find_map(|item| {
+            let variable: Value = serde_json::from_str(item.get()).ok()?;
+            hash_in(&serde_json::from_str(variable["value"].as_str()?).ok()?, id)
+        });
+        if hash.is_some() || (page.items.len() < REFERRING_VARIABLES_PER_PAGE && !page.page.is_truncated) {
+            return hash.ok_or_else(|| {
+                Problem::new(
+                    404,
+                    "NOT_FOUND",
+                    format!("No variable of the task refers to the document '{id:.100}'"),
+                )
+            });
+        }
+        body["page"]["after"] = json!(page.page.end_cursor);
+    }
+    let count = REFERRING_PAGE_COUNT_MAX * REFERRING_VARIABLES_PER_PAGE;
+    Err(Problem::invalid(format!(
+        "At most {count} variables with references to documents are searched, and the task has more"
+    )))
 }
 
 fn hash_in(value: &Value, id: &str) -> Option<String> {

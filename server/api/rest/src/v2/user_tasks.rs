@@ -11,7 +11,7 @@ use tidemill_dispatch::commands::{ChangeUserTask, TaskCaller, UserTaskChanges, U
 use tidemill_dispatch::{RequestContext, call};
 use utoipa::ToSchema;
 
-use super::Done;
+use super::{Done, task_actions, task_content, task_history};
 use crate::Routes;
 use crate::extract::Context;
 use crate::fields::{LenientText, Variables};
@@ -30,7 +30,13 @@ pub(super) fn routes(routes: &mut Routes) {
         .audit(AuditKind::new(EntityType::UserTask, Unassign));
     routes.add("PATCH /v2/user-tasks/{userTaskKey}", ById(TaskUpdate), update, "Update a user task")
         .audit(AuditKind::new(EntityType::UserTask, Update));
-    routes.add_undocumented("GET /query/task-variables/{userTaskKey}", ById(TaskRead), super::task_content::variable_names,
+    routes.add("GET /v2/user-tasks/{userTaskKey}/actions", ById(TaskRead), task_actions::actions,
+        "List the actions that the caller may take on a user task");
+    routes.add("GET /v2/user-tasks/{userTaskKey}/assignees", ById(TaskRead), task_actions::assignees,
+        "List the users who could work on a user task").description().query("search");
+    routes.add("GET /v2/user-tasks/{userTaskKey}/history", ById(TaskRead), task_history::history,
+        "Get the history of a user task");
+    routes.add_undocumented("GET /query/task-variables/{userTaskKey}", ById(TaskRead), task_content::variable_names,
         "List the names of the variables that an open task can see");
     // Clients of Zeebe 8.5 use these paths.
     routes.add_undocumented("POST /v1/user-tasks/{userTaskKey}/completion", ById(TaskComplete), complete,

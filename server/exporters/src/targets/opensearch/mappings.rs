@@ -297,7 +297,8 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Stored, "variables"),
     ]),
     (ValueType::ProcessInstanceCreation, &[
-        (Keyword, "bpmnProcessId tenantId tags businessId traceparent"),
+        (Keyword, "bpmnProcessId tenantId tags businessId traceparent startedBy"),
+        (Boolean, "formSubmission"),
         (Long, "processDefinitionKey processInstanceKey"),
         (Integer, "version"),
         (Stored, "variables"),

@@ -64,7 +64,7 @@ fn model(all: &Document, [name, group, team]: [&str; 3]) -> (Vec<Vec<String>>, B
 }
 
 fn rights(caller: &Caller) -> (BTreeSet<String>, BTreeSet<String>) {
-    let permissions = caller.allowance.permissions().iter().filter(|it| !it.is_for_tasks());
+    let permissions = caller.allowance.permissions().iter().filter(|it| it.parent().is_none());
     (caller.tenant_ids().unwrap().into_iter().collect(), permissions.map(|it| it.to_string()).collect())
 }
 
@@ -108,6 +108,17 @@ fn removals_never_add_a_right() {
                 0 => edited_rows(rows, &removal).unwrap(),
                 _ => merged(&rows, &entries_of(&plain), &entries_of(edited.file())),
             };
+            // A file remembers no deletions, but its remaining users and rules keep a list.
+            draft.prevent_default_tenant().unwrap();
+            let saved = draft.validate().unwrap();
+            let (users, rules) = (saved.file().users.keys(), saved.file().claims.iter());
+            for token in users.map(|name| [name, "d", "d"]).chain(rules.map(|rule| ["d", "d", &rule.value])) {
+                assert_eq!(
+                    model(saved.file(), token).0.is_empty(),
+                    model(&plain, token).0.is_empty(),
+                    "seed {seed}, {token:?}"
+                );
+            }
             plain = edited.file().clone();
             let directory = Directory::of(document_of(&rows).unwrap()).unwrap();
             for token @ [name, group, team] in tokens() {

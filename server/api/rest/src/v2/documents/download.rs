@@ -25,7 +25,7 @@ use utoipa::openapi::Type;
 
 use super::reference::{BINARY, date};
 use super::upload::Created;
-use super::{Scope, with_documents, with_stored};
+use super::{Scope, with_documents};
 use crate::extract::Context;
 use crate::json_body::Optional;
 use crate::openapi::{Describe, Description, plain};
@@ -130,7 +130,8 @@ impl Describe for Download {
 
 async fn find(state: &RestState, scope: &Scope, id: String) -> ApiResult<Document> {
     let hash = scope.parameter("contentHash");
-    with_stored(state, scope, move |documents, tenant| documents.find(tenant, &id, hash.as_deref())).await
+    let tenant = scope.tenant(None)?;
+    with_documents(state, move |documents| documents.find(&tenant, &id, hash.as_deref())).await
 }
 
 pub(super) async fn get_document(

@@ -112,12 +112,16 @@ impl Scope {
         own.sort_unstable();
         own.dedup();
         let tenant = if let Some(id) = self.parameter("storeId") {
-            own.into_iter().find(|tenant| store_id(tenant) == id).ok_or_else(|| {
-                Problem::invalid(format!(
-                    "The document store '{}' does not exist, or the caller cannot use it",
-                    excerpt(&id)
-                ))
-            })?
+            // Documents outlive their tenant's topic, so the store of any permitted tenant can be named.
+            let named = || {
+                id.strip_prefix("tenant-")
+                    .filter(|it| is_plain(it) && principal.may_act_for(it))
+                    .map(str::to_owned)
+            };
+            own.into_iter()
+                .find(|tenant| store_id(tenant) == id)
+                .or_else(named)
+                .ok_or_else(|| unknown_store(&id))?
         } else if let Some(name) = &self.context.options.topic {
             topics::named(principal, name)?.tenant
         } else if let Some(topic) = instance_key.and_then(|key| topics::of_key(principal, key)) {
@@ -137,34 +141,31 @@ impl Scope {
         });
         Ok(tenant)
     }
+
+    /// The tenant of a new document, which must have a topic.
+    fn upload_tenant(&self, instance_key: Option<i64>) -> ApiResult<String> {
+        let tenant = self.tenant(instance_key)?;
+        let has_topic = topics::all().iter().any(|topic| topic.tenant == tenant);
+        if has_topic { Ok(tenant) } else { Err(unknown_store(&store_id(&tenant))) }
+    }
 }
 
-/// Runs an operation on a stored document. Documents outlive their tenant's last topic, so such a store can still be named.
-async fn with_stored<T: Send + 'static>(
-    state: &RestState,
-    scope: &Scope,
-    operation: impl FnOnce(&Documents, &str) -> Result<T, DocumentError> + Send + 'static,
-) -> ApiResult<T> {
-    let unknown = match scope.tenant(None) {
-        Ok(tenant) => return with_documents(state, move |documents| operation(documents, &tenant)).await,
-        Err(problem) => problem,
-    };
-    let principal = &scope.context.principal;
-    let is_plain = |id: &str| {
-        id.starts_with(|it: char| it != '.')
-            && id.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it))
-    };
-    let named = scope.parameter("storeId").and_then(|id| Some(id.strip_prefix("tenant-")?.to_owned()));
-    let Some(tenant) = named.filter(|id| is_plain(id) && principal.may_act_for(id)) else {
-        return Err(unknown);
-    };
-    principal.audit(|target| target.tenant.clone_from(&tenant));
-    let result = with_documents(state, move |documents| operation(documents, &tenant)).await;
-    result.map_err(|problem| if problem.status == 404 { unknown } else { problem })
+/// Whether a tenant ID from a request is safe as a part of a path.
+fn is_plain(id: &str) -> bool {
+    id.starts_with(|it: char| it != '.')
+        && id.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it))
+}
+
+fn unknown_store(id: &str) -> Problem {
+    Problem::invalid(format!(
+        "The document store '{}' does not exist, or the caller cannot use it",
+        excerpt(id)
+    ))
 }
 
 async fn delete_document(State(state): AppState, Path(id): Path<String>, scope: Scope) -> ApiResult<Done> {
-    with_stored(&state, &scope, move |documents, tenant| documents.delete(tenant, &id)).await.map(|()| Done)
+    let tenant = scope.tenant(None)?;
+    with_documents(&state, move |documents| documents.delete(&tenant, &id)).await.map(|()| Done)
 }
 
 /// One page of the caller's documents. It may be empty although `next` is set.

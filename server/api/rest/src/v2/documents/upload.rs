@@ -104,7 +104,7 @@ fn new_document(
 ) -> ApiResult<NewDocument> {
     let metadata = metadata.resolve(file.content_type, file.file_name)?;
     Ok(NewDocument {
-        tenant: scope.tenant(metadata.process_instance_key)?,
+        tenant: scope.upload_tenant(metadata.process_instance_key)?,
         id,
         metadata,
         content: file.content,
@@ -192,6 +192,7 @@ pub(super) async fn create_document(
     OneFile(file): OneFile,
 ) -> ApiResult<Created<DocumentReference>> {
     let new = new_document(&scope, scope.parameter("documentId"), file)?;
+    scope.context.principal.audit(|target| target.name_files([&new.metadata.file_name]));
     let document = with_documents(&state, move |documents| documents.create(new)).await?;
     scope.context.principal.audit(|target| target.name = Some(document.id.clone()));
     DocumentReference::of(document).map(Created)
@@ -238,6 +239,10 @@ pub(super) async fn create_documents(
 ) -> ApiResult<DocumentBatchResponse> {
     let batch: Vec<NewDocument> =
         files.into_iter().map(|file| new_document(&scope, None, file)).collect::<ApiResult<_>>()?;
+    scope
+        .context
+        .principal
+        .audit(|target| target.name_files(batch.iter().map(|new| &new.metadata.file_name)));
     let outcomes = with_documents(&state, move |documents| {
         // Each attempt on an unreachable store takes until the timeout, so the remaining files are not tried.
         let mut outage: Option<DocumentError> = None;

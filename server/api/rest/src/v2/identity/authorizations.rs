@@ -32,14 +32,16 @@ pub(super) const AUTHORIZATIONS: Entity = Entity::with_fields(&[
 const ALL: &str = "*";
 const PROCESS: &str = "PROCESS_DEFINITION";
 const TASK: &str = "USER_TASK";
+/// The property that narrows `CREATE_PROCESS_INSTANCE` to `form:start`. Generated clients would reject a new permission type.
+const START_FORM: &str = "startForm";
 
 /// What a role may do with one resource.
 struct Authorization {
     role: String,
     resource_type: &'static str,
     resource_id: String,
-    /// Only for tasks.
-    property: Option<Relation>,
+    /// The name of a task's [`Relation`], or [`START_FORM`].
+    property: Option<&'static str>,
     permissions: Vec<Permission>,
 }
 
@@ -64,7 +66,8 @@ fn camunda_names(permission: Permission) -> Option<(&'static str, &'static [&'st
             (PROCESS, &["READ_PROCESS_DEFINITION", "READ_PROCESS_INSTANCE", "READ_USER_TASK"])
         }
         Permission::ProcessDeploy => ("RESOURCE", &["CREATE", "DELETE_PROCESS", "DELETE_DRD", "DELETE_FORM"]),
-        Permission::ProcessStart => (PROCESS, &["CREATE_PROCESS_INSTANCE"]),
+        Permission::JobWork => (PROCESS, &["UPDATE_PROCESS_INSTANCE"]),
+        Permission::ProcessStart | Permission::FormStart => (PROCESS, &["CREATE_PROCESS_INSTANCE"]),
         Permission::ProcessWork => (PROCESS, &["UPDATE_PROCESS_INSTANCE", "UPDATE_USER_TASK"]),
         Permission::ProcessChange => {
             (PROCESS, &["UPDATE_PROCESS_INSTANCE", "MODIFY_PROCESS_INSTANCE", "CANCEL_PROCESS_INSTANCE"])
@@ -102,9 +105,7 @@ fn known() -> impl Iterator<Item = (Permission, &'static str, &'static [&'static
 impl Authorization {
     /// A stable key that depends only on the role and resource.
     fn key(&self) -> String {
-        let parts = [&*self.role, self.resource_type, &*self.resource_id]
-            .into_iter()
-            .chain(self.property.map(Relation::name));
+        let parts = [&*self.role, self.resource_type, &*self.resource_id].into_iter().chain(self.property);
         let text = parts.collect::<Vec<_>>().join("\0");
         let hash = digest(&SHA256, text.as_bytes());
         let first: [u8; 8] = hash.as_ref()[..8].try_into().expect("a hash has more");
@@ -120,20 +121,22 @@ impl Authorization {
         json!({
             "authorizationKey": self.key(), "ownerId": self.role, "ownerType": "ROLE",
             "resourceType": self.resource_type, "resourceId": resource_id,
-            "resourcePropertyName": self.property.map(Relation::name), "permissionTypes": types,
+            "resourcePropertyName": self.property, "permissionTypes": types,
         })
     }
 
     /// Its permissions in the format of the users file.
     fn in_file(&self) -> impl Iterator<Item = String> {
         let id = &self.resource_id;
-        self.permissions.iter().map(move |permission| match self.property {
-            Some(property) => format!("{permission}@{id}[{}]", property.name()),
-            // `task:read@*` is listed with the processes, and `task:read` with the tasks.
-            None if id == ALL && !(permission.is_for_tasks() && self.resource_type == PROCESS) => {
-                permission.to_string()
+        self.permissions.iter().map(move |permission| {
+            match self.property.filter(|_| permission.is_for_tasks()) {
+                Some(property) => format!("{permission}@{id}[{property}]"),
+                // `task:read@*` is listed with the processes, and `task:read` with the tasks.
+                None if id == ALL && !(permission.is_for_tasks() && self.resource_type == PROCESS) => {
+                    permission.to_string()
+                }
+                None => format!("{permission}@{id}"),
             }
-            None => format!("{permission}@{id}"),
         })
     }
 }
@@ -143,7 +146,9 @@ fn of_role(role: &str, allowance: &Allowance) -> Vec<Authorization> {
     for (permission, resource_type, _) in known().filter(|(permission, ..)| allowance.contains(*permission)) {
         let limits = allowance.ids(permission);
         let patterns = limits.map_or_else(|| vec![ALL], |ids| ids.iter().map(|id| &**id).collect());
-        for TaskPattern { process: id, relation: property } in patterns.into_iter().map(TaskPattern::parse) {
+        for TaskPattern { process: id, relation } in patterns.into_iter().map(TaskPattern::parse) {
+            let property =
+                relation.map(Relation::name).or((permission == Permission::FormStart).then_some(START_FORM));
             if permission.is_for_tasks()
                 && (resource_type == TASK) != (limits.is_none() || property.is_some())
             {
@@ -220,11 +225,20 @@ impl TryFrom<AuthorizationRequest> for Authorization {
                 excerpt(&resource_type)
             ));
         };
-        let property =
-            property_name.as_deref().and_then(Relation::from_name).filter(|_| resource_type == TASK);
+        let property = property_name.as_deref().and_then(|name| match (resource_type, name) {
+            (TASK, _) => Relation::from_name(name).map(Relation::name),
+            (PROCESS, START_FORM) => Some(START_FORM),
+            _ => None,
+        });
+        let of_type = || {
+            of_type().filter(|(permission, ..)| {
+                (*permission == Permission::FormStart) == (property == Some(START_FORM))
+            })
+        };
         if property_name.is_some() && property.is_none() {
             return refused(format!(
-                "resourcePropertyName: only {TASK} has properties: assignee, candidateUsers and candidateGroups"
+                "resourcePropertyName: the only properties are assignee, candidateUsers and candidateGroups of {TASK}, \
+                 and {START_FORM} of {PROCESS}"
             ));
         }
         if resource_type == TASK && property.is_none() && resource_id != ALL {
@@ -264,9 +278,9 @@ impl TryFrom<AuthorizationRequest> for Authorization {
             });
         }
         let is_included = |permission: &Permission| {
-            permission.is_for_tasks()
+            permission.parent().is_some()
                 && whole.iter().any(|(other, _, types)| {
-                    !other.is_for_tasks()
+                    other.parent().is_none()
                         && camunda_names(*permission).is_some_and(|(_, own)| types.contains(&own[0]))
                 })
         };
@@ -364,6 +378,9 @@ mod tests {
         );
         assert_eq!(read("PROCESS_DEFINITION", "*", &all[..1]).unwrap(), ["task:read@*"]);
         assert_eq!(read("USER_TASK", "*", &["READ", "CLAIM"]).unwrap(), ["task:read", "task:claim"]);
+        assert_eq!(read("PROCESS_DEFINITION", "a", &["UPDATE_PROCESS_INSTANCE"]).unwrap(), ["job:work@a"]);
+        let change = ["UPDATE_PROCESS_INSTANCE", "MODIFY_PROCESS_INSTANCE", "CANCEL_PROCESS_INSTANCE"];
+        assert_eq!(read("PROCESS_DEFINITION", "a", &change).unwrap(), ["process:change@a"]);
         assert_eq!(read("system", "*", &["READ"]).unwrap(), ["system:read"]);
         for (resource_type, id, types, expected) in [
             ("PROCESS_DEFINITION", "*", &all[1..2], "READ_PROCESS_DEFINITION can only be granted as part of"),

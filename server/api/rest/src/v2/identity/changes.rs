@@ -188,8 +188,13 @@ impl Users {
             && self.identity()?.method() == LoginMethod::Oidc
             && matches!(members.kind.entry(&member), Entry::User(_));
         let list = members.list;
+        // A tenant that was created with its topic enters the directory with its first member.
+        let has_topic = list == List::Tenants
+            && tidemill_dispatch::topics::all().iter().any(|topic| topic.tenant == owner);
         self.change(move |file| {
-            require(file, members.owners, &owner)?;
+            if !has_topic {
+                require(file, members.owners, &owner)?;
+            }
             let entry = members.kind.entry(&member);
             if may_be_new && !file.has(entry)? {
                 file.create(entry)?;
