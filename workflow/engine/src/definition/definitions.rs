@@ -121,11 +121,20 @@ impl Definitions {
 
     /// The process definition with this key, if it is cached. Otherwise the caller may compile it, unless it is large.
     pub fn cached(&self, state: &State, key: i64) -> Option<Arc<Definition>> {
-        if let Some(Compiled::Process(definition)) = self.compiled.peek(key) {
-            return Some(definition.clone());
+        let definition = self.peek(key);
+        if definition.is_none() {
+            self.defer_if_large(key, state.process(key)?.resource);
         }
-        self.defer_if_large(key, state.process(key)?.resource);
-        None
+        definition.cloned()
+    }
+
+    /// Like [`Self::cached`], but never causes a compilation.
+    pub(super) fn peek(&self, key: i64) -> Option<&Arc<Definition>> {
+        if let Some(Compiled::Process(definition)) = self.compiled.peek(key) {
+            Some(definition)
+        } else {
+            None
+        }
     }
 
     fn defer_if_large(&self, key: i64, resource: &[u8]) {

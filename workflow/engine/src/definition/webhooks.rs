@@ -93,7 +93,8 @@ impl Candidate {
             return 0;
         }
         let process = state.process(self.key).expect("the index is up to date");
-        if !contexts.any(|context| may_declare(&process, context)) {
+        // A compiled model is read once, so that later deployments need not search its resource again.
+        if definitions.peek(self.key).is_none() && !contexts.any(|context| may_declare(&process, context)) {
             return 0;
         }
         if let Some(definition) = definitions.cached(state, self.key) {

@@ -90,6 +90,10 @@ fn check_addresses(
     let (state, mut unlimited) = (&*context.state, usize::MAX);
     let mut index = context.definitions.webhooks.borrow_mut();
     for candidate in index.candidates(state, &mut unlimited).expect("the work is not limited") {
+        if candidate.declarations().is_some_and(|all| !all.iter().any(|it| claims.contains_key(&it.context)))
+        {
+            continue;
+        }
         let stays_latest = candidate.is_latest(state) && !deployed.contains(&*candidate.process_id);
         // This partition does not know the instances of the others.
         let may_have_instances =
