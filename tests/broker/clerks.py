@@ -99,6 +99,9 @@ def fields():
     variables = {"approved": True, "amount": 5, "trip": {"hotel": "Ritz", "city": "Rome"}}
     ann.post(f"{task}/completion", {"variables": variables})
     same(broker.wait_for_jobs("pay-fields")[0]["variables"], variables | {"employee": "bob", "approver": "ann"})
+    large, stops = claimed_task(definition), [{"day": day, "cost": 1.0} for day in range(50_000)]
+    broker.call("PUT", f"element-instances/{broker.get(large)['processInstanceKey']}/variables", {"variables": {"trip": {"stops": stops}}})
+    ann.post(f"{large}/completion", {"variables": {"trip": {"hotel": "Ritz", "stops": [stop | {"cost": 1} for stop in stops]}}})
     form = broker.get(other)["formKey"]
     broker.post(f"resources/{form}/deletion", {})
     eventually("the deletion", lambda: "deleted" in ann.post(f"{other}/completion", {"variables": {"paid": True}}, 403)["detail"])

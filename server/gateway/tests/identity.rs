@@ -98,7 +98,7 @@ async fn tenant_assignments_are_additive() {
     let boss = async |request: &str, body: Json| ask(&world, &boss, request, body).await;
     // Only a user who has a role keeps the default tenant.
     assert_eq!(boss("PUT roles/reader/users/ann", Json::Null).await.0, 204);
-    assert_eq!(boss("PUT tenants/acme/users/ann", Json::Null).await.0, 404, "there is no such tenant");
+    assert_eq!(boss("PUT tenants/unknown/users/ann", Json::Null).await.0, 404, "there is no such tenant");
     assert_eq!(boss("POST tenants", json!({"tenantId": "acme", "name": "Acme Ltd."})).await.0, 201);
     for _ in 0..2 {
         assert_eq!(boss("PUT tenants/acme/users/ann", Json::Null).await.0, 204);

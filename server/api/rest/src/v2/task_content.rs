@@ -137,7 +137,8 @@ pub(super) async fn referenced_hash(
     task: i64,
     id: &str,
 ) -> ApiResult<String> {
-    let mut body = json!({"filter": {"value": {"$like": "*camunda.document.type*"}}, "page": {"limit": REFERRING_VARIABLES_PER_PAGE}});
+    let filter = json!({"value": {"$like": "*camunda.document.type*"}});
+    let mut body = json!({"filter": filter, "page": {"limit": REFERRING_VARIABLES_PER_PAGE}});
     let path = format!("user-tasks/{task}/effective-variables/search");
     for _ in 0..REFERRING_PAGE_COUNT_MAX {
         let request = Request::parse("POST", &path, "truncateValues=false", body.to_string().as_bytes())?;
