@@ -322,7 +322,8 @@ const AGE_INDEXES: &str = "
 pub const RUNNING_INSTANCES: &str =
     "main.instance INDEXED BY instance_by_age WHERE definition = ? AND ended = 0";
 /// The SQL after `FROM` for the active instances of a definition's element, without multi-instance bodies.
-pub const ACTIVE_ELEMENTS: &str = "main.element INDEXED BY element_by_age WHERE definition = ? AND element_id = ? AND state = 0 AND element_type <> 19";
+pub const ACTIVE_ELEMENTS: &str = "main.element INDEXED BY element_by_age \
+    WHERE definition = ? AND element_id = ? AND state = 0 AND element_type <> 19";
 
 /// States of instances and elements.
 pub mod state {

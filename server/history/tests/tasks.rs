@@ -100,7 +100,10 @@ fn viewer(name: &str, groups: &[&str], patterns: Vec<String>) -> Visibility {
 }
 
 fn sort(order: &[&str]) -> Json {
-    let field = |it: &&str| json!({"field": it.trim_start_matches('-'), "order": if it.starts_with('-') { "DESC" } else { "ASC" }});
+    let field = |it: &&str| {
+        let direction = if it.starts_with('-') { "DESC" } else { "ASC" };
+        json!({"field": it.trim_start_matches('-'), "order": direction})
+    };
     order.iter().map(field).collect()
 }
 
