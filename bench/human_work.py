@@ -39,6 +39,7 @@ TIMER = """<intermediateCatchEvent id="step"><timerEventDefinition>
 TASK = """<userTask id="step"><extensionElements><zeebe:userTask/><zeebe:priorityDefinition priority="=modulo(number, 101)"/>
   <zeebe:assignmentDefinition candidateGroups='=["all", "region-" + string(region), "team-" + string(modulo(number, 10000))]'/>
   <zeebe:taskSchedule dueDate='=now() + duration("PT1S") * number'/></extensionElements></userTask>"""
+OPEN = {"$in": ["CREATED", "ASSIGNING", "UPDATING", "COMPLETING"]}
 GROUPS = ["team-7", "region-7", "all"]
 ORDERS = {"due": ["dueDate", "-priority", "creationDate"], "priority": ["-priority", "creationDate"], "newest": ["-creationDate"]}
 
@@ -63,12 +64,14 @@ def fill(broker: Broker, step: str, count: int, span_ms: int) -> None:
     eventually("the history", lambda: not any(it["lagRecords"] for it in broker.get("/sinks")["sinks"]), 1800)
 
 
-def measure(name: str, api: Api, path: str, body: object, count: Callable[[Any], int]) -> None:
+def measure(name: str, api: Api, path: str, bodies: list[object], count: Callable[[Any], int]) -> None:
+    """Times the requests one after the other. `count` is applied to the first response."""
     times = []
     for _ in range(REPEATS):
         start = time.monotonic()
-        response = api.request("POST", path, body)
+        responses = [api.request("POST", path, body) for body in bodies]
         times.append((time.monotonic() - start) * 1000)
+    response = next((it for it in responses if it.status != 200), responses[0])
     matches = f"{count(response.body):,}" if response.status == 200 else f"HTTP {response.status}"
     print(f"| {name} | {matches} | {times[0]:.0f} | {statistics.median(times):.0f} | {max(times):.0f} |", flush=True)
 
@@ -79,20 +82,24 @@ def time_reports(broker: Broker) -> None:
     for name, period in periods.items():
         for group in (None, "region"):
             body = {"processDefinitionId": "claim", "timeZone": "Europe/Berlin", "groupBy": group, **period}
-            measure(f"report, {name}, grouped by {group}", broker, ANALYTICS, body, lambda it: it["completed"] + it["running"])
-    measure("overdue instances", broker, "process-instances/search", {"filter": {"isOverdue": True}}, lambda it: it["page"]["totalItems"])
+            measure(f"report, {name}, grouped by {group}", broker, ANALYTICS, [body], lambda it: it["completed"] + it["running"])
+    measure("overdue instances", broker, "process-instances/search", [{"filter": {"isOverdue": True}}], lambda it: it["page"]["totalItems"])
 
 
 def time_lists(broker: Broker) -> None:
     for group in GROUPS:
-        clerk, free = broker.client(group), {"assignee": {"$exists": False}}
+        clerk, free = broker.client(group, keep_alive=True), {"assignee": {"$exists": False}}
         clerk.get("topology")
         offered = [{"assignee": group}, {**free, "candidateUser": group}, {**free, "candidateGroup": {"$in": [group]}}]
         for name, fields in ORDERS.items():
             sort = [{"field": it.lstrip("-"), "order": "DESC" if it.startswith("-") else "ASC"} for it in fields]
-            conditions = {"state": {"$in": ["CREATED", "ASSIGNING", "UPDATING", "COMPLETING"]}, "$or": offered}
-            body = {"filter": conditions, "sort": sort, "page": {"limit": 50}}
-            measure(f"tasks of {group}, by {name}", clerk, "user-tasks/search", body, lambda it: it["page"]["totalItems"])
+            conditions = {"state": OPEN, "$or": offered}
+            # The console lists the tasks without a due date last, and counts each of its four lists.
+            pages = [{**conditions, "dueDate": {"$exists": it}} for it in (True, False)] if name == "due" else [conditions]
+            counts = [conditions, {"state": OPEN, "assignee": group}, {"state": OPEN, **free}, {"state": OPEN}]
+            bodies: list[object] = [{"filter": it, "sort": sort, "page": {"limit": 50}} for it in pages]
+            bodies += [{"filter": it, "page": {"limit": 1}} for it in counts]
+            measure(f"tasks of {group}, by {name}", clerk, "user-tasks/search", bodies, lambda it: it["page"]["totalItems"])
 
 
 def main() -> None:

@@ -28,27 +28,30 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let Arguments { key, connection, .. } = arguments;
     let variables = variables::read(&arguments.variables)?;
     let request = CompleteJobRequest { job_key: *key, variables: variables.clone(), ..Default::default() };
-    match block_on(async { Ok(connection.client().await?.complete_job(request).await) })? {
+    let job_error =
+        |status| CliError::not_done(format!("cannot complete job {key}"))(status).for_key(KIND, *key);
+    let denial = match block_on(async { Ok(connection.client().await?.complete_job(request).await) })? {
         Ok(_) => {
             output::result(json!({"jobKey": key, "userTaskKey": null}), &format!("completed job {key}"));
             return Ok(());
         }
-        Err(status) if status.code() == Code::NotFound => {}
-        Err(status) => {
-            return Err(CliError::not_done(format!("cannot complete job {key}"))(status).for_key(KIND, *key));
-        }
-    }
+        Err(status) if status.code() == Code::NotFound => None,
+        // A clerk may complete user tasks, but no jobs.
+        Err(status) if status.code() == Code::PermissionDenied => Some(status),
+        Err(status) => return Err(job_error(status)),
+    };
     // The variables were validated, and are embedded as text so that their numbers and order are preserved.
     let body = format!("{{\"variables\":{variables}}}");
-    connection.post_text(&format!("/v2/user-tasks/{key}/completion"), body).map_err(
-        |error| match &error {
+    connection.post_text(&format!("/v2/user-tasks/{key}/completion"), body).map_err(|error| {
+        match (&error, denial) {
+            (CliError::Answered { status: 404, .. }, Some(denial)) => job_error(denial),
             // With a topic, the broker's message also explains that the key belongs to another one.
-            CliError::Answered { status: 404, text } if !text.contains("topic") => {
+            (CliError::Answered { status: 404, text }, None) if !text.contains("topic") => {
                 CliError::unknown_key(KIND, *key)
             }
             _ => CliError::not_done_over_http(format!("cannot complete {key}"))(error),
-        },
-    )?;
+        }
+    })?;
     output::result(json!({"jobKey": null, "userTaskKey": key}), &format!("completed user task {key}"));
     Ok(())
 }

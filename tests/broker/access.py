@@ -33,6 +33,28 @@ def topic_tenant():
     same([tenant["tenantId"] for tenant in user.get("authentication/me")["tenants"]], ["first"])
 
 
+@suite.check("permissions are added and removed concurrently, and an invalid change does nothing")
+def permissions():
+    broker.post("roles", {"roleId": "edited", "name": "Edited"})
+    user, path = add_user("editee", "edited"), "/roles/edited/permissions"
+    added = [f"process:read@p{number}" for number in range(8)] + ["topic:read"]
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda it: broker.client("root").call("PATCH", path, {"add": [it, it]}), added))
+    user.get("/topics")
+    broker.call("PATCH", path, {"remove": ["topic:read"]})
+    user.get("/topics", status=403)
+    for change, status, text in (
+        ({"add": ["topic:read", "process:fly"]}, 400, "process:fly"),
+        ({"add": ["topic:read"], "remove": ["process:read"]}, 404, "does not have"),
+        ({"add": ["topic:read"] * 1001}, 400, "at most 1000"),
+    ):
+        contains(broker.call("PATCH", path, change, status=status)["detail"], text)
+    contains(broker.call("PATCH", "/roles/reader/permissions", {"add": ["system:change"]}, status=400)["detail"], "built-in")
+    same(sorted(next(it for it in broker.get("/roles")["roles"] if it["name"] == "edited")["permissions"]), added[:-1])
+    same(user.get("/console/session")["limitedPermissions"], ["process:read", "task:read"])
+    user.call("PATCH", path, {"add": ["system:change"]}, status=403)
+
+
 @suite.check("the metrics of a tenant do not name the sinks of others")
 def sink_names():
     add_tenant("exported")

@@ -117,16 +117,21 @@ class Reader:
         return self
 
     def __exit__(self, failure: object, *_: object) -> None:
+        if failure:
+            for process in self.foreground[-5:] + self.background:
+                print(f"$ {process.command}\n{process.output()[-6000:]}")
+        self.stop()
+        self.temporary.cleanup()
+
+    def stop(self) -> None:
+        """Ends the programs in all terminals."""
         for process in reversed(self.foreground + self.background):
             if process.popen.poll() is None:
                 with contextlib.suppress(ProcessLookupError):
                     os.killpg(process.popen.pid, signal.SIGKILL)
                 process.popen.wait()
-        if failure:
-            for process in self.foreground[-5:] + self.background:
-                print(f"$ {process.command}\n{process.output()[-6000:]}")
+        self.foreground, self.background = self.foreground + self.background, []
         eventually("the broker's exit", lambda: not any(map(is_listening, api.DEFAULT_ADDRESSES)))
-        self.temporary.cleanup()
 
     def follow(self, markdown: str) -> None:
         blocks = BLOCK.findall(markdown)
@@ -150,7 +155,10 @@ class Reader:
         if BROKER.match(command):
             self.start(command)
             eventually("the broker's start", self.is_broker_listening)
-            self.run(f"{shlex.quote(str(TIDEMILL.resolve()))} status --wait {TIMEOUT_SECONDS}")
+            if "--auth" in command:
+                eventually("the broker's readiness", lambda: api.broker.request("GET", "/health/ready").status == 200)
+            else:
+                self.run(f"{shlex.quote(str(TIDEMILL.resolve()))} status --wait {TIMEOUT_SECONDS}")
         elif WORKER.match(command):
             self.start(command)
         elif not SKIPPED.match(command):

@@ -17,7 +17,7 @@ import sys
 from pathlib import Path
 
 from tests.examples import api, dependencies, diagrams, scenario
-from tests.examples.reader import Reader, section
+from tests.examples.reader import KEY, Reader, section
 from tests.harness import ROOT, TARGET, Skipped, Suite, expect
 
 IN_NAMESPACE = "EXAMPLES_IN_NAMESPACE"
@@ -116,7 +116,8 @@ def check_agent() -> None:
 def check_tutorial() -> None:
     require("python")
     with Reader(binary_on_path=False, own_home=True) as reader:
-        reader.follow((ROOT / "docs" / "tutorial.md").read_text())
+        page, heading, approval = (ROOT / "docs" / "tutorial.md").read_text().partition("## 9. Let only managers approve")
+        reader.follow(page)
         (conversion,) = api.broker.search("process-instances", processDefinitionId="conversion")
         euros = api.variables_of(conversion["processInstanceKey"]).get("euros")
         expect(euros == 73.6 and "GET /rates/USD" in reader.transcript(), f"the conversion returned {euros}")
@@ -135,6 +136,24 @@ def check_tutorial() -> None:
         reader.follow(section((ROOT / "examples" / "README.md").read_text(), "Try the other paths"))
         api.broker.find("incidents", state="ACTIVE")
         reader.run(python_lint())
+        reader.stop()
+        # The first terminal is still in the repository.
+        reader.run("cd ~/expenses")
+        reader.follow(heading + approval.replace("target/release", shlex.quote(str(reader.repository / "target/release"))))
+        check_approval(reader)
+
+
+def check_approval(reader: Reader) -> None:
+    """Does what the tutorial's last step does in the console, and tries what it says is refused."""
+    emil, maria = (f"TIDEMILL_USER={name} TIDEMILL_PASSWORD={name}-secret tidemill" for name in ("emil", "maria"))
+    expect("Review expense" not in reader.run(f"{emil} search tasks"), "an employee sees the review")
+    task = KEY.findall(reader.run(f"{maria} search tasks"))[0]
+    approval = f"complete {task} --variables '{{\"approved\": true}}'"
+    reader.run(f"if {emil} {approval}; then exit 1; fi")
+    claim = f"http://127.0.0.1:8080/v2/user-tasks/{task}/assignment -H 'content-type: application/json' -d '{{\"assignee\": \"maria\"}}'"
+    reader.run(f"curl -fsS -u maria:maria-secret {claim}\n{maria} {approval}")
+    job = KEY.findall(reader.run("tidemill search jobs type=reimburse"))[0]
+    reader.run(f"if {maria} complete {job}; then exit 1; fi\ntidemill complete {job}")
 
 
 def check_quick_start() -> None:

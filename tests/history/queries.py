@@ -100,14 +100,14 @@ class Queries:
         is_positive = operator in ("$eq", "$in")
         return {operator: texts}, lambda variable: any(same_json(variable["_json"], it) for it in values) == is_positive
 
-    def variables(self, is_local=False):
+    def variables(self, scope=None):
         name, (test, holds) = self.rng.choice(["a", "b", "Größe", "n"]), self.value_test()
         if self.rng.random() < 0.15:
             test, holds = {"$exists": self.rng.random() < 0.3}, lambda _: True
 
         def has(row):
             named = [it for it in self.of_instance("variables", row) if it["name"] == name and holds(it)]
-            return any(not is_local or it["scopeKey"] == row["elementInstanceKey"] for it in named) != (test == {"$exists": False})
+            return any(not scope or it["scopeKey"] == row[scope] for it in named) != (test == {"$exists": False})
 
         return [{"name": name, "value": test}], has
 
@@ -142,10 +142,11 @@ class Queries:
             # Two conditions on elements would have to hold for the same one.
             name, field = self.rng.choice([("elementId", "elementId"), ("elementInstanceState", "state")])
             batches = related("batchOperationKey", lambda row: self.batches.get(row["_key"], []))
-            return tags | batches | related(name, of_elements(field)) | {"variables": self.variables, "errorMessage": self.phrase}
+            variables = {"variables": self.variables, "processVariables": lambda: self.variables("processInstanceKey")}
+            return tags | batches | related(name, of_elements(field)) | variables | {"errorMessage": self.phrase}
         if entity == "user-tasks":
             groups = related("candidateGroup", lambda row: row["candidateGroups"])
-            return tags | groups | {"processInstanceVariables": self.variables, "localVariables": lambda: self.variables(True)}
+            return tags | groups | {"processInstanceVariables": self.variables, "localVariables": lambda: self.variables("elementInstanceKey")}
         return {"value": self.value_test} if entity == "variables" else {}
 
     def filter(self, entity, depth=0):

@@ -77,7 +77,7 @@ CORRECTIONS = [
         'r"statistics/analytics": [{"processDefinitionId": name} for name, _ in owners], r"statistics/durations":',
     ),
     Correction("the new route /config has no data of tenants", "tests/broker/isolation.py", "|/sinks|", "|/sinks|/config|"),
-    Correction("there is no sink with dead letters to list", "tests/broker/isolation.py", "|/sinks|", "|/sinks|/sinks/.*/dead-letters|"),
+    Correction("there is no sink with settings or dead letters", "tests/broker/isolation.py", "|/sinks|", "|/sinks|/sinks/.*/(dead-letters|settings)|"),
     Correction("the name in /config/{name} has no owner", "tests/broker/isolation.py", "clients console", "clients config console"),
     Correction(
         "the new redirects and routes for tasks have no marker",

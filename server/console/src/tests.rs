@@ -7,23 +7,8 @@ use super::*;
 const SHELL_BYTES_MAX: usize = 60 * 1024;
 /// Bytes of a page with a diagram, compressed.
 const DIAGRAM_BYTES_MAX: usize = 140 * 1024;
-/// Files that a page with a diagram does not load: forms, decisions, other languages, the automatic layout, other pages,
-/// and the editors for migrations and modifications.
-const NOT_FOR_DIAGRAMS: [&str; 13] = [
-    "decision-",
-    "part-decisions-",
-    "part-messages-",
-    "part-tasks-",
-    "form-",
-    "part-de-",
-    "layout-",
-    "part-audit-",
-    "part-batches-",
-    "part-cluster-",
-    "part-live-",
-    "part-editors-",
-    "part-versions-",
-];
+/// The files that the page of an instance loads on demand.
+const DIAGRAM_FILES: [&str; 3] = ["part-instance-", "part-viewer-", "diagram-"];
 /// Bytes that the first form adds, compressed.
 const FORM_BYTES_MAX: usize = 220 * 1024;
 /// Bytes that the first decision adds, compressed.
@@ -77,19 +62,40 @@ fn who_refuses_gzip_gets_plain_files() {
     assert!(!takes_gzip("") && !takes_gzip("gzip;q=0") && !takes_gzip("br"));
 }
 
+/// The selected files, and those that they import statically.
+fn with_imports(is_selected: impl Fn(&File) -> bool) -> Vec<&'static str> {
+    let mut found: Vec<&File> = FILES.iter().filter(|file| is_selected(file)).collect();
+    let mut visited = 0;
+    while let Some(file) = found.get(visited) {
+        let source = std::str::from_utf8(file.plain).expect("it is text");
+        for other in FILES {
+            let is_imported =
+                ["from", "import"].iter().any(|word| source.contains(&format!("{word}\"./{}", other.name)));
+            if is_imported && !found.iter().any(|it| it.name == other.name) {
+                found.push(other);
+            }
+        }
+        visited += 1;
+    }
+    found.iter().map(|file| file.name).collect()
+}
+
 #[test]
 fn the_console_stays_small() {
     let page = FILES.iter().find(|file| file.is_page()).expect("the page is there");
     let page = std::str::from_utf8(page.plain).expect("it is text");
-    let is_of_form = |file: &File| file.name.contains("form-");
+    let is_of_form = |file: &File| file.name.starts_with("form-") || file.name.starts_with("part-form-");
     let is_of_decision = |file: &File| file.name.contains("decision-");
     let is_text = |file: &File| file.name.ends_with(".txt");
     let sum = |is_meant: &dyn Fn(&File) -> bool| -> usize {
         FILES.iter().filter(|file| !is_text(file) && is_meant(file)).map(|file| file.packed.len()).sum()
     };
     let is_late = |file: &File| is_of_form(file) || is_of_decision(file) || file.name.starts_with("diagram-");
-    let shell = sum(&|file| file.is_page() || (page.contains(file.name) && !is_late(file)));
-    let diagram = sum(&|file| !NOT_FOR_DIAGRAMS.iter().any(|name| file.name.contains(name)));
+    let is_of_shell = |file: &File| file.is_page() || (page.contains(file.name) && !is_late(file));
+    let shell = sum(&is_of_shell);
+    let of_diagram =
+        with_imports(|file| is_of_shell(file) || DIAGRAM_FILES.iter().any(|it| file.name.starts_with(it)));
+    let diagram = sum(&|file| of_diagram.contains(&file.name));
     let form = sum(&is_of_form);
     let decision = sum(&is_of_decision);
     assert!(shell > 0 && shell <= SHELL_BYTES_MAX, "the shell has {shell} bytes");

@@ -364,6 +364,20 @@ impl Exporters {
         self.execute(name, SinkCommand::Add(settings))
     }
 
+    /// The settings of an exporter that was added through the API. They only refer to secrets.
+    ///
+    /// # Errors
+    /// It does not exist, or the configuration file defines it.
+    pub fn definition(&self, name: &str) -> Result<Value, String> {
+        if self.settings.configured.contains_key(name) {
+            return Err(format!(
+                "sink '{name}' is defined in the configuration file; change it there and restart the brokers"
+            ));
+        }
+        self.reconcile(&mut self.lock());
+        self.broker.state.entry(name).and_then(|entry| entry.definition).ok_or_else(|| unknown(name))
+    }
+
     /// Changes some settings of an exporter, which keeps its positions. Null removes a setting.
     ///
     /// # Errors
@@ -374,15 +388,7 @@ impl Exporters {
                 .to_owned()
                 .into());
         }
-        if self.settings.configured.contains_key(name) {
-            return Err(format!(
-                "sink '{name}' is defined in the configuration file; change it there and restart the brokers"
-            )
-            .into());
-        }
-        self.reconcile(&mut self.lock());
-        let from =
-            self.broker.state.entry(name).and_then(|entry| entry.definition).ok_or_else(|| unknown(name))?;
+        let from = self.definition(name)?;
         let mut to = from.clone();
         merge(&mut to, patch);
         if to["type"] != from["type"] {

@@ -26,7 +26,10 @@ impl From<Permissions> for Allowance {
 
 impl Allowance {
     /// Reads a permission of a role: `process:start`, `process:start@order-*` or `task:read@order-*[assignee]`.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    ///
+    /// # Errors
+    /// The permission is unknown, or cannot have this pattern.
+    pub fn parse(text: &str) -> Result<Self, String> {
         let (name, pattern) = text.split_once('@').map_or((text, None), |(name, it)| (name, Some(it)));
         let permission: Permission = name.parse()?;
         let allowance = Self::from(Permissions::of(&[permission]));

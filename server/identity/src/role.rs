@@ -15,6 +15,12 @@ pub struct BuiltInRole {
 }
 
 impl BuiltInRole {
+    /// Its permissions in the syntax of a users file.
+    pub fn permission_texts(&self) -> Vec<String> {
+        let names = self.permissions.iter().map(Permission::name).chain(self.limited.iter().copied());
+        names.map(str::to_owned).collect()
+    }
+
     /// What it allows.
     pub fn allowance(&self) -> Allowance {
         let limited =

@@ -84,6 +84,15 @@ pub fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Option<His
             ))
         }
     };
+    let definition = own(|sinks, request| sinks.definition(&request.parameter));
+    routes
+        .add_blocking(
+            "GET /sinks/{name}/settings",
+            Full(SystemChange),
+            definition,
+            "Get the settings of a sink",
+        )
+        .dry_run();
     // A target's reasons may quote variables, which only those who can add a sink may see.
     routes
         .add_blocking(

@@ -44,7 +44,7 @@ pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, regis
         admin::routes(&mut routes);
         mcp::routes(&mut routes);
     }
-    console::routes(&mut routes, identity.is_some());
+    console::routes(&mut routes, identity.is_some(), config.is_clock_controlled);
     let document = openapi::document(&routes.all);
     let mcp_server = config.has_mcp.then(|| mcp::server(&routes.all, &document, registry));
     let openapi = document.to_json().expect("the document is JSON").into();

@@ -84,27 +84,29 @@ async function send(method: string, path: string, body?: BodyInit, type?: string
 async function checked(response: Response): Promise<Response> {
   if (response.ok) return response;
   const text = await response.text();
-  let told: { title?: string; detail?: string } = {};
+  let told: { title?: string; detail?: string; message?: string } = {};
   try {
     told = JSON.parse(text) as typeof told;
   } catch {
-    // A proxy in between answers in its own words.
+    // The management API and proxies respond with plain text.
   }
-  throw new Problem(response.status, told.title ?? response.statusText, told.detail ?? text.slice(0, 500));
+  throw new Problem(response.status, told.title ?? response.statusText, told.detail ?? told.message ?? text.slice(0, 500).trim());
 }
 
-export async function ask<T>({ method, path, body }: Call): Promise<T> {
+/** Sends a request, and returns the text of the response. */
+export async function askText({ method, path, body }: Call): Promise<string> {
   const type = body === undefined ? undefined : "application/json";
-  const response = await checked(await send(method, path, body === undefined ? undefined : toJson(body), type));
-  const text = await response.text();
+  return (await checked(await send(method, path, body === undefined ? undefined : toJson(body), type))).text();
+}
+
+export async function ask<T>(call: Call): Promise<T> {
+  const text = await askText(call);
   return (text ? JSON.parse(text) : undefined) as T;
 }
 
 export const get = <T>(path: string) => ask<T>({ method: "GET", path });
 
-export async function getText(path: string): Promise<string> {
-  return (await checked(await send("GET", path))).text();
-}
+export const getText = (path: string) => askText({ method: "GET", path });
 
 export async function postForm(path: string, form: FormData): Promise<string> {
   return (await checked(await send("POST", path, form))).text();

@@ -71,7 +71,7 @@ export const passed = (batch: Batch) =>
   batch.operationsCompletedCount + batch.operationsFailedCount + batch.operationsSkippedCount;
 
 /** The last part of the route of a batch operation. */
-export type BatchKind = "incident-resolution" | "cancellation" | "migration" | "suspension" | "resumption";
+export type BatchKind = "incident-resolution" | "cancellation" | "migration" | "modification" | "deletion" | "suspension" | "resumption";
 
 export const batchCall = (what: BatchKind, body: Body): Call => ({ method: "POST", path: `process-instances/${what}`, body });
 

@@ -8,7 +8,7 @@ import { type Call, type Problem, ask, get, problemOf } from "./api";
 import { type Batch, type BatchKind, type Body, type DryRun, type Plan, batchCall, changeCall, isOver, passed, planned, watched } from "./batches";
 import { refresh, useData } from "./live";
 import { Act, CopyAs, Dialog, InstanceLink, Trouble } from "./parts";
-import { may } from "./session";
+import { mayForAll } from "./session";
 import { formatted, text } from "./text";
 
 const GROUPS = 5;
@@ -150,7 +150,7 @@ export function BatchDialog(props: {
         <button type="button" onClick={onClose}>
           {common.close}
         </button>
-        <Act kind={what === "cancellation" ? "danger" : "main"} do={start} disabled={count === 0 || failsEverywhere}>
+        <Act kind={what === "cancellation" || what === "deletion" ? "danger" : "main"} do={start} disabled={count === 0 || failsEverywhere}>
           {batches.start}
         </Act>
       </p>
@@ -161,7 +161,7 @@ export function BatchDialog(props: {
 /** A button that opens such a dialog. */
 export function Bulk(props: {
   name: string;
-  what: Exclude<BatchKind, "migration">;
+  what: Exclude<BatchKind, "migration" | "modification">;
   body: Body;
   /** The label of a box that has to be ticked before anything is planned. */
   consent?: string;
@@ -171,10 +171,11 @@ export function Bulk(props: {
   // The dialog keeps the selection that was on the page when it opened, while the page follows the broker.
   const [opened, setOpened] = useState<typeof props>();
   const [hasConsent, setConsent] = useState(false);
-  if (!may("process:change")) return null;
+  if (!mayForAll("process:change")) return null;
   const effects = {
     "incident-resolution": text.batches.retryEffect,
     cancellation: text.batches.cancelEffect,
+    deletion: text.batches.deleteEffect,
     suspension: text.batches.suspendEffect,
     resumption: text.batches.resumeEffect,
   };

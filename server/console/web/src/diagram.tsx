@@ -10,6 +10,8 @@ import type { View } from "./viewer";
 
 export interface DiagramProps extends Decoration {
   xml: string;
+  /** Leaves room for the content below the diagram. */
+  isCompact?: boolean;
   /** Called with the id of the clicked element, or with an empty string for the background. */
   onChoose?: (element: string) => void;
   /** A panel next to the canvas. It stays visible in full screen. */
@@ -75,7 +77,7 @@ export function Diagram(props: DiagramProps) {
     let opened: View | undefined;
     const open = async () => {
       try {
-        opened = await (await import("./viewer")).openView(container.current!, xml, (id) => onClick.current(id));
+        opened = await (await import("./viewer")).openView(container.current!, xml, props.isCompact ?? false, (id) => onClick.current(id));
         if (isCurrent) setDrawn({ view: opened, note: opened.isArranged ? text.diagram.laidOut : undefined });
         else opened.destroy();
       } catch (error) {

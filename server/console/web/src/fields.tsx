@@ -56,6 +56,8 @@ export function Fields(props: {
   loaded: LoadedVariables;
   draft?: Written;
   isReadOnly: boolean;
+  /** The variables that the user may not change. */
+  locked: string[];
   answer: Answer;
   onChange: (written: Written) => void;
 }) {
@@ -84,7 +86,7 @@ export function Fields(props: {
         const kind = kindOf(known[name]);
         const value = written[name] ?? shown(known[name]!, kind);
         const onValue = (value: string) => write(name, value);
-        return <Value key={name} name={name} kind={kind} value={value} isReadOnly={isReadOnly} onValue={onValue} />;
+        return <Value key={name} name={name} kind={kind} value={value} isReadOnly={isReadOnly || props.locked.includes(name)} onValue={onValue} />;
       })}
       <Withheld names={withheld} />
       {names.length + withheld.length === 0 && <p class="hint">{text.tasks.nothingKnown}</p>}

@@ -40,7 +40,7 @@ const isObject = (value: unknown): value is FormData =>
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /** Parses JSON, but keeps numbers as they are written, so that no digit is lost. */
-function parseExactly(json: string): Json {
+export function parseExactly(json: string): Json {
   const tagged = json.replace(STRING_OR_NUMBER, (token) =>
     token.startsWith('"') ? `"s${token.slice(1)}` : `"n${token}"`,
   );

@@ -12,6 +12,13 @@ import { text } from "./text";
 
 const PROCESSES_POLL_MS = 15_000;
 
+/** A date in the format of the input. Links have UTC, which is unambiguous when the clocks go back. */
+function localTime(date: string): string {
+  const parsed = new Date(date);
+  if (!date.endsWith("Z") || Number.isNaN(parsed.getTime())) return date;
+  return new Date(parsed.getTime() - parsed.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
+}
+
 /** A date and time that is stored in the URL parameter `name`. */
 export function DateFilter({ label, name }: { label: string; name: string }) {
   return (
@@ -19,7 +26,7 @@ export function DateFilter({ label, name }: { label: string; name: string }) {
       <input
         type="datetime-local"
         max="9999-12-31T23:59"
-        value={address.value.query[name] ?? ""}
+        value={localTime(address.value.query[name] ?? "")}
         onChange={(event) => refine({ [name]: event.currentTarget.value })}
       />
     </Field>

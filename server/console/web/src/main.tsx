@@ -1,33 +1,34 @@
-// The frame around all pages: navigation, messages, dialogs, and which page the address means.
+// The frame around all pages: notices, global dialogs, and the routing of URLs to pages.
 
 import { render } from "preact";
 import { useEffect } from "preact/hooks";
 
-import { address, go, href } from "./address";
-import { get, isConnected } from "./api";
+import { address } from "./address";
+import { isConnected } from "./api";
 import { Running } from "./bulk";
+import { loadClock } from "./clock";
 import { DropZone } from "./deploy";
 import { Finder } from "./finder";
 import { hasLetters, opened, toggleLetters, useKeys } from "./keys";
 import { late } from "./late";
-import { isLive, useData } from "./live";
+import { useData } from "./live";
 import { Login, SignedIn, isSignedInTab } from "./login";
+import { Bar, type PageName, StandbyBar, home } from "./navigation";
 import { Incidents } from "./pages/incidents";
 import { Instances } from "./pages/instances";
 import { Jobs } from "./pages/jobs";
 import { Overview } from "./pages/overview";
 import { Processes } from "./pages/processes";
-import { Act, Choice, Dialog, Empty, Languages, notice } from "./parts";
+import { Dialog, Empty, notice } from "./parts";
 import { ChangePassword } from "./password";
-import { isLoginAsked, lastName, loadSession, logOut, may, session } from "./session";
-import { hasOnlyTasks, isTasksOnly, setTasksOnly } from "./tasks-only";
+import { isLoginAsked, lastName, loadSession, session } from "./session";
+import { isTasksOnly } from "./tasks-only";
 import { loadTexts, text } from "./text";
-import { chooseTopic, topic } from "./topic";
-
-const TOPICS_POLL_MS = 15_000;
 
 /** Pages that few people need at first. */
+const Access = late(async () => (await import("./pages/access")).Access);
 const Audit = late(async () => (await import("./pages/audit")).Audit);
+const Backups = late(async () => (await import("./pages/backups")).Backups);
 const BatchPage = late(async () => (await import("./pages/batches")).BatchPage);
 const Batches = late(async () => (await import("./pages/batches")).Batches);
 const Cluster = late(async () => (await import("./pages/cluster")).Cluster);
@@ -39,14 +40,13 @@ const Instance = late(async () => (await import("./pages/instance")).Instance);
 const Live = late(async () => (await import("./pages/live")).Live);
 const Messages = late(async () => (await import("./pages/messages")).Messages);
 const Process = late(async () => (await import("./pages/process")).Process);
+const SinkPage = late(async () => (await import("./pages/sinks")).SinkPage);
+const Sinks = late(async () => (await import("./pages/sinks")).Sinks);
 const Standby = late(async () => (await import("./pages/standby")).Standby);
+const StartForm = late(async () => (await import("./pages/start-forms")).StartForm);
+const StartForms = late(async () => (await import("./pages/start-forms")).StartForms);
 const Tasks = late(async () => (await import("./pages/tasks")).Tasks);
-
-type PageName = keyof typeof text.pages;
-const NAMES = Object.keys(text.pages) as PageName[];
-const TASK_PAGES: PageName[] = ["tasks"];
-
-const home = (): PageName => (isTasksOnly() ? "tasks" : "overview");
+const Tools = late(async () => (await import("./pages/tools")).Tools);
 
 function Content() {
   const [page = home(), key, part] = address.value.path;
@@ -66,6 +66,8 @@ function Content() {
       return <Jobs />;
     case "tasks":
       return <Tasks />;
+    case "start":
+      return key ? <StartForm key={key} of={key} /> : <StartForms />;
     case "decisions": {
       // Links from earlier releases have the key in a parameter.
       const decision = key ?? address.value.query.decision;
@@ -83,6 +85,14 @@ function Content() {
       return <Audit />;
     case "cluster":
       return <Cluster />;
+    case "tools":
+      return <Tools />;
+    case "access":
+      return <Access />;
+    case "sinks":
+      return key ? <SinkPage key={key} of={key} /> : <Sinks />;
+    case "backups":
+      return <Backups />;
     default:
       return <Empty title={text.notFound} />;
   }
@@ -113,107 +123,13 @@ function Keys() {
   );
 }
 
-/** Who is logged in. */
-function Account() {
-  if (session.value.name === null) return null;
-  return (
-    <div class="account">
-      <span title={session.value.name}>{session.value.name}</span>
-      <Act kind="quiet" do={logOut}>
-        {text.login.leave}
-      </Act>
-    </div>
-  );
-}
-
-/** Chooses the topic, where there is another one than the default. */
-function Topic() {
-  const load = async () => (may("topic:read") ? (await get<{ topics: { name: string; tenant: string }[] }>("/topics")).topics : []);
-  const topics = useData(load, [session.value.name, may("topic:read")], false, TOPICS_POLL_MS).value ?? [];
-  const names = new Set([...topics.map(({ name }) => name), topic()]);
-  names.delete("");
-  const hasTenants = topics.some(({ tenant }) => tenant !== "");
-  // Without tenants, no topic means the default one.
-  if (!hasTenants && topic() !== "default") names.delete("default");
-  if (names.size === 0) return null;
-  const options = [...names].map((name): [string, string] => [name, name]);
-  options.unshift(["", hasTenants ? text.common.noTopic : "default"]);
-  return <Choice label={text.cluster.topic} value={topic()} options={options} onValue={chooseTopic} />;
-}
-
-/** Where one can go, and what holds on every page. */
-function Bar({ page }: { page: string }) {
-  // In narrow windows the names of the pages are a row that moves.
-  useEffect(() => {
-    document.querySelector(".bar [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
-  }, [page]);
-  const switchView = () => {
-    setTasksOnly(!isTasksOnly());
-    go([home()]);
-  };
-  return (
-    <header class={isTasksOnly() ? "bar tasks-only" : "bar"}>
-      <a class="product" href={href([])}>
-        {text.product}
-      </a>
-      <nav aria-label={text.product}>
-        {(isTasksOnly() ? TASK_PAGES : NAMES).map((name) => (
-          <a key={name} href={href([name])} aria-current={page === name ? "page" : undefined}>
-            {text.pages[name]}
-          </a>
-        ))}
-      </nav>
-      {!isTasksOnly() && (
-        <button type="button" class="find" onClick={() => (opened.value = "finder")}>
-          {text.finder.label} <kbd>/</kbd>
-        </button>
-      )}
-      <Topic />
-      <Account />
-      {session.value.login === "basic" && (
-        <button type="button" class="quiet view" onClick={() => (opened.value = "password")}>
-          {text.password.change}
-        </button>
-      )}
-      {!hasOnlyTasks() && (
-        <button type="button" class="quiet view" onClick={switchView}>
-          {isTasksOnly() ? text.tasks.fullConsole : text.tasks.tasksOnly}
-        </button>
-      )}
-      <div class="tools">
-        <button type="button" class="quiet live" aria-pressed={isLive.value} onClick={() => (isLive.value = !isLive.value)}>
-          {isLive.value ? text.common.live : text.common.paused}
-        </button>
-        <Languages />
-        <button type="button" class="quiet" aria-label={text.keys.title} onClick={() => (opened.value = "keys")}>
-          ?
-        </button>
-      </div>
-    </header>
-  );
-}
-
-/** A standby has one page, and serves none of the data that the other controls need. */
-function StandbyBar() {
-  return (
-    <header class="bar tasks-only">
-      <a class="product" href={href([])}>
-        {text.product}
-      </a>
-      <Account />
-      <div class="tools">
-        <Languages />
-      </div>
-    </header>
-  );
-}
-
 function Console() {
   useKeys();
+  useData(loadClock, [session.value.isClockControlled]);
   const [page = home(), key] = address.value.path;
   const { isStandby } = session.value;
   const isStranger = isLoginAsked.value && lastName.value === "";
-  // A broker that was away may have been started anew with other settings.
+  // After a restart, the broker may have other settings.
   useEffect(() => void (isConnected.value && loadSession()), [isConnected.value]);
   useEffect(() => {
     const name = isStandby ? text.standby.title : (text.pages[page as PageName] ?? text.notFound);

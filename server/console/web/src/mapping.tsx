@@ -42,9 +42,16 @@ function mappable(model: Model, process: string): ModelElement[] {
   return [...model.elements.values()].filter((element) => element.process === process && (isFlowNode(element) || flows.has(element.id)));
 }
 
+/** Returns a function that names an element, with its ID if another one has the same name. */
+export function labeler(elements: ModelElement[]): (element: ModelElement) => string {
+  const byName = Map.groupBy(elements, ({ name }) => name);
+  return ({ id, name }) => (byName.get(name)!.length > 1 ? `${name} (${id})` : name);
+}
+
 /** A field for each element. Elements that the broker could not map come first, and the others are collapsed. */
 export function MappingFields(props: {
   process: string;
+  targetProcess?: string;
   from: Model;
   to: Model;
   unmapped?: Unmapped;
@@ -56,11 +63,7 @@ export function MappingFields(props: {
   const reported = useRef(new Set<string>()).current;
   unmapped?.unmappedElementIds.forEach((id) => reported.add(id));
   if (!choices.resetsEvents) unmapped?.unmappedEventIds.forEach((id) => reported.add(id));
-  const [sources, targets] = [mappable(props.from, process), mappable(props.to, process)];
-  const labeler = (elements: ModelElement[]) => {
-    const byName = Map.groupBy(elements, ({ name }) => name);
-    return ({ id, name }: ModelElement) => (byName.get(name)!.length > 1 ? `${name} (${id})` : name);
-  };
+  const [sources, targets] = [mappable(props.from, process), mappable(props.to, props.targetProcess ?? process)];
   const [sourceLabel, targetLabel] = [labeler(sources), labeler(targets)];
   const byType = Map.groupBy(targets, ({ type }) => type);
   const field = (source: ModelElement) => {

@@ -9,6 +9,8 @@ export interface ModelElement {
   scope: string;
   /** The id of the process that it belongs to. */
   process: string;
+  /** For an event, whether it has a trigger or a result, such as a message. */
+  hasDefinition?: boolean;
 }
 
 export interface Model {
@@ -50,7 +52,8 @@ export function readModel(xml: string): Model {
       const isInFlow = parent?.localName === "adHocSubProcess" && element.getAttribute("triggeredByEvent") !== "true";
       const scope = element === process ? "" : (parent?.id ?? process.id) + (isInFlow ? INNER_INSTANCE : "");
       const name = nameOf(element);
-      model.elements.set(id, { id, type, scope, process: process.id, name });
+      const hasDefinition = type.endsWith("Event") ? [...element.children].some(({ localName }) => /[eE]ventDefinition/.test(localName)) : undefined;
+      model.elements.set(id, { id, type, scope, process: process.id, name, hasDefinition });
       if (type === "adHocSubProcess") {
         const inner = id + INNER_INSTANCE;
         model.elements.set(inner, { id: inner, type: "innerInstance", scope: id, process: process.id, name: `${name} ~` });
@@ -72,7 +75,11 @@ export function scopesOf(model: Model, id: string): string[] {
 /** Whether an element is an activity, an event or a gateway. */
 export const isFlowNode = ({ type }: ModelElement) => SCOPES_AND_FLOWS.test(type) && type !== "process" && type !== "sequenceFlow";
 
-/** Whether an instance can be moved there. */
+/** Whether a client can create an instance of the process. */
+export const hasNoneStart = (model: Model, process: string) =>
+  [...model.elements.values()].some(({ type, scope, hasDefinition }) => type === "startEvent" && scope === process && !hasDefinition);
+
+/** Whether a token can be moved to the element. */
 export function isReachable({ type }: ModelElement): boolean {
   return REACHED_BY_FLOWS.test(type);
 }

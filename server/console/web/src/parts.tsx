@@ -2,10 +2,11 @@
 
 import { signal } from "@preact/signals";
 import type { ComponentChildren } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useId, useRef, useState } from "preact/hooks";
 
 import { href, refine } from "./address";
 import { type Call, type Coverage, type Problem, type Search, problemOf, searchCall } from "./api";
+import { now } from "./clock";
 import { curl } from "./command";
 import { type Format, download } from "./download";
 import { refresh } from "./live";
@@ -53,7 +54,9 @@ export function Act(props: {
   disabled?: boolean;
   /** The language of its name, where it is another one than the page's. */
   lang?: string;
-  /** Who may not do it sees no button. */
+  /** The name for screen readers, if the content does not identify the button. */
+  label?: string;
+  /** Without this permission, the button is hidden. */
   needs?: Permission;
   children: ComponentChildren;
 }) {
@@ -76,6 +79,7 @@ export function Act(props: {
       type="button"
       class={props.kind}
       lang={props.lang}
+      aria-label={props.label}
       disabled={isBusy || props.disabled}
       aria-busy={isBusy}
       onClick={act}
@@ -185,7 +189,7 @@ setInterval(() => document.hidden || (tick.value += 1), 5_000);
 
 export function ago(time: string): string {
   void tick.value;
-  const passed = Date.parse(time) - Date.now();
+  const passed = Date.parse(time) - now();
   const format = new Intl.RelativeTimeFormat(locale(), { numeric: "auto", style: "short" });
   const [unit, length] = UNITS.find(([, length]) => Math.abs(passed) >= length) ?? ["second", 1_000];
   // What is due in nearly two days is not due tomorrow.
@@ -209,7 +213,7 @@ function span(count: number, unit: string): string {
 export function Due({ at }: { at: string | null }) {
   if (!at) return null;
   void tick.value;
-  const isLate = Date.parse(at) < Date.now();
+  const isLate = Date.parse(at) < now();
   return (
     <span class={isLate ? "due late" : "due"}>
       {isLate ? text.common.overdue : text.common.due} <Time at={at} />
@@ -227,7 +231,7 @@ export function millis(passed: number): string {
   return next && rest ? `${span(Math.floor(passed / length), unit)} ${span(rest, next[0])}` : span(Math.floor(passed / length), unit);
 }
 
-export const duration = (from: string, to: string | null) => millis((to ? Date.parse(to) : Date.now()) - Date.parse(from));
+export const duration = (from: string, to: string | null) => millis((to ? Date.parse(to) : now()) - Date.parse(from));
 
 const SIZES = ["B", "KiB", "MiB", "GiB", "TiB"];
 
@@ -235,6 +239,30 @@ export function bytes(count: number): string {
   const power = Math.min(Math.floor(Math.log2(Math.max(count, 1)) / 10), SIZES.length - 1);
   const size = (count / 1024 ** power).toLocaleString(locale(), { maximumFractionDigits: power > 2 ? 1 : 0 });
   return `${size} ${SIZES[power]}`;
+}
+
+export function Tile({ name, number, isMore, to, isBad }: { name: string; number: number; isMore?: boolean; to: string; isBad?: boolean }) {
+  return (
+    <li>
+      <a class="tile" href={to}>
+        <strong class={isBad && number > 0 ? "figure bad" : "figure"}>{`${formatted(number)}${isMore ? "+" : ""}`}</strong>
+        <span>{name}</span>
+      </a>
+    </li>
+  );
+}
+
+/** Links to the views of a page. */
+export function Tabs({ label, current, tabs }: { label: string; current: string; tabs: { id: string; name: string; to: string }[] }) {
+  return (
+    <nav class="tabs" aria-label={label}>
+      {tabs.map(({ id, name, to }) => (
+        <a key={id} href={to} aria-current={id === current ? "true" : undefined}>
+          {name}
+        </a>
+      ))}
+    </nav>
+  );
 }
 
 export function Empty({ title, hint, command }: { title: string; hint?: string; command?: string }) {
@@ -325,13 +353,14 @@ export function Table(props: {
   children: ComponentChildren;
 }) {
   return (
-    <div class="scroll">
+    // The keyboard must be able to scroll a wide table that has no links.
+    <div class="scroll" tabIndex={0}>
       <table>
         <thead>
           <tr>
             {props.select && <td class="select">{props.select}</td>}
-            {props.head.map((column) => (
-              <Heading key={typeof column === "string" ? column : column.sort} column={column} current={props.sort} />
+            {props.head.map((column, at) => (
+              <Heading key={at} column={column} current={props.sort} />
             ))}
           </tr>
         </thead>
@@ -384,7 +413,8 @@ export function Field({ label, children }: { label: string; children: ComponentC
 }
 
 /** A field for text that takes effect when one pauses. */
-export function Typed(props: { label: string; value: string; hint?: string; onValue: (value: string) => void }) {
+export function Typed(props: { label: string; value: string; hint?: string; suggestions?: string[]; onValue: (value: string) => void }) {
+  const list = useId();
   const timer = useRef(0);
   const input = useRef<HTMLInputElement>(null);
   useEffect(() => {
@@ -395,9 +425,18 @@ export function Typed(props: { label: string; value: string; hint?: string; onVa
     timer.current = window.setTimeout(() => props.onValue(input.current?.value ?? ""), 300);
   };
   return (
-    <Field label={props.label}>
-      <input ref={input} type="search" defaultValue={props.value} placeholder={props.hint} onInput={typed} />
-    </Field>
+    <>
+      <Field label={props.label}>
+        <input ref={input} type="search" list={props.suggestions && list} defaultValue={props.value} placeholder={props.hint} onInput={typed} />
+      </Field>
+      {props.suggestions && (
+        <datalist id={list}>
+          {props.suggestions.map((value) => (
+            <option key={value} value={value} />
+          ))}
+        </datalist>
+      )}
+    </>
   );
 }
 

@@ -47,15 +47,19 @@ export function spellings(text: string): string[] {
 export const containsAnywhere = (fields: string[], text: string): Filter[] =>
   fields.flatMap((field) => spellings(text).map((spelling) => ({ [field]: contains(spelling) })));
 
-/** Parses `name = value`. A value that is not valid JSON is treated as a string. */
-export function variableOf(input: string): { name: string; value: string } | undefined {
-  const at = input.indexOf("=");
-  const [name, value] = [input.slice(0, at).trim(), input.slice(at + 1).trim()];
-  if (at < 1 || name === "" || value === "") return undefined;
+function asJson(value: string): string {
   try {
     JSON.parse(value);
-    return { name, value };
+    return value;
   } catch {
-    return { name, value: JSON.stringify(value) };
+    return JSON.stringify(value);
   }
+}
+
+/** Parses `name = value` or `name != value`. A value that is not valid JSON is treated as a string. */
+export function variableOf(input: string): Filter | undefined {
+  const [, name, negation, value] = /^([^=]*?)(!?)=(.*)$/s.exec(input)?.map((part) => part.trim()) ?? [];
+  // `>=` and `<=` must not be taken for the end of a name, nor `==` for the start of a value.
+  if (!name || !value || /[<>]$/.test(name) || value.startsWith("=")) return undefined;
+  return { name, value: negation ? { $neq: asJson(value) } : asJson(value) };
 }

@@ -1,6 +1,6 @@
-// Who looks at the console, what he may do, and how he logs in.
+// The console's user, their permissions, and signing in and out.
 //
-// The login is in a cookie that scripts cannot read. Where it ends, requests wait for a new one: what was typed stays.
+// The session is in a cookie that scripts cannot read. When it expires, requests wait for a new one, so no input is lost.
 
 import { signal } from "@preact/signals";
 
@@ -16,10 +16,13 @@ export type Permission =
   | "task:claim"
   | "task:complete"
   | "task:update"
+  | "form:start"
+  | "job:work"
   | "document:read"
   | "decision:read"
   | "decision:evaluate"
   | "topic:read"
+  | "topic:create"
   | "system:read"
   | "system:change";
 
@@ -31,7 +34,10 @@ export interface Session {
   name: string | null;
   groups: string[];
   permissions: string[];
+  /** Those of the permissions that apply only to some processes or tasks. */
+  limitedPermissions?: string[];
   isStandby?: boolean;
+  isClockControlled?: boolean;
 }
 
 const PATH = "console/session";
@@ -45,8 +51,10 @@ export const isLoginAsked = signal(false);
 /** Who was logged in last: he comes back to his own page. */
 export const lastName = signal("");
 
-/** Whether the broker would do it for who looks. */
+/** Whether the user has a permission, at least for some processes. */
 export const may = (permission: Permission) => session.value.permissions.includes(permission);
+/** Requests that can involve any process need a permission without limits. */
+export const mayForAll = (permission: Permission) => may(permission) && !session.value.limitedPermissions?.includes(permission);
 
 let waiting: (() => void)[] = [];
 let loginCount = 0;

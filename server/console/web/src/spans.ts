@@ -1,6 +1,7 @@
 // What happened to the elements of a process within a time: how often, how long, how often in vain.
 
 import { type Call, ask } from "./api";
+import { now } from "./clock";
 import { text } from "./text";
 
 export interface Passed {
@@ -29,7 +30,7 @@ export const spanOptions = () => (Object.keys(SPANS) as Span[]).map((name): [str
 
 function durationsCall(definition: string, span: Span): Call {
   const hours = SPANS[span];
-  const since = hours ? new Date(Date.now() - hours * HOUR_MS).toISOString() : undefined;
+  const since = hours ? new Date(now() - hours * HOUR_MS).toISOString() : undefined;
   return { method: "POST", path: `process-definitions/${definition}/statistics/durations`, body: { since } };
 }
 

@@ -12,6 +12,7 @@ import { loadedOf } from "./form-data";
 import { JsonField, fault } from "./json";
 import { useData } from "./live";
 import { Act, CopyAs, Dialog, Loaded, tell } from "./parts";
+import { TextField } from "./request";
 import { text } from "./text";
 
 type Started = Pick<Definition, "processDefinitionKey" | "processDefinitionId" | "name" | "version" | "tenantId">;
@@ -23,10 +24,10 @@ interface Way {
   onOther?: () => void;
 }
 
-const callOf = ({ processDefinitionKey }: Started, variables: Json): Call => ({
+const callOf = ({ processDefinitionKey }: Started, variables: Json, businessId = ""): Call => ({
   method: "POST",
   path: "process-instances",
-  body: { processDefinitionKey, variables },
+  body: { processDefinitionKey, variables, businessId: businessId || undefined },
 });
 
 async function start(call: Call, onClose: () => void) {
@@ -64,12 +65,14 @@ function WithForm({ definition, onClose, onOther, schema }: Way & { schema: stri
 
 function WithJson({ definition, onClose, onOther, variables: first }: Way & { variables: string }) {
   const [variables, setVariables] = useState(first);
+  const [businessId, setBusinessId] = useState("");
   const isRight = !fault(variables, true);
-  const call = callOf(definition, new RawJson(isRight ? variables : "{}"));
-  const command = tidemill("create", definition.processDefinitionKey, "--variables", variables);
+  const call = callOf(definition, new RawJson(isRight ? variables : "{}"), businessId);
+  const command = tidemill("create", definition.processDefinitionKey, "--variables", variables, ...(businessId ? ["--business-id", businessId] : []));
   return (
     <>
       <JsonField label={text.processes.startWith} value={variables} isObject onValue={setVariables} />
+      <TextField label={text.columns.businessId} value={businessId} onValue={setBusinessId} />
       <p class="actions end">
         {isRight && <CopyAs command={command} calls={[call]} />}
         {onOther && (

@@ -9,11 +9,13 @@ const STORED = "tidemill-view";
 const preference = signal(localStorage.getItem(STORED));
 
 /** Users who cannot read processes have no other view. */
-export const hasOnlyTasks = () => may("task:read") && !may("process:read") && !may("system:read") && !may("decision:read");
+export const hasOnlyTasks = () =>
+  (may("task:read") || may("form:start")) && !may("process:read") && !may("system:read") && !may("decision:read");
 
 /** By default, this view is for users who can work on tasks but cannot operate or deploy processes. */
 export function isTasksOnly(): boolean {
   if (hasOnlyTasks()) return true;
+  if (!may("task:read")) return false;
   if (preference.value !== null) return preference.value === "tasks";
   return may("task:complete") && !may("process:change") && !may("process:deploy");
 }

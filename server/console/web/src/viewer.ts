@@ -6,8 +6,8 @@ import { text } from "./text";
 /** The space around a fitted diagram, in pixels. */
 const MARGIN = 48;
 /** The height of the canvas is between these pixels and this share of the window. */
-const HEIGHT_MIN = 360;
-const HEIGHT_SHARE_MAX = 0.75;
+const HEIGHT = { min: 360, shareMax: 0.75 };
+const COMPACT_HEIGHT = { min: 230, shareMax: 0.5 };
 const FIT_SCALE_MAX = 1.25;
 /** The smallest scale at which labels are easy to read. */
 const READABLE_SCALE = 0.7;
@@ -77,7 +77,7 @@ async function load(container: HTMLElement, xml: string): Promise<{ viewer: View
   return { viewer, isArranged };
 }
 
-export async function openView(container: HTMLElement, xml: string, onClick: (id: string) => void): Promise<View> {
+export async function openView(container: HTMLElement, xml: string, isCompact: boolean, onClick: (id: string) => void): Promise<View> {
   const { viewer, isArranged } = await load(container, xml);
   const [canvas, registry, events] = [viewer.get("canvas"), viewer.get("elementRegistry"), viewer.get("eventBus")];
   const center = ({ x, y, width, height }: Box, scale: number) => {
@@ -96,9 +96,10 @@ export async function openView(container: HTMLElement, xml: string, onClick: (id
   // A diagram that is too wide to read gets the full height, which leaves room for zooming in.
   const { inner } = canvas.viewbox(false);
   const scale = Math.min(FIT_SCALE_MAX, (container.clientWidth - MARGIN) / inner.width);
-  const needed = scale < READABLE_SCALE ? container.clientWidth * 0.6 : 0;
-  const height = Math.min(Math.max(needed, inner.height * scale + 2 * MARGIN), innerHeight * HEIGHT_SHARE_MAX);
-  container.closest("figure")?.style.setProperty("--canvas-height", `${Math.max(height, HEIGHT_MIN)}px`);
+  const needed = scale < READABLE_SCALE && !isCompact ? container.clientWidth * 0.6 : 0;
+  const limits = isCompact ? COMPACT_HEIGHT : HEIGHT;
+  const height = Math.min(Math.max(needed, inner.height * (isCompact ? READABLE_SCALE : scale) + 2 * MARGIN), innerHeight * limits.shareMax);
+  container.closest("figure")?.style.setProperty("--canvas-height", `${Math.max(height, limits.min)}px`);
   canvas.resized();
   fit();
 

@@ -4,6 +4,7 @@
 // therefore based on when a worker last activated, completed or failed a job of that type.
 
 import { type Filter, type Job, search } from "./api";
+import { now } from "./clock";
 import { useData } from "./live";
 import { ago } from "./parts";
 import { sortOf } from "./query";
@@ -30,7 +31,7 @@ export function WorkerWarning({ type }: { type: string }) {
   const activity = useData(() => lastActivity(type), [type], false, POLL_MS).value;
   if (activity?.type !== type) return null;
   // The clock of a development broker can be ahead of the browser's.
-  if (activity.at && Math.abs(Date.now() - Date.parse(activity.at)) < IDLE_MS) return null;
+  if (activity.at && Math.abs(now() - Date.parse(activity.at)) < IDLE_MS) return null;
   const { workers } = text;
   return (
     <p class="warning">

@@ -17,9 +17,14 @@ import { models } from "./models.mjs";
 import { night } from "./night.mjs";
 import { people } from "./people.mjs";
 import { plans } from "./plans.mjs";
+import { administratorRole } from "./roles/administrator.mjs";
+import { clerkRole } from "./roles/clerk.mjs";
+import { developerRole } from "./roles/developer.mjs";
+import { operatorRole } from "./roles/operator.mjs";
+import { ownerRole } from "./roles/owner.mjs";
 import { standby } from "./standby.mjs";
 import { targets } from "./targets.mjs";
-import { button, client, deploy, drop, open, page, run, see, shoot, start, step, told, until, visit, work } from "./tools.mjs";
+import { PAGES, button, client, deploy, drop, open, page, run, see, shoot, start, step, told, until, visit, work } from "./tools.mjs";
 
 async function operator() {
   const url = await start("full");
@@ -133,9 +138,8 @@ async function operator() {
     await drop(drawn);
     await page().locator("dialog").getByRole("button", { name: "Deploy files" }).click();
     await told("Deployed:");
-    for (const name of ["Overview", "Incidents", "Processes", "Jobs", "Tasks", "Decisions", "Messages", "Cluster variables",
-      "Batch operations", "Live records", "Audit log", "Cluster"]) {
-      await visit(await page().getByRole("navigation").getByRole("link", { name, exact: true }).getAttribute("href"), name);
+    for (const [place, name] of Object.entries(PAGES)) {
+      await visit(`#/${place}`, name);
       assert.equal(await page().locator(".trouble").count(), 0, name);
       await shoot(name.toLowerCase());
     }
@@ -172,6 +176,7 @@ async function withoutHistory() {
 
 const TESTS = {
   operator, withoutHistory, standby, night, targets, developer, models, plans, lists, clerk, approvals, documents, people, atProvider,
+  clerkRole, operatorRole, administratorRole, developerRole, ownerRole,
 };
 const chosen = process.env.ONLY?.split(",") ?? Object.keys(TESTS);
 await run(chosen.map((name) => TESTS[name]));

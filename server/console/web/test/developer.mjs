@@ -132,7 +132,7 @@ export async function developer() {
   });
 
   await step("the history can be paused", async () => {
-    await page().goto(`${url}#/cluster`);
+    await page().goto(`${url}#/sinks`);
     await row("history").getByRole("button", { name: "Pause" }).click();
     await row("history").getByText("Paused").waitFor();
     await shoot("cluster-paused");
@@ -144,7 +144,7 @@ export async function developer() {
     const backups = { last_backup_ms: 1_800_000_000_000, restorable_ms: null };
     const problems = [{ kind: "backups", message: "a scheduled backup has <b>failed</b>" }];
     await page().route("**/health", (route) => route.fulfill({ json: { status: "DEGRADED", backups, problems } }));
-    await page().reload();
+    await page().goto(`${url}#/cluster`);
     await page().getByText(problems[0].message).waitFor();
     await page().locator('dt:text("Last backup") + dd time[datetime^="2027-01-15"]').waitFor();
     await page().unroute("**/health");
@@ -153,7 +153,7 @@ export async function developer() {
   await step("a failing exporter is shown with its reason", async () => {
     const body = JSON.stringify({ type: "file", path: "out", "min-free-bytes": "1000TiB" });
     await fetch(`${url}sinks/archive`, { method: "POST", headers: { "content-type": "application/json" }, body });
-    await page().reload();
+    await page().goto(`${url}#/sinks`);
     await row("archive").getByText("min-free-bytes").first().waitFor();
     await shoot("cluster-exporter");
     await fetch(`${url}sinks/archive/remove`, { method: "POST" });

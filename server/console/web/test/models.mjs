@@ -58,6 +58,7 @@ export async function models() {
 
   await step("the diagram zooms and fills the screen", async () => {
     const width = async () => Math.round((await shape("fraud").boundingBox()).width);
+    await button("Fit to view").click();
     const fitted = await width();
     await button("Zoom in").click();
     assert.ok((await width()) > fitted);

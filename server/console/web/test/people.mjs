@@ -5,11 +5,8 @@ import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { accessible, binary, button, client, folder, open, page, root, see, shoot, start, step, told, visit } from "./tools.mjs";
+import { PAGES, accessible, binary, button, client, folder, open, page, root, see, shoot, start, step, told, visit } from "./tools.mjs";
 
-const PAGES = [
-  "Overview", "Incidents", "Instances", "Processes", "Jobs", "Tasks", "Decisions", "Messages", "Live records", "Audit log", "Cluster",
-];
 const DAY_MS = 86_400_000;
 
 export async function people() {
@@ -56,7 +53,7 @@ export async function people() {
     assert.equal(kept, '[{},{},""]');
     await page().reload();
     await see("Overdue");
-    assert.deepEqual(await page().getByRole("navigation").getByRole("link").allInnerTexts(), ["Tasks"], "a clerk sees only tasks");
+    assert.deepEqual(await page().getByRole("navigation").getByRole("link").allInnerTexts(), ["Tasks", "Start a process"], "a clerk sees only tasks");
   });
 
   await step("a task is found, taken, filled in and completed by keyboard alone; the next one opens", async () => {
@@ -178,10 +175,12 @@ export async function people() {
   });
 
   await step("every page can be used by everybody, by light, in the dark and on a telephone", async () => {
-    for (const name of PAGES) {
+    for (const [place, name] of Object.entries(PAGES)) {
+      // A reader cannot start processes.
+      if (place === "start") continue;
       await page().setViewportSize({ width: 1360, height: 900 });
       await page().emulateMedia({ colorScheme: "light", reducedMotion: "reduce" });
-      await visit(await page().getByRole("navigation").getByRole("link", { name, exact: name === "Cluster" }).getAttribute("href"), name);
+      await visit(`#/${place}`, name);
       await accessible(name);
       await page().emulateMedia({ colorScheme: "dark" });
       await accessible(`${name} in the dark`, ["color-contrast"]);

@@ -18,8 +18,14 @@ assert.ok(binary, "the path of the broker's binary is missing");
 export { binary };
 export const root = resolve(import.meta.dirname, "../../../..");
 export const folder = mkdtempSync(join(tmpdir(), "tidemill-console-"));
+/** The heading of each page. */
+export const PAGES = {
+  tasks: "Tasks", start: "Start a process", overview: "Overview", incidents: "Incidents", instances: "Instances", jobs: "Jobs",
+  messages: "Messages", decisions: "Decisions", batches: "Batch operations", processes: "Processes", tools: "Tools",
+  variables: "Cluster variables", live: "Live records", cluster: "Cluster", access: "Access", sinks: "Sinks", backups: "Backups", audit: "Audit log",
+};
 const brokers = [];
-const WAIT_MS = 120_000;
+const WAIT_MS = Number(process.env.WAIT_MS ?? 120_000);
 const LOOK_MS = 50;
 
 /** Runs in each page before all else. */
@@ -82,14 +88,16 @@ async function fromDisk(url) {
   return `http://127.0.0.1:${proxy.address().port}/`;
 }
 
-/** Starts a broker and answers the address of its console. */
-export async function start(name, ...flags) {
+export const start = (name, ...flags) => launch("start", name, ...flags);
+
+/** Starts a broker with the subcommand `start` or `dev`, and returns the address of its console. */
+export async function launch(command, name, ...flags) {
   const [grpc, http, rest] = [await freePort(), await freePort(), await freePort()];
   const addresses = ["--grpc-addr", "--http-addr", "--rest-addr"].flatMap((flag, at) => {
     return [flag, `127.0.0.1:${[grpc, http, rest][at]}`];
   });
   const data = ["--data-dir", join(folder, name), "--partitions", "1"];
-  const broker = spawn(binary, ["start", ...data, ...addresses, ...flags], { stdio: "ignore" });
+  const broker = spawn(binary, [command, ...data, ...addresses, ...flags], { stdio: "ignore" });
   brokers.push(broker);
   const url = `http://127.0.0.1:${http}/`;
   await until(() => {
@@ -170,7 +178,7 @@ export async function visit(place, heading) {
   await until(async () => (await current.getByText("Loading…").count()) === 0, place);
 }
 export const button = (name) => current.getByRole("button", { name, exact: true });
-export const shoot = (name) => shots && current.screenshot({ path: join(shots, `${name}.png`) });
+export const shoot = (name) => shots && current.screenshot({ path: join(shots, `${name}.png`), fullPage: Boolean(process.env.FULL_PAGE) });
 
 const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 

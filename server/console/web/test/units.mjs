@@ -14,6 +14,23 @@ async function load(path) {
   return import(`data:text/javascript;base64,${Buffer.from(outputFiles[0].text).toString("base64")}`);
 }
 
+test("a merge patch has only the differences", async () => {
+  const { mergePatch } = await load("src/merge-patch.ts");
+  const from = { url: "a", list: [1, 2], headers: { kept: { env: "A" }, moved: { env: "B" } }, gone: 1 };
+  const to = { url: "a", list: [1], headers: { kept: { env: "A" }, moved: { file: "b" } }, added: false };
+  assert.deepEqual(mergePatch(from, to), { gone: null, list: [1], headers: { moved: { env: null, file: "b" } }, added: false });
+});
+
+test("a URL that cannot become an instance filter is a fault, and is not ignored", async () => {
+  const { faultOf, instanceFilter } = await load("src/instance-filter.ts");
+  for (const variable of ["total", "total >= 5", "total == 5", "= 5", "total ="]) assert.equal(faultOf({ variable3: variable }), "variable", variable);
+  for (const query of [{ minDuration: "1h" }, { elementLate: "true" }, { groupValue: "1" }, { group: "a", groupOthers: "[1" }]) {
+    assert.equal(faultOf(query), "link", JSON.stringify(query));
+  }
+  const variables = [{ name: "a", value: '"x=y!"' }, { name: "b", value: { $neq: "5" } }];
+  assert.deepEqual(instanceFilter({ variable: "a = x=y!", variable4: "b!=5", state: "" }), { variables });
+});
+
 test("incidents with one cause stand together", async () => {
   const { common, groups } = await load("src/cause.ts");
   const worker = (message) => common(message, true);

@@ -155,7 +155,8 @@ pub struct RoleEntry {
     pub name: Option<String>,
     /// What it is for.
     pub description: Option<String>,
-    pub(crate) permissions: Vec<String>,
+    /// Its permissions, such as `process:read@order-*`.
+    pub permissions: Vec<String>,
 }
 
 /// What callers have whose token says this.

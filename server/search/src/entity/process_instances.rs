@@ -86,6 +86,10 @@ pub const PROCESS_INSTANCES: Entity = Entity {
         text("stuckElementId", "ifnull((SELECT element_id FROM stuck s WHERE s.key = t.key), '')")
             .unsortable(),
         variables("variables", "t.key IN (SELECT v.instance FROM variable v WHERE {})"),
+        variables(
+            "processVariables",
+            "t.key IN (SELECT v.instance FROM variable v WHERE v.scope = v.instance AND {})",
+        ),
         text("elementId", "e.element_id").within(OF_ELEMENT),
         choice("elementInstanceState", "e.state", STATES).within(OF_ELEMENT),
         integer("duration", duration!(t)).hidden(),

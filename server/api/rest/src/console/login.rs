@@ -42,15 +42,22 @@ struct SessionResponse {
     groups: Vec<String>,
     /// For example `process:read`.
     permissions: Vec<&'static str>,
+    /// Those of `permissions` that apply only to some processes, decisions or tasks.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    limited_permissions: Vec<&'static str>,
     /// Present if the broker is a standby, for which the console has only one page.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_standby: bool,
+    /// Present if the engine's clock can be changed, and the user has any permission.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_clock_controlled: bool,
 }
 
 pub(super) async fn session(
     Caller(principal): Caller,
     sessions: Option<Extension<Arc<Sessions>>>,
     is_standby: bool,
+    is_clock_controlled: bool,
 ) -> Response {
     let identity = sessions.as_ref().map(|sessions| sessions.identity());
     let (caller, method) =
@@ -60,13 +67,16 @@ pub(super) async fn session(
         (None, LoginMethod::None) => Permissions::all(),
         (None, _) => Permissions::NONE,
     };
+    let is_limited = |it: &Permission| caller.is_some_and(|caller| caller.allowance.ids(*it).is_some());
     let session = SessionResponse {
         login: method.name(),
         has_provider: identity.is_some_and(|identity| identity.code_logins().is_some()),
         name: caller.as_ref().map(|caller| caller.name.clone()),
         groups: caller.map(|caller| caller.groups.clone()).unwrap_or_default(),
         permissions: permissions.iter().map(Permission::name).collect(),
+        limited_permissions: permissions.iter().filter(is_limited).map(Permission::name).collect(),
         is_standby,
+        is_clock_controlled: is_clock_controlled && permissions != Permissions::NONE,
     };
     ([(CACHE_CONTROL, "no-store")], Json(session)).into_response()
 }

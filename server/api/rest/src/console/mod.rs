@@ -17,14 +17,14 @@ pub(crate) use login::refused;
 pub(crate) use sessions::{Sessions, resume_session};
 
 /// The files are the same for everybody. The data in the console comes from the other routes.
-pub(crate) fn routes(routes: &mut Routes, has_auth: bool) {
+pub(crate) fn routes(routes: &mut Routes, has_auth: bool, is_clock_controlled: bool) {
     let is_standby = routes.unavailable.is_some();
     routes.add_undocumented("GET /", Public, file, "Open the console");
     routes.add_undocumented("GET /console/{name}", Public, file, "Get a static file of the console");
     routes.add_undocumented(
         "GET /console/session",
         Public,
-        move |caller, sessions| login::session(caller, sessions, is_standby),
+        move |caller, sessions| login::session(caller, sessions, is_standby, is_clock_controlled),
         "Get the current console session",
     );
     for path in ["operate", "operate/processes", "operate/processes/{key}", "tasklist", "tasklist/{key}"] {

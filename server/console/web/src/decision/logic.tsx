@@ -23,6 +23,8 @@ export function DecisionLogic({ xml, id, matched }: { xml: string; id: string; m
     };
   }, [xml, id]);
   useEffect(() => {
+    // The keyboard must be able to scroll a large table.
+    container.current!.querySelector(".tjs-table-container")?.setAttribute("tabindex", "0");
     const rows = container.current!.querySelectorAll(".tjs-table tbody tr");
     rows.forEach((row, at) => row.classList.toggle("is-matched", matched.includes(at + 1)));
   }, [viewer, matched.join()]);

@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 
 import { address, refine } from "../address";
 import type { Step } from "../api";
+import { now as engineTime } from "../clock";
 import { Field, Pill, Row, Table, millis } from "../parts";
 import { named, text } from "../text";
 import { tree } from "./moments";
@@ -41,7 +42,7 @@ export function Steps({ steps, chosen, at }: { steps: Step[]; chosen: string; at
   const all = view === "tree" ? tree(steps) : steps.map((step) => ({ step, depth: 0 }));
   const lines = all.filter(({ step }) => isMeant(step));
   const from = Math.min(...steps.map((step) => Date.parse(step.startDate)));
-  const now = at ?? Date.now();
+  const now = at ?? engineTime();
   const until = Math.max(...steps.map((step) => (step.endDate ? Date.parse(step.endDate) : now)));
   const last = view === "time" ? words.when : columns.started;
   return (

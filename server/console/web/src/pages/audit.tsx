@@ -48,8 +48,8 @@ function Thing({ of: change }: { of: Change }) {
   }
   return (
     <>
-      {named(entities, change.entityType)} <span class="key">{change.entityKey}</span>
-      {related && ` · ${related}`}
+      {change.entityType === "RESOURCE" && related ? related : named(entities, change.entityType)} <span class="key">{change.entityKey}</span>
+      {related && change.entityType !== "RESOURCE" && ` · ${related}`}
       {instance && (
         <>
           {" · "}

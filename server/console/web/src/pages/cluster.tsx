@@ -1,13 +1,13 @@
-// Brokers, who leads which partition, the disk, and what follows the log.
+// The brokers, the leaders of the partitions, and the disk.
 
 import { useState } from "preact/hooks";
 
 import { type Topology, ask, get } from "../api";
 import { tidemill } from "../command";
 import { useData } from "../live";
-import { Act, Choice, CopyAs, Dialog, Loaded, Table, Time, bytes, millis, tell } from "../parts";
+import { Act, Choice, CopyAs, Dialog, Loaded, Table, Time, bytes, tell } from "../parts";
 import { may } from "../session";
-import { formatted, text } from "../text";
+import { text } from "../text";
 
 /** Partitions that no broker leads. */
 export function leaderless({ brokers, partitionsCount }: Topology): number[] {
@@ -39,20 +39,6 @@ interface Health {
   flush_may_lose_ms: number;
   problems?: { kind: string; message: string }[];
   backups?: { last_backup_ms: number | null; restorable_ms: number | null } | null;
-}
-
-interface Sink {
-  sink: string;
-  partition: number;
-  state: "running" | "paused" | "failing" | "standby";
-  type: string | null;
-  errors: number;
-  deadLetters: number;
-  reason: string;
-  lagRecords: number;
-  lagSeconds: number;
-  heldLogBytes: number;
-  skippedRecords: number;
 }
 
 interface HistoryUse {
@@ -171,47 +157,6 @@ function Partitions({ state }: { state: ClusterState }) {
   );
 }
 
-function SinkRows({ sinks }: { sinks: Sink[] }) {
-  const { cluster, columns } = text;
-  const change = (sink: string, verb: "pause" | "resume") => () => ask({ method: "POST", path: `/sinks/${sink}/${verb}` });
-  return (
-    <Table head={[cluster.sink, columns.partition, columns.state, cluster.lag, cluster.heldLog, cluster.missed, cluster.sinkErrors, cluster.deadLetters, ""]}>
-      {sinks.map((one) => (
-        <tr key={`${one.sink} ${one.partition}`} data-row>
-          <th scope="row">
-            {one.sink} <span class="hint">{one.type}</span>
-          </th>
-          <td>{one.partition}</td>
-          <td>
-            <span class={`pill ${one.state === "running" ? "completed" : one.state === "failing" ? "incident" : ""}`}>
-              {cluster.sinkStates[one.state]}
-            </span>{" "}
-            <span class="hint">{one.reason}</span>
-          </td>
-          <td class="numeric">
-            {millis(one.lagSeconds * 1_000)} <span class="hint">{cluster.records(one.lagRecords)}</span>
-          </td>
-          <td class="numeric">{bytes(one.heldLogBytes)}</td>
-          <td class={one.skippedRecords > 0 ? "numeric bad" : "numeric"}>{formatted(one.skippedRecords)}</td>
-          <td class="numeric">{formatted(one.errors)}</td>
-          <td class={one.deadLetters > 0 ? "numeric bad" : "numeric"}>{formatted(one.deadLetters)}</td>
-          <td class="actions end">
-            {one.state === "paused" ? (
-              <Act kind="quiet" needs="system:change" do={change(one.sink, "resume")}>
-                {cluster.resume}
-              </Act>
-            ) : (
-              <Act kind="quiet" needs="system:change" do={change(one.sink, "pause")}>
-                {cluster.pause}
-              </Act>
-            )}
-          </td>
-        </tr>
-      ))}
-    </Table>
-  );
-}
-
 export function Moment({ name, ms }: { name: string; ms: number | null }) {
   return (
     <div>
@@ -260,14 +205,14 @@ function Disk({ health, history }: { health?: Health; history?: HistoryUse | nul
   );
 }
 
-/** Partitions, sinks and disk, for those who may see them. */
+/** The data that needs `system:read`. */
 async function operations() {
-  const [state, health, followers] = await Promise.all([
+  const [state, health, { history }] = await Promise.all([
     get<ClusterState>("/cluster"),
     get<Health>("/health"),
-    get<{ sinks: Sink[]; history?: HistoryUse | null }>("/sinks"),
+    get<{ history?: HistoryUse | null }>("/sinks"),
   ]);
-  return { state, health, ...followers };
+  return { state, health, history };
 }
 
 export function Cluster() {
@@ -296,7 +241,7 @@ export function Cluster() {
         <p class="hint">{text.cluster.forbidden}</p>
       ) : (
         <Loaded data={more}>
-          {({ state, health, sinks, history }) => (
+          {({ state, health, history }) => (
             <>
               {health.problems?.map(({ kind, message }) => (
                 <p key={kind} class="trouble">
@@ -305,8 +250,6 @@ export function Cluster() {
               ))}
               <Disk health={health} history={history} />
               <Partitions state={state} />
-              <h2>{text.cluster.sinks}</h2>
-              {sinks.length > 0 ? <SinkRows sinks={sinks} /> : <p class="hint">{text.cluster.noSinks}</p>}
             </>
           )}
         </Loaded>

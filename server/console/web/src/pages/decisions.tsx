@@ -34,7 +34,7 @@ export function Evaluations({ decision, chosen }: { decision?: string; chosen?: 
         <DateFilter label={text.decisions.until} name="until" />
         <Take what="decision-instances" search={asked} />
       </div>
-      {isInvalid && <p class="trouble">{text.instances.sinceWrong}</p>}
+      {isInvalid && <p class="trouble">{text.instances.faults.date}</p>}
       <Loaded data={data}>
         {({ items, page }) =>
           items.length === 0 ? (

@@ -6,6 +6,7 @@ import { type Query, address, href, refine } from "../address";
 import { type Filter, type Incident, type Page, search, searchAll } from "../api";
 import { Bulk } from "../bulk";
 import { type Group, type NamedIncident, containing, filterOf, groups } from "../cause";
+import { now } from "../clock";
 import { tidemill } from "../command";
 import { ClearFilters, DateFilter, ProcessFilter, SelectionBar, useSelection } from "../list";
 import { useData } from "../live";
@@ -13,7 +14,7 @@ import { pageWithNames } from "../names";
 import { Act, CopyAs, Empty, InstanceLink, Loaded, More, Row, Table, Take, Time, Typed, ago, tell } from "../parts";
 import { between, isInvalidDate, limitOf, sortOf } from "../query";
 import { retry, retryCalls } from "../retry";
-import { may } from "../session";
+import { mayForAll } from "../session";
 import { formatted, text } from "../text";
 
 /** The number of incidents that are grouped, newest first. */
@@ -46,7 +47,7 @@ export async function openIncidents(query: Query = {}): Promise<Page<NamedIncide
 
 /** When incidents began, from the first one until now. */
 function Curve({ times, from }: { times: string[]; from: number }) {
-  const span = Math.max(Date.now() - from, 1);
+  const span = Math.max(now() - from, 1);
   const bars = new Array<number>(CURVE_BARS).fill(0);
   for (const time of times) {
     const at = Math.floor(((Date.parse(time) - from) / span) * CURVE_BARS);
@@ -138,7 +139,7 @@ function IncidentList({ filter }: { filter: Filter }) {
   const asked = { filter, sort: sortOf(sort), limit: limitOf(rows, ROWS) };
   const data = useData(() => pageWithNames(search<Incident>("incidents", asked)), [asked]);
   const selection = useSelection(data.value?.items ?? [], (incident) => incident.incidentKey);
-  const canSelect = may("process:change");
+  const canSelect = mayForAll("process:change");
   const { columns } = text;
   const head = [
     { label: columns.instance, sort: "processInstanceKey" },
@@ -228,7 +229,7 @@ export function Incidents() {
         </div>
       )}
       {isInvalid ? (
-        <p class="trouble">{text.instances.sinceWrong}</p>
+        <p class="trouble">{text.instances.faults.date}</p>
       ) : (
         <Loaded data={data}>
           {({ items, page, scope }) => (

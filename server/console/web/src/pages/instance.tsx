@@ -25,7 +25,7 @@ import { Stuck, Waits } from "../instance/waits";
 import { tidy } from "../json";
 import { late } from "../late";
 import { useData } from "../live";
-import { type Model, readModel } from "../model";
+import { type Model, hasNoneStart, readModel } from "../model";
 import { withNames } from "../names";
 import { CopyAs, Empty, InstanceLink, Loaded, May, Message, Pill, Row, Table, Time, duration } from "../parts";
 import { type LogRecord, RecordRows } from "../records";
@@ -263,11 +263,11 @@ function Head({ found, records, model, onModify }: { found: Found; records: LogR
           </May>
         )}
         {!instance.endDate && <Changes instance={instance} model={model} />}
-        <May do="process:start">
+        {may("process:start") && hasNoneStart(model, id) && (
           <button type="button" onClick={() => setStarting(true)}>
             {text.instance.alike}
           </button>
-        </May>
+        )}
       </p>
       {isStarting && <StartAlike instance={instance} records={records} onClose={() => setStarting(false)} />}
     </header>
@@ -308,7 +308,7 @@ function Page({ found, xml }: { found: Found; xml: string }) {
       {!isPast && !draft && isActive && state && <Stuck state={state} names={name} />}
       {!isPast && !draft && isActive && state && <Waits state={state} names={name} />}
       {xml && (
-        <Diagram xml={xml} counts={counts} flows={flows} preview={draft && previewOf(draft)} chosen={draft?.selected ?? chosen} onChoose={onChoose}>
+        <Diagram xml={xml} isCompact counts={counts} flows={flows} preview={draft && previewOf(draft)} chosen={draft?.selected ?? chosen} onChoose={onChoose}>
           {draft && state && (
             <ModifyPanel
               instance={key}

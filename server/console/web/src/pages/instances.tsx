@@ -1,21 +1,29 @@
 // The list of process instances. Its filters are in the URL.
 
+import { useState } from "preact/hooks";
+
 import { type Query, address, refine } from "../address";
-import { type Definition, type Filter, type Instance, type Search, get, search } from "../api";
+import { type Definition, type Filter, type Instance, type Search, search } from "../api";
 import { Bulk } from "../bulk";
 import { type Group, causeOf, containing, filterOf } from "../cause";
+import { LINK_PARAMETERS, VARIABLE_PARAMETERS, faultOf, instanceFilter, selectsFinished } from "../instance-filter";
+import { late } from "../late";
 import { ClearFilters, DateFilter, ProcessFilter, SelectionBar, useSelection } from "../list";
 import { useData } from "../live";
 import { withNames } from "../names";
-import { Choice, Empty, InstanceLink, Loaded, More, Pill, Row, Table, Take, Time, Typed, duration } from "../parts";
-import { between, contains, containsAnywhere, isInvalidDate, limitOf, sortOf, variableOf } from "../query";
-import { may } from "../session";
-import { text } from "../text";
+import { Act, Choice, Empty, InstanceLink, Loaded, More, Pill, Row, Table, Take, Time, Typed, duration, millis } from "../parts";
+import { limitOf, sortOf } from "../query";
+import { runningByVersion } from "../running";
+import { SavedFilters } from "../saved-filters";
+import { mayForAll } from "../session";
+import { named, text } from "../text";
 import { openIncidents } from "./incidents";
+
+const MigrateInstances = late(async () => (await import("../editors")).MigrateInstances);
+const MoveTokens = late(async () => (await import("../editors")).MoveTokens);
 
 const ROWS = 50;
 const NEWEST_FIRST = "-startDate";
-const DATES = ["since", "until", "endedAfter", "endedBefore", "raisedAfter", "raisedBefore"];
 
 /** The instances that the URL describes. The list, its count, its export and its actions all use this. */
 interface Matches {
@@ -25,32 +33,11 @@ interface Matches {
   cause?: Group;
 }
 
-/** Why the URL cannot be turned into a filter. Ignoring a part of it would match too much. */
-function faultOf(query: Query): string | undefined {
-  if (query.variable && !variableOf(query.variable)) return text.instances.variableWrong;
-  if (DATES.some((name) => isInvalidDate(query[name]))) return text.instances.sinceWrong;
-  return undefined;
-}
-
 async function matchesOf(query: Query): Promise<Matches> {
-  const filter: Filter = {};
+  const filter = instanceFilter(query);
   const incidentFilter: Filter = {};
-  const hasIncident = query.state === "INCIDENT";
-  if (hasIncident) Object.assign(filter, { state: "ACTIVE", hasIncident: true });
-  else if (query.state === "STUCK") Object.assign(filter, { state: "ACTIVE", isStuck: true });
-  else if (query.state) filter.state = query.state;
-  if (query.process) filter.processDefinitionId = query.process;
-  if (query.definition) filter.processDefinitionKey = query.definition;
-  if (query.element) {
-    Object.assign(filter, { elementId: query.element, elementInstanceState: "ACTIVE" });
-    if (hasIncident) filter.hasElementInstanceIncident = true;
-    if (hasIncident) incidentFilter.elementId = query.element;
-  }
-  if (query.businessId?.trim()) filter.$or = containsAnywhere(["businessId"], query.businessId.trim());
-  if (query.error) incidentFilter.errorMessage = filter.errorMessage = contains(query.error);
-  if (query.since || query.until) filter.startDate = between(query.since, query.until);
-  if (query.endedAfter || query.endedBefore) filter.endDate = between(query.endedAfter, query.endedBefore);
-  if (query.variable) filter.variables = [variableOf(query.variable)];
+  if (filter.hasElementInstanceIncident) incidentFilter.elementId = filter.elementId;
+  if (filter.errorMessage) incidentFilter.errorMessage = filter.errorMessage;
   let cause: Group | undefined;
   if (query.cause) {
     cause = causeOf(containing((await openIncidents(query)).items, query.search ?? ""), query.cause);
@@ -66,12 +53,54 @@ async function load(query: Query) {
   return { ...(await search<Instance>("process-instances", matches.search)), matches, loadedFor: JSON.stringify(query) };
 }
 
+/** The buttons that migrate instances of one process, or move their tokens. */
+function ModelChanges(props: { names: [string, string]; filter: Filter; process: string; definitions: () => Promise<string[]>; onStart?: () => void }) {
+  // The dialog keeps the instances that were selected when it opened.
+  const [opened, setOpened] = useState<{ Dialog: typeof MoveTokens; filter: Filter; process: string; definitions: string[] }>();
+  const { filter, process } = props;
+  if (!mayForAll("process:change")) return null;
+  return (
+    <>
+      {[MigrateInstances, MoveTokens].map((Dialog, at) => (
+        <Act key={at} do={async () => setOpened({ Dialog, filter, process, definitions: await props.definitions() })}>
+          {props.names[at]}
+        </Act>
+      ))}
+      {opened && <opened.Dialog {...opened} onStart={props.onStart} onClose={() => setOpened(undefined)} />}
+    </>
+  );
+}
+
+/** Each action applies to those of the selected instances that can have it. */
+function SelectionActions({ selected, incidentFilter, onStart }: { selected: Instance[]; incidentFilter?: Filter; onStart: () => void }) {
+  const running = selected.filter((it) => !it.endDate);
+  const filter = { processInstanceKey: { $in: selected.map((it) => it.processInstanceKey) } };
+  const [process, otherProcess] = new Set(running.map((it) => it.processDefinitionId));
+  const definitions = () => Promise.resolve([...new Set(running.map((it) => it.processDefinitionKey))]);
+  const { selection, instance } = text;
+  return (
+    <>
+      {process !== undefined && (
+        <>
+          <Bulk name={selection.retry} what="incident-resolution" body={{ filter, incidentFilter }} onStart={onStart} />
+          <Bulk name={instance.suspend} what="suspension" body={{ filter }} onStart={onStart} />
+          {running.some((it) => it.state === "SUSPENDED") && <Bulk name={instance.resume} what="resumption" body={{ filter }} onStart={onStart} />}
+          {otherProcess === undefined && (
+            <ModelChanges names={[selection.migrate, selection.move]} filter={filter} process={process} definitions={definitions} onStart={onStart} />
+          )}
+          <Bulk name={selection.cancel} what="cancellation" body={{ filter }} onStart={onStart} />
+        </>
+      )}
+      {running.length < selected.length && <Bulk name={selection.delete} what="deletion" body={{ filter }} onStart={onStart} />}
+    </>
+  );
+}
+
 /** `matches` is undefined while the rows still belong to the previous filters. */
 function InstanceRows({ items, matches }: { items: Instance[]; matches?: Matches }) {
-  const selection = useSelection(items, (it) => (matches && !it.endDate ? it.processInstanceKey : undefined));
-  const canSelect = may("process:change");
+  const selection = useSelection(items, (it) => matches && it.processInstanceKey);
+  const canSelect = mayForAll("process:change");
   const hasBusinessIds = selection.rows.some((instance) => instance.businessId);
-  const filter = { processInstanceKey: { $in: selection.keys } };
   const { columns } = text;
   const head = [
     { label: columns.key, sort: "processInstanceKey" },
@@ -110,22 +139,24 @@ function InstanceRows({ items, matches }: { items: Instance[]; matches?: Matches
         ))}
       </Table>
       <SelectionBar of={selection}>
-        <Bulk name={text.selection.retry} what="incident-resolution" body={{ filter, incidentFilter: matches?.incidentFilter }} onStart={selection.clear} />
-        <Bulk name={text.instance.suspend} what="suspension" body={{ filter }} onStart={selection.clear} />
-        {selection.rows.some((instance) => instance.state === "SUSPENDED") && (
-          <Bulk name={text.instance.resume} what="resumption" body={{ filter }} onStart={selection.clear} />
-        )}
-        <Bulk name={text.selection.cancel} what="cancellation" body={{ filter }} onStart={selection.clear} />
+        <SelectionActions
+          selected={selection.rows.filter((it) => selection.keys.includes(it.processInstanceKey))}
+          incidentFilter={matches?.incidentFilter}
+          onStart={selection.clear}
+        />
       </SelectionBar>
     </>
   );
 }
 
-/** Actions on all running instances that match the filters. */
+/** Actions on all instances that match the filters. */
 function Actions({ matches: { search, incidentFilter } }: { matches: Matches }) {
   const isEverything = Object.keys(search.filter ?? {}).length === 0;
   const filter = isEverything ? { state: "ACTIVE" } : search.filter!;
-  if (filter.state === "COMPLETED" || filter.state === "TERMINATED") return null;
+  const { query } = address.value;
+  if (selectsFinished(query)) return <Bulk name={text.instances.deleteAll} what="deletion" body={{ filter }} />;
+  const definitions = async () =>
+    query.definition ? [query.definition] : [...(await runningByVersion(query.process!))].filter(([, it]) => it.running > 0).map(([key]) => key);
   const toCancel = isEverything ? { state: { $in: ["ACTIVE", "SUSPENDED"] } } : filter;
   const { instances } = text;
   const consent = isEverything ? instances.everything : undefined;
@@ -137,6 +168,7 @@ function Actions({ matches: { search, incidentFilter } }: { matches: Matches }) 
         <>
           <Bulk name={instances.retryAll} what="incident-resolution" body={{ filter, incidentFilter }} consent={consent} />
           <Bulk name={instances.suspendAll} what="suspension" body={{ filter }} consent={consent} />
+          {query.process && <ModelChanges names={[instances.migrateAll, instances.moveAll]} filter={filter} process={query.process} definitions={definitions} />}
         </>
       )}
       <Bulk name={instances.cancelAll} what="cancellation" body={{ filter: toCancel }} consent={consent} />
@@ -144,17 +176,36 @@ function Actions({ matches: { search, incidentFilter } }: { matches: Matches }) 
   );
 }
 
-/** Names the version and the element that a link from a diagram has filtered by. */
-function Location({ definition, element }: { definition: string; element: string }) {
+/** Describes the conditions that a link from a diagram or a report has set. They have no fields. */
+function LinkConditions({ query }: { query: Query }) {
+  const { definition = "", element = "", group } = query;
   const load = async () => {
-    if (!definition) return undefined;
-    const found = await get<Definition>(`process-definitions/${encodeURIComponent(definition)}`);
-    return (await withNames([{ ...found, elementId: element }]))[0];
+    const filter = definition ? { processDefinitionKey: definition } : { processDefinitionId: query.process ?? "", isLatestVersion: true };
+    return (await withNames((await search<Definition>("process-definitions", { filter })).items.map((it) => ({ ...it, elementId: element }))))[0];
   };
-  const found = useData(load, [definition, element], true).value;
-  const { version, step } = text.columns;
-  const parts = [definition && `${version}: ${found?.version ?? definition}`, element && `${step}: ${found?.elementName ?? element}`];
+  const found = useData(load, [definition, query.process, element], true).value;
+  const { instances, columns } = text;
+  const atLeast = (ms?: string) => ms && instances.atLeast(millis(Number(ms)));
+  const ofElement = [named(instances.elementStates, query.elementState ?? "ACTIVE"), query.elementLate && instances.pastTarget, atLeast(query.elementMinDuration)];
+  const parts = [
+    definition && `${columns.version}: ${found?.version ?? definition}`,
+    element && `${columns.step}: ${found?.elementName ?? element} (${ofElement.filter(Boolean).join(", ")})`,
+    query.minDuration && `${columns.duration}: ${atLeast(query.minDuration)}`,
+    group && `${group}: ${query.groupValue || (query.groupOthers ? text.report.otherValues : text.report.noValue)}`,
+  ];
   return <p class="hint">{parts.filter(Boolean).join(" · ")}</p>;
+}
+
+/** The conditions on variables, and an empty field for the next one. */
+function VariableFilters({ query }: { query: Query }) {
+  const { variable, variableHint } = text.instances;
+  return (
+    <>
+      {VARIABLE_PARAMETERS.slice(0, VARIABLE_PARAMETERS.findLastIndex((name) => query[name]) + 2).map((name, at) => (
+        <Typed key={name} label={at > 0 ? `${variable} ${at + 1}` : variable} value={query[name] ?? ""} hint={variableHint} onValue={(value) => refine({ [name]: value })} />
+      ))}
+    </>
+  );
 }
 
 export function Instances() {
@@ -168,28 +219,23 @@ export function Instances() {
     <>
       <header class="head">
         <h1>{text.pages.instances}</h1>
-        <p class="actions">
+        <div class="actions">
           {matches && <Take what="process-instances" search={matches.search} />}
           {matches && <Actions matches={matches} />}
-        </p>
+        </div>
       </header>
       {!found.problem?.lacksHistory && (
         <div class="filters">
           <Choice
             label={instances.state}
             value={query.state ?? ""}
-            options={[["", common.all], ...Object.entries(text.states)]}
+            options={[["", common.all], ...Object.entries({ ...text.states, ...instances.states })]}
             onValue={(state) => refine({ state })}
           />
-          <ProcessFilter resets={["definition", "element"]} />
+          <ProcessFilter resets={LINK_PARAMETERS} />
           <Typed label={columns.businessId} value={query.businessId ?? ""} onValue={(businessId) => refine({ businessId })} />
           <Typed label={instances.error} value={query.error ?? ""} onValue={(error) => refine({ error })} />
-          <Typed
-            label={instances.variable}
-            value={query.variable ?? ""}
-            hint={instances.variableHint}
-            onValue={(variable) => refine({ variable })}
-          />
+          <VariableFilters query={query} />
           <DateFilter label={instances.since} name="since" />
           <DateFilter label={instances.until} name="until" />
           <DateFilter label={instances.endedAfter} name="endedAfter" />
@@ -197,13 +243,14 @@ export function Instances() {
           <ClearFilters />
         </div>
       )}
-      {fault && <p class="trouble">{fault}</p>}
+      <SavedFilters page="instances" />
+      {fault && <p class="trouble">{instances.faults[fault]}</p>}
       {query.cause && matches && (
         <p class="hint">
           {matches.cause ? instances.cause(matches.cause.incidents[0]!.elementName, matches.cause.message) : instances.causeGone}
         </p>
       )}
-      {(query.element || query.definition) && <Location definition={query.definition ?? ""} element={query.element ?? ""} />}
+      {!fault && LINK_PARAMETERS.some((name) => query[name]) && <LinkConditions query={query} />}
       {!fault && (
         <Loaded data={found}>
           {({ items, page }) =>

@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 
 import { address, refine } from "../address";
 import { type Filter, type Job, OPEN_JOB_STATES, USER_TASK_JOB, search, searchAll } from "../api";
+import { now } from "../clock";
 import { tidemill } from "../command";
 import { JobDialog } from "../job";
 import { ClearFilters, ProcessFilter } from "../list";
@@ -29,7 +30,7 @@ const WAITING: Filter = { ...OPEN, state: { $in: OPEN_JOB_STATES.filter((state) 
 
 /** Whether a worker has activated a job and its timeout has not expired. */
 const isActivated = ({ state, deadline }: Job) =>
-  OPEN_JOB_STATES.includes(state) && state !== "FAILED" && deadline !== null && Date.parse(deadline) > Date.now();
+  OPEN_JOB_STATES.includes(state) && state !== "FAILED" && deadline !== null && Date.parse(deadline) > now();
 
 export function JobRows({ jobs, sort }: { jobs: (Job & Named)[]; sort?: string }) {
   const [open, setOpen] = useState<Job & Named>();

@@ -4,8 +4,8 @@ import { href } from "../address";
 import { type Job, OPEN_JOB_STATES, OPEN_TASK_STATES, type Page, USER_TASK_JOB, type UserTask, search } from "../api";
 import { groups } from "../cause";
 import { useData } from "../live";
-import { Empty, Loaded } from "../parts";
-import { formatted, text } from "../text";
+import { Empty, Loaded, Tile } from "../parts";
+import { text } from "../text";
 import { DeployButton } from "../deploy";
 import { Causes, openIncidents } from "./incidents";
 import { FAILED } from "./jobs";
@@ -27,17 +27,6 @@ async function load() {
     isMore: pages.some(({ page }) => page.hasMoreTotalItems),
   });
   return { processes: found, causes: groups(incidents.items), tasks: total(tasks, jobTasks), failing: total(failing) };
-}
-
-function Tile({ name, number, isMore, to, isBad }: { name: string; number: number; isMore?: boolean; to: string; isBad?: boolean }) {
-  return (
-    <li>
-      <a class="tile" href={to}>
-        <strong class={isBad && number > 0 ? "figure bad" : "figure"}>{`${formatted(number)}${isMore ? "+" : ""}`}</strong>
-        <span>{name}</span>
-      </a>
-    </li>
-  );
 }
 
 export function Overview() {

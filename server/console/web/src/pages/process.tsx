@@ -1,16 +1,20 @@
-// One process: what runs of a version, how often and how long its elements take, and what can be done with it.
+// One process: the running instances of a version, its report, and the actions on it.
 
 import { useMemo, useState } from "preact/hooks";
 
 import { address, go, href, refine } from "../address";
-import { type Call, type Definition, type ElementCount, type Page, type ProcessCount, ask, getText, search } from "../api";
+import { type Call, type Definition, type ElementCount, ask, getText, search } from "../api";
 import { Diagram } from "../diagram";
+import { late } from "../late";
 import { useData } from "../live";
-import { type Model, readModel } from "../model";
-import { Act, Choice, CopyAs, Dialog, Empty, Loaded, May, Row, Table, millis, tell } from "../parts";
+import { type Model, hasNoneStart, readModel } from "../model";
+import { Act, Choice, CopyAs, Dialog, Empty, Loaded, May, Row, Table, Tabs, millis, tell } from "../parts";
+import { runningByVersion } from "../running";
 import { type Passed, type Span, durations, isSpan, mean, spanOptions } from "../spans";
 import { Start } from "../start";
 import { formatted, text } from "../text";
+
+const Report = late(async () => (await import("./report")).Report);
 
 const VIEWS = ["now", "often", "long"] as const;
 type View = (typeof VIEWS)[number];
@@ -19,23 +23,6 @@ type View = (typeof VIEWS)[number];
 export async function versions(id: string): Promise<Definition[]> {
   const sort = [{ field: "version", order: "DESC" as const }];
   return (await search<Definition>("process-definitions", { filter: { processDefinitionId: id }, sort, limit: 1_000 })).items;
-}
-
-interface VersionCount extends ProcessCount {
-  processDefinitionKey: string;
-}
-
-/** How many instances run of each version. */
-export async function runningByVersion(id: string): Promise<Map<string, { running: number; incidents: number }>> {
-  const body = { filter: { processDefinitionId: id }, page: { limit: 1_000 } };
-  const path = "process-definitions/statistics/process-instances-by-version";
-  const { items } = await ask<Page<VersionCount>>({ method: "POST", path, body });
-  return new Map(
-    items.map((item) => {
-      const incidents = item.activeInstancesWithIncidentCount;
-      return [item.processDefinitionKey, { incidents, running: incidents + item.activeInstancesWithoutIncidentCount }];
-    }),
-  );
 }
 
 function Elements(props: {
@@ -167,10 +154,26 @@ function Delete({ definition, onClose }: { definition: Definition; onClose: () =
   );
 }
 
+/** A process with only message, signal or timer start events cannot be started by a client. */
+function StartButton({ definition, onClick }: { definition: Definition; onClick: () => void }) {
+  const { processDefinitionKey: key, processDefinitionId: id } = definition;
+  const model = useData(async () => readModel(await getText(`process-definitions/${key}/xml`)), [key], true).value;
+  return model && hasNoneStart(model, id) ? (
+    <button type="button" class="main" onClick={onClick}>
+      {text.processes.start}
+    </button>
+  ) : null;
+}
+
 export function Process({ of }: { of: string }) {
   const [open, setOpen] = useState<"start" | "delete">();
   const data = useData(() => versions(of), [of]);
   const { version = "" } = address.value.query;
+  const isReport = address.value.path[2] === "report";
+  const tabs = [
+    { id: "diagram", name: text.processes.diagram, to: href(["processes", of], { version }) },
+    { id: "report", name: text.report.title, to: href(["processes", of, "report"]) },
+  ];
   const close = () => setOpen(undefined);
   return (
     <Loaded data={data}>
@@ -190,12 +193,9 @@ export function Process({ of }: { of: string }) {
                 </p>
               </div>
               <div class="actions">
-                <Choice
-                  label={text.columns.version}
-                  value={definition.processDefinitionKey}
-                  options={options}
-                  onValue={(version) => refine({ version })}
-                />
+                {!isReport && (
+                  <Choice label={text.columns.version} value={definition.processDefinitionKey} options={options} onValue={(version) => refine({ version })} />
+                )}
                 {other && (
                   <a class="button" href={href(["processes", of, "compare"], { a: String(a), b: String(b) })}>
                     {text.versions.title}
@@ -204,19 +204,20 @@ export function Process({ of }: { of: string }) {
                 <button type="button" onClick={() => go(["instances"], { process: of, state: "ACTIVE" })}>
                   {text.pages.instances}
                 </button>
-                <May do="process:deploy">
-                  <button type="button" onClick={() => setOpen("delete")}>
-                    {text.processes.delete(`v${definition.version}`)}
-                  </button>
-                </May>
+                {!isReport && (
+                  <May do="process:deploy">
+                    <button type="button" onClick={() => setOpen("delete")}>
+                      {text.processes.delete(`v${definition.version}`)}
+                    </button>
+                  </May>
+                )}
                 <May do="process:start">
-                  <button type="button" class="main" onClick={() => setOpen("start")}>
-                    {text.processes.start}
-                  </button>
+                  <StartButton definition={definition} onClick={() => setOpen("start")} />
                 </May>
               </div>
             </header>
-            <Version key={definition.processDefinitionKey} definition={definition} />
+            <Tabs label={text.steps.view} current={isReport ? "report" : "diagram"} tabs={tabs} />
+            {isReport ? <Report versions={items} /> : <Version key={definition.processDefinitionKey} definition={definition} />}
             {open === "start" && <Start definition={definition} onClose={close} />}
             {open === "delete" && <Delete definition={definition} onClose={close} />}
           </>

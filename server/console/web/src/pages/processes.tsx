@@ -34,6 +34,7 @@ export function ProcessRows({ items, sort }: { items: Awaited<ReturnType<typeof 
     { label: version, sort: "-version" },
     { label: running, sort: "-running" },
     { label: incidents, sort: "-incidents" },
+    "",
   ];
   return (
     <Table head={head} sort={sort}>
@@ -54,6 +55,11 @@ export function ProcessRows({ items, sort }: { items: Awaited<ReturnType<typeof 
             ) : (
               <span class="hint">0</span>
             )}
+          </td>
+          <td class="actions end">
+            <a href={href(["processes", id, "report"])} aria-label={`${text.report.title}: ${name ?? id}`}>
+              {text.report.title}
+            </a>
           </td>
         </Row>
       ))}

@@ -1,6 +1,6 @@
-// One task: what it is about, its form or its variables as fields, and how to be done with it.
+// One task: its attributes, its form or variables, and its completion.
 
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useRef } from "preact/hooks";
 
 import { type Call, type Json, ask } from "../api";
 import { draftOf, dropDraft, keepDraft } from "../draft";
@@ -11,16 +11,16 @@ import type { FormData } from "../form-data";
 import { useData } from "../live";
 import { Act, CopyAs, Due, Empty, InstanceLink, Loaded, Time, tell } from "../parts";
 import { may } from "../session";
-import { loadContent, loadTask } from "../task/content";
+import { Assignment } from "../task/assignment";
+import { type Action, loadContent, loadTask, loadWithActions } from "../task/content";
+import { TaskHistory } from "../task/history";
 import type { Task } from "../task/job-tasks";
+import { me } from "../task/user";
 import { isTasksOnly } from "../tasks-only";
 import { text } from "../text";
-import { me } from "./tasks";
 
 /** The header in which the history records the authenticated user who has completed a task. */
 const COMPLETED_BY = "io.tidemill:completedBy";
-
-const mayComplete = (task: Task) => may(task.job ? "process:work" : "task:complete");
 
 /** The attributes that help to decide who works on a task, and when. */
 function Facts({ task }: { task: Task }) {
@@ -39,64 +39,22 @@ function Facts({ task }: { task: Task }) {
   );
 }
 
-function HandOver({ path, label, onDone }: { path: string; label: string; onDone: (assignee: string) => void }) {
-  const [name, setName] = useState("");
-  const hand = async () => {
-    await ask({ method: "POST", path: `${path}/assignment`, body: { assignee: name.trim() } });
-    onDone(name.trim());
-  };
-  return (
-    <details class="hand-over">
-      <summary>{label}</summary>
-      <p class="actions">
-        <input aria-label={text.tasks.toWhom} placeholder={text.tasks.toWhom} value={name} onInput={(event) => setName(event.currentTarget.value)} />
-        <Act do={hand} disabled={name.trim() === ""}>
-          {label}
-        </Act>
-      </p>
-    </details>
-  );
+/** Whether the user should take the task first, so that colleagues see who works on it. */
+function needsAssignment({ job, assignee }: Task, actions: Action[]): boolean {
+  if (me() === "" || assignee === me()) return false;
+  // A job cannot be assigned, so it is only locked if it belongs to someone else.
+  return job ? Boolean(assignee) && !may("process:change") : actions.includes(assignee ? "assign" : "claim");
 }
 
-/** Who has the task, and how that changes. */
-function Owner({ task, owner, onOwner }: { task: Task; owner: string; onOwner: (name: string) => void }) {
-  const path = `user-tasks/${task.userTaskKey}`;
-  const isMine = owner !== "" && owner === me();
-  const mayReassign = may("task:update");
-  const claim = async () => {
-    await ask({ method: "POST", path: `${path}/assignment`, body: { assignee: me(), allowOverride: owner !== "" } });
-    onOwner(me());
-  };
-  const release = async () => {
-    await ask({ method: "DELETE", path: `${path}/assignee` });
-    onOwner("");
-  };
-  return (
-    <div class="owner">
-      <span>{isMine ? text.tasks.isMine : owner ? text.tasks.isOf(owner) : text.tasks.isFree}</span>
-      {task.job && <span class="hint">{text.tasks.fixedAssignee}</span>}
-      {may("task:claim") && !task.job && (
-        <>
-          {!isMine && me() !== "" && (owner === "" || mayReassign) && (
-            <Act kind={owner ? undefined : "main"} do={claim}>
-              {owner ? text.tasks.takeOver : text.tasks.claim}
-            </Act>
-          )}
-          {isMine && <Act do={release}>{text.tasks.release}</Act>}
-          {mayReassign && <HandOver path={path} label={owner ? text.tasks.handOver : text.tasks.assign} onDone={onOwner} />}
-        </>
-      )}
-    </div>
-  );
-}
-
-function Work({ task, content, isReadOnly, onDone }: {
+function Work({ task, actions, content, onDone }: {
   task: Task;
+  actions: Action[];
   content: Awaited<ReturnType<typeof loadContent>>;
-  isReadOnly: boolean;
   onDone: () => void;
 }) {
-  const { schema, loaded } = content;
+  const { schema, loaded, outer } = content;
+  const isUntaken = needsAssignment(task, actions);
+  const isReadOnly = isUntaken || !actions.includes("complete");
   const key = task.userTaskKey;
   const answer: Answer = useRef(() => ({}));
   const completion = (variables: Json = answer.current() ?? {}): Call => ({
@@ -136,11 +94,16 @@ function Work({ task, content, isReadOnly, onDone }: {
           onChange={(data) => !isReadOnly && keepDraft(key, data)}
         />
       ) : (
-        <Fields {...common} draft={task.completionDate ? undefined : draftOf<Written>(key)} onChange={(written) => keepDraft(key, written)} />
+        <Fields
+          {...common}
+          locked={actions.includes("overwriteVariables") ? [] : outer}
+          draft={task.completionDate ? undefined : draftOf<Written>(key)}
+          onChange={(written) => keepDraft(key, written)}
+        />
       )}
-      {mayComplete(task) && !task.completionDate && (
+      {may(task.job ? "job:work" : "task:complete") && !task.completionDate && (
         <p class="actions end">
-          {isReadOnly && !task.job && task.state === "CREATED" && <span class="hint">{text.tasks.assignFirst}</span>}
+          {isUntaken && !task.job && <span class="hint">{text.tasks.assignFirst}</span>}
           {!isTasksOnly() && may("process:change") && <CopyAs calls={() => [completion()]} />}
           <Act kind="main" do={complete} disabled={isReadOnly}>
             {text.tasks.complete}
@@ -151,27 +114,20 @@ function Work({ task, content, isReadOnly, onDone }: {
   );
 }
 
-export function TaskDetails({ of, onDone }: { of: string; onDone: () => void }) {
-  const data = useData(() => loadTask(of), [of]);
+export function TaskDetails({ of, onDone, onPassedOn }: { of: string; onDone: () => void; onPassedOn: () => void }) {
+  const data = useData(() => loadWithActions(of), [of]);
   const content = useData(async () => loadContent(await loadTask(of)), [of], true);
-  // Who has it now, until the history tells the same.
-  const [owner, setOwner] = useState<string>();
-  // A listener can correct the assignee, so the history decides as soon as it has a newer one.
-  useEffect(() => setOwner(undefined), [data.value?.assignee, data.value?.state]);
   const title = useRef<HTMLHeadingElement>(null);
   const isThere = data.value !== undefined;
-  // Those who use the keyboard or a screen reader go on in the task that has opened.
+  // Keyboards and screen readers continue in the task that has opened.
   useEffect(() => title.current?.focus(), [isThere]);
-  if (data.problem?.status === 404 && !data.value) return <Empty title={text.tasks.gone} />;
+  // A clerk loses sight of a task that is no longer assigned or offered to them.
+  if (data.problem?.status === 404) return <Empty title={text.tasks.gone} />;
   return (
     <Loaded data={data}>
-      {(task) => {
+      {({ task, actions }) => {
         const isOpen = !task.completionDate && !["COMPLETED", "CANCELED"].includes(task.state);
         const transition = text.tasks.transitions[task.state];
-        const current = owner ?? task.assignee ?? "";
-        // Anonymous users can work on any task. A job cannot be assigned, so it is only locked if it belongs to someone else.
-        const isOthers = task.job ? current !== "" && current !== me() && !may("process:change") : current !== me();
-        const isReadOnly = !isOpen || transition !== undefined || !mayComplete(task) || (me() !== "" && isOthers);
         return (
           <section class="panel task" aria-labelledby="task-title">
             <header>
@@ -202,14 +158,7 @@ export function TaskDetails({ of, onDone }: { of: string; onDone: () => void }) 
                 {transition} {text.tasks.waitsForListeners}
               </p>
             ) : isOpen ? (
-              <Owner
-                task={task}
-                owner={current}
-                onOwner={(name) => {
-                  setOwner(name);
-                  tell(name === me() ? text.tasks.claimed : name ? text.tasks.handed(name) : text.tasks.released);
-                }}
-              />
+              <Assignment task={task} actions={actions} onPassedOn={onPassedOn} />
             ) : (
               <p class="calm">
                 {task.state === "CANCELED" ? text.tasks.cancelled : text.tasks.doneBy(task.job ? "" : (task.customHeaders[COMPLETED_BY] ?? ""))}{" "}
@@ -217,8 +166,9 @@ export function TaskDetails({ of, onDone }: { of: string; onDone: () => void }) 
               </p>
             )}
             <Loaded data={content}>
-              {(content) => <Work task={task} content={content} isReadOnly={isReadOnly} onDone={onDone} />}
+              {(content) => <Work task={task} content={content} actions={actions} onDone={onDone} />}
             </Loaded>
+            {!task.job && <TaskHistory of={of} />}
           </section>
         );
       }}

@@ -1,17 +1,21 @@
 // The task list, with the selected task next to it.
 
 import { signal } from "@preact/signals";
+import { useRef } from "preact/hooks";
 
 import { type Query, address, go, href, refine } from "../address";
 import { type Variable, searchAll } from "../api";
+import { now } from "../clock";
 import { ProcessFilter } from "../list";
 import { useData } from "../live";
 import { Choice, Due, Empty, Loaded, More, Take, Time, Typed, tell } from "../parts";
 import { limitOf, sortOf } from "../query";
+import { SavedFilters } from "../saved-filters";
 import { may, session } from "../session";
-import { JOB_TASKS_MAX, type Task } from "../task/job-tasks";
+import { DEFAULT_PRIORITY, JOB_TASKS_MAX, type Task } from "../task/job-tasks";
 import { ORDERS, type Order, type TaskQuery, VIEWS, type View, findTasks, searchOf } from "../task/search";
-import { isTasksOnly } from "../tasks-only";
+import { me, setName } from "../task/user";
+import { hasOnlyTasks, isTasksOnly } from "../tasks-only";
 import { formatted, text } from "../text";
 import { TaskDetails } from "./task";
 
@@ -19,13 +23,8 @@ const ROWS = 50;
 /** The number of variables that are loaded for the summaries of all rows, and the number of values in one summary. */
 const VARIABLES_MAX = 2_000;
 const SUMMARY_VALUES = 3;
-const STORED = "tidemill-name";
 /** How long a task that was just completed is hidden from the lists of open tasks, which may still contain it. */
 const LAG_MS = 10_000;
-
-const typedName = signal(localStorage.getItem(STORED) ?? "");
-/** The signed-in user or, without authentication, the name that was entered. */
-export const me = () => session.value.name ?? typedName.value;
 
 const done = signal<ReadonlySet<string>>(new Set());
 
@@ -55,8 +54,8 @@ async function summariesOf(tasks: Task[]): Promise<Map<string, string>> {
 function urgency({ dueDate }: Task): "late" | "today" | "later" | "undated" {
   if (!dueDate) return "undated";
   const due = new Date(dueDate);
-  if (due.getTime() < Date.now()) return "late";
-  return due.toDateString() === new Date().toDateString() ? "today" : "later";
+  if (due.getTime() < now()) return "late";
+  return due.toDateString() === new Date(now()).toDateString() ? "today" : "later";
 }
 
 function Entry({ task, summary, isChosen, query }: { task: Task; summary?: string; isChosen: boolean; query: Query }) {
@@ -76,6 +75,7 @@ function Entry({ task, summary, isChosen, query }: { task: Task; summary?: strin
         {tasks.transitions[task.state] && <span class="about">{tasks.transitions[task.state]}</span>}
         <span class="about">
           {task.processName || task.processDefinitionId}
+          {task.priority !== DEFAULT_PRIORITY && ` · ${tasks.priority(task.priority)}`}
           {task.assignee && ` · ${task.assignee === me() && !task.completionDate ? tasks.yours : task.assignee}`}
         </span>
         <span class="line about">
@@ -122,11 +122,16 @@ function Inbox(props: { items: Task[]; summaries: Map<string, string>; isGrouped
 /** Without authentication, users enter their own name. */
 function Name() {
   if (session.value.login !== "none") return null;
-  const change = (name: string) => {
-    typedName.value = name.trim();
-    localStorage.setItem(STORED, typedName.value);
-  };
-  return <Typed label={text.tasks.yourName} value={typedName.value} onValue={change} />;
+  return <Typed label={text.tasks.yourName} value={me()} onValue={setName} />;
+}
+
+/** Without `process:read`, the processes are known only from the tasks that have been listed. */
+function ProcessOfTasks({ tasks, process }: { tasks: Task[]; process: string }) {
+  const names = useRef(new Map<string, string>()).current;
+  if (process && !names.has(process)) names.set(process, process);
+  tasks.forEach((task) => names.set(task.processDefinitionId, task.processName || task.processDefinitionId));
+  const options = [...names].sort(([, one], [, other]) => one.localeCompare(other));
+  return <Choice label={text.columns.process} value={process} options={[["", text.common.all], ...options]} onValue={(process) => refine({ process })} />;
 }
 
 async function load(asked: TaskQuery, views: View[]) {
@@ -146,6 +151,7 @@ export function Tasks() {
     view,
     order: orders.find((order) => order === query.sort) ?? fallback,
     process: query.process ?? "",
+    group: query.group ?? "",
     text: query.search?.trim() ?? "",
     user: me(),
     groups: session.value.groups,
@@ -163,12 +169,12 @@ export function Tasks() {
   };
   return (
     <>
-      <header class="head">
+      <header class={chosen ? "head beside-task" : "head"}>
         <h1>{text.pages.tasks}</h1>
         {!isTasksOnly() && <Take what="user-tasks" search={searchOf(asked)} />}
       </header>
       {!data.problem?.lacksHistory && (
-        <>
+        <div class={chosen ? "stack beside-task" : "stack"}>
           <div class="switch" role="group" aria-label={tasks.whose}>
             {views.map((name) => {
               const count = data.value?.counts.get(name);
@@ -181,7 +187,15 @@ export function Tasks() {
           </div>
           <div class="filters">
             <Typed label={tasks.search} hint={tasks.searchHint} value={query.search ?? ""} onValue={(search) => refine({ search })} />
-            {may("process:read") && <ProcessFilter />}
+            {may("process:read") ? <ProcessFilter /> : <ProcessOfTasks tasks={data.value?.items ?? []} process={asked.process} />}
+            {asked.groups.length > 1 && (
+              <Choice
+                label={tasks.group}
+                value={asked.group}
+                options={[["", text.common.all], ...asked.groups.map((group): [string, string] => [group, group])]}
+                onValue={(group) => refine({ group })}
+              />
+            )}
             <Choice
               label={tasks.sort}
               value={asked.order}
@@ -190,7 +204,8 @@ export function Tasks() {
             />
             <Name />
           </div>
-        </>
+          <SavedFilters page="tasks" />
+        </div>
       )}
       {data.value?.hasMoreJobs && <p class="hint">{tasks.moreJobs(JOB_TASKS_MAX)}</p>}
       {data.value?.lacksJobs && <p class="warning">{tasks.jobsFailed}</p>}
@@ -199,13 +214,13 @@ export function Tasks() {
           const items = all.filter((item) => item.completionDate || !done.value.has(item.userTaskKey));
           const other = [...counts].find(([other, count]) => other !== view && count > 0);
           if (items.length === 0 && !chosen) {
-            const isFiltered = asked.text !== "" || asked.process !== "";
+            const isFiltered = asked.text !== "" || asked.process !== "" || asked.group !== "";
             return (
               <>
                 <Empty title={isFiltered ? tasks.noneFound : tasks.empty} hint={other || isFiltered ? undefined : tasks.emptyHint} />
                 {other && (
                   <p class="centre">
-                    <a href={href(["tasks"], { view: other[0], process: asked.process })}>{tasks.others(other[1], tasks.views[other[0]])}</a>
+                    <a href={href(["tasks"], { view: other[0], process: asked.process, group: asked.group })}>{tasks.others(other[1], tasks.views[other[0]])}</a>
                   </p>
                 )}
               </>
@@ -222,7 +237,7 @@ export function Tasks() {
                   <a class="back" href={href(["tasks"], query)}>
                     {tasks.back}
                   </a>
-                  <TaskDetails key={chosen} of={chosen} onDone={() => openNext(all, chosen)} />
+                  <TaskDetails key={chosen} of={chosen} onDone={() => openNext(all, chosen)} onPassedOn={() => hasOnlyTasks() && go(["tasks"], query)} />
                 </div>
               ) : (
                 <p class="hint centre">{tasks.select}</p>

@@ -21,11 +21,11 @@ interface Timer {
   };
 }
 
-/** The next ones of all partitions, with their processes. */
-async function load() {
+/** The timers of all partitions that are due first, with their processes. */
+export async function loadTimers(count = ROWS_MAX) {
   const all = await get<Timer[]>(`/query/timers${topic() && `?topic=${encodeURIComponent(topic())}`}`);
   all.sort((one, other) => one.timer.dueDate - other.timer.dueDate);
-  const timers = all.slice(0, ROWS_MAX);
+  const timers = all.slice(0, count);
   const keys = [...new Set(timers.map(({ timer }) => timer.processDefinitionKeyText))];
   const filter = { processDefinitionKey: { $in: keys } };
   const found = keys.length ? await search<Definition>("process-definitions", { filter, limit: ROWS_MAX }) : { items: [] };
@@ -37,7 +37,7 @@ async function load() {
 }
 
 export function Timers() {
-  const data = useData(load);
+  const data = useData(() => loadTimers());
   const { instance, process, step } = text.columns;
   return (
     <>

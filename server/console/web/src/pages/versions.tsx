@@ -9,12 +9,14 @@ import { late } from "../late";
 import { useData } from "../live";
 import { readModel } from "../model";
 import { Choice, Empty, Loaded, Table, Trouble, millis } from "../parts";
+import { runningByVersion } from "../running";
+import { mayForAll } from "../session";
 import { type Durations, type Span, durations, isSpan, mean, spanOptions } from "../spans";
 import { formatted, locale, text } from "../text";
 import { type ElementChange, changesBetween } from "../versions";
-import { runningByVersion, versions } from "./process";
+import { versions } from "./process";
 
-const MigrateVersion = late(async () => (await import("../editors")).MigrateVersion);
+const MigrateInstances = late(async () => (await import("../editors")).MigrateInstances);
 
 async function load(a: Definition, b: Definition, span: Span) {
   const [running, before, after] = await Promise.all([
@@ -177,13 +179,24 @@ export function CompareVersions({ of }: { of: string }) {
               <div class="actions">
                 <Choice label={text.versions.before} value={String(older.version)} options={options} onValue={(a) => refine({ a })} />
                 <Choice label={text.versions.after} value={String(newer.version)} options={options} onValue={(b) => refine({ b })} />
-                <button type="button" class="main" onClick={() => setMigrating(true)}>
-                  {text.versions.migrate(`v${older.version}`, `v${newer.version}`)}
-                </button>
+                {mayForAll("process:change") && (
+                  <button type="button" class="main" onClick={() => setMigrating(true)}>
+                    {text.versions.migrate(`v${older.version}`, `v${newer.version}`)}
+                  </button>
+                )}
               </div>
             </header>
             <Pair key={`${older.processDefinitionKey} ${newer.processDefinitionKey}`} a={older} b={newer} />
-            {isMigrating && <MigrateVersion from={older} to={newer} onClose={() => setMigrating(false)} />}
+            {isMigrating && (
+              <MigrateInstances
+                title={text.versions.migrate(`v${older.version}`, `v${newer.version}`)}
+                filter={{}}
+                process={of}
+                definitions={[older.processDefinitionKey]}
+                to={newer}
+                onClose={() => setMigrating(false)}
+              />
+            )}
           </>
         );
       }}

@@ -2,8 +2,8 @@
 
 import { type Variable, get, problemOf, searchAll } from "../api";
 import { loadedOf } from "../form-data";
-import { engineState } from "../instance/engine-state";
 import { sortOf } from "../query";
+import { may } from "../session";
 import { type Task, jobForm, jobTasks } from "./job-tasks";
 
 const VARIABLES_MAX = 500;
@@ -19,21 +19,24 @@ export async function loadTask(key: string): Promise<Task> {
   }
 }
 
-/** A job's scopes, innermost first, and the names of their variables. Undefined if the engine cannot list them. */
-async function scopesOf(task: Task): Promise<{ scopes: string[]; names?: string[] } | undefined> {
-  const state = await engineState(task.processInstanceKey).catch((error: unknown) => {
-    // The instance has ended, or the user lacks the permission. After any other error the page tries again.
-    if ([403, 404].includes(problemOf(error).status)) return undefined;
+/** The names of the user task API. */
+export type Action = "claim" | "assign" | "unassign" | "update" | "complete" | "overwriteVariables";
+
+/** A task, and the actions that the broker permits on it. */
+export async function loadWithActions(key: string): Promise<{ task: Task; actions: Action[] }> {
+  const task = await loadTask(key);
+  if (task.job) return { task, actions: may("job:work") && task.state === "CREATED" ? ["complete", "overwriteVariables"] : [] };
+  return { task, ...(await get<{ actions: Action[] }>(`user-tasks/${task.userTaskKey}/actions`)) };
+}
+
+/** The scopes of a task, innermost first, and the names of their variables. The engine has neither once the task has ended. */
+async function scopesOf({ userTaskKey }: Task): Promise<{ names?: string[] | null; scopeKeys?: string[] | null }> {
+  try {
+    return await get(`/query/task-variables/${userTaskKey}`);
+  } catch (error) {
+    if (problemOf(error).status === 404) return {};
     throw error;
-  });
-  const parents = new Map(state?.elements.map((element) => [element.elementInstanceKeyText, element.flowScopeKeyText]));
-  if (!state || !parents.has(task.elementInstanceKey)) return undefined;
-  const scopes: string[] = [];
-  for (let scope = task.elementInstanceKey; parents.has(scope) && !scopes.includes(scope); scope = parents.get(scope)!) {
-    scopes.push(scope);
   }
-  const names = state.variables.filter(({ scopeKeyText }) => scopes.includes(scopeKeyText)).map(({ name }) => name);
-  return { scopes, names: state.incomplete.includes("variables") ? undefined : names };
 }
 
 /** The variables that are visible in the first scope. An inner variable shadows an outer one with the same name. */
@@ -47,19 +50,18 @@ async function visibleVariables(instance: string, scopes: string[]): Promise<Var
   return byName.map((variables) => variables.sort((one, other) => depth(one) - depth(other))[0]!);
 }
 
-/** The parts of a task that do not change while a user works on it. */
+/** The parts of a task that do not change while a user works on it. `outer` has the variables that are not local to the task. */
 export async function loadContent(task: Task) {
-  if (task.job) {
-    const engine = await scopesOf(task);
-    const scopes = engine?.scopes ?? [task.elementInstanceKey, task.processInstanceKey];
-    const [schema, variables] = await Promise.all([jobForm(task), visibleVariables(task.processInstanceKey, scopes)]);
-    return { schema, loaded: loadedOf(variables, engine?.names) };
-  }
   const path = `user-tasks/${task.userTaskKey}`;
-  const [form, variables, { names }] = await Promise.all([
-    get<{ schema: string } | undefined>(`${path}/form`),
-    searchAll<Variable>(`${path}/effective-variables`, { sort: sortOf("name"), hasWholeValues: true }, VARIABLES_MAX),
-    get<{ names: string[] | null }>(`/query/task-variables/${task.userTaskKey}`),
-  ]);
-  return { schema: form?.schema, loaded: loadedOf(variables.items, names ?? undefined) };
+  const { names, scopeKeys } = await scopesOf(task);
+  const [schema, variables] = await Promise.all(
+    task.job
+      ? [jobForm(task), visibleVariables(task.processInstanceKey, scopeKeys ?? [task.elementInstanceKey, task.processInstanceKey])]
+      : [
+          get<{ schema: string } | undefined>(`${path}/form`).then((form) => form?.schema),
+          searchAll<Variable>(`${path}/effective-variables`, { sort: sortOf("name"), hasWholeValues: true }, VARIABLES_MAX).then(({ items }) => items),
+        ],
+  );
+  const outer = variables.filter(({ scopeKey }) => scopeKey !== task.elementInstanceKey).map(({ name }) => name);
+  return { schema, loaded: loadedOf(variables, names ?? undefined), outer };
 }

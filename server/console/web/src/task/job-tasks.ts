@@ -11,7 +11,7 @@ import { may } from "../session";
 /** The number of open jobs (oldest first) and of completed jobs (newest first) that are loaded. */
 export const JOB_TASKS_MAX = 1_000;
 /** The priority of a native user task that does not set one. */
-const DEFAULT_PRIORITY = 50;
+export const DEFAULT_PRIORITY = 50;
 const EMBEDDED_FORM = "camunda-forms:bpmn:";
 
 export interface Task extends UserTask {

@@ -21,6 +21,8 @@ export interface TaskQuery {
   view: View;
   order: Order;
   process: string;
+  /** A candidate group, or empty for all. */
+  group: string;
   /** Part of a name or business ID, or `variable = value`. */
   text: string;
   user: string;
@@ -38,7 +40,8 @@ function alternatives({ view, user, groups }: TaskQuery): Filter[] {
 }
 
 /** The same condition for a job-based task. */
-function isInView({ assignee, candidateUsers, candidateGroups }: Task, { view, user, groups }: TaskQuery): boolean {
+function isInView({ assignee, candidateUsers, candidateGroups }: Task, { view, user, groups, group }: TaskQuery): boolean {
+  if (group && !candidateGroups.includes(group)) return false;
   if (view === "mine") return assignee === user;
   if (view === "free") return !assignee;
   if (view !== "todo") return true;
@@ -54,6 +57,7 @@ export function searchOf(query: TaskQuery): Search {
   const filter: Filter = {
     state: query.view === "completed" ? "COMPLETED" : { $in: OPEN_TASK_STATES },
     processDefinitionId: query.process || undefined,
+    candidateGroup: query.group || undefined,
     processInstanceVariables: variable && [variable],
     $or: [both, byText, byView].find((filters) => filters.length > 0),
   };

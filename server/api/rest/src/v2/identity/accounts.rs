@@ -11,12 +11,12 @@ use tidemill_identity::access::{Entry, List, UserChange};
 use utoipa::ToSchema;
 
 use super::changes::Users;
-use crate::Routes;
 use crate::console::refused;
 use crate::json_body::Body;
 use crate::openapi::Describe;
 use crate::problem::{ApiResult, Problem};
 use crate::v2::Done;
+use crate::{QueryParams, Routes};
 
 /// The maximum number of roles, groups and tenants in a request for a new user.
 const ASSIGNMENT_COUNT_MAX: usize = 1_000;
@@ -91,8 +91,17 @@ async fn set_password(
     users.change(move |file| file.set_password(&name, &password)).await.map(|()| Done)
 }
 
-async fn list(users: Users) -> ApiResult<Json<Value>> {
-    Ok(Json(json!({ "users": users.directory()?.summaries() })))
+/// `?name=NAME` selects one user. `ownRoles` and `ownTenants` are the direct assignments, without those of groups.
+async fn list(users: Users, query: QueryParams) -> ApiResult<Json<Value>> {
+    let (directory, name) = (users.directory()?, query.text("name"));
+    let selected = directory.summaries().into_iter().filter(|it| name.is_none_or(|name| name == it.name));
+    let items = selected.map(|summary| {
+        let (entry, mut item) = (&directory.file().users[&summary.name], json!(summary));
+        item["ownRoles"] = json!(entry.roles);
+        item["ownTenants"] = json!(entry.tenants);
+        item
+    });
+    Ok(Json(json!({ "users": Value::from_iter(items) })))
 }
 
 /// Returns the user's groups that are not defined, and therefore grant nothing.

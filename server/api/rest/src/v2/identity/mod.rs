@@ -4,6 +4,7 @@ mod accounts;
 mod authorizations;
 mod changes;
 mod kinds;
+mod permissions;
 
 use axum::Json;
 use axum::extract::Path;
@@ -30,6 +31,7 @@ pub(super) fn routes(routes: &mut Routes) {
     ALL_MEMBERS.iter().for_each(|members| member_routes(routes, members));
     authorization_routes(routes);
     accounts::routes(routes);
+    permissions::routes(routes);
     let roles = async |users: Users, Path(id): Path<String>, body| {
         search(ALL_ROLES.entity, body, users.directory().map(|directory| roles_of_group(&directory, &id)))
     };

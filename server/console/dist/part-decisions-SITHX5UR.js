@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-E567ISXR.js";import"./part-chunk-AWJRI3PO.js";import"./part-chunk-BLFYCTAX.js";import"./part-chunk-ULWGIUFI.js";import"./part-chunk-CL6ABEAB.js";import"./part-chunk-JTS2IZ4W.js";import"./part-chunk-LWRZBBK5.js";export{b as Decisions,a as Evaluations};

@@ -1,0 +1,145 @@
+// The dialogs that migrate many instances of one process, or move their tokens.
+
+import { useState } from "preact/hooks";
+
+import { type Definition, type Filter, getText, search, searchAll } from "./api";
+import type { DryRun } from "./batches";
+import { BatchDialog } from "./bulk";
+import { useData } from "./live";
+import { MappingFields, NO_CHOICES, labeler, migrationBody, nameIn } from "./mapping";
+import { type Model, isFlowNode, isReachable, readModel } from "./model";
+import { Choice, Loaded, Trouble } from "./parts";
+import { Warnings } from "./plan";
+import { ROWS_MAX, sortOf } from "./query";
+import { formatted, text } from "./text";
+
+export interface Instances {
+  filter: Filter;
+  process: string;
+  /** The keys of their versions. */
+  definitions: string[];
+  onStart?: () => void;
+  onClose: () => void;
+}
+
+/** The elements of several versions together. */
+async function loadModel(definitions: string[]): Promise<Model> {
+  const models: Model[] = [];
+  for (const key of definitions) models.push(readModel(await getText(`process-definitions/${key}/xml`)));
+  return { elements: new Map(models.flatMap(({ elements }) => [...elements])), flows: models.flatMap(({ flows }) => flows) };
+}
+
+function Checked({ dryRun, name }: { dryRun?: DryRun; name: (id: string) => string }) {
+  if (!dryRun || dryRun.checkedItemsCount === 0) return null;
+  return (
+    <>
+      <p class="hint">{text.plan.checked(dryRun.checkedItemsCount, dryRun.rejectedItemsCount)}</p>
+      {dryRun.rejections.map(({ message, itemsCount }) => (
+        <p key={message} class="trouble" role="alert">
+          {message} ({formatted(itemsCount)})
+        </p>
+      ))}
+      <Warnings warnings={dryRun.warnings} name={name} />
+    </>
+  );
+}
+
+/** Without `to`, the user selects the target. */
+export function MigrateInstances({ filter, process, definitions, to, title, onStart, onClose }: Instances & { to?: Definition; title?: string }) {
+  const [targetProcess, setTargetProcess] = useState(process);
+  const [targetKey, setTargetKey] = useState("");
+  const [choices, setChoices] = useState(NO_CHOICES);
+  const processes = useData(() => searchAll<Definition>("process-definitions", { filter: { isLatestVersion: true } }, to ? 1 : ROWS_MAX), [], true);
+  const versions = useData(
+    () => search<Definition>("process-definitions", { filter: { processDefinitionId: targetProcess }, sort: sortOf("-version"), limit: ROWS_MAX }),
+    [targetProcess],
+    true,
+  );
+  const offered = versions.value?.items.filter((it) => it.processDefinitionId === targetProcess) ?? [];
+  const target = to ?? offered.find((it) => it.processDefinitionKey === targetKey);
+  const key = target?.processDefinitionKey;
+  const models = useData(async () => ({ key, from: await loadModel(definitions), to: await loadModel(key ? [key] : []) }), [key], true);
+  const select = (process: string, key: string) => {
+    setTargetProcess(process);
+    setTargetKey(key);
+    setChoices(NO_CHOICES);
+  };
+  // Instances that already have the target version are left out.
+  const sources = { $in: definitions.filter((it) => it !== key) };
+  return (
+    <BatchDialog
+      title={title ?? text.batches.types.MIGRATE_PROCESS_INSTANCE}
+      what="migration"
+      body={key ? { filter: { ...filter, processDefinitionKey: sources }, migrationPlan: migrationBody(key, choices) } : undefined}
+      onStart={onStart}
+      onClose={onClose}
+      details={(dryRun) =>
+        target && (
+          <Loaded data={models}>
+            {({ key: loaded, from, to }) =>
+              loaded === key && (
+                <>
+                  <MappingFields
+                    key={key}
+                    process={process}
+                    targetProcess={target.processDefinitionId}
+                    from={from}
+                    to={to}
+                    unmapped={dryRun}
+                    choices={choices}
+                    onChoices={setChoices}
+                  />
+                  <Checked dryRun={dryRun} name={nameIn(from, to)} />
+                </>
+              )
+            }
+          </Loaded>
+        )
+      }
+    >
+      {!to && (
+        <>
+          <Choice
+            label={text.migrate.toProcess}
+            value={targetProcess}
+            options={[...new Set([process, ...(processes.value?.items ?? []).map((it) => it.processDefinitionId)])].map((id) => [id, id])}
+            onValue={(process) => select(process, "")}
+          />
+          <Choice
+            label={text.migrate.to}
+            value={targetKey}
+            options={[["", text.common.choose], ...offered.map((it): [string, string] => [it.processDefinitionKey, `v${it.version}`])]}
+            onValue={(key) => select(targetProcess, key)}
+          />
+          <Trouble problem={versions.problem} />
+        </>
+      )}
+    </BatchDialog>
+  );
+}
+
+export function MoveTokens({ filter, process, definitions, onStart, onClose }: Instances) {
+  const [source, setSource] = useState(typeof filter.elementId === "string" ? filter.elementId : "");
+  const [target, setTarget] = useState("");
+  const model = useData(() => loadModel(definitions), [], true);
+  const elements = [...(model.value?.elements.values() ?? [])].filter((it) => it.process === process && isFlowNode(it));
+  const label = labeler(elements);
+  const optionsOf = (offered: typeof elements): [string, string][] => [["", text.common.choose], ...offered.map((it): [string, string] => [it.id, label(it)])];
+  const moveInstructions = [{ sourceElementId: source, targetElementId: target }];
+  // A filter has only one condition on an element. Without this one, the broker skips the instances that are elsewhere.
+  const atSource = filter.elementId === undefined ? { elementId: source, elementInstanceState: "ACTIVE" } : {};
+  return (
+    <BatchDialog
+      title={text.move.tokens}
+      what="modification"
+      body={source && target ? { filter: { ...filter, ...atSource }, moveInstructions } : undefined}
+      onStart={onStart}
+      onClose={onClose}
+      details={(dryRun) => <Checked dryRun={dryRun} name={(id) => model.value?.elements.get(id)?.name ?? id} />}
+    >
+      <Trouble problem={model.problem} />
+      <Choice label={text.move.from} value={source} options={optionsOf(elements)} onValue={setSource} />
+      <Choice label={text.move.to} value={target} options={optionsOf(elements.filter(isReachable))} onValue={setTarget} />
+    </BatchDialog>
+  );
+}

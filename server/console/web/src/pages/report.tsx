@@ -1,0 +1,142 @@
+// The report of one process: its volume, durations, outcomes and slow steps. The URL has all of its options.
+
+import { type Query, address, go, href, refine } from "../address";
+import { type Call, type Definition, type Page, ask, getText } from "../api";
+import { loadClock } from "../clock";
+import { Diagram } from "../diagram";
+import { DateFilter } from "../list";
+import { useData } from "../live";
+import { Choice, CopyAs, Loaded, Tile, Trouble, Typed, millis } from "../parts";
+import { isInvalidDate } from "../query";
+import { type Figures, instancesOf, withStep } from "../report/figures";
+import { Durations, Groups, Outcomes, Steps, VolumeChart } from "../report/tables";
+import { text } from "../text";
+
+const POLL_MS = 15_000;
+const DAY_MS = 86_400_000;
+const PERIOD_DAYS = { day: 1, week: 7, month: 30, all: undefined, custom: undefined };
+type PeriodName = keyof typeof PERIOD_DAYS;
+
+const periodOf = ({ period = "" }: Query): PeriodName => (Object.hasOwn(PERIOD_DAYS, period) ? (period as PeriodName) : "month");
+
+async function load(process: string, version: number | undefined, query: Query) {
+  const [period, time] = [periodOf(query), await loadClock()];
+  const days = PERIOD_DAYS[period];
+  const custom = (date?: string) => (period === "custom" && date ? new Date(date).toISOString() : undefined);
+  const body = {
+    processDefinitionId: process,
+    processDefinitionVersion: version,
+    from: days ? new Date(time - days * DAY_MS).toISOString() : custom(query.from),
+    to: custom(query.to),
+    timeZone: Intl.DateTimeFormat().resolvedOptions().timeZone,
+    groupBy: query.group?.trim() || undefined,
+  };
+  const call: Call = { method: "POST", path: "process-definitions/statistics/analytics", body };
+  return { ...(await ask<Figures>(call)), call, variable: body.groupBy, loadedFor: JSON.stringify([version, query]) };
+}
+
+function Heat({ figures, scope, definition }: { figures: Figures; scope: Query; definition: Definition }) {
+  const key = definition.processDefinitionKey;
+  const xml = useData(() => getText(`process-definitions/${key}/xml`), [key], true).value;
+  const longest = figures.steps[0]?.totalDuration ?? 0;
+  // Steps that pass at once would only clutter the diagram.
+  const slow = figures.steps.filter(({ totalDuration }) => totalDuration > longest / 1_000);
+  const heat = Object.fromEntries(slow.map((it) => [it.elementId, { share: it.totalDuration / longest, label: millis(it.totalDuration) }]));
+  const open = (element: string) => {
+    const step = figures.steps.find(({ elementId }) => elementId === element);
+    // A double click opens a collapsed subprocess, so its first click must not leave the page.
+    if (step && step.type !== "SUB_PROCESS") go(["instances"], withStep(instancesOf(scope, figures), element)[step.running ? "running" : "completed"]);
+  };
+  return xml ? <Diagram xml={xml} counts={[]} heat={heat} onChoose={open} /> : null;
+}
+
+function Totals({ figures, scope }: { figures: Figures; scope: Query }) {
+  const instances = instancesOf(scope, figures);
+  const { columns, report } = text;
+  const tile = (name: string, count: "started" | "completed" | "canceled" | "running" | "late" | "overdue", isBad = false) => (
+    <Tile name={name} number={figures[count] ?? 0} to={href(["instances"], instances[count])} isBad={isBad} />
+  );
+  return (
+    <ul class="tiles">
+      {tile(columns.started, "started")}
+      {tile(columns.completed, "completed")}
+      {tile(columns.cancelled, "canceled")}
+      {tile(report.runningNow, "running")}
+      {(figures.target !== null || figures.late > 0) && tile(report.late, "late", true)}
+      {(figures.target !== null || figures.steps.some(({ target }) => target !== null) || figures.overdue > 0) && tile(report.overdue, "overdue", true)}
+    </ul>
+  );
+}
+
+/** `versions` has the newest one first. */
+export function Report({ versions }: { versions: Definition[] }) {
+  const { query } = address.value;
+  const selected = versions.find((it) => it.processDefinitionKey === query.version);
+  const definition = selected ?? versions[0]!;
+  const { processDefinitionId: process, processDefinitionKey: key } = definition;
+  const period = periodOf(query);
+  const isInvalid = period === "custom" && (isInvalidDate(query.from) || isInvalidDate(query.to));
+  const data = useData(async () => (isInvalid ? undefined : load(process, selected?.version, query)), [process, selected?.version, query], false, POLL_MS);
+  // Figures of other options would get the wrong links.
+  const figures = data.value?.loadedFor === JSON.stringify([selected?.version, query]) ? data.value : undefined;
+  const path = `process-definitions/${key}/variable-names/search`;
+  const names = useData(() => ask<Page<{ name: string }>>({ method: "POST", path, body: {} }), [key], true).value?.items;
+  const scope = { process, definition: selected?.processDefinitionKey ?? "" };
+  const { report } = text;
+  return (
+    <>
+      <div class="filters">
+        <Choice label={text.spans.label} value={period} options={Object.entries(report.periods)} onValue={(period) => refine({ period, from: "", to: "" })} />
+        {period === "custom" && <DateFilter label={text.audit.since} name="from" />}
+        {period === "custom" && <DateFilter label={text.audit.until} name="to" />}
+        <Choice
+          label={text.columns.version}
+          value={scope.definition}
+          options={[["", text.common.all], ...versions.map((it): [string, string] => [it.processDefinitionKey, `v${it.version}`])]}
+          onValue={(version) => refine({ version })}
+        />
+        <Typed label={report.groupBy} value={query.group ?? ""} suggestions={names?.map(({ name }) => name)} onValue={(group) => refine({ group })} />
+        {figures && <CopyAs calls={[figures.call]} />}
+      </div>
+      {isInvalid && <p class="trouble">{text.instances.faults.date}</p>}
+      {!figures && data.problem && <Trouble problem={data.problem} />}
+      {!isInvalid && (figures || !data.problem) && (
+        <Loaded data={{ ...data, value: figures }}>
+          {(figures) => (
+            <>
+              <Totals figures={figures} scope={scope} />
+              {figures.variable && (
+                <section class="stack" aria-label={report.by(figures.variable)}>
+                  <h2>{report.by(figures.variable)}</h2>
+                  <Groups figures={figures} scope={scope} variable={figures.variable} />
+                </section>
+              )}
+              <section class="stack" aria-label={report.volume}>
+                <h2>{report.volume}</h2>
+                <VolumeChart figures={figures} scope={scope} />
+              </section>
+              <div class="pair wide-first">
+                <section class="stack" aria-label={text.columns.duration}>
+                  <h2>
+                    {text.columns.duration} {figures.target !== null && <span class="hint">{report.target(millis(figures.target))}</span>}
+                  </h2>
+                  <Durations figures={figures} scope={scope} />
+                </section>
+                <section class="stack" aria-label={report.outcomes}>
+                  <h2>{report.outcomes}</h2>
+                  <Outcomes figures={figures} scope={scope} />
+                </section>
+              </div>
+              <section class="stack" aria-label={report.steps}>
+                <h2>{report.steps}</h2>
+                <Heat figures={figures} scope={scope} definition={definition} />
+                <Steps figures={figures} scope={scope} />
+              </section>
+              <p class="hint">{report.method}</p>
+            </>
+          )}
+        </Loaded>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,106 @@
+// The processes that the user can start with a form. This page needs only the permission `form:start`.
+
+import { useRef } from "preact/hooks";
+
+import { address, go, href, refine } from "../address";
+import { type Definition, ask, get, search } from "../api";
+import { uploaded } from "../documents";
+import { draftOf, dropDraft, keepDraft } from "../draft";
+import { type Answer, TaskForm } from "../form";
+import { type FormData, loadedOf } from "../form-data";
+import { useData } from "../live";
+import { Act, Empty, Loaded, More, Typed, tell } from "../parts";
+import { containsAnywhere, limitOf, sortOf } from "../query";
+import { text } from "../text";
+
+const ROWS = 100;
+
+function Form({ definition, schema }: { definition: Definition; schema: string }) {
+  const { processDefinitionKey, processDefinitionId: id } = definition;
+  const answer: Answer = useRef(() => undefined);
+  const submit = async () => {
+    const values = answer.current();
+    if (!values) return tell(text.tasks.incomplete);
+    await ask({ method: "POST", path: "start-forms/submission", body: { processDefinitionKey, variables: await uploaded(values, definition) } });
+    dropDraft(processDefinitionKey);
+    go(["start"]);
+    tell(text.startForms.started(definition.name ?? id));
+  };
+  return (
+    <>
+      <TaskForm
+        schema={schema}
+        loaded={loadedOf([], [])}
+        draft={draftOf<FormData>(processDefinitionKey)}
+        isReadOnly={false}
+        answer={answer}
+        onChange={(data) => keepDraft(processDefinitionKey, data)}
+      />
+      <p class="actions end">
+        <Act kind="main" do={submit}>
+          {text.processes.go}
+        </Act>
+      </p>
+    </>
+  );
+}
+
+async function loadForm(processDefinitionId: string, tenantId?: string) {
+  const [definition] = (await search<Definition>("start-forms", { filter: { processDefinitionId, tenantId } })).items;
+  return { definition, form: definition && (await get<{ schema: string } | undefined>(`start-forms/${definition.processDefinitionKey}`)) };
+}
+
+/** The URL has the ID of the process, so that a link to the form outlives a deployment. */
+export function StartForm({ of }: { of: string }) {
+  const { tenant } = address.value.query;
+  const data = useData(() => loadForm(of, tenant), [of, tenant], true);
+  return (
+    <Loaded data={data}>
+      {({ definition, form }) => (
+        <section class="panel task start-form">
+          <h1>{definition?.name ?? of}</h1>
+          {definition && form ? <Form definition={definition} schema={form.schema} /> : <p>{text.startForms.gone}</p>}
+        </section>
+      )}
+    </Loaded>
+  );
+}
+
+export function StartForms() {
+  const { search: wanted = "", rows } = address.value.query;
+  const filter = wanted.trim() ? { $or: containsAnywhere(["name", "processDefinitionId"], wanted.trim()) } : {};
+  const query = { filter, sort: sortOf("name"), limit: limitOf(rows, ROWS) };
+  const data = useData(() => search<Definition>("start-forms", query), [query]);
+  return (
+    <>
+      <h1>{text.pages.start}</h1>
+      <div class="filters">
+        <Typed label={text.tasks.search} value={wanted} onValue={(search) => refine({ search })} />
+      </div>
+      <Loaded data={data}>
+        {({ items, page }) =>
+          items.length === 0 ? (
+            <Empty title={text.startForms.empty} hint={text.startForms.emptyHint} />
+          ) : (
+            <div class="inbox start-form">
+              <ul>
+                {items.map(({ processDefinitionKey: key, processDefinitionId: id, name, tenantId = "" }) => {
+                  const isAmbiguous = items.some((other) => other.processDefinitionId === id && other.processDefinitionKey !== key);
+                  return (
+                    <li key={key} data-row>
+                      <a href={href(["start", id], { tenant: tenantId === "<default>" && !isAmbiguous ? "" : tenantId })}>
+                        <strong>{name ?? id}</strong>
+                        {isAmbiguous && <span class="about">{tenantId}</span>}
+                      </a>
+                    </li>
+                  );
+                })}
+              </ul>
+              {items.length < page.totalItems && <More shown={items.length} page={page} />}
+            </div>
+          )
+        }
+      </Loaded>
+    </>
+  );
+}

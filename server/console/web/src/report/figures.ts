@@ -1,0 +1,102 @@
+// The response of the analytics endpoint, and the filters that find the instances behind its figures.
+
+import type { Query } from "../address";
+import type { Coverage } from "../api";
+
+export const MEASURES = ["mean", "p50", "p95", "p99", "max"] as const;
+export type Measure = (typeof MEASURES)[number];
+/** Milliseconds. */
+export type Distribution = Record<Measure, number>;
+
+export interface Tally {
+  completed: number;
+  canceled: number;
+  late: number;
+  duration: Distribution | null;
+  /** `null` for a group if there are too many running instances to group them. */
+  running: number | null;
+  age: Distribution | null;
+}
+
+export interface Outcome {
+  elementId: string;
+  elementName: string;
+  count: number;
+}
+
+export interface StepFigures extends Tally {
+  elementId: string;
+  elementName: string;
+  type: string | null;
+  overdue: number;
+  target: number | null;
+  totalDuration: number;
+}
+
+export interface Group extends Tally {
+  kind: "VALUE" | "OTHER" | "MISSING";
+  /** JSON. */
+  value: string | null;
+  outcomes: Outcome[];
+}
+
+export interface Period {
+  from: string | null;
+  to: string | null;
+}
+
+export interface Volume extends Period {
+  from: string;
+  started: number;
+  completed: number;
+  canceled: number;
+  meanDuration: number | null;
+}
+
+export interface Figures extends Tally, Period {
+  started: number;
+  overdue: number;
+  target: number | null;
+  outcomes: Outcome[];
+  interval: string;
+  volume: Volume[];
+  steps: StepFigures[];
+  groups?: Group[];
+  page: Coverage;
+}
+
+/** A period excludes its end, and the filters of the instance list include theirs. */
+const lastMoment = (to: string | null) => (to ? new Date(Date.parse(to) - 1).toISOString() : "");
+
+/** The parameters of the instance list for each count. `scope` selects the process, and optionally a version and a group. */
+export function instancesOf(scope: Query, { from, to }: Period) {
+  const ended = { ...scope, endedAfter: from ?? "", endedBefore: lastMoment(to) };
+  return {
+    started: { ...scope, since: from ?? "", until: lastMoment(to) },
+    completed: { ...ended, state: "COMPLETED" },
+    canceled: { ...ended, state: "TERMINATED" },
+    late: { ...ended, state: "LATE" },
+    finished: { ...ended, state: "FINISHED" },
+    running: { ...scope, state: "OPEN" },
+    overdue: { ...scope, state: "OVERDUE" },
+  };
+}
+
+export type InstanceQueries = ReturnType<typeof instancesOf>;
+
+export const withOutcome = ({ finished }: InstanceQueries, element: string): Query => ({ ...finished, element, elementState: "ANY" });
+
+export function withStep({ finished, running }: InstanceQueries, element: string) {
+  const completed = { ...finished, element, elementState: "COMPLETED" };
+  return {
+    completed,
+    late: { ...completed, elementLate: "true" },
+    running: { ...running, element },
+    overdue: { ...running, element, elementLate: "true" },
+  };
+}
+
+export function groupScope(name: string, { kind, value }: Group, all: Group[]): Query {
+  if (kind === "OTHER") return { group: name, groupOthers: JSON.stringify(all.flatMap((it) => it.value ?? [])) };
+  return { group: name, groupValue: value ?? "" };
+}

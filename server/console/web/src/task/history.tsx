@@ -1,0 +1,57 @@
+// The events of a task: its creation, assignments, updates and end.
+
+import { useState } from "preact/hooks";
+
+import { get } from "../api";
+import { useData } from "../live";
+import { Loaded, Time } from "../parts";
+import { named, text } from "../text";
+
+interface TaskEvent {
+  type: string;
+  timestamp: string;
+  actorId: string | null;
+  assignee?: string | null;
+  changedAttributes?: string[] | null;
+}
+
+function describe({ type, assignee, changedAttributes: changed }: TaskEvent): string {
+  if (assignee) return text.tasks.isOf(assignee);
+  const name = named(text.tasks.events, type);
+  return changed?.length ? `${name}: ${changed.map((it) => named(text.tasks.attributes, it)).join(", ")}` : name;
+}
+
+function Events({ of }: { of: string }) {
+  const data = useData(() => get<{ items: TaskEvent[]; isComplete: boolean }>(`user-tasks/${of}/history`), [of]);
+  return (
+    <Loaded data={data}>
+      {({ items, isComplete }) => (
+        <>
+          <ol class="events">
+            {items.map((event, at) => (
+              <li key={at}>
+                {describe(event)}{" "}
+                <span class="hint">
+                  {event.actorId && `${text.tasks.by(event.actorId)} · `}
+                  <Time at={event.timestamp} />
+                </span>
+              </li>
+            ))}
+          </ol>
+          {!isComplete && <p class="hint">{text.tasks.historyIncomplete}</p>}
+        </>
+      )}
+    </Loaded>
+  );
+}
+
+/** The events are requested only while they are visible, because all brokers search their audit logs for them. */
+export function TaskHistory({ of }: { of: string }) {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <details onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>{text.tasks.history}</summary>
+      {isOpen && <Events of={of} />}
+    </details>
+  );
+}
