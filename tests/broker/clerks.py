@@ -5,14 +5,19 @@
 
 import json
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
-from tests.broker.task_permissions import MODEL
+from tests.broker.task_permissions import LISTENER, MODEL, PARALLEL
 from tests.harness import PASSWORD, Broker, Suite, contains, eventually, same
 
 START = """<startEvent id="start"><extensionElements><zeebe:formDefinition formId="{id}-request"/><zeebe:properties>
   <zeebe:property name="io.tidemill:startedByVariable" value="employee"/></zeebe:properties></extensionElements></startEvent>"""
 FORMS = {"request": [{"key": "amount"}, {"key": "trip.city"}],
          "review": [{"key": "approved"}, {"key": "trip.hotel"}, {"key": "amount", "readonly": True}]}
+CALLER = """<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:zeebe="http://camunda.org/schema/zeebe/1.0"
+  targetNamespace="t"><process id="caller" isExecutable="true"><startEvent id="start"/><callActivity id="call"><extensionElements>
+  <zeebe:calledElement processId="called" propagateAllParentVariables="false"/></extensionElements></callActivity>
+  <sequenceFlow id="a" sourceRef="start" targetRef="call"/></process></definitions>"""
 USERS = {"ann": {"groups": ["managers"]}, "bob": {}, "zoe": {"groups": ["managers"]}, "foreign": {"tenants": ["acme"]},
          "eye": {"roles": ["reader"]}}
 suite = Suite("clerks")
@@ -114,6 +119,39 @@ def formless():
     task = claimed_task(deploy(broker, resources("plain", '<zeebe:ioMapping><zeebe:input source="=1" target="own"/></zeebe:ioMapping>')))
     contains(broker.client("ann").post(f"{task}/completion", {"variables": {"amount": 6}}, 403)["detail"], "without a form")
     broker.client("ann").post(f"{task}/completion", {"variables": {"amount": 5, "own": 2, "new": 3}})
+
+
+@suite.check("without a form, a clerk changes neither the variables of a calling instance nor the item of a multi-instance task")
+def indirect_changes():
+    ann = broker.client("ann")
+    broker.deploy({**resources("called", " "), "caller.bpmn": CALLER, "parallel.bpmn": PARALLEL})
+    broker.create("caller", {"amount": 5})
+    broker.create("parallel")
+    for process, refused in (("called", ["amount"]), ("parallel", ["assignee", "loopCounter"])):
+        conditions = {"assignee": "ann"} if process == "parallel" else {}
+        task = f"user-tasks/{ann.find('user-tasks', processDefinitionId=process, **conditions)[0]['userTaskKey']}"
+        if not conditions:
+            ann.post(f"{task}/assignment", {"assignee": "ann"})
+        for name in refused:
+            contains(ann.post(f"{task}/completion", {"variables": {name: 7}}, 403)["detail"], f"'{name}'")
+        ann.post(f"{task}/completion", {"variables": {"vote": "yes"}})
+
+
+@suite.check("a read-only field does not undo a later change, and the filters of a finished task do not reveal it")
+def later_changes():
+    task = claimed_task(deploy(broker, resources("later", f'<zeebe:formDefinition formId="later-review"/>{LISTENER}')))
+    ann, instance = broker.client("ann"), broker.get(task)["processInstanceKey"]
+    with ThreadPoolExecutor() as pool:
+        completion = pool.submit(ann.post, f"{task}/completion", {"variables": {"amount": 5, "approved": True}})
+        (listener,) = broker.wait_for_jobs("completing")
+        broker.call("PUT", f"element-instances/{instance}/variables", {"variables": {"amount": 1}})
+        broker.post(f"jobs/{listener['jobKey']}/completion", {})
+        completion.result()
+    variables = broker.wait_for_jobs("pay-later")[0]["variables"]
+    same((variables["amount"], variables["approved"]), (1, True))
+    ann.find("user-tasks", processInstanceKey=instance, state="COMPLETED")
+    conditions = {"processInstanceKey": instance, "processInstanceVariables": [{"name": "amount", "value": "1"}]}
+    same([len(client.search("user-tasks", **conditions)) for client in (broker, ann)], [1, 0])
 
 
 @suite.check("a clerk finds colleagues, passes a task on and reads its history")

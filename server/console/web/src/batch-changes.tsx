@@ -12,6 +12,7 @@ import { Choice, Loaded, Trouble } from "./parts";
 import { Warnings } from "./plan";
 import { ROWS_MAX, sortOf } from "./query";
 import { formatted, text } from "./text";
+import { versionOptions } from "./version-options";
 
 export interface Instances {
   filter: Filter;
@@ -108,7 +109,7 @@ export function MigrateInstances({ filter, process, definitions, to, title, onSt
           <Choice
             label={text.migrate.to}
             value={targetKey}
-            options={[["", text.common.choose], ...offered.map((it): [string, string] => [it.processDefinitionKey, `v${it.version}`])]}
+            options={[["", text.common.choose], ...versionOptions(offered)]}
             onValue={(key) => select(targetProcess, key)}
           />
           <Trouble problem={versions.problem} />
@@ -126,7 +127,8 @@ export function MoveTokens({ filter, process, definitions, onStart, onClose }: I
   const label = labeler(elements);
   const optionsOf = (offered: typeof elements): [string, string][] => [["", text.common.choose], ...offered.map((it): [string, string] => [it.id, label(it)])];
   const moveInstructions = [{ sourceElementId: source, targetElementId: target }];
-  // A filter has only one condition on an element. Without this one, the broker skips the instances that are elsewhere.
+  // A filter has only one condition on an element, so an element in the filter is also the source.
+  const sources = elements.filter((it) => typeof filter.elementId !== "string" || it.id === filter.elementId);
   const atSource = filter.elementId === undefined ? { elementId: source, elementInstanceState: "ACTIVE" } : {};
   return (
     <BatchDialog
@@ -138,7 +140,7 @@ export function MoveTokens({ filter, process, definitions, onStart, onClose }: I
       details={(dryRun) => <Checked dryRun={dryRun} name={(id) => model.value?.elements.get(id)?.name ?? id} />}
     >
       <Trouble problem={model.problem} />
-      <Choice label={text.move.from} value={source} options={optionsOf(elements)} onValue={setSource} />
+      <Choice label={text.move.from} value={source} options={optionsOf(sources)} onValue={setSource} />
       <Choice label={text.move.to} value={target} options={optionsOf(elements.filter(isReachable))} onValue={setTarget} />
     </BatchDialog>
   );

@@ -71,11 +71,11 @@ export function RequestDialog(props: RequestProps & { title: string; onClose: ()
 }
 
 /** A button that opens a dialog. */
-export function Opener(props: { name: string; kind?: "main" | "quiet"; children: (onClose: () => void) => ComponentChildren }) {
+export function Opener(props: { name: string; label?: string; kind?: "main" | "quiet"; children: (onClose: () => void) => ComponentChildren }) {
   const [isOpen, setOpen] = useState(false);
   return (
     <>
-      <button type="button" class={props.kind} onClick={() => setOpen(true)}>
+      <button type="button" class={props.kind} aria-label={props.label} onClick={() => setOpen(true)}>
         {props.name}
       </button>
       {isOpen && props.children(() => setOpen(false))}
@@ -86,7 +86,7 @@ export function Opener(props: { name: string; kind?: "main" | "quiet"; children:
 /** A button for a request that cannot be undone. The dialog explains its effect. */
 export function Confirm(props: Pick<RequestProps, "action" | "call" | "done" | "onDone"> & { title: string; effect: string; kind?: "quiet" }) {
   return (
-    <Opener name={props.action} kind={props.kind}>
+    <Opener name={props.action} label={props.kind && props.title} kind={props.kind}>
       {(onClose) => (
         <RequestDialog {...props} isDanger onClose={onClose}>
           <p>{props.effect}</p>

@@ -83,13 +83,14 @@ pub fn views(visibility: &Visibility) -> String {
                 .map(|table| view(table, &format!("main.{table}"), &which));
             tables.collect::<String>() + &view("seen_process", "d.process", &ids)
         }
-        // A filter must not reveal the local variables of other branches.
+        // A filter must not reveal the local variables of other branches, or values that were set after the task had ended.
         Visibility::Tasks(viewer) => {
             view("user_task", "main.user_task", &task_condition(viewer))
                 + &view(
                     "seen_variable",
                     "main.variable",
-                    "scope = instance OR scope IN (SELECT element FROM temp.user_task)",
+                    "EXISTS (SELECT 1 FROM temp.user_task t WHERE t.instance = variable.instance
+                       AND (t.element = variable.scope OR (variable.scope = t.instance AND t.ended = 0)))",
                 )
         }
         Visibility::Decisions(patterns) => {

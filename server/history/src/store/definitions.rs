@@ -22,18 +22,17 @@ pub fn create(connection: &Connection) -> rusqlite::Result<()> {
         "CREATE TABLE IF NOT EXISTS main.element_name (definition INTEGER NOT NULL, element_id TEXT NOT NULL,
            name TEXT NOT NULL, PRIMARY KEY (definition, element_id)) STRICT, WITHOUT ROWID",
     )?;
-    if connection.table_exists(None, "duration_target")? {
-        return Ok(());
-    }
     // The target of the process itself has an empty element ID.
     let transaction = connection.unchecked_transaction()?;
     connection.execute_batch(
-        "CREATE TABLE main.duration_target (definition INTEGER NOT NULL, element_id TEXT NOT NULL,
+        "CREATE TABLE IF NOT EXISTS main.duration_target (definition INTEGER NOT NULL, element_id TEXT NOT NULL,
            target_ms INTEGER NOT NULL, PRIMARY KEY (definition, element_id)) STRICT, WITHOUT ROWID",
     )?;
-    // Release 0.3 has stored models without reading their targets.
-    let mut statement =
-        connection.prepare("SELECT * FROM main.process WHERE instr(resource, CAST(? AS BLOB))")?;
+    // Release 0.3 stores models without reading their targets, also after a downgrade.
+    let mut statement = connection.prepare(
+        "SELECT * FROM main.process
+         WHERE key NOT IN (SELECT definition FROM main.duration_target) AND instr(resource, CAST(? AS BLOB))",
+    )?;
     for process in statement.query_map([tidemill_model::duration_target::PROPERTY], Process::take)? {
         let Process { key, process_id, resource_name, resource, .. } = process?;
         put_elements(connection, key, &ParsedModel::read(&process_id, &resource_name, &resource))?;

@@ -92,6 +92,14 @@ pub fn initialize_instance(context: &mut Context<'_, '_, '_>, instance: &Instanc
     Ok(())
 }
 
+/// Whether a local variable is the loop counter or the item of this instance. An item that is collected as the result is not.
+pub fn identifies_iteration(instance: &Instance<'_>, name: &str) -> bool {
+    body(instance).is_some_and(|(_, model, program)| {
+        let is_item = model.input_element.as_deref() == Some(name);
+        name == LOOP_COUNTER || (is_item && program.output_variable.as_deref() != Some(name))
+    })
+}
+
 /// Whether [`initialize_instance`] has succeeded, or has nothing to do.
 pub fn is_initialized(context: &Context<'_, '_, '_>, instance: &Instance<'_>) -> bool {
     body(instance).is_none() || context.state.local_variable(instance.key, LOOP_COUNTER).is_some()

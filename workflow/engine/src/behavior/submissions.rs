@@ -6,10 +6,12 @@ use std::collections::BTreeMap;
 
 use tidemill_feel::budget;
 use tidemill_model::encoding;
-use tidemill_record::message_pack::{NIL, Reader, Token};
+use tidemill_record::message_pack::{NIL, Reader, Token, put_map_header, put_text};
 use tidemill_record::{Document, RejectionType, json_to_message_pack, message_pack_to_json};
 
-use crate::context::{Context, Outcome};
+use super::multi_instance;
+use crate::context::{Context, Rejected};
+use crate::instance::Instance;
 use crate::state::State;
 
 /// Fields below this depth are not editable, and values below it are compared by their encoding.
@@ -23,45 +25,83 @@ pub struct Submission<'a> {
     /// -1 for a task without a linked form, which may create variables and change its local ones.
     pub form_key: i64,
     /// The element instance of the task; `None` for a new process instance.
-    pub scope_key: Option<i64>,
+    pub task: Option<&'a Instance<'a>>,
     /// The variable that the engine replaces with the caller's name.
     pub replaced: Option<&'a str>,
 }
 
 impl Submission<'_> {
-    /// Rejects the current command if it changes anything that is not editable.
-    pub fn check(&self, context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
-        let (rejection, problem) = match budget::limited(|| self.problem(context.state)) {
-            Ok(None) => return Ok(()),
-            Ok(Some(problem)) => (RejectionType::Forbidden, problem),
+    /// Rejects the current command if it changes anything that is not editable. Otherwise returns the variables to set.
+    pub fn check(&self, context: &mut Context<'_, '_, '_>, body: &[u8]) -> Result<Vec<u8>, Rejected> {
+        let callers = self.task.map(|task| receiving_callers(context, task)).unwrap_or_default();
+        let (rejection, problem) = match budget::limited(|| self.accept(context.state, &callers)) {
+            Ok(Ok(variables)) => return Ok(variables),
+            Ok(Err(problem)) => (RejectionType::Forbidden, problem),
             Err(limit) => (
                 RejectionType::InvalidArgument,
                 format!("they are too large to compare with the form: {limit}"),
             ),
         };
-        context.reject(rejection, &format!("Expected to set the submitted variables, but {problem}"), body)
+        let reason = format!("Expected to set the submitted variables, but {problem}");
+        context.reject(rejection, &reason, body).map(|()| Vec::new())
     }
 
-    fn problem(&self, state: &State) -> Option<String> {
+    fn accept(&self, state: &State, callers: &[i64]) -> Result<Vec<u8>, String> {
         let schema = state.form(self.form_key).and_then(|form| packed(form.resource));
         let mut form = Field::default();
         schema.iter().for_each(|schema| form.add_components(Document(schema), false, 0));
-        let is_permitted = |name: &str, new: &[u8]| {
-            let stored = self.scope_key.and_then(|scope| state.variable(scope, name));
-            let is_outer = stored.as_ref().is_some_and(|(scope, _)| Some(*scope) != self.scope_key);
-            let value = stored.map(|(scope, row)| state.value_of(scope, &row));
-            self.replaced == Some(name)
-                || (self.form_key < 0 && !is_outer)
-                || form.member(name).permits(value.as_deref(), new, 0)
-        };
-        let (name, _) = self.variables.entries().find(|(name, new)| !is_permitted(name, new))?;
-        let rule = match (self.form_key, &schema) {
-            (..0, _) => "a task without a form can only create variables and change its local ones",
-            (_, None) => "the form has been deleted or is not valid JSON",
-            _ => "only the editable fields of the form can be set",
-        };
-        Some(format!("the caller may not change '{name:.100}': {rule}"))
+        let mut accepted = Vec::new();
+        for (name, new) in self.variables.entries() {
+            let stored = self.task.and_then(|task| state.variable(task.key, name));
+            let is_new_or_local = || match (&stored, self.task) {
+                (Some((scope, _)), Some(task)) => {
+                    *scope == task.key && !multi_instance::identifies_iteration(task, name)
+                }
+                _ => callers.iter().all(|caller| state.variable(*caller, name).is_none()),
+            };
+            if self.replaced == Some(name) || (self.form_key < 0 && is_new_or_local()) {
+                accepted.push((name, new));
+                continue;
+            }
+            let (field, value) = (form.member(name), stored.map(|(scope, row)| state.value_of(scope, &row)));
+            if !field.permits(value.as_deref(), new, 0) {
+                let rule = match (self.form_key, &schema) {
+                    (..0, _) => "a task without a form can only create variables and change its local ones",
+                    (_, None) => "the form has been deleted or is not valid JSON",
+                    _ => "only the editable fields of the form can be set",
+                };
+                return Err(format!("the caller may not change '{name:.100}': {rule}"));
+            }
+            // Setting a read-only value again would undo a change that is made while a task listener runs.
+            if field.has_editable_part() || value.as_deref().is_none_or(|value| value == NIL) {
+                accepted.push((name, new));
+            }
+        }
+        let mut document = Vec::new();
+        put_map_header(&mut document, accepted.len());
+        for (name, value) in accepted {
+            put_text(&mut document, name);
+            document.extend_from_slice(value);
+        }
+        Ok(document)
     }
+}
+
+/// The call activities through which every variable of a task's process instance reaches the calling instances.
+fn receiving_callers(context: &mut Context<'_, '_, '_>, task: &Instance<'_>) -> Vec<i64> {
+    let (mut callers, mut key) = (Vec::new(), task.caller.element_instance_key);
+    while let Some(row) = context.state.element(key) {
+        let definition =
+            context.definition(row.process_definition_key).expect("the definition of an instance exists");
+        let call = Instance::from_row(&definition, key, &row);
+        let is_propagating =
+            call.element.called_element.as_ref().is_none_or(|it| it.propagate_all_child_variables);
+        if !is_propagating || !call.element.outputs.is_empty() {
+            break;
+        }
+        callers.push(std::mem::replace(&mut key, call.caller.element_instance_key));
+    }
+    callers
 }
 
 /// The schema of a form as MessagePack.
@@ -118,6 +158,10 @@ impl<'a> Field<'a> {
 
     fn member(&self, name: &str) -> &Self {
         self.members.get(name).unwrap_or(&NO_FIELD)
+    }
+
+    fn has_editable_part(&self) -> bool {
+        self.is_editable || self.members.values().any(Self::has_editable_part)
     }
 
     /// Whether `new` differs from the stored value only in editable parts.

@@ -62,7 +62,7 @@ fn create_instance(
     let starter_variable = starter_variable(&definition);
     if value.is_form_submission {
         let form_key = start_form(context, &definition, body)?;
-        Submission { variables: value.variables, form_key, scope_key: None, replaced: starter_variable }
+        Submission { variables: value.variables, form_key, task: None, replaced: starter_variable }
             .check(context, body)?;
     }
     // The client cannot forge this variable, because it is replaced.

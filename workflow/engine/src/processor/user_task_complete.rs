@@ -17,17 +17,17 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         let caller = Some(value.caller).filter(|caller| !caller.is_empty());
         let name =
             task_headers::text(task.custom_headers, COMPLETED_BY_VARIABLE).filter(|name| !name.is_empty());
-        if !may_overwrite_variables(task, &value) {
-            let submission = Submission {
-                variables: value.variables,
-                form_key: task.form_key,
-                scope_key: Some(instance.key),
-                replaced: name,
-            };
-            submission.check(context, body)?;
-        }
-        let extended = name.map(|name| value.variables.with_text(name, caller));
-        let variables = extended.as_deref().map_or(value.variables, Document);
+        let submission = Submission {
+            variables: value.variables,
+            form_key: task.form_key,
+            task: Some(instance),
+            replaced: name,
+        };
+        let accepted =
+            (!may_overwrite_variables(task, &value)).then(|| submission.check(context, body)).transpose()?;
+        let variables = accepted.as_deref().map_or(value.variables, Document);
+        let extended = name.map(|name| variables.with_text(name, caller));
+        let variables = extended.as_deref().map_or(variables, Document);
         let completed = UserTaskValue {
             action: user_task::action(&value, "complete"),
             variables,

@@ -7,7 +7,7 @@ import { type Call, ask, search } from "../api";
 import { useData } from "../live";
 import { Act, Dialog, Loaded, May, More, Typed } from "../parts";
 import { limitOf } from "../query";
-import { Opener } from "../request";
+import { Confirm, Opener } from "../request";
 import { session } from "../session";
 import { text } from "../text";
 import { type Entity, EntityLink, type Kind, filterOf, idOf, pathOf } from "./entities";
@@ -17,8 +17,8 @@ const CHOICES = 20;
 
 export interface Assigned {
   id: string;
-  /** It comes from a group or a default, so it cannot be removed here. */
-  isInherited?: boolean;
+  /** Where it comes from, if it cannot be removed here. */
+  origin?: string;
 }
 
 /** `pathTo` returns the path of the assignment for an entity of this kind. */
@@ -75,7 +75,7 @@ function Picker({ kind, pathTo, assigned, onClose }: Side & { assigned: string[]
 
 export function Assignments({ kind, pathTo, items, children }: Side & { items: Assigned[]; children?: preact.ComponentChildren }) {
   const { access } = text;
-  const own = items.filter((it) => !it.isInherited).map(({ id }) => id);
+  const own = items.filter((it) => !it.origin).map(({ id }) => id);
   const removal = (id: string): Call => ({ method: "DELETE", path: pathTo(id) });
   return (
     <section class="panel" aria-label={access.kinds[kind]}>
@@ -87,15 +87,22 @@ export function Assignments({ kind, pathTo, items, children }: Side & { items: A
       </header>
       {items.length === 0 && <p class="hint">{access.none}</p>}
       <ul class="planned">
-        {items.map(({ id, isInherited }) => (
+        {items.map(({ id, origin }) => (
           <li key={id}>
             <EntityLink kind={kind} id={id} />
-            {isInherited ? (
-              <span class="hint">{access.inherited}</span>
+            {origin ? (
+              <span class="hint">{origin}</span>
             ) : (
-              <Act kind="quiet" needs="system:change" label={access.unassign(id)} do={() => ask(removal(id))}>
-                {access.remove}
-              </Act>
+              <May do="system:change">
+                <Confirm
+                  kind="quiet"
+                  title={access.unassign(id)}
+                  action={access.remove}
+                  effect={access.unassignEffect}
+                  call={removal(id)}
+                  done={access.unassigned(id)}
+                />
+              </May>
             )}
           </li>
         ))}

@@ -6,6 +6,7 @@ import { go, href } from "../address";
 import type { Call, Filter } from "../api";
 import { containsAnywhere } from "../query";
 import { Confirm, RequestDialog, TextField } from "../request";
+import { session } from "../session";
 import { text } from "../text";
 
 type Property = keyof typeof text.access.properties;
@@ -25,7 +26,13 @@ export type Entity = Partial<Record<Property, string | null>>;
 export const isKind = (name: string): name is Kind => Object.hasOwn(KINDS, name);
 export const propertiesOf = (kind: Kind): Property[] => [...KINDS[kind].required, ...KINDS[kind].optional];
 export const idOf = (kind: Kind, entity: Entity) => entity[KINDS[kind].id]!;
-export const pathOf = (kind: Kind, id: string) => `${kind}/${encodeURIComponent(id)}`;
+/** Claim rules apply only to tokens, and passwords only without them. */
+export const hasProvider = () => session.value.login === "oidc";
+
+/** In a URL, these IDs would address another resource. */
+const RESERVED_IDS = [".", "..", "search"];
+/** Browsers resolve dot segments even if they are encoded. Encoded twice, they address nothing, and the request fails. */
+export const pathOf = (kind: Kind, id: string) => `${kind}/${/^\.\.?$/.test(id) ? id.replaceAll(".", "%252E") : encodeURIComponent(id)}`;
 
 /** Matches a part of the ID or the name. */
 export const filterOf = (kind: Kind, wanted: string): Filter => (wanted.trim() ? { $or: containsAnywhere([KINDS[kind].id, "name"], wanted.trim()) } : {});
@@ -47,7 +54,8 @@ export function EditEntity({ kind, stored, onClose }: { kind: Kind; stored?: Ent
   const call: Call = stored
     ? { method: "PUT", path: pathOf(kind, id), body }
     : { method: "POST", path: kind, body: { ...body, [KINDS[kind].id]: id, password: hasPassword ? password : undefined } };
-  const isComplete = id !== "" && KINDS[kind].required.every((name) => body[name]) && (!hasPassword || password !== "");
+  const isReserved = !stored && RESERVED_IDS.includes(id);
+  const isComplete = id !== "" && !isReserved && KINDS[kind].required.every((name) => body[name]) && (!hasPassword || password !== "");
   return (
     <RequestDialog
       title={stored ? `${text.instance.edit}: ${id}` : access.add[kind]}
@@ -62,6 +70,7 @@ export function EditEntity({ kind, stored, onClose }: { kind: Kind; stored?: Ent
         <TextField key={name} label={access.properties[name]} value={values[name] ?? ""} onValue={(value) => setValues((old) => ({ ...old, [name]: value }))} />
       ))}
       {hasPassword && <TextField label={text.login.password} value={password} isPassword onValue={setPassword} />}
+      {isReserved && <p class="trouble">{access.reserved(id)}</p>}
     </RequestDialog>
   );
 }
@@ -82,7 +91,7 @@ export function DeleteEntity({ kind, id }: { kind: Kind; id: string }) {
     <Confirm
       title={text.processes.delete(id)}
       action={text.common.delete}
-      effect={text.access.deleteEffects[kind]}
+      effect={hasProvider() && (kind === "users" || kind === "groups") ? text.access.providerDeleteEffect : text.access.deleteEffects[kind]}
       call={{ method: "DELETE", path: pathOf(kind, id) }}
       done={text.processes.deleted(id)}
       onDone={() => go(["access", kind])}

@@ -10,6 +10,7 @@ import { type Model, readModel } from "../model";
 import { Choice, Dialog, Loaded, Trouble } from "../parts";
 import { Warnings, useInstancePlan } from "../plan";
 import { text } from "../text";
+import { versionOptions } from "../version-options";
 import { Buttons, type Change } from "./changes";
 
 function Plan({ instance, model, target, to, onClose }: Change & { target: string; to: Model }) {
@@ -63,7 +64,7 @@ export function MigrateInstance(change: Change) {
           // An older version is never preselected.
           const newest = others.find((item) => item.version > instance.processDefinitionVersion);
           const target = others.find((item) => item.processDefinitionKey === wanted) ?? newest;
-          const options = others.map((item): [string, string] => [item.processDefinitionKey, `v${item.version}`]);
+          const options = versionOptions(others);
           return (
             <>
               <Choice

@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 
 import { Assignments, Related } from "../admin/assignments";
 import {
-  DeleteEntity, EditEntity, type Entity, EntityLink, KINDS, type Kind, ResetPassword, filterOf, idOf, isKind, pathOf, propertiesOf,
+  DeleteEntity, EditEntity, type Entity, EntityLink, KINDS, type Kind, ResetPassword, filterOf, hasProvider, idOf, isKind, pathOf, propertiesOf,
 } from "../admin/entities";
 import { Permissions, loadRole } from "../admin/permissions";
 import { address, href, refine } from "../address";
@@ -19,8 +19,6 @@ import { text } from "../text";
 const ROWS = 100;
 const DEFAULT_TENANT = "<default>";
 
-/** Claim rules apply only to tokens, and passwords only without them. */
-const hasProvider = () => session.value.login === "oidc";
 const memberKinds = (): Kind[] => (hasProvider() ? ["users", "mapping-rules"] : ["users"]);
 
 function List({ kind }: { kind: Kind }) {
@@ -84,20 +82,23 @@ interface UserSummary {
 
 function UserAccess({ name }: { name: string }) {
   const data = useData(async () => (await get<{ users: UserSummary[] }>(`/users?${new URLSearchParams({ name })}`)).users.find((it) => it.name === name), [name]);
-  const side = (kind: Kind, all: string[], own: string[] | null) => (
+  const originOf = (id: string, own: string[] | null) => (!own?.includes(id) ? text.access.inherited : id === "*" ? text.access.inFile : undefined);
+  const side = (kind: Kind, all: string[], own: string[] | null, hint?: string) => (
     <Assignments
       kind={kind}
       pathTo={(id) => `${pathOf(kind, id)}/${pathOf("users", name)}`}
-      items={all.map((id) => ({ id, isInherited: id === "*" || !own?.includes(id) }))}
-    />
+      items={all.map((id) => ({ id, origin: originOf(id, own) }))}
+    >
+      {hint && <p class="hint">{hint}</p>}
+    </Assignments>
   );
   return (
     <Loaded data={data}>
       {(user) => (
         <>
+          {side("tenants", user.tenants, user.ownTenants, user.ownTenants === null && user.roles.length === 0 ? text.access.tenantFirst : undefined)}
           {side("roles", user.roles, user.ownRoles)}
           {side("groups", user.groups, user.groups)}
-          {side("tenants", user.tenants, user.ownTenants)}
         </>
       )}
     </Loaded>
@@ -157,7 +158,7 @@ function Details({ kind, id }: { kind: Kind; id: string }) {
                 <div class="actions">
                   <Opener name={text.instance.edit}>{(onClose) => <EditEntity kind={kind} stored={entity} onClose={onClose} />}</Opener>
                   {kind === "users" && !hasProvider() && <Opener name={access.resetPassword}>{(onClose) => <ResetPassword user={id} onClose={onClose} />}</Opener>}
-                  <DeleteEntity kind={kind} id={id} />
+                  {!(kind === "tenants" && id === DEFAULT_TENANT) && <DeleteEntity kind={kind} id={id} />}
                 </div>
               </May>
             )}

@@ -85,7 +85,7 @@ function SelectionActions({ selected, incidentFilter, onStart }: { selected: Ins
           <Bulk name={selection.retry} what="incident-resolution" body={{ filter, incidentFilter }} onStart={onStart} />
           <Bulk name={instance.suspend} what="suspension" body={{ filter }} onStart={onStart} />
           {running.some((it) => it.state === "SUSPENDED") && <Bulk name={instance.resume} what="resumption" body={{ filter }} onStart={onStart} />}
-          {otherProcess === undefined && (
+          {otherProcess === undefined && running.some((it) => it.state !== "SUSPENDED") && (
             <ModelChanges names={[selection.migrate, selection.move]} filter={filter} process={process} definitions={definitions} onStart={onStart} />
           )}
           <Bulk name={selection.cancel} what="cancellation" body={{ filter }} onStart={onStart} />

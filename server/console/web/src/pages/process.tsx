@@ -13,6 +13,7 @@ import { runningByVersion } from "../running";
 import { type Passed, type Span, durations, isSpan, mean, spanOptions } from "../spans";
 import { Start } from "../start";
 import { formatted, text } from "../text";
+import { versionOptions } from "../version-options";
 
 const Report = late(async () => (await import("./report")).Report);
 
@@ -180,7 +181,7 @@ export function Process({ of }: { of: string }) {
       {(items) => {
         const definition = items.find((item) => item.processDefinitionKey === version) ?? items[0];
         if (!definition) return <Empty title={text.processes.gone} />;
-        const options = items.map((item): [string, string] => [item.processDefinitionKey, `v${item.version}`]);
+        const options = versionOptions(items);
         const other = items[items.indexOf(definition) + 1] ?? items[items.indexOf(definition) - 1];
         const [a, b] = [definition, other].map((one) => one?.version ?? 0).sort((one, other) => one - other);
         return (

@@ -11,6 +11,7 @@ import { isInvalidDate } from "../query";
 import { type Figures, instancesOf, withStep } from "../report/figures";
 import { Durations, Groups, Outcomes, Steps, VolumeChart } from "../report/tables";
 import { text } from "../text";
+import { versionOptions } from "../version-options";
 
 const POLL_MS = 15_000;
 const DAY_MS = 86_400_000;
@@ -19,20 +20,21 @@ type PeriodName = keyof typeof PERIOD_DAYS;
 
 const periodOf = ({ period = "" }: Query): PeriodName => (Object.hasOwn(PERIOD_DAYS, period) ? (period as PeriodName) : "month");
 
-async function load(process: string, version: number | undefined, query: Query) {
+async function load(process: string, version: Definition | undefined, query: Query) {
   const [period, time] = [periodOf(query), await loadClock()];
   const days = PERIOD_DAYS[period];
   const custom = (date?: string) => (period === "custom" && date ? new Date(date).toISOString() : undefined);
   const body = {
     processDefinitionId: process,
-    processDefinitionVersion: version,
+    processDefinitionVersion: version?.version,
+    tenantId: version?.tenantId,
     from: days ? new Date(time - days * DAY_MS).toISOString() : custom(query.from),
     to: custom(query.to),
     timeZone: Intl.DateTimeFormat().resolvedOptions().timeZone,
     groupBy: query.group?.trim() || undefined,
   };
   const call: Call = { method: "POST", path: "process-definitions/statistics/analytics", body };
-  return { ...(await ask<Figures>(call)), call, variable: body.groupBy, loadedFor: JSON.stringify([version, query]) };
+  return { ...(await ask<Figures>(call)), call, variable: body.groupBy, loadedFor: JSON.stringify([version?.processDefinitionKey, query]) };
 }
 
 function Heat({ figures, scope, definition }: { figures: Figures; scope: Query; definition: Definition }) {
@@ -76,9 +78,9 @@ export function Report({ versions }: { versions: Definition[] }) {
   const { processDefinitionId: process, processDefinitionKey: key } = definition;
   const period = periodOf(query);
   const isInvalid = period === "custom" && (isInvalidDate(query.from) || isInvalidDate(query.to));
-  const data = useData(async () => (isInvalid ? undefined : load(process, selected?.version, query)), [process, selected?.version, query], false, POLL_MS);
+  const data = useData(async () => (isInvalid ? undefined : load(process, selected, query)), [process, selected?.processDefinitionKey, query], false, POLL_MS);
   // Figures of other options would get the wrong links.
-  const figures = data.value?.loadedFor === JSON.stringify([selected?.version, query]) ? data.value : undefined;
+  const figures = data.value?.loadedFor === JSON.stringify([selected?.processDefinitionKey, query]) ? data.value : undefined;
   const path = `process-definitions/${key}/variable-names/search`;
   const names = useData(() => ask<Page<{ name: string }>>({ method: "POST", path, body: {} }), [key], true).value?.items;
   const scope = { process, definition: selected?.processDefinitionKey ?? "" };
@@ -92,7 +94,7 @@ export function Report({ versions }: { versions: Definition[] }) {
         <Choice
           label={text.columns.version}
           value={scope.definition}
-          options={[["", text.common.all], ...versions.map((it): [string, string] => [it.processDefinitionKey, `v${it.version}`])]}
+          options={[["", text.common.all], ...versionOptions(versions)]}
           onValue={(version) => refine({ version })}
         />
         <Typed label={report.groupBy} value={query.group ?? ""} suggestions={names?.map(({ name }) => name)} onValue={(group) => refine({ group })} />

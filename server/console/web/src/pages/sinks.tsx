@@ -23,6 +23,9 @@ const STATES = ["failing", "paused", "standby", "running"] as const;
 interface Progress {
   sink: string;
   partition: number;
+  broker: number;
+  /** A built-in sink of another broker, to which this page's commands do not apply. */
+  isPeer?: boolean;
   state: (typeof STATES)[number];
   /** `null` for the built-in sinks. */
   type: string | null;
@@ -36,7 +39,11 @@ interface Progress {
   skippedRecords: number;
 }
 
-const load = async () => Map.groupBy((await get<{ sinks: Progress[] }>("/sinks")).sinks, ({ sink }) => sink);
+async function load(): Promise<Map<string, Progress[]>> {
+  const { sinks, peerSinks } = await get<Record<"sinks" | "peerSinks", Progress[]>>("/sinks");
+  return Map.groupBy([...sinks, ...peerSinks.map((it) => ({ ...it, isPeer: true }))], ({ sink }) => sink);
+}
+
 const command = (sink: string, action: string): Call => ({ method: "POST", path: `/sinks/${encodeURIComponent(sink)}/${action}` });
 
 /** The progress on all partitions together. */
@@ -69,7 +76,7 @@ function Cells({ of }: { of: Progress }) {
 }
 
 function PauseOrResume({ partitions, kind }: { partitions: Progress[]; kind?: "quiet" }) {
-  const isPaused = partitions.some(({ state }) => state === "paused");
+  const isPaused = partitions.some(({ state, isPeer }) => state === "paused" && !isPeer);
   const change = async () => {
     await ask(command(partitions[0]!.sink, isPaused ? "resume" : "pause"));
     if (!isPaused) tell(text.sinks.paused);
@@ -132,6 +139,8 @@ interface Letters {
   errors: BrokerError[];
 }
 
+const lettersOf = (sink: string) => get<Letters>(`/sinks/${encodeURIComponent(sink)}/dead-letters`);
+
 async function replay(sink: string): Promise<void> {
   let delivered = 0;
   for (let step = 0, hasMore = true; hasMore && step < REPLAY_STEPS_MAX; step += 1) {
@@ -140,11 +149,13 @@ async function replay(sink: string): Promise<void> {
     delivered += result.delivered;
     hasMore = result.hasMore;
   }
+  const { total } = await lettersOf(sink);
+  if (total > 0) throw new Error(`${text.sinks.replayed(delivered)} ${text.sinks.remaining(total)}`);
   tell(text.sinks.replayed(delivered));
 }
 
 function DeadLetters({ sink, count }: { sink: string; count: number }) {
-  const data = useData(() => get<Letters>(`/sinks/${encodeURIComponent(sink)}/dead-letters`), [sink, count], false, LETTERS_POLL_MS);
+  const data = useData(() => lettersOf(sink), [sink, count], false, LETTERS_POLL_MS);
   const { sinks, columns } = text;
   return (
     <Loaded data={data}>
@@ -187,7 +198,10 @@ function Actions({ sink }: { sink: Progress }) {
       <Act do={test}>{sinks.test}</Act>
       <Act do={async () => setSettings(await get<JsonObject>(`/sinks/${encodeURIComponent(name)}/settings`))}>{text.instance.edit}</Act>
       {sink.onLag === "backpressure" && (
-        <Confirm title={sinks.skip} action={sinks.skip} effect={sinks.skipEffect} call={command(name, "skip")} done={text.access.saved(name)} />
+        <>
+          <Confirm title={sinks.skip} action={sinks.skip} effect={sinks.skipEffect} call={command(name, "skip")} done={sinks.skipEffect} />
+          {sink.state !== "paused" && <Act do={() => ask(command(name, "resume")).then(() => tell(sinks.unskipped))}>{sinks.unskip}</Act>}
+        </>
       )}
       <Confirm
         title={text.processes.delete(name)}
@@ -226,8 +240,10 @@ export function SinkPage({ of }: { of: string }) {
             </header>
             <Table head={[text.columns.partition, ...columns()]}>
               {partitions.map((it) => (
-                <tr key={it.partition}>
-                  <th scope="row">{it.partition}</th>
+                <tr key={`${it.partition} ${it.broker}`}>
+                  <th scope="row">
+                    {it.partition} {it.isPeer && <span class="hint">{`${text.columns.broker} ${it.broker}`}</span>}
+                  </th>
                   <Cells of={it} />
                 </tr>
               ))}

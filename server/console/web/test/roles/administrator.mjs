@@ -89,6 +89,7 @@ export async function administratorRole() {
     await until(async () => (await tasksOfKim("second password")) === 0, "the removed permission");
     await link("managers").click();
     await button("Remove kim").click();
+    await page().getByRole("dialog").getByRole("button", { name: "Remove", exact: true }).click();
     await until(async () => (await tasksOfKim("second password")) === 403, "the removed membership");
     await openTab("Roles");
     await link("clerk").click();

@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-SGFWIGSP.js";import"./part-chunk-X7L2QZXG.js";import"./part-chunk-7MXUW2ZY.js";import"./part-chunk-YUS43A4B.js";import"./part-chunk-B5QLPFUL.js";import"./part-chunk-NAWXHQNS.js";import"./part-chunk-AUZV45MR.js";export{b as Decisions,a as Evaluations};
