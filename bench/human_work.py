@@ -14,16 +14,18 @@ import pathlib
 import random
 import statistics
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable
 from typing import Any
 
-from loaded_broker import ROOT
-
-from tests.harness import Api, Broker, eventually
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+from tests.harness import ROOT, Api, Broker, eventually  # noqa: E402
 
 REPEATS = 9
+# Running instances are indexed when they are two minutes old.
+SETTLING_SECONDS = 180
 SPAN_MS = 28 * 86_400_000
 ANALYTICS = "process-definitions/statistics/analytics"
 MODEL = """<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:zeebe="http://camunda.org/schema/zeebe/1.0"
@@ -62,6 +64,8 @@ def fill(broker: Broker, step: str, count: int, span_ms: int) -> None:
         broker.post("/actuator/clock/add", {"offsetMilli": 7_200_000})
         eventually("the last timers", lambda: broker.metric("tidemill_process_instances") == 0, 600)
     eventually("the history", lambda: not any(it["lagRecords"] for it in broker.get("/sinks")["sinks"]), 1800)
+    if not span_ms:
+        time.sleep(SETTLING_SECONDS)
 
 
 def measure(name: str, api: Api, path: str, bodies: list[object], count: Callable[[Any], int]) -> None:
@@ -98,7 +102,7 @@ def time_lists(broker: Broker) -> None:
             pages = [{**conditions, "dueDate": {"$exists": it}} for it in (True, False)] if name == "due" else [conditions]
             counts = [conditions, {"state": OPEN, "assignee": group}, {"state": OPEN, **free}, {"state": OPEN}]
             bodies: list[object] = [{"filter": it, "sort": sort, "page": {"limit": 50}} for it in pages]
-            bodies += [{"filter": it, "page": {"limit": 1}} for it in counts]
+            bodies += [{"filter": it, "sort": [{"field": "creationDate"}], "page": {"limit": 1}} for it in counts]
             measure(f"tasks of {group}, by {name}", clerk, "user-tasks/search", bodies, lambda it: it["page"]["totalItems"])
 
 

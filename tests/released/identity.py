@@ -37,7 +37,9 @@ def contents(broker):
     # Later releases may change the built-in roles.
     lists["roles"] = [item for item in lists["roles"] if item["roleId"] == "orders"]
     lists["authorizations"] = [item["resourceId"] for item in lists["authorizations"] if item["ownerId"] == "orders"]
-    return lists | {"assignments": broker.get("/users")["users"]}
+    # Later releases may add fields.
+    fields = ("name", "hasPassword", "groups", "roles", "tenants")
+    return lists | {"assignments": [{field: user[field] for field in fields} for user in broker.get("/users")["users"]]}
 
 
 def check():

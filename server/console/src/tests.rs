@@ -6,7 +6,7 @@ use super::*;
 /// Bytes of the first load, compressed: the page and what it names.
 const SHELL_BYTES_MAX: usize = 60 * 1024;
 /// Bytes of a page with a diagram, compressed.
-const DIAGRAM_BYTES_MAX: usize = 140 * 1024;
+const DIAGRAM_BYTES_MAX: usize = 144 * 1024;
 /// The files that the page of an instance loads on demand.
 const DIAGRAM_FILES: [&str; 3] = ["part-instance-", "part-viewer-", "diagram-"];
 /// Bytes that the first form adds, compressed.

@@ -15,7 +15,8 @@ use crate::streams::{Folder, Log, START_MS, search, settings};
 const NAMES: [&str; 4] = ["an", "ann", "o\"p's", "ä👍"];
 const STATES: [&str; 5] = ["CREATED", "CREATED", "COMPLETING", "COMPLETED", "CANCELED"];
 const RELATIONS: [&str; 3] = ["assignee", "candidateUsers", "candidateGroups"];
-const ORDERS: [&[&str]; 4] = [
+const ORDERS: [&[&str]; 5] = [
+    &[],
     &["dueDate", "-priority", "creationDate"],
     &["-priority", "creationDate"],
     &["-creationDate"],
@@ -207,7 +208,11 @@ fn a_clerks_list_does_not_read_all_tasks() {
             let page = search(&clerk, "user-tasks", json!({"filter": filter, "sort": sort(order)}));
             let steps = history.step_count() - before;
             assert_eq!(page["page"]["totalItems"], if group == "all" { 10_000 } else { 100 });
-            assert!(steps < 80_000, "{group} {order:?} {filter}: {steps}");
+            // The order of keys is found only after an attempt to sort the group's tasks.
+            assert!(
+                steps < if order.is_empty() { 200_000 } else { 80_000 },
+                "{group} {order:?} {filter}: {steps}"
+            );
         }
     }
 }

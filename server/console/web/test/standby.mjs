@@ -27,6 +27,7 @@ export async function standby() {
     await open(primary, {}, { place: "#/cluster" });
     await timeOf("Last backup");
     await timeOf("Restorable up to");
+    await open(primary, {}, { place: "#/sinks" });
     for (const name of [/^backup-log/, /^history/]) await page().getByRole("rowheader", { name }).waitFor();
   });
 

@@ -374,9 +374,16 @@ impl<'q> Finder<'q> {
     /// Searches the tasks of some parties. Each slice is read in the requested order until it cannot improve the page.
     fn read_slices(&mut self, reader: &Reader, slices: &[Slice]) -> Result<(), SearchError> {
         let items = sql::items(self.query, &Plan::InOrder(None), &[], self.merged.wanted);
-        let mut keys = HashSet::<i64>::new();
+        let (mut keys, mut has_page) = (HashSet::<i64>::new(), false);
         for slice in slices {
-            merge(self.query, &slice.restrict(&items), reader, &mut self.merged)?;
+            let restricted = slice.restrict(&items);
+            // A slice has to be sorted for any but the usual orders. If it is large, a scan of all tasks finds the page sooner.
+            if !has_page && !self.merge_within_budget(reader, &restricted)? {
+                has_page = self.merge_within_budget(reader, &tasks::scan_in_order(&items))?;
+                if !has_page {
+                    merge(self.query, &restricted, reader, &mut self.merged)?;
+                }
+            }
             if !self.counts() {
                 continue;
             }
@@ -437,10 +444,8 @@ impl<'q> Finder<'q> {
         by_filter: &Sql,
         matching: &Sql,
     ) -> Result<(), SearchError> {
-        let steps = SCAN_STEPS + SCAN_STEPS_PER_ITEM * self.merged.wanted as i64;
-        match reader.limited(steps, || merge(self.query, in_order, reader, &mut self.merged)) {
-            Err(SearchError::TimedOut) => {}
-            result => return result,
+        if self.merge_within_budget(reader, in_order)? {
+            return Ok(());
         }
         let (count, is_complete) = reader.count(matching, SORTED_COUNT_MAX, &mut { COUNT_STEPS_MAX })?;
         merge(
@@ -449,6 +454,15 @@ impl<'q> Finder<'q> {
             reader,
             &mut self.merged,
         )
+    }
+
+    /// Returns whether the statement has ended within the budget of an ordered scan.
+    fn merge_within_budget(&mut self, reader: &Reader, items: &Sql) -> Result<bool, SearchError> {
+        let steps = SCAN_STEPS + SCAN_STEPS_PER_ITEM * self.merged.wanted as i64;
+        match reader.limited(steps, || merge(self.query, items, reader, &mut self.merged)) {
+            Err(SearchError::TimedOut) => Ok(false),
+            result => result.map(|()| true),
+        }
     }
 
     fn finish(self) -> Result<Found, SearchError> {

@@ -161,24 +161,33 @@ pub struct Slice {
     is_certain: bool,
 }
 
+/// Makes a statement about tasks read them in the order of an index of `source`. SQLite flattens the subquery.
+fn driven_by(sql: &Sql, source: &str, condition: Sql) -> Sql {
+    let columns = UserTask::COLUMNS.iter().map(|(name, _)| {
+        format!("{}.{name}", if ["key", "created", "priority", "due"].contains(name) { "x" } else { "u" })
+    });
+    let (before, after) = sql.text.split_once(" FROM user_task t").expect("it is about tasks");
+    assert!(!before.contains('?'), "the parameters of the condition are the first ones");
+    let text = format!(
+        "{before} FROM (SELECT {} FROM {source} x CROSS JOIN user_task u ON u.key = x.key WHERE {}) t{}",
+        Vec::from_iter(columns).join(", "),
+        condition.text,
+        after.trim_start_matches(" NOT INDEXED")
+    );
+    Sql::new(text, condition.parameters.into_iter().chain(sql.parameters.clone()))
+}
+
+/// Makes a statement scan all tasks in the requested order, also through a view, for which no index can be named.
+pub fn scan_in_order(sql: &Sql) -> Sql {
+    driven_by(sql, "main.user_task", Sql::new("1", []))
+}
+
 impl Slice {
-    /// Limits a statement about tasks to this slice. SQLite flattens the subquery, and takes the order from an index.
+    /// Limits a statement about tasks to this slice.
     pub fn restrict(&self, sql: &Sql) -> Sql {
-        let columns = UserTask::COLUMNS.iter().map(|(name, _)| {
-            format!("{}.{name}", if ["key", "created", "priority", "due"].contains(name) { "x" } else { "u" })
-        });
-        let (before, after) = sql.text.split_once(" FROM user_task t").expect("it is about tasks");
-        assert!(!before.contains('?'), "the parameters of the slice are the first ones");
-        let text = format!(
-            "{before} FROM (SELECT {} FROM task_party x CROSS JOIN user_task u ON u.key = x.key
-                            WHERE x.party = ? AND x.class = ?) t{}",
-            Vec::from_iter(columns).join(", "),
-            after.trim_start_matches(" NOT INDEXED")
-        );
-        Sql::new(
-            text,
-            [self.party.clone().into(), self.class.into()].into_iter().chain(sql.parameters.clone()),
-        )
+        let condition =
+            Sql::new("x.party = ? AND x.class = ?", [self.party.clone().into(), self.class.into()]);
+        driven_by(sql, "task_party", condition)
     }
 
     /// The statement for the keys of the matches. `matching` is that of the whole query.

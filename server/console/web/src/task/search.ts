@@ -98,7 +98,8 @@ export async function findTasks(query: TaskQuery, counted: View[]) {
   ]);
   const count = async (view: View) => {
     const all = { ...query, view, text: "", limit: 1 };
-    const { page } = await search<Task>("user-tasks", { ...searchOf(all), sort: undefined });
+    // The index of a person's tasks is in this order.
+    const { page } = await search<Task>("user-tasks", { ...searchOf(all), sort: sortOf("creationDate") });
     return [view, page.totalItems + open.items.filter((task) => isInView(task, all)).length] as const;
   };
   const source = completed === null ? { items: [], isTruncated: false } : (completed ?? open);

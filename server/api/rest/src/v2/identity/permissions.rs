@@ -26,7 +26,9 @@ pub(super) fn routes(routes: &mut Routes) {
 
 async fn list(users: Users) -> ApiResult<Json<Value>> {
     let directory = users.directory()?;
-    let role = |name: &str, is_built_in: bool, permissions: &[String]| json!({"name": name, "isBuiltIn": is_built_in, "permissions": permissions});
+    fn role(name: &str, is_built_in: bool, permissions: &[String]) -> Value {
+        json!({"name": name, "isBuiltIn": is_built_in, "permissions": permissions})
+    }
     let built_in = directory.built_in_roles().map(|it| role(it.name, true, &it.permission_texts()));
     let custom = directory.file().roles.iter().map(|(name, it)| role(name, false, &it.permissions));
     let permissions = Permission::ALL.iter().map(|it| {
