@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use serde_json::{Map, json};
 use tidemill_core::histogram::{Histogram, HistogramSnapshot};
-use tidemill_core::io::raw::process_cpu_ns;
+use tidemill_core::platform::process_cpu_ns;
 use tidemill_record::{HEADER_BYTES, RawRecord};
 
 use crate::lone_engine::{LoneEngine, completion, creation, task};

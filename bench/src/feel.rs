@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use serde_json::{Map, json};
 use tidemill_core::histogram::{Histogram, HistogramSnapshot};
-use tidemill_core::io::raw::process_cpu_ns;
+use tidemill_core::platform::process_cpu_ns;
 use tidemill_dmn::{DecisionEvaluator, Program};
 use tidemill_feel::{Environment, Evaluator, Expression, MessagePackMap, Variables};
 use tidemill_model::read_dmn;

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Instant;
 
-use tidemill_core::io::raw::RawRing;
 use tidemill_core::io::{AlignedBuffer, BackendChoice, DurableMethod, File, OpenOptions, open_io};
+use tidemill_core::platform::RawRing;
 use tidemill_journal::calibrate::calibrate;
 
 use crate::journal::{FILE_BYTES, block_bytes, create_zero_filled, random_bytes};

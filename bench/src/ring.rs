@@ -7,8 +7,8 @@ use std::thread;
 use std::time::Instant;
 
 use tidemill_core::histogram::{Histogram, HistogramSnapshot};
-use tidemill_core::io::raw::process_cpu_ns;
 use tidemill_core::limits::RING_BYTES;
+use tidemill_core::platform::process_cpu_ns;
 use tidemill_core::ring::{Consumer, Producer, ring};
 use tidemill_core::wake::{Sleeper, waker};
 

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 
 use serde_json::{Value as Json, json};
 use tidemill_core::histogram::{Histogram, HistogramSnapshot};
-use tidemill_core::io::raw::process_cpu_ns;
+use tidemill_core::platform::process_cpu_ns;
 use tidemill_engine::StateLoader;
 use tidemill_engine::state::State;
 use tidemill_engine::table::{Registry, TableId};
@@ -164,9 +164,7 @@ fn work(alone: &mut LoneEngine, numbers: Range<u64>, noise: &[u8], commands: &Hi
 
 /// The memory that this process occupies, bytes.
 fn resident_bytes() -> f64 {
-    let statistics = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let pages = statistics.split(' ').nth(1).and_then(|pages| pages.parse::<f64>().ok());
-    pages.unwrap_or_default() * 4096.0
+    tidemill_core::platform::resident_memory_bytes().unwrap_or_default() as f64
 }
 
 fn tables(state: &State) -> Vec<TableUse> {

@@ -2,11 +2,13 @@
 
 mod watch;
 
+use std::io::Write;
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
+use serde_json::{Value, json};
 use std::os::unix::fs::PermissionsExt;
 use tempfile::TempDir;
 use tidemill_broker::config::{ConnectorKind, HistoryChoice, Settings};
@@ -14,7 +16,9 @@ use tidemill_broker::start::Endpoints;
 use tidemill_connectors::WebhookConfig;
 
 use super::login::Login;
-use super::{CliError, deploy, environment, output};
+use super::{CliError, deploy, environment, json, output, parent, start};
+
+const FREE_PORT: &str = "127.0.0.1:0";
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -22,6 +26,12 @@ pub struct Arguments {
     /// Deploy the BPMN, DMN and form files in this directory, and redeploy them when they change
     #[arg(long, value_name = "DIR")]
     deploy: Option<PathBuf>,
+    /// Use a free port on 127.0.0.1 for each address that is not set, like port 0
+    #[arg(long)]
+    free_ports: bool,
+    /// Stop when the parent process exits, or when standard input is a pipe and is closed
+    #[arg(long)]
+    exit_with_parent: bool,
     #[command(flatten)]
     settings: Settings,
     /// The credentials for `--deploy`, if the broker requires any.
@@ -31,32 +41,61 @@ pub struct Arguments {
 
 /// Runs the subcommand.
 pub fn run(arguments: Arguments) -> ExitCode {
-    let Arguments { deploy, mut settings, login } = arguments;
+    let Arguments { deploy, free_ports, exit_with_parent, mut settings, login } = arguments;
+    if exit_with_parent {
+        parent::stop_with_parent();
+    }
     let checked = deploy.as_deref().map(deploy::resource_files).transpose();
+    let mut notes = Vec::new();
     // The directory is removed when this function returns.
-    let temporary = match checked.and_then(|_| apply_defaults(&mut settings)) {
+    let temporary = match checked.and_then(|_| apply_defaults(&mut settings, free_ports, &mut notes)) {
         Ok(temporary) => temporary,
         Err(error) => return output::complain(&error),
     };
     let warnings: Vec<String> = environment::unread("dev").iter().map(ToString::to_string).collect();
-    let data = match (&temporary, &settings.data_dir) {
-        (None, Some(directory)) => directory.display().to_string(),
-        _ => "temporary; use --data-dir to keep it".to_owned(),
-    };
-    tidemill_broker::start::run(settings, &warnings, |endpoints| {
+    let directory = settings.data_dir.as_ref().map(|it| it.display().to_string()).unwrap_or_default();
+    let result = tidemill_broker::start::run(settings, &warnings, |endpoints| {
         // Models are deployed before the summary is printed, so that scripts can wait for the summary.
         if let Some(directory) = deploy {
             watch::start(directory, &endpoints, login);
         }
-        output::line(&summary(&endpoints, &data));
-    })
+        notes.extend(endpoints.unavailable_rest.map(|address| {
+            format!("Another program is using {address}, so REST clients with default settings will reach it instead.")
+        }));
+        let text = match json::is_requested() {
+            true => {
+                json!({"ok": true, "data": report(&endpoints, &directory, &notes), "error": null}).to_string()
+            }
+            false if temporary.is_some() => {
+                summary(&endpoints, "temporary; use --data-dir to keep it", &notes)
+            }
+            false => summary(&endpoints, &directory, &notes),
+        };
+        // If nobody reads the output any more, the broker must still shut down and delete its data.
+        let _ = writeln!(std::io::stdout(), "{text}");
+    });
+    if let Err(fatal) = &result {
+        json::finish(Some(&CliError::Other(fatal.reason.clone())));
+    }
+    start::exit_code(result)
 }
 
 /// Sets the defaults of development mode where no flag, variable or configuration file has a value. Returns the temporary
 /// data directory, if one was created.
-fn apply_defaults(settings: &mut Settings) -> Result<Option<TempDir>, CliError> {
+fn apply_defaults(
+    settings: &mut Settings,
+    has_free_ports: bool,
+    notes: &mut Vec<String>,
+) -> Result<Option<TempDir>, CliError> {
     let file = settings.config.as_deref().map(Settings::from_file).transpose();
     let file = file.map_err(|error| CliError::Other(error.to_string()))?.unwrap_or_default();
+    settings.is_development = true;
+    if has_free_ports {
+        let free = || FREE_PORT.parse().ok();
+        settings.grpc_addr = settings.grpc_addr.take().or(file.grpc_addr).or_else(free);
+        settings.http_addr = settings.http_addr.take().or(file.http_addr).or_else(free);
+        settings.rest_addr = settings.rest_addr.take().or(file.rest_addr).or_else(free);
+    }
     settings.mcp = settings.mcp.or(file.mcp).or(Some(true));
     settings.history = settings.history.or(file.history).or(Some(HistoryChoice::Full));
     settings.controlled_clock = settings.controlled_clock.or(file.controlled_clock).or(Some(true));
@@ -67,7 +106,15 @@ fn apply_defaults(settings: &mut Settings) -> Result<Option<TempDir>, CliError> 
         ..Default::default()
     };
     settings.connectors = settings.connectors.clone().or(file.connectors).or(defaults);
-    settings.connectors.webhook_addr = settings.connectors.webhook_addr.take().or_else(spare_webhook_address);
+    if settings.connectors.webhook_addr.is_none() {
+        let default = WebhookConfig::DEFAULT_ADDRESS;
+        let is_in_use = !has_free_ports && TcpListener::bind(default).is_err();
+        notes.extend(
+            is_in_use
+                .then(|| format!("Another program is using {default}, so webhooks are on another port.")),
+        );
+        settings.connectors.webhook_addr = (has_free_ports || is_in_use).then(|| FREE_PORT.to_owned());
+    }
     settings.log = settings.log.take().or(file.log).or_else(|| Some("warn".to_owned()));
     settings.data_dir = settings.data_dir.take().or(file.data_dir);
     if settings.data_dir.is_some() {
@@ -81,26 +128,35 @@ fn apply_defaults(settings: &mut Settings) -> Result<Option<TempDir>, CliError> 
             CliError::Other(format!("cannot create a temporary data directory: {error}; use --data-dir"))
         })?;
     settings.data_dir = Some(directory.path().to_owned());
+    settings.is_temporary = true;
     settings.partitions = settings.partitions.or(file.partitions).or(Some(1));
     Ok(Some(directory))
 }
 
-/// A free address if the default one is in use, for example by another development broker.
-fn spare_webhook_address() -> Option<String> {
-    let default = WebhookConfig::DEFAULT_ADDRESS;
-    TcpListener::bind(default).err()?;
-    let spare = TcpListener::bind((default.ip(), 0)).and_then(|listener| listener.local_addr()).ok()?;
-    Some(spare.to_string())
+fn rest_url(endpoints: &Endpoints) -> String {
+    endpoints.url(endpoints.rest.unwrap_or(endpoints.http))
 }
 
-fn summary(endpoints: &Endpoints, data: &str) -> String {
-    let (console, rest) =
-        (endpoints.url(endpoints.http), endpoints.url(endpoints.rest.unwrap_or(endpoints.http)));
+fn report(endpoints: &Endpoints, directory: &str, notes: &[String]) -> Value {
+    json!({
+        "grpcAddress": endpoints.grpc.to_string(),
+        "restUrl": rest_url(endpoints),
+        "httpUrl": endpoints.url(endpoints.http),
+        "webhookUrl": endpoints.webhook_url,
+        "dataDirectory": directory,
+        "processId": std::process::id(),
+        "warnings": notes,
+    })
+}
+
+fn summary(endpoints: &Endpoints, data: &str, notes: &[String]) -> String {
+    let (console, rest) = (endpoints.url(endpoints.http), rest_url(endpoints));
     let webhooks =
         endpoints.webhook_url.as_ref().map(|url| format!("  Webhooks: {url}\n")).unwrap_or_default();
+    let notes: String = notes.iter().flat_map(|note| ["\n", note, "\n"]).collect();
     format!(
         "Tidemill is running in development mode. Press Ctrl-C to stop it.\n\n  \
-         Console:  {console}/\n  gRPC:     {}\n  REST:     {rest}\n{webhooks}  Data:     {data}\n",
+         Console:  {console}/\n  gRPC:     {}\n  REST:     {rest}\n{webhooks}  Data:     {data}\n{notes}",
         endpoints.grpc
     )
 }

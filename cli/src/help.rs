@@ -64,8 +64,8 @@ const GROUPS: [(&str, &[&str]); 7] = [
 ];
 
 /// Commands whose output is not a result, and that therefore have no `--output` option.
-const WITHOUT_OUTPUT: [&str; 8] =
-    ["dev", "start", "connectors", "init", "completions", "feel repl", "feel corpus", "dmn corpus"];
+const WITHOUT_OUTPUT: [&str; 7] =
+    ["start", "connectors", "init", "completions", "feel repl", "feel corpus", "dmn corpus"];
 
 const INTRODUCTION: &str = "\
 To get started, run `tidemill dev` and open the web console at http://127.0.0.1:9600/.

@@ -38,6 +38,7 @@ mod login;
 mod migrate;
 mod modify;
 mod output;
+mod parent;
 mod plan;
 mod processes;
 mod profile;
@@ -248,6 +249,7 @@ fn exit_with_usage(error: &clap::Error) -> ! {
 }
 
 fn main() -> ExitCode {
+    tidemill_core::huge_pages::set_advisor(tidemill_core::platform::advise_huge_pages);
     // The profile is for clients only. A broker starts even if it is invalid.
     let is_client = std::env::args_os().nth(1).is_none_or(|verb| verb != "start" && verb != "dev");
     let profile = match is_client.then(profile::read).transpose() {

@@ -3,12 +3,11 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use rustix::process::{Signal, getpid, kill_process};
-use tidemill_core::exit::ExitCode as Code;
+use tidemill_core::exit::{ExitCode as Code, Fatal};
 
 use tidemill_broker::config::Settings;
 
-use super::environment;
+use super::{environment, output, parent};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -30,11 +29,14 @@ pub fn exit_codes() -> String {
 pub fn run(arguments: Arguments) -> ExitCode {
     let unread: Vec<String> = environment::unread("start").iter().map(ToString::to_string).collect();
     if arguments.while_input {
-        std::thread::spawn(|| {
-            let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
-            // The broker handles it like one from outside.
-            let _ = kill_process(getpid(), Signal::TERM);
-        });
+        parent::stop_at_end_of_input();
     }
-    tidemill_broker::start::run(arguments.settings, &unread, drop)
+    exit_code(tidemill_broker::start::run(arguments.settings, &unread, drop))
+}
+
+/// Reports why a broker has failed, and returns the exit code of that kind of failure.
+pub fn exit_code(result: Result<(), Fatal>) -> ExitCode {
+    let Err(fatal) = result else { return ExitCode::SUCCESS };
+    output::note(&format!("tidemill: {}", fatal.reason));
+    ExitCode::from(fatal.code.code())
 }

@@ -1,11 +1,8 @@
 //! Background threads: their supervision, their priority, and the delay between their retries.
-#![allow(unsafe_code)]
 
 use std::io;
 use std::thread::JoinHandle;
 use std::time::Duration;
-
-use rustix::process::nice;
 
 /// Starts a supervised thread. If it panics, the process exits with [`crate::exit::ExitCode::Panic`].
 ///
@@ -52,28 +49,9 @@ impl Backoff {
     }
 }
 
-/// Beside one other thread on a busy core, such a thread gets about a tenth.
-const NICENESS: i32 = 10;
-
-/// Its time slice, ns: the shortest that Linux allows, from 6.12 on. A thread that wakes up may have to wait for its end.
-const SLICE_NS: u64 = 100_000;
-
 /// Lowers the priority of the calling thread, so that it delays the shards and gateway threads on its core less.
 pub fn give_way() {
-    // On Linux a priority belongs to a thread. Anybody may lower their own; where not, it stays.
-    let Ok(niceness) = nice(NICENESS) else { return };
-    let attributes = libc::sched_attr {
-        size: size_of::<libc::sched_attr>() as u32,
-        sched_policy: libc::SCHED_OTHER as u32,
-        sched_flags: 0,
-        sched_nice: niceness,
-        sched_priority: 0,
-        sched_runtime: SLICE_NS,
-        sched_deadline: 0,
-        sched_period: 0,
-    };
-    // SAFETY: the kernel only reads the structure, which is as long as it says. 0 is the calling thread, and no flags.
-    unsafe { libc::syscall(libc::SYS_sched_setattr, 0, &raw const attributes, 0) };
+    crate::platform::lower_thread_priority();
 }
 
 #[cfg(test)]
@@ -86,16 +64,5 @@ mod tests {
         assert_eq!([(); 5].map(|()| backoff.next_delay().as_secs()), [1, 2, 4, 5, 5]);
         backoff.reset();
         assert_eq!(backoff.next_delay().as_secs(), 1);
-    }
-
-    #[test]
-    fn only_the_calling_thread_gives_way() {
-        let before = nice(0).unwrap();
-        let after = std::thread::spawn(|| {
-            give_way();
-            nice(0).unwrap()
-        });
-        assert_eq!(after.join().unwrap(), (before + NICENESS).min(19));
-        assert_eq!(nice(0).unwrap(), before);
     }
 }

@@ -6,10 +6,14 @@ use std::net::TcpListener;
 use std::os::fd::{FromRawFd, OwnedFd, RawFd};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
 /// The first descriptor that a service manager hands over (sd_listen_fds).
 const HANDED_OVER_FIRST: RawFd = 3;
 /// More of them are left alone.
 const HANDED_OVER_COUNT_MAX: RawFd = 64;
+/// macOS has no hard limit by default, but may refuse a soft limit above this one.
+const OPEN_MAX: u64 = 10_240;
 
 /// The listening sockets that a service manager has opened for this process, as `LISTEN_PID` and `LISTEN_FDS` say. Only
 /// the first call gets them.
@@ -30,18 +34,18 @@ pub fn handed_over() -> Vec<TcpListener> {
     (HANDED_OVER_FIRST..).take(count.min(HANDED_OVER_COUNT_MAX) as usize).filter_map(take).collect()
 }
 
-/// Raises the soft limit to the hard limit. Returns how many descriptors the process may open.
+/// Raises the soft limit as far as possible. Returns how many descriptors the process may open.
 pub fn raise_limit() -> u64 {
-    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: `limit` is a live local of the right type.
-    let result = unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) };
-    assert_eq!(result, 0, "getrlimit of our own process failed");
-    let raised = libc::rlimit { rlim_cur: limit.rlim_max, ..limit };
-    // SAFETY: a live local of the right type; a refusal leaves the limit as it was.
-    match unsafe { libc::setrlimit(libc::RLIMIT_NOFILE, &raw const raised) } {
-        0 => raised.rlim_cur,
-        _ => limit.rlim_cur,
-    }
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let current = current.unwrap_or(u64::MAX);
+    let is_accepted =
+        |count: &u64| setrlimit(Resource::Nofile, Rlimit { current: Some(*count), maximum }).is_ok();
+    maximum
+        .into_iter()
+        .chain([OPEN_MAX])
+        .filter(|count| *count > current)
+        .find(is_accepted)
+        .unwrap_or(current)
 }
 
 #[cfg(test)]

@@ -6,24 +6,19 @@
 //! - [`io`]: completion-based disk and network I/O, with `io_uring`, portable and simulated backends.
 //! - [`ring`]: bounded single-producer, single-consumer queues between threads.
 //! - [`time`]: the clocks, which the simulator can replace.
-//! - [`limits`]: the limits that several crates share.
-//! - [`level`]: the feature levels that control which formats a cluster writes during an upgrade.
+//! - [`platform`]: everything that is specific to Linux, and its replacement on other systems.
 //! - [`metrics`] and [`exit`]: the metrics registry and the exit codes of the process.
 //!
-//! This crate is the lowest layer of the workspace. It does not depend on the log, the engine or the APIs.
+//! It depends only on `tidemill-base`, whose modules, such as [`limits`] and [`level`], it re-exports.
 
 pub mod address;
-pub mod alloc_counter;
 pub mod background;
 pub mod descriptors;
 pub mod exit;
 pub mod histogram;
-pub mod ids;
 pub mod io;
-pub mod level;
-pub mod limits;
-pub mod memory;
 pub mod metrics;
+pub mod platform;
 pub mod ring;
 #[cfg(not(loom))]
 pub mod shard;
@@ -32,6 +27,7 @@ pub mod stages;
 mod sync;
 #[cfg(not(loom))]
 pub mod task;
-pub mod text;
 pub mod time;
 pub mod wake;
+
+pub use tidemill_base::{alloc_counter, huge_pages, ids, level, limits, text};

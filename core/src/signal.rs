@@ -1,6 +1,6 @@
 //! SIGTERM and SIGINT as a flag and a readable file descriptor.
 //!
-//! The handler stores the signal and writes to an eventfd, which are both allowed in a signal handler. A second signal
+//! The handler stores the signal and signals an event, which are both allowed in a signal handler. A second signal
 //! ends the process at once. Signals within a second of the first are ignored: a terminal signals a whole process
 //! group, and some of its processes forward the signal.
 //!
@@ -9,8 +9,10 @@
 #![allow(unsafe_code)]
 
 use crate::exit::ExitCode;
+use crate::platform::Event;
 use std::io;
 use std::os::fd::RawFd;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicI32, AtomicI64, Ordering};
 
 /// The first signal; 0 for none.
@@ -19,8 +21,8 @@ static RECEIVED: AtomicI32 = AtomicI32::new(0);
 static RECEIVED_MS: AtomicI64 = AtomicI64::new(0);
 /// Signals within this time of the first one are duplicates, milliseconds.
 const DUPLICATE_MS_MAX: i64 = 1000;
-/// The eventfd; -1 before `install`. It is never closed, because the handler may run at any time.
-static EVENT: AtomicI32 = AtomicI32::new(-1);
+/// It is set before the handler is installed, and never closed.
+static EVENT: OnceLock<Event> = OnceLock::new();
 
 /// The signal that asks the process to stop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,7 +36,7 @@ pub enum StopSignal {
 /// Proof that the handlers are installed.
 #[derive(Debug, Clone, Copy)]
 pub struct StopSignals {
-    event: RawFd,
+    event: &'static Event,
 }
 
 /// Monotonic milliseconds, at least 1.
@@ -65,28 +67,18 @@ extern "C" fn on_signal(signal: libc::c_int) {
         unsafe { libc::_exit(i32::from(ExitCode::Forced.code())) }
     }
     RECEIVED_MS.store(now_ms, Ordering::Release);
-    let one = 1_u64.to_ne_bytes();
-    // SAFETY: write is async-signal-safe; a live array; errno is put back for the code that was interrupted.
-    unsafe {
-        let errno = *libc::__errno_location();
-        libc::write(EVENT.load(Ordering::Acquire), one.as_ptr().cast(), one.len());
-        *libc::__errno_location() = errno;
-    }
+    // The first write to an event cannot fail, so `errno` keeps the value of the interrupted code.
+    EVENT.get().into_iter().for_each(Event::signal);
 }
 
 impl StopSignals {
     /// Installs the handlers. Further calls return the same handle. Errors: no file descriptor is left.
     pub fn install() -> io::Result<Self> {
-        let present = EVENT.load(Ordering::Acquire);
-        if present >= 0 {
-            return Ok(Self { event: present });
+        if let Some(event) = EVENT.get() {
+            return Ok(Self { event });
         }
-        // SAFETY: a plain system call without pointers.
-        let event = unsafe { libc::eventfd(0, libc::EFD_CLOEXEC | libc::EFD_NONBLOCK) };
-        if event < 0 {
-            return Err(io::Error::last_os_error());
-        }
-        EVENT.store(event, Ordering::Release);
+        let created = Event::new()?;
+        let event = EVENT.get_or_init(|| created);
         let handler = on_signal as *const () as libc::sighandler_t;
         handle(libc::SIGTERM, handler)?;
         handle(libc::SIGINT, handler)?;
@@ -101,7 +93,7 @@ impl StopSignals {
 
     /// A descriptor that becomes readable with the first signal and stays so. For `AsyncFd` or poll; do not close it.
     pub fn raw_fd(&self) -> RawFd {
-        self.event
+        self.event.descriptor()
     }
 
     /// Sleeps until a signal comes.
@@ -110,22 +102,16 @@ impl StopSignals {
             if let Some(signal) = self.received() {
                 return signal;
             }
-            self.poll(-1);
+            self.event.wait(None);
         }
     }
 
     /// Sleeps until a signal comes, or for about so long.
     pub fn wait_for(&self, time: std::time::Duration) -> Option<StopSignal> {
         if self.received().is_none() {
-            self.poll(libc::c_int::try_from(time.as_millis()).unwrap_or(libc::c_int::MAX));
+            self.event.wait(Some(time));
         }
         self.received()
-    }
-
-    fn poll(&self, timeout_ms: libc::c_int) {
-        let mut poll = libc::pollfd { fd: self.event, events: libc::POLLIN, revents: 0 };
-        // SAFETY: one live pollfd. Callers look again after an interruption.
-        unsafe { libc::poll(&raw mut poll, 1, timeout_ms) };
     }
 }
 
@@ -133,7 +119,7 @@ fn handle(signal: libc::c_int, handler: libc::sighandler_t) -> io::Result<()> {
     // SAFETY: an all-zero sigaction is a valid value (no flags, empty mask), filled in below.
     let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
     action.sa_sigaction = handler;
-    // Interrupted system calls are restarted. Threads that wait for signals poll the eventfd.
+    // Interrupted system calls are restarted. Threads that wait for signals poll the event.
     action.sa_flags = libc::SA_RESTART;
     // SAFETY: a live sigaction with a handler that does only what handlers may.
     match unsafe { libc::sigaction(signal, &raw const action, std::ptr::null_mut()) } {

@@ -8,8 +8,9 @@ use std::time::Duration;
 use tidemill_core::io::sim::SimDisk;
 use tidemill_core::io::{
     AlignedBuffer, Completion, Durability, DurableMethod, File, Io, OpenOptions, Operation, Outcome,
-    PortableIo, Token, UringIo, probe, probe_direct_io,
+    PortableIo, Token, probe, probe_direct_io,
 };
+use tidemill_core::platform::{IS_PORTABLE, open_uring};
 
 struct Directory(PathBuf);
 
@@ -39,8 +40,8 @@ fn on_each(name: &str, check: impl Fn(&mut dyn Io, &Path)) {
     run(&mut SimDisk::new(7).io(8));
     run(&mut PortableIo::new(8).expect("threads"));
     if probe().uring.is_ok() {
-        run(&mut UringIo::new(8).expect("probed"));
-    } else {
+        run(&mut *open_uring(8).expect("probed"));
+    } else if !IS_PORTABLE {
         tidemill_testkit::skip("io_uring is not available");
     }
 }
@@ -64,7 +65,7 @@ fn open(io: &mut dyn Io, path: &Path, options: OpenOptions) -> File {
 }
 
 fn writable() -> OpenOptions {
-    OpenOptions { write: true, create: true, direct: true, ..OpenOptions::default() }
+    OpenOptions { write: true, create: true, direct: !IS_PORTABLE, ..OpenOptions::default() }
 }
 
 fn block_of(byte: u8, bytes: usize) -> Arc<AlignedBuffer> {

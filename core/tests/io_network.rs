@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use tidemill_core::io::sim::{SimDisk, SimNetwork, SimTime};
 use tidemill_core::io::{
-    AlignedBuffer, Completion, Io, Operation, Outcome, PortableIo, Socket, Token, UringIo, WriteBuffer, probe,
+    AlignedBuffer, Completion, Io, Operation, Outcome, PortableIo, Socket, Token, WriteBuffer, probe,
 };
+use tidemill_core::platform::{IS_PORTABLE, open_uring};
 
 /// Runs a check on each backend, with an address to listen on.
 fn on_each(check: impl Fn(&mut dyn Io, SocketAddr)) {
@@ -25,10 +26,10 @@ fn on_each(check: impl Fn(&mut dyn Io, SocketAddr)) {
     check(&mut PortableIo::for_network(8).expect("an eventfd"), loopback);
     assert_eq!(io.in_flight(), 0, "the check left operations");
     if probe().uring.is_ok() {
-        let mut io = UringIo::new(8).expect("probed");
-        check(&mut io, loopback);
+        let mut io = open_uring(8).expect("probed");
+        check(&mut *io, loopback);
         assert_eq!(io.in_flight(), 0, "the check left operations");
-    } else {
+    } else if !IS_PORTABLE {
         tidemill_testkit::skip("io_uring is not available");
     }
 }
@@ -214,7 +215,7 @@ fn an_io_can_be_dropped_with_operations_in_flight() {
         let loopback = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let mut backends: Vec<Box<dyn Io>> = vec![Box::new(PortableIo::new(8).expect("threads"))];
         if probe().uring.is_ok() {
-            backends.push(Box::new(UringIo::new(8).expect("probed")));
+            backends.push(open_uring(8).expect("probed"));
         }
         for mut io in backends {
             let (one, _other, listener) = pair(&mut *io, loopback);

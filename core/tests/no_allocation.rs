@@ -121,6 +121,7 @@ impl ShardApp for Busy {
 #[test]
 fn turns_of_a_shard_allocate_nothing() {
     let choice = match probe().uring {
+        _ if tidemill_core::platform::IS_PORTABLE => return,
         Ok(_) => BackendChoice::Uring,
         Err(reason) => {
             return tidemill_testkit::skip(format_args!("io_uring is not available: error {reason}"));

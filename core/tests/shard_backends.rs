@@ -146,6 +146,7 @@ fn the_loop_runs_over_the_portable_backend() {
 fn the_loop_runs_over_io_uring() {
     match probe().uring {
         Ok(_) => check_backend(BackendChoice::Uring, "uring"),
+        Err(_) if tidemill_core::platform::IS_PORTABLE => {}
         Err(reason) => tidemill_testkit::skip(format_args!("io_uring is not available: {reason}")),
     }
 }

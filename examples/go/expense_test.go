@@ -1,32 +1,33 @@
 package main
 
-// These tests run the process on a development broker, with the real workers.
+// These tests run the process on their own broker, with the real workers.
 
 import (
 	"context"
-	"log"
 	"testing"
 	"time"
 
 	"github.com/camunda/zeebe/clients/go/v8/pkg/zbc"
+	"tidemilltest"
 )
 
 const validIBAN = "DE89370400440532013000"
 
-var client zbc.Client
+var (
+	broker *tidemilltest.Broker
+	client zbc.Client
+)
 
-func TestMain(m *testing.M) {
+// setUp deploys the models and runs the workers. The broker is purged after the test.
+func setUp(t *testing.T) {
+	t.Helper()
+	broker = tidemilltest.Shared(t)
 	var err error
-	if client, err = connect(); err != nil {
-		log.Fatal(err)
-	}
-	defer client.Close()
-	if err := deployModels(context.Background(), client); err != nil {
-		log.Fatal(err)
-	}
-	stopWorkers := startWorkers(client)
-	defer stopWorkers()
-	m.Run()
+	client, err = zbc.NewClient(&zbc.ClientConfig{GatewayAddress: broker.GRPCAddress, UsePlaintextConnection: true})
+	check(t, err)
+	t.Cleanup(func() { check(t, client.Close()) })
+	check(t, deployModels(context.Background(), client))
+	t.Cleanup(startWorkers(client))
 }
 
 func submit(t *testing.T, category string, amount float64, iban string) int64 {
@@ -53,35 +54,35 @@ func expectEndEvent(t *testing.T, key int64, want string) {
 }
 
 func TestSmallExpenseIsPaidWithoutReview(t *testing.T) {
+	setUp(t)
 	key := submit(t, "meals", 35, validIBAN)
 	expectEndEvent(t, key, "reimbursed")
 }
 
 func TestApprovedExpenseIsPaid(t *testing.T) {
+	setUp(t)
 	key := submit(t, "travel", 900, validIBAN)
 	review(t, key, true)
 	expectEndEvent(t, key, "reimbursed")
 }
 
 func TestRejectedExpenseIsNotPaid(t *testing.T) {
+	setUp(t)
 	key := submit(t, "travel", 900, validIBAN)
 	review(t, key, false)
 	expectEndEvent(t, key, "rejected")
 }
 
 func TestManagersAreRemindedAfterTwoDays(t *testing.T) {
+	setUp(t)
 	key := submit(t, "travel", 900, validIBAN)
 	waitFor(t, "user-tasks", key, object{"state": "CREATED"})
-
-	call(t, "PUT", "clock", object{"timestamp": time.Now().Add(49 * time.Hour).UnixMilli()})
-	t.Cleanup(func() { call(t, "POST", "clock/reset", object{}) })
-
+	broker.AdvanceClock(t, 49*time.Hour)
 	expectEndEvent(t, key, "reminded")
-	_, err := client.NewCancelInstanceCommand().ProcessInstanceKey(key).Send(context.Background())
-	check(t, err)
 }
 
 func TestInvalidIBANRaisesAnIncidentThatCanBeResolved(t *testing.T) {
+	setUp(t)
 	ctx := context.Background()
 	key := submit(t, "meals", 35, "DE89")
 	incident := waitFor(t, "incidents", key, object{})

@@ -2,7 +2,12 @@ module example.com/expenses
 
 go 1.22
 
-require github.com/camunda/zeebe/clients/go/v8 v8.3.0
+require (
+	github.com/camunda/zeebe/clients/go/v8 v8.3.0
+	tidemilltest v0.0.0
+)
+
+replace tidemilltest => ../../packaging/fixtures/go
 
 require (
 	github.com/asaskevich/govalidator v0.0.0-20200108200545-475eaeb16496 // indirect

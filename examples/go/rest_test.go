@@ -1,23 +1,18 @@
 package main
 
-// The Go client uses gRPC, which has no searches, user tasks or clock. The tests use REST for those.
+// The Go client uses gRPC, which has no searches or user tasks. The tests use REST for those.
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"io"
 	"net/http"
-	"os"
 	"strconv"
 	"testing"
 	"time"
 )
 
-var (
-	restAddress = cmp.Or(os.Getenv("CAMUNDA_REST_ADDRESS"), "http://localhost:8080")
-	httpClient  = &http.Client{Timeout: time.Minute}
-)
+var httpClient = &http.Client{Timeout: time.Minute}
 
 type object = map[string]any
 
@@ -41,7 +36,7 @@ func call(t *testing.T, method, path string, body object) []byte {
 	t.Helper()
 	encoded, err := json.Marshal(body)
 	check(t, err)
-	request, err := http.NewRequest(method, restAddress+"/v2/"+path, bytes.NewReader(encoded))
+	request, err := http.NewRequest(method, broker.RESTURL+"/v2/"+path, bytes.NewReader(encoded))
 	check(t, err)
 	request.Header.Set("Content-Type", "application/json")
 	response, err := httpClient.Do(request)

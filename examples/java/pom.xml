@@ -41,6 +41,12 @@
       <version>${camunda.version}</version>
       <scope>test</scope>
     </dependency>
+    <dependency>
+      <groupId>io.tidemill</groupId>
+      <artifactId>tidemill-junit</artifactId>
+      <version>0.4.0</version>
+      <scope>test</scope>
+    </dependency>
   </dependencies>
 
   <build>

@@ -1,8 +1,9 @@
-"""Runs the process on a development broker, with the real workers."""
+"""Runs the process on its own broker, with the real workers."""
 
-import time
+from datetime import timedelta
 
 from camunda_orchestration_sdk import CamundaClient, ConsistencyOptions, ElementInstanceKey, ProcessInstanceKey, models
+from tidemill import Broker
 
 VALID_IBAN = "DE89370400440532013000"
 # Repeats a search until it returns a result.
@@ -48,13 +49,11 @@ def test_rejected_expense_is_not_paid(client: CamundaClient) -> None:
     assert end_event(client, key) == "rejected"
 
 
-def test_managers_are_reminded_after_two_days(client: CamundaClient) -> None:
+def test_managers_are_reminded_after_two_days(client: CamundaClient, tidemill: Broker) -> None:
     key = submit(client, "travel", 900)
     wait_for_review(client, key)
-    in_49_hours = time.time() + 49 * 3600
-    client.pin_clock(data=models.ClockPinRequest(timestamp=int(in_49_hours * 1000)))
+    tidemill.advance_clock(timedelta(hours=49))
     assert end_event(client, key) == "reminded"
-    client.cancel_process_instance(key, data=models.CancelProcessInstanceRequest())
 
 
 def test_invalid_iban_raises_an_incident_that_can_be_resolved(client: CamundaClient) -> None:

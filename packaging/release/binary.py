@@ -9,20 +9,19 @@ from .facts import Release, fail, run
 
 # Names as in the names of the archives.
 TARGETS = {"x86_64": "x86_64-unknown-linux-gnu", "aarch64": "aarch64-unknown-linux-gnu"}
-# What a binary says of itself (e_machine).
-MACHINES = {62: "x86_64", 183: "aarch64"}
+# The values of `e_machine` in an ELF header, and of `cputype` in a Mach-O header.
+ELF_MACHINES = {62: "linux-x86_64", 183: "linux-aarch64"}
+MACH_O_MACHINES = {0x01000007: "macos-x86_64", 0x0100000C: "macos-aarch64"}
 
 
-def processor_of(file: pathlib.Path) -> str:
-    """The processor that a binary is for."""
+def platform_of(file: pathlib.Path) -> str:
+    """The operating system and the processor that a binary is for."""
     if not file.is_file():
-        fail(f"there is no {file}")
+        fail(f"{file} does not exist")
     with file.open("rb") as binary:
-        head = binary.read(20)
-    machine = struct.unpack_from("<H", head, 18)[0] if head[:4] == b"\x7fELF" else None
-    if machine not in MACHINES:
-        fail(f"{file} is no binary for any of {', '.join(sorted(TARGETS))}")
-    return MACHINES[machine]
+        magic, cpu_type, machine = struct.unpack("<4sI10xH", binary.read(20).ljust(20))
+    platform = {b"\x7fELF": ELF_MACHINES.get(machine), b"\xcf\xfa\xed\xfe": MACH_O_MACHINES.get(cpu_type)}.get(magic)
+    return platform or fail(f"{file} is not a binary for Linux or macOS on x86-64 or arm64")
 
 
 def build(release: Release, processor: str, profile: str, flags: list[str]) -> pathlib.Path:

@@ -8,9 +8,10 @@ import subprocess
 import sys
 import tomllib
 from dataclasses import dataclass
+from typing import NoReturn
 
 
-def fail(text: str):
+def fail(text: str) -> NoReturn:
     sys.exit(f"package: {text}")
 
 

@@ -6,6 +6,7 @@ import io
 import json
 import pathlib
 import tarfile
+from dataclasses import dataclass
 
 from .archive import add_tree, pack
 from .facts import Release, fail
@@ -16,7 +17,6 @@ DATA = "var/lib/tidemill"
 # Clients come from other containers. Logins and TLS are for whoever publishes the ports.
 ENVIRONMENT = {
     "PATH": "/usr/bin",
-    "TIDEMILL_DATA_DIR": f"/{DATA}",
     "TIDEMILL_GRPC_ADDR": "0.0.0.0:26500",
     "TIDEMILL_HTTP_ADDR": "0.0.0.0:9600",
     "TIDEMILL_REST_ADDR": "0.0.0.0:8080",
@@ -30,6 +30,19 @@ MOZILLA_NOTICE = b"""# Mozilla's root certificates, subject to the Mozilla Publi
 # Source: lib/ckfw/builtins/certdata.txt in https://hg.mozilla.org/projects/nss
 """
 CA_BUNDLE = "etc/ssl/certs/ca-certificates.crt"
+
+
+@dataclass(frozen=True)
+class Variant:
+    name: str
+    command: str
+    environment: dict[str, str]
+    volumes: list[str]
+
+
+PRODUCTION = Variant("tidemill", "start", {"TIDEMILL_DATA_DIR": f"/{DATA}"}, [f"/{DATA}"])
+# Camunda Process Test passes no command, and its containers reach each other by name. The data is temporary.
+DEVELOPMENT = Variant("tidemill-dev", "dev", {"TIDEMILL_CONSOLE_HOST": "*"}, [])
 
 
 def ca_bundle(given: pathlib.Path | None) -> bytes:
@@ -67,7 +80,7 @@ def layer(release: Release, tree: pathlib.Path, certificates: bytes) -> bytes:
     return pack(fill)
 
 
-def make(release: Release, trees: dict[str, pathlib.Path], certificates: bytes):
+def make(release: Release, trees: dict[str, pathlib.Path], certificates: bytes, variant: Variant):
     blobs: dict[str, bytes] = {}
 
     def put(content: bytes, media_type: str) -> dict:
@@ -79,7 +92,7 @@ def make(release: Release, trees: dict[str, pathlib.Path], certificates: bytes):
         return put(json.dumps(document, sort_keys=True, separators=(",", ":")).encode(), media_type)
 
     labels = {
-        "org.opencontainers.image.title": "tidemill",
+        "org.opencontainers.image.title": variant.name,
         "org.opencontainers.image.version": release.version,
         "org.opencontainers.image.revision": release.commit,
         "org.opencontainers.image.created": release.date,
@@ -94,11 +107,11 @@ def make(release: Release, trees: dict[str, pathlib.Path], certificates: bytes):
             "created": release.date,
             "config": {
                 "User": f"{USER}:{USER}",
-                "Env": [f"{name}={value}" for name, value in ENVIRONMENT.items()],
+                "Env": [f"{name}={value}" for name, value in (ENVIRONMENT | variant.environment).items()],
                 "Entrypoint": ["/usr/bin/tidemill"],
-                "Cmd": ["start"],
+                "Cmd": [variant.command],
                 "ExposedPorts": {f"{port}/tcp": {} for port in (8080, 9600, 26500, 26502)},
-                "Volumes": {f"/{DATA}": {}},
+                "Volumes": {volume: {} for volume in variant.volumes},
                 "WorkingDir": f"/{DATA}",
                 "StopSignal": "SIGTERM",
                 "Labels": labels,
@@ -116,6 +129,8 @@ def make(release: Release, trees: dict[str, pathlib.Path], certificates: bytes):
         manifests.append({**put_json(manifest, MANIFEST), "platform": platform})
     images = put_json({"schemaVersion": 2, "mediaType": INDEX, "manifests": manifests}, INDEX)
     name = {"org.opencontainers.image.ref.name": release.version}
+    # Docker and Podman name a loaded image after this annotation.
+    name["io.containerd.image.name"] = f"localhost/{variant.name}:{release.version}"
     index = {"schemaVersion": 2, "mediaType": INDEX, "manifests": [{**images, "annotations": name}]}
     layout = {"oci-layout": json.dumps({"imageLayoutVersion": "1.0.0"}).encode(), "index.json": json.dumps(index).encode()}
     layout |= {f"blobs/sha256/{digest}": content for digest, content in sorted(blobs.items())}
@@ -126,4 +141,4 @@ def make(release: Release, trees: dict[str, pathlib.Path], certificates: bytes):
             entry.size, entry.mtime, entry.mode = len(content), release.time, 0o644
             archive.addfile(entry, io.BytesIO(content))
 
-    (release.out / f"tidemill-{release.version}-image.tar").write_bytes(pack(fill))
+    (release.out / f"{variant.name}-{release.version}-image.tar").write_bytes(pack(fill))

@@ -8,7 +8,7 @@ import tomllib
 from .facts import Release, run
 
 LICENCE_FILE = re.compile(r"(?i)^(licen[cs]e|copying|copyright|notice|unlicense)([-._].*)?$")
-TARGET = "x86_64-unknown-linux-gnu"
+TARGETS = ("x86_64-unknown-linux-gnu", "aarch64-apple-darwin")
 # Of a crate's folder; anything longer is no licence.
 LICENCE_BYTES_MAX = 200_000
 RULE = "=" * 100
@@ -16,9 +16,8 @@ RULE = "=" * 100
 
 def crates(release: Release) -> list[dict]:
     """The packages that end in the binary: neither tools of the build nor of the tests."""
-    known = json.loads(
-        run("cargo", "metadata", "--format-version", "1", "--locked", "--filter-platform", TARGET, cwd=release.root)
-    )
+    platforms = [f"--filter-platform={target}" for target in TARGETS]
+    known = json.loads(run("cargo", "metadata", "--format-version", "1", "--locked", *platforms, cwd=release.root))
     nodes = {node["id"]: node for node in known["resolve"]["nodes"]}
     packages = {package["id"]: package for package in known["packages"]}
     binary = next(package["id"] for package in known["packages"] if package["name"] == "tidemill")

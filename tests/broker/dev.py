@@ -3,24 +3,31 @@
   python -m tests.broker.dev [WORD...]
 """
 
+import json
 import os
 import re
 import signal
+import socket
+import subprocess
 import sys
 import threading
 import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 from tests.harness import (
     PROCESSES,
     RESOURCE_EXHAUSTED,
+    TIDEMILL,
     TIMEOUT_SECONDS,
+    Api,
     Broker,
     Http,
     Suite,
     contains,
     eventually,
     expect,
+    is_listening,
     retry,
     same,
 )
@@ -71,6 +78,53 @@ def defaults():
         dev.process.send_signal(signal.SIGINT)
         expect(dev.process.wait(TIMEOUT_SECONDS) == 0, dev.log())
         expect(sorted(path.name for path in dev.directory.rglob("*")) == ["broker.log", "tmp"], "nothing is left")
+
+
+def has_ipv6():
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        return False
+    return True
+
+
+@suite.check("eight brokers report their free ports at once, and stop with their input or their parent")
+def for_fixtures():
+    command = [TIDEMILL, "dev", "--free-ports", "--exit-with-parent", "--output", "json"]
+    direct = [subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) for _ in range(4)]
+    wrapped = [subprocess.Popen(["sh", "-c", '"$@" & wait', "sh", *command], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE) for _ in range(4)]
+    reports = [json.loads(process.stdout.readline())["data"] for process in direct + wrapped]
+    for report in reports:
+        addresses = [report["grpcAddress"], *(urllib.parse.urlsplit(report[f"{it}Url"]).netloc for it in ("rest", "http", "webhook"))]
+        expect(len(set(addresses)) == 4 and all(map(is_listening, addresses)) and report["warnings"] == [], report)
+        # There is no retry, because the broker must be ready.
+        Api(addresses[1]).deploy({"one_task.bpmn": ONE_TASK})
+        (advertised,) = Http(addresses[2]).get("/v2/topology")["brokers"]
+        same(f"{advertised['host']}:{advertised['port']}", report["grpcAddress"])
+        for address in addresses[:3] if has_ipv6() else []:
+            socket.create_connection(("::1", int(address.rpartition(":")[2]))).close()
+    for process in direct:
+        same((process.communicate(timeout=TIMEOUT_SECONDS)[0], process.returncode), (b"", 0))
+    for shell in wrapped:
+        shell.kill()
+        # The pipe stays open until the broker has exited.
+        shell.communicate(timeout=TIMEOUT_SECONDS)
+    same([report for report in reports if Path(report["dataDirectory"]).exists()], [])
+    failed = subprocess.run([*command, "--memory", "1K"], stdin=subprocess.DEVNULL, capture_output=True)
+    expect(failed.returncode != 0 and "128M" in json.loads(failed.stdout)["error"]["message"], failed)
+
+
+@suite.check("a clock change can wait until the timers of all partitions have fired")
+def due_timers():
+    with dev_broker("--partitions", 3) as dev:
+        dev.deploy({"timer.bpmn": (PROCESSES / "timer_wait.bpmn").read_text()})
+        with ThreadPoolExecutor(8) as pool:
+            list(pool.map(lambda days: dev.create("timer_wait", {"duration": f"P{days}D"}), [1] * 1500 + [5] * 3))
+        now = dev.post("/actuator/clock/add?wait=true", {"offsetMilli": 2 * 86_400_000})["epochMilli"]
+        same(dev.metric("zeebe_executed_instances_total", "completed"), 1500)
+        dev.post("/actuator/clock/pin?wait=true", {"epochMilli": now + 4 * 86_400_000})
+        same(dev.metric("zeebe_executed_instances_total", "completed"), 1503)
+        dev.post("/actuator/clock/add?wait=maybe", {"offsetMilli": 1}, 400)
 
 
 @suite.check("flags and the configuration file override the defaults of dev, and its data directory is kept")

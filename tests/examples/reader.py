@@ -3,7 +3,7 @@
 | Block                 | Action                                                                                   |
 |-----------------------|------------------------------------------------------------------------------------------|
 | sh                    | Runs each command. The working directory and variables carry over to the next one.       |
-| python title="NAME"   | Saves the file in the working directory.                                                 |
+| LANGUAGE title="NAME" | Saves the file in the working directory.                                                 |
 | python                | Runs the code as a worker, with Camunda's client installed.                              |
 | text                  | Waits until the last command, or one that is still running, has printed these lines.     |
 
@@ -26,9 +26,9 @@ from tests.examples import api, dependencies
 from tests.harness import TIDEMILL, TIMEOUT_SECONDS, eventually, expect, is_listening
 
 BLOCK = re.compile(r"^( *)```([^\n]*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
-FILE_BLOCK = re.compile(r'python title="([\w.]+)"')
-# The test run has already built the binary, and must not start itself again.
-SKIPPED = re.compile(r"\./(build|demo|test)\b")
+FILE_BLOCK = re.compile(r'\w+ title="([\w./]+)"')
+# The test run has already built the binary and its packages, and must not start itself again.
+SKIPPED = re.compile(r"\./(build|demo|package|test)\b")
 BROKER = re.compile(r"\S*tidemill (dev|start)\b")
 # A reader leaves these running in a terminal of their own.
 WORKER = re.compile(r"tidemill worker (?!.*--jobs)|\S*python \w+\.py|npm start|mvn spring-boot:run|go run ", re.DOTALL)
@@ -96,10 +96,14 @@ class Reader:
 
         dependencies.copy_sources(self.repository)
         binaries = self.repository / "target" / "release"
-        for directory in (binaries, self.home, self.repository / ".mvn"):
+        for directory in (binaries, self.home):
             directory.mkdir(parents=True)
         (binaries / "tidemill").symlink_to(TIDEMILL.resolve())
-        (self.repository / ".mvn" / "maven.config").write_text("--offline\n--batch-mode\n")
+        (self.repository / "target" / "packages").symlink_to(dependencies.PACKAGES)
+        # Maven looks for this directory above the project.
+        (self.directory / ".mvn").mkdir()
+        (self.directory / ".mvn" / "maven.config").write_text(f"--offline\n--batch-mode\n-Dmaven.repo.local={self.home}/.m2/repository\n")
+        dependencies.link_maven_repository(self.home / ".m2" / "repository")
         self.state.write_text(f"cd {shlex.quote(str(self.repository))}\n")
 
         # The pages rely on defaults, so settings for brokers, clients and proxies must not be inherited.
@@ -111,7 +115,7 @@ class Reader:
         if binary_on_path:
             self.environment["PATH"] = f"{binaries}:{os.environ['PATH']}"
         if own_home:
-            self.environment["HOME"] = str(self.home)
+            self.environment |= {"HOME": str(self.home), "XDG_CACHE_HOME": str(self.home / ".cache")}
 
     def __enter__(self) -> "Reader":
         return self
@@ -190,7 +194,9 @@ class Reader:
         return Process(command, popen, log)
 
     def save(self, name: str, content: str) -> None:
-        (Path(self.run("pwd").strip()) / name).write_text(content)
+        path = Path(self.run("pwd").strip()) / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(content)
 
     def transcript(self) -> str:
         return "\n".join(process.output() for process in self.foreground + self.background)

@@ -2,6 +2,9 @@
 
   python -m tests.examples.run [python | typescript | java | go | docs]...
   python -m tests.examples.run install [python | typescript | java | go]...
+  python -m tests.examples.run package
+
+`package` makes the language packages that the suites install.
 
 The pages use the default ports, so the checks run in a private network namespace. That needs `ip`, and `unshare` with
 root or user namespaces. `install` only downloads the dependencies, which a run otherwise does first. The `python` and
@@ -16,7 +19,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.examples import api, dependencies, diagrams, scenario
+from tests.examples import api, dependencies, diagrams, fixtures, scenario
 from tests.examples.reader import KEY, Reader, section
 from tests.harness import ROOT, TARGET, Skipped, Suite, expect
 
@@ -73,12 +76,14 @@ def python_lint() -> str:
             cache,
         ],
     ]
-    return "\n".join(f"{shlex.join(map(str, command))} *.py" for command in commands)
+    # The fixture is checked with the code that uses it, because pytest's types are installed only here.
+    fixture = f"export MYPYPATH={shlex.quote(str(dependencies.FIXTURES / 'python'))}"
+    return "\n".join([fixture, *(f"{shlex.join(map(str, command))} *.py" for command in commands)]) + " $MYPYPATH/tidemill"
 
 
 def check_example(language: str) -> None:
     require(language)
-    with Reader() as reader:
+    with Reader(own_home=language == "java") as reader:
         reader.follow((ROOT / "examples" / language / "README.md").read_text())
         expect(re.search(TEST_SUMMARIES[language], reader.transcript()), "the example's tests did not all run")
         # Camunda Process Test only logs a warning if it cannot reset the clock, purge or collect coverage.
@@ -86,7 +91,8 @@ def check_example(language: str) -> None:
         expect(not warning, f"Camunda Process Test reported: {warning and warning[0]}")
         scenario.check_application(reader)
         # The Java build has already compiled with -Xlint:all -Werror.
-        lint = {"python": python_lint(), "typescript": "npm run lint", "go": "go vet .\ngofmt -d . | diff /dev/null -"}
+        typescript = f"npm run lint\n{fixtures.node_lint()}"
+        lint = {"python": python_lint(), "typescript": typescript, "go": "go vet .\ngofmt -d . | diff /dev/null -"}
         if language in lint:
             reader.run(lint[language])
 
@@ -176,7 +182,14 @@ def check_diagrams() -> None:
     expect(not problems, "\n".join(problems))
 
 
+def check_fixture(language: str) -> None:
+    require(language)
+    fixtures.check(language)
+
+
 def main() -> int:
+    if sys.argv[1:] == ["package"]:
+        return fixtures.package()
     install_only = sys.argv[1:2] == ["install"]
     names = sys.argv[1 + install_only :] or list(SUITES)
     if unknown := [name for name in names if name not in SUITES]:
@@ -197,6 +210,7 @@ def main() -> int:
             suite.one("the tutorial works", check_tutorial)
         else:
             suite.one(f"the {name} example works as its README describes", check_example, name)
+            suite.one(f"the {name} fixture works in an empty project", check_fixture, name)
         if name == "python":
             suite.one("the agent example works as its README describes", check_agent)
     return int(suite.tally())

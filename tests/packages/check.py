@@ -10,6 +10,7 @@ import contextlib
 import json
 import os
 import pathlib
+import shlex
 import shutil
 import subprocess
 import sys
@@ -94,6 +95,26 @@ ip link set lo up
 kill $workers
 kill $broker
 wait $broker
+"""
+# Camunda Process Test 8.8 sets these variables, and others for its database and its logs.
+PROCESS_TEST_ENVIRONMENT = [
+    "SPRING_PROFILES_ACTIVE=broker,consolidated-auth,security",
+    "ZEEBE_CLOCK_CONTROLLED=true",
+    "ZEEBE_LOG_APPENDER=Stackdriver",
+    "CAMUNDA_SECURITY_AUTHENTICATION_UNPROTECTEDAPI=true",
+    "CAMUNDA_SECURITY_AUTHORIZATIONS_ENABLED=false",
+    "CAMUNDA_DATABASE_TYPE=rdbms",
+    "CAMUNDA_DATABASE_PASSWORD=",
+    "ZEEBE_BROKER_EXPORTERS_RDBMS_CLASSNAME=io.camunda.exporter.rdbms.RdbmsExporter",
+]
+# Its readiness checks, a clock change and a purge, sent to the container's name on an address that is not 127.0.0.1.
+PROCESS_TEST_REQUESTS = """
+send() { curl -sS --noproxy '*' --connect-to ::127.0.0.2: "$@"; }
+send -f -o /dev/null http://camunda:9600/actuator/health/status
+send -f http://camunda:8080/v2/topology | grep '"partitionId":1' | grep '"role":"leader"' | grep -q '"health":"healthy"'
+for path in clock/add cluster/purge; do
+  send -o /dev/null -w '%{http_code}\\n' --json '{"offsetMilli": 1000}' http://camunda:9600/actuator/$path
+done
 """
 REMOVED = """
 [ ! -e /usr/bin/tidemill ]
@@ -226,8 +247,18 @@ def archive(out, processor):
 
 
 def image(out, processor):
-    """Unpacks the image as an engine does, and starts it as its user with nothing else in the root."""
-    (file,) = out.glob("*-image.tar")
+    output = run_image(out, processor, "tidemill")
+    assert "HEALTHY" in output and output.endswith("403\n403\n"), output
+
+
+def development_image(out, processor):
+    output = run_image(out, processor, "tidemill-dev")
+    assert output.endswith("200\n202\n"), output
+
+
+def run_image(out, processor, name):
+    """Unpacks an image as an engine does, and uses it as Camunda Process Test does, with nothing else in the root."""
+    (file,) = out.glob(f"{name}-[0-9]*-image.tar")
     with tempfile.TemporaryDirectory() as folder, tarfile.open(file) as layout:
 
         def blob(entry):
@@ -240,21 +271,22 @@ def image(out, processor):
         config = json.load(blob(manifest["config"]))["config"]
         for layer in manifest["layers"]:
             with tarfile.open(fileobj=blob(layer), mode="r:gz") as files:
-                files.extractall(folder, filter="tar")
+                # The other filters would make /tmp read-only for the user.
+                files.extractall(folder, filter="fully_trusted")
         os.chmod(folder, 0o755)
         user = config["User"].split(":")[0]
         words = " ".join(config["Entrypoint"])
-        settings = " ".join(config["Env"])
+        settings = shlex.join([*config["Env"], *PROCESS_TEST_ENVIRONMENT])
         script = f"""
 ip link set lo up; root=$1 chroot=$(command -v chroot); mkdir -p "$root/proc"; mount -t proc proc "$root/proc"
 enter() {{ exec env -i {settings} "$chroot" --userspec={user}:{user} "$root" {words} "$@"; }}
-(enter start) & broker=$!
+(enter {shlex.join(config["Cmd"])}) >&2 & broker=$!
 (enter status --wait 200)
+{PROCESS_TEST_REQUESTS}
 kill $broker; wait $broker
 """
         alone = ["unshare", "--mount", "--pid", "--net", "--fork", "--kill-child"]
-        said = run(*alone, "sh", "-euc", script, "-", folder)
-        assert "HEALTHY" in said, said
+        return run(*alone, "sh", "-euc", script, "-", folder)
 
 
 def emulated(out, processor):
@@ -277,7 +309,7 @@ def emulated(out, processor):
 def main(out, binary=None):
     """Runs all checks, of the binary if there is one; the exit code."""
     # The packages of a single binary have no other architecture to emulate.
-    checks = (archive, deb, rpm, service, image, *([] if binary else [emulated]))
+    checks = (archive, deb, rpm, service, image, development_image, *([] if binary else [emulated]))
     tools = ["debootstrap", *(["go"] if binary else [])]
     if os.geteuid() != 0 or not all(map(shutil.which, tools)):
         print(f"packages: 0 passed, 0 failed, {len(checks)} skipped (they need root, {' and '.join(tools)})")

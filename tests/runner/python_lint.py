@@ -32,9 +32,9 @@ def python_files() -> list[str]:
 
 
 def is_source(name: str) -> bool:
-    """The examples are type-checked by their own suite, which has their libraries. The gRPC stubs are not installed here."""
+    """The examples and the fixture are type-checked by their own suite, which has their libraries. The gRPC stubs are not installed here."""
     is_library = name.startswith(("tests/runner/", "tests/harness/")) and name != "tests/harness/rpc.py"
-    return is_library or not {"tests", "examples"} & set(Path(name).parts)
+    return is_library or not {"tests", "examples", "fixtures"} & set(Path(name).parts)
 
 
 def ruff() -> int:

@@ -12,6 +12,7 @@ from .step import GIT_HISTORY, ROOT, SHARED, TARGET, Step, Tier
 QUICK, ALL, RELEASE = Tier.QUICK, Tier.ALL, Tier.RELEASE
 BINARY = TARGET / "debug" / "tidemill"
 RELEASE_BINARY = TARGET / "release" / "tidemill"
+PORTABLE_BINARY = TARGET / "portable" / "debug" / "tidemill"
 PYTHON = sys.executable
 # The environment of the Python client, whose libraries the broker suites use as well.
 CLIENT_PYTHON = ROOT / ".cache" / "clients" / "python" / "venv" / "bin" / "python"
@@ -126,8 +127,10 @@ def examples() -> Iterator[Step]:
     run = [PYTHON, "-m", "tests.examples.run"]
     for name, needs in tools.items():
         yield Step(f"install/example-{name}", None, [*run, "install", name], needs=needs, cores=0.5)
+    packaging = ["build", "install/example-java"]
+    yield Step("test-packages", None, [*run, "package"], packaging)
     for name in (*tools, "docs"):
-        after = ["build", "install/linters", f"install/example-{name if name in tools else 'python'}"]
+        after = ["build" if name == "docs" else "test-packages", "install/linters", f"install/example-{name if name in tools else 'python'}"]
         yield Step(f"examples/{name}", ALL, [*run, name], after, ["git", "ip", "unshare"], cores=0.8)
 
 
@@ -249,6 +252,7 @@ def compatibility() -> Iterator[Step]:
     timed = SHARED / "findings" / "multi_instance_quadratic.py"
     yield shared("findings/fixed", "findings/run.py", *sorted(set(timed.parent.glob("*.py")) - {timed}))
     yield shared("findings/engine", "findings/run.py", timed.parent / "engine")
+    yield shared("findings/install", "findings/run.py", timed.parent / "install")
     yield shared("findings/access", "findings/run.py", timed.parent / "access")
     yield replace(shared("findings/console", "findings/run.py", timed.parent / "console"), needs=["chromium"])
     # These cases allow 2.5 seconds for each step, which other programs can use up.
@@ -336,6 +340,8 @@ def static_checks() -> Iterator[Step]:
     # A release has no planted faults. The test program keeps the libraries' features as they are above.
     released = ["nice", "cargo", "clippy", "--locked", "-p", "tidemill", "--bin", "tidemill", "--test", "bench"]
     yield Step("lint/clippy-release", ALL, [*released, "--", "-D", "warnings"], ["lint/clippy"])
+    portable = ["nice", "cargo", "clippy", "--locked", "-p", "tidemill-core", "--features", "portable", "--", "-D", "warnings"]
+    yield Step("lint/clippy-portable", ALL, portable, ["lint/clippy-fuse"])
     # Cargo locks the build directory, so concurrent runs would only wait for each other.
     yield Step("lint/clippy-fuse", ALL, [*clippy, *FUSE_FILESYSTEM, "--", "-D", "warnings"], ["lint/clippy-release"])
     yield Step("lint/format", ALL, ["cargo", "fmt", "--all", "--check"])
@@ -362,6 +368,10 @@ def release_checks() -> Iterator[Step]:
     yield Step("instructions", RELEASE, instructions, ["release-build"], ["valgrind"])
     packages: list[str | Path] = [PYTHON, "-m", "tests.packages.check", RELEASE_BINARY]
     yield Step("packages", RELEASE, packages, ["release-build"], ["root", "debootstrap", "go"])
+    for processor in ("aarch64", "x86_64"):
+        # The builds share their tools and their directory.
+        command: list[str | Path] = ["flock", TARGET / "macos.lock", PYTHON, "-m", "tests.packages.macos", processor]
+        yield Step(f"macos/{processor}", RELEASE, command, ["install/crates"], ["micromamba"], cores=2, seconds_max=3600)
     # The containers have no shared libraries.
     yield optimised(suite("rolling-restart", "packages.rolling_upgrade"))
     yield slow(suite("rest-connector-kills", "broker.rest_connector", "--kills", "50", "kills"))
@@ -388,6 +398,23 @@ def release_checks() -> Iterator[Step]:
             yield slow(suite("upgrade/identities", "cluster.identities", "--old", old, after=[install]))
 
 
+def portable_platform() -> Iterator[Step]:
+    """Runs suites on Linux with the platform code of macOS."""
+    yield Step("portable-build", None, ["./build", "portable"], ["build-tests"], cores=2, seconds_max=3600)
+    core = ["cargo", "test", "--locked", "-p", "tidemill-core", "--features", "portable", "--tests"]
+    yield Step("portable/core", RELEASE, core, ["portable-build"])
+    for step in (
+        suite("portable/dev", "broker.dev"),
+        suite("portable/verbs", "broker.verbs"),
+        suite("portable/bad-input", "broker.bad_input"),
+        suite("portable/history", "broker.history"),
+        suite("portable/crash", "broker.crash", "--rounds", "3"),
+        suite("portable/client", "broker.with_broker", "tests/clients/run.sh", "python"),
+        suite("portable/cluster", "cluster.run", "--seconds", "5", "quick", cores=1),
+    ):
+        yield replace(step, tier=RELEASE, after=[*step.after, "portable-build"], environment={"TEST_BINARY": str(PORTABLE_BINARY)})
+
+
 def fuzzing() -> Iterator[Step]:
     """One step per crate, because its targets share an instrumented build."""
     for crate, directory in cargo.crates().items():
@@ -398,6 +425,6 @@ def fuzzing() -> Iterator[Step]:
 
 def all_steps() -> list[Step]:
     groups = (preparations, crate_tests, broker_suites, clients, examples, compatibility, static_checks, simulations)
-    steps = [step for group in (*groups, release_checks, fuzzing) for step in group()]
+    steps = [step for group in (*groups, release_checks, portable_platform, fuzzing) for step in group()]
     # Preparations go first, and then the long steps of the release tier.
     return sorted(steps, key=lambda step: (step.tier is not None, step.tier != RELEASE))

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use tidemill_core::histogram::{Histogram, HistogramSnapshot};
-use tidemill_core::io::raw::process_cpu_ns;
+use tidemill_core::platform::process_cpu_ns;
 
 /// The results of one round.
 #[derive(Debug, Clone)]

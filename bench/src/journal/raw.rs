@@ -4,8 +4,8 @@
 
 use std::time::{Duration, Instant};
 
-use tidemill_core::io::raw::RawRing;
 use tidemill_core::io::{AlignedBuffer, DurableMethod, File, Files, OpenOptions, RealFiles};
+use tidemill_core::platform::RawRing;
 use tidemill_journal::{BLOCK_HEADER_BYTES, PACKED_HEADER_BYTES};
 
 use super::load::{Meter, Payloads, Round, fill_frames, frames_bytes, random_bytes};

@@ -1,6 +1,7 @@
 //! The machine that a benchmark ran on.
 
 use serde_json::{Value as Json, json};
+use tidemill_core::platform;
 
 /// What figures depend on most.
 #[derive(Clone, Debug)]
@@ -13,20 +14,23 @@ pub struct Machine {
 impl Machine {
     /// This one.
     pub fn here() -> Self {
-        let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
-        let processors = read("/proc/cpuinfo");
-        let model = processors.lines().find_map(|line| line.strip_prefix("model name")?.split_once(':'));
         Self {
-            processor: model.map_or("unknown processor", |(_, name)| name.trim()).to_owned(),
+            processor: platform::processor_name().unwrap_or_else(|| "unknown processor".to_owned()),
             core_count: std::thread::available_parallelism().map_or(1, usize::from),
-            kernel: read("/proc/sys/kernel/osrelease").trim().to_owned(),
+            kernel: platform::kernel_release(),
         }
     }
 
     /// As one line.
     pub fn to_text(&self) -> String {
         let cores = if self.core_count == 1 { "core" } else { "cores" };
-        format!("{} {cores} of {}, Linux {}", self.core_count, self.processor, self.kernel)
+        format!(
+            "{} {cores} of {}, {} {}",
+            self.core_count,
+            self.processor,
+            platform::system_name(),
+            self.kernel
+        )
     }
 
     /// As a JSON object.

@@ -1,6 +1,6 @@
 //! How long snapshots and checkpoints keep a partition from its commands at a time.
 
-use tidemill_core::io::raw::process_cpu_ns;
+use tidemill_core::platform::process_cpu_ns;
 use tidemill_engine::Engine;
 use tidemill_engine::table::{SEGMENT_BYTES, SnapshotStep};
 

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Child as Process, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use tidemill_tools::load::cpu_seconds;
+use tidemill_core::platform;
 
 use crate::CliError;
 
@@ -52,13 +52,12 @@ impl Child {
 
     /// Processor time that it has used, seconds.
     pub fn cpu_seconds(&self) -> f64 {
-        cpu_seconds(&self.0.id().to_string())
+        platform::cpu_seconds(self.0.id()).unwrap_or_default()
     }
 
     /// Bytes that it has written to disks; `None` where the kernel does not count them.
     pub fn written_bytes(&self) -> Option<u64> {
-        let counts = std::fs::read_to_string(format!("/proc/{}/io", self.0.id())).ok()?;
-        counts.lines().find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok())
+        platform::written_bytes(self.0.id())
     }
 }
 

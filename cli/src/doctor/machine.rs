@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use rustix::process::{Resource, getrlimit};
-use tidemill_broker::config::memory::{available_bytes, cgroup_limit};
+use tidemill_broker::config::memory::available_bytes;
 use tidemill_core::limits::DISK_FREE_BYTES_MIN;
-use tidemill_core::time::is_clock_synchronized;
+use tidemill_core::platform;
 
 use super::Finding;
 
@@ -16,7 +16,6 @@ const TASK_COUNT_WANTED: u64 = 512;
 /// New work is refused below the least free space; with this many times it there is time to act.
 const DISK_FREE_FACTOR: u64 = 8;
 const MEMORY_BYTES_WANTED: u64 = 512 << 20;
-const CGROUP: &str = "/sys/fs/cgroup";
 
 /// Everything that was found.
 pub fn examine(directory: &Path) -> Vec<Finding> {
@@ -64,7 +63,7 @@ fn limit(most: Option<u64>) -> String {
 
 fn tasks() -> Finding {
     let of_user = getrlimit(Resource::Nproc).current;
-    let of_group = in_cgroup("pids.max");
+    let of_group = platform::cgroup_task_limit();
     let most = of_user.into_iter().chain(of_group).min();
     let advice = most.filter(|most| *most < TASK_COUNT_WANTED).map(|most| {
         format!("the limit is {most}; raise it to at least {TASK_COUNT_WANTED} (ulimit -u, or TasksMax= in a systemd unit)")
@@ -72,16 +71,9 @@ fn tasks() -> Finding {
     Finding { subject: "threads", found: limit(most), advice }
 }
 
-/// A limit of the group of processes that this one is in, as containers and services have them.
-fn in_cgroup(name: &str) -> Option<u64> {
-    let groups = std::fs::read_to_string("/proc/self/cgroup").ok()?;
-    let own = groups.lines().find_map(|line| line.strip_prefix("0::"))?;
-    std::fs::read_to_string(format!("{CGROUP}{own}/{name}")).ok()?.trim().parse().ok()
-}
-
 fn memory() -> Finding {
     let available = available_bytes();
-    let limited = cgroup_limit().filter(|limit| *limit == available);
+    let limited = platform::cgroup_memory_limit().filter(|limit| *limit == available);
     let what = if limited.is_some() { " for this container or service" } else { "" };
     let found = format!("{}{what}; a broker uses up to half of it unless --memory is set", mib(available));
     let advice = (available < MEMORY_BYTES_WANTED).then(|| {
@@ -91,7 +83,7 @@ fn memory() -> Finding {
 }
 
 fn clock() -> Finding {
-    let (found, advice) = match is_clock_synchronized() {
+    let (found, advice) = match platform::is_clock_synchronized() {
         Some(true) => ("synchronised", None),
         Some(false) => (
             "not synchronised",
@@ -106,8 +98,7 @@ fn clock() -> Finding {
 
 /// A broker reads the clock several times for each command.
 fn clock_source() -> Finding {
-    let path = "/sys/devices/system/clocksource/clocksource0/current_clocksource";
-    let found = std::fs::read_to_string(path).map_or("unknown".to_owned(), |text| text.trim().to_owned());
+    let found = platform::clock_source().unwrap_or_else(|| "unknown".to_owned());
     let is_slow = matches!(found.as_str(), "hpet" | "acpi_pm" | "jiffies" | "refined-jiffies");
     let advice = is_slow.then(|| {
         format!(

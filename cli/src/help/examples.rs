@@ -9,6 +9,7 @@ pub type Example = (&'static str, &'static str);
 pub const EXAMPLES: &[Example] = &[
     ("Run a broker with temporary data", "tidemill dev"),
     ("Deploy a directory, and redeploy it whenever a file changes", "tidemill dev --deploy models"),
+    ("Run a broker for a test suite", "tidemill dev --free-ports --exit-with-parent --output json"),
     ("Run a single broker", "tidemill start --data-dir /var/lib/tidemill"),
     ("Read the settings from a file", "tidemill start --config tidemill.toml"),
     ("Run the REST connector for a remote broker",

@@ -131,8 +131,7 @@ fn allocate_huge(layout: Layout) -> NonNull<u8> {
     let address = unsafe { alloc(layout) };
     let Some(address) = NonNull::new(address) else { handle_alloc_error(layout) };
     // Without huge pages the kernel uses small ones.
-    // SAFETY: the range was just allocated; the advice changes no content.
-    unsafe { libc::madvise(address.as_ptr().cast(), layout.size(), libc::MADV_HUGEPAGE) };
+    crate::platform::advise_huge_pages(address.addr().get()..address.addr().get() + layout.size());
     address
 }
 

@@ -1,6 +1,6 @@
 //! An open file, shared by the shard thread and helper threads.
 
-use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsRawFd, RawFd};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub struct OpenOptions {
 #[derive(Debug)]
 pub(crate) enum FileKind {
     /// A file descriptor.
-    Real(OwnedFd),
+    Real(std::fs::File),
     /// The inode number on a simulated disk.
     Simulated(u64),
 }
@@ -66,8 +66,13 @@ impl File {
     /// # Panics
     /// On a simulated file: a real backend cannot use it.
     pub(crate) fn descriptor(&self) -> RawFd {
+        self.real().as_raw_fd()
+    }
+
+    /// The file of the operating system. It panics like [`Self::descriptor`].
+    pub(crate) fn real(&self) -> &std::fs::File {
         match &self.0.kind {
-            FileKind::Real(descriptor) => descriptor.as_raw_fd(),
+            FileKind::Real(file) => file,
             FileKind::Simulated(identity) => panic!("simulated file {identity} given to a real backend"),
         }
     }

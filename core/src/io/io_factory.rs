@@ -2,8 +2,8 @@
 //! mixture, chance would decide which partitions are slower.
 
 use super::probe::locked_text;
-use super::uring::{PreparedRings, RingShortage};
-use super::{Backend, BackendChoice, BackendError, Io, PortableIo, Probe, UringIo, probe};
+use super::{Backend, BackendChoice, BackendError, Io, PortableIo, Probe, probe};
+use crate::platform::{PreparedRings, RingShortage, open_uring};
 
 /// Locked memory that the ring of one shard and some registered buffers need.
 const RING_BYTES: u64 = 256 * 1024;
@@ -71,9 +71,9 @@ impl IoFactory {
     /// # Errors
     /// Not even the portable backend can be created.
     pub fn open_small(&self) -> Result<Box<dyn Io>, BackendError> {
-        let uring = (self.backend == Backend::Uring).then(|| UringIo::new(START_DEPTH).ok()).flatten();
+        let uring = (self.backend == Backend::Uring).then(|| open_uring(START_DEPTH).ok()).flatten();
         Ok(match uring {
-            Some(io) => Box::new(io),
+            Some(io) => io,
             // The shards' rings may have used up the locked memory.
             None => Box::new(PortableIo::new(START_DEPTH)?),
         })
@@ -88,7 +88,7 @@ impl IoFactory {
         let mut refusal = None;
         if self.backend == Backend::Uring {
             match self.rings.open() {
-                Ok(io) => return Ok((Box::new(io), None)),
+                Ok(io) => return Ok((io, None)),
                 Err(error) if self.is_uring_required => return Err(error),
                 Err(error) => refusal = Some(error),
             }

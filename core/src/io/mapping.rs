@@ -11,12 +11,12 @@ use std::sync::Once;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use memmap2::{Advice, Mmap, MmapOptions, UncheckedAdvice};
+use rustix::param::page_size;
 
 use super::files::Mapping;
 
 /// Maximum number of mappings in the process. The table has a fixed size because a signal handler reads it.
 pub const MAPPINGS_MAX: usize = 256;
-const PAGE_BYTES: usize = 4096;
 
 /// A mapping as the signal handler sees it. `start == 0` means free, `start == 1` means being set up.
 struct Slot {
@@ -59,7 +59,7 @@ impl RealMapping {
         // If this fails, reading is only slower.
         let _ = map.advise(Advice::Sequential);
         let start = map.as_ptr() as usize;
-        assert!(start > 1 && start.is_multiple_of(PAGE_BYTES), "mmap gave no page");
+        assert!(start > 1 && start.is_multiple_of(page_size()), "mmap gave no page");
         SLOTS[slot].length.store(length, Ordering::Release);
         SLOTS[slot].start.store(start, Ordering::Release);
         Ok(Self { map: Some(map), slot })
@@ -87,7 +87,7 @@ impl Mapping for RealMapping {
     }
 
     fn drop_behind(&self, offset: usize) {
-        let bytes = offset.min(self.len()) / PAGE_BYTES * PAGE_BYTES;
+        let bytes = offset.min(self.len()) / page_size() * page_size();
         if bytes > 0 {
             // SAFETY: of a read-only mapping of a file: dropped pages are read from the file again when touched.
             let _ = unsafe { self.map().unchecked_advise_range(UncheckedAdvice::DontNeed, 0, bytes) };
@@ -138,14 +138,16 @@ extern "C" fn on_bus_error(signal: i32, info: *mut libc::siginfo_t, context: *mu
         if start <= 1 || address < start || address >= start + length {
             continue;
         }
-        let page = address / PAGE_BYTES * PAGE_BYTES;
+        // Creating the mapping has already read the page size, so this call does not block.
+        let page_bytes = page_size();
+        let page = address / page_bytes * page_bytes;
         slot.damaged_start.fetch_min(page - start, Ordering::AcqRel);
-        slot.damaged_end.fetch_max(page - start + PAGE_BYTES, Ordering::AcqRel);
+        slot.damaged_end.fetch_max(page - start + page_bytes, Ordering::AcqRel);
         // SAFETY: replaces one page inside our own mapping by zeros; mmap is a plain system call here.
         let mapped = unsafe {
             libc::mmap(
                 page as *mut libc::c_void,
-                PAGE_BYTES,
+                page_bytes,
                 libc::PROT_READ,
                 libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED,
                 -1,

@@ -20,51 +20,47 @@
 //! - nothing is retried after a failed write or sync;
 //! - closing a socket completes its operations.
 
-mod address;
-mod blocking;
-mod buffer;
+pub(crate) mod blocking;
+pub(crate) mod buffer;
 mod buffer_memory;
-mod check;
-mod copy_on_write;
-mod error;
+pub(crate) mod check;
+pub(crate) mod error;
 mod file;
-mod files;
+pub(crate) mod files;
 mod filesystem;
-mod helper;
+pub(crate) mod helper;
 mod io_factory;
 mod mapping;
-mod operation;
+pub(crate) mod operation;
 mod portable;
 mod portable_network;
-mod probe;
-pub mod raw;
+pub(crate) mod probe;
 mod read_ahead;
-mod real_files;
+pub(crate) mod real_files;
 mod replace;
 pub mod sim;
-mod socket;
-mod uring;
-mod waker;
+pub(crate) mod socket;
+pub(crate) mod waker;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 pub use buffer::{AlignedBuffer, BLOCK_BYTES, Registration, WriteBuffer};
-pub use copy_on_write::{disable_copy_on_write, is_copy_on_write_disabled};
 pub use error::{BackendError, IoError};
 pub use file::{File, OpenOptions};
 pub use files::{DirectoryEntry, FileVisitor, Files, Mapping};
-pub use filesystem::{FilesystemInfo, filesystem_of};
+pub use filesystem::FilesystemInfo;
 pub use io_factory::IoFactory;
 pub use operation::{Completion, Durability, DurableMethod, Operation, Outcome, Token, ZERO_STEP_BYTES_MAX};
 pub use portable::PortableIo;
-pub use probe::{BackendChoice, Probe, UringFeatures, open_io, probe, probe_direct_io};
+pub use probe::{BackendChoice, Probe, UringFeatures, open_io, probe_direct_io};
 pub use real_files::RealFiles;
 pub use replace::{replace_file, replace_private_file};
 pub use socket::Socket;
-pub use uring::{REGISTERED_BUFFERS_MAX, UringIo};
 pub use waker::Waker;
+
+pub use crate::platform::{disable_copy_on_write, filesystem_of, is_copy_on_write_disabled, probe};
 
 /// The backend in use. Health and the start-up line name it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! The backend for systems that deny io_uring: two helper threads per shard, an eventfd and poll.
+//! The backend for systems without io_uring: two helper threads per shard, an event and poll.
 //!
 //! Sockets need no thread: when poll reports one as ready, a nonblocking call is made (`portable_network`).
 //!
@@ -19,6 +19,7 @@ use super::real_files::RealFiles;
 use super::socket::Socket;
 use super::waker::Waker;
 use super::{Backend, Io, IoError, Waited};
+use crate::platform::Event;
 
 /// The portable backend: helper threads and poll.
 pub struct PortableIo {
@@ -33,7 +34,7 @@ impl PortableIo {
     /// Starts the helper threads.
     ///
     /// # Errors
-    /// The kernel gives no eventfd or no thread.
+    /// The kernel gives no descriptor or no thread.
     pub fn new(depth_max: usize) -> Result<Self, BackendError> {
         assert!(depth_max > 0, "a backend needs room for one operation");
         let fail = |operation: &'static str| {
@@ -43,7 +44,7 @@ impl PortableIo {
                 errno: error.raw_os_error().unwrap_or(libc::EAGAIN),
             }
         };
-        let waker = Waker::with_eventfd(true).map_err(fail("eventfd"))?;
+        let waker = Waker::new(Event::new().map_err(fail("create event"))?);
         let files: Arc<dyn Files> = Arc::new(RealFiles);
         let network = PortableNetwork::new(waker.descriptor(), depth_max);
         let start = |name| Helper::start(name, Arc::clone(&files), waker.clone());
@@ -55,12 +56,12 @@ impl PortableIo {
     /// An instance without helper threads, for threads that use only the network.
     ///
     /// # Errors
-    /// The kernel gives no eventfd.
+    /// The kernel gives no descriptor.
     pub fn for_network(depth_max: usize) -> Result<Self, BackendError> {
         assert!(depth_max > 0, "a backend needs room for one operation");
-        let waker = Waker::with_eventfd(true).map_err(|error| BackendError {
+        let waker = Event::new().map(Waker::new).map_err(|error| BackendError {
             backend: "portable",
-            operation: "eventfd",
+            operation: "create event",
             errno: error.raw_os_error().unwrap_or(libc::EAGAIN),
         })?;
         let network = PortableNetwork::new(waker.descriptor(), depth_max);

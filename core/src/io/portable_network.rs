@@ -1,11 +1,11 @@
 //! Sockets of the portable backend: nonblocking calls on sockets that poll reports as ready.
 //!
 //! All calls run on the shard thread. The backend also sleeps in this poll, so the first watched descriptor is the
-//! waker's eventfd.
+//! waker's event.
 #![allow(unsafe_code)]
 
 use std::collections::VecDeque;
-use std::os::fd::{FromRawFd, OwnedFd, RawFd};
+use std::os::fd::RawFd;
 use std::time::Duration;
 
 use super::error::BackendError;
@@ -23,7 +23,7 @@ struct Pending {
 
 /// Network operations in flight.
 pub(super) struct PortableNetwork {
-    eventfd: RawFd,
+    event: RawFd,
     pending: Vec<Pending>,
     finished: VecDeque<Completion>,
     watched: Vec<libc::pollfd>,
@@ -37,9 +37,9 @@ enum Attempt {
 }
 
 impl PortableNetwork {
-    pub(super) fn new(eventfd: RawFd, depth_max: usize) -> Self {
+    pub(super) fn new(event: RawFd, depth_max: usize) -> Self {
         Self {
-            eventfd,
+            event,
             pending: Vec::with_capacity(depth_max),
             finished: VecDeque::with_capacity(depth_max),
             watched: Vec::with_capacity(depth_max + 1),
@@ -94,12 +94,12 @@ impl PortableNetwork {
         count
     }
 
-    /// Sleeps until a socket is ready, the eventfd is written or the time is over. Returns whether the eventfd was
+    /// Sleeps until a socket is ready, the event is written or the time is over. Returns whether the event was
     /// written.
     pub(super) fn poll(&mut self, timeout: Option<Duration>) -> Result<bool, BackendError> {
         let watch = |fd, events| libc::pollfd { fd, events, revents: 0 };
         self.watched.clear();
-        self.watched.push(watch(self.eventfd, libc::POLLIN));
+        self.watched.push(watch(self.event, libc::POLLIN));
         for pending in &self.pending {
             let events = match &pending.operation {
                 Operation::Connect { .. } | Operation::Send { .. } => libc::POLLOUT,
@@ -114,23 +114,15 @@ impl PortableNetwork {
         if timeout == Some(Duration::ZERO) && self.pending.is_empty() {
             return Ok(false);
         }
-        let time = timeout.map(|timeout| libc::timespec {
-            tv_sec: i64::try_from(timeout.as_secs()).unwrap_or(i64::MAX),
-            tv_nsec: i64::from(timeout.subsec_nanos()),
-        });
-        let time_pointer = time.as_ref().map_or(std::ptr::null(), std::ptr::from_ref);
-        let count = self.watched.len() as libc::nfds_t;
-        // SAFETY: `count` live pollfds, a null or live timespec, no signal mask.
-        let ready = unsafe { libc::ppoll(self.watched.as_mut_ptr(), count, time_pointer, std::ptr::null()) };
-        if ready < 0 {
-            let errno = last_errno();
-            let failed = BackendError { backend: "portable", operation: "ppoll", errno };
+        if let Err(error) = crate::platform::poll(&mut self.watched, timeout) {
+            let errno = error.raw_os_error().unwrap_or(libc::EIO);
+            let failed = BackendError { backend: "portable", operation: "poll", errno };
             return if errno == libc::EINTR { Ok(false) } else { Err(failed) };
         }
         for (pending, watched) in self.pending.iter_mut().zip(&self.watched[1..]) {
             pending.is_ready |= watched.revents != 0;
         }
-        // With a zero timeout the eventfd is not drained: it must still end the caller's next sleep.
+        // With a zero timeout the event is not drained: it must still end the caller's next sleep.
         Ok(self.watched[0].revents != 0)
     }
 }
@@ -159,17 +151,11 @@ fn attempt(operation: &mut Operation, done: &mut usize) -> Attempt {
             sent
         }
         Operation::Accept { listener } => {
-            let (null, flags) = (std::ptr::null_mut(), libc::SOCK_CLOEXEC);
-            // SAFETY: no address is asked for.
-            let fd = unsafe { libc::accept4(listener.descriptor(), null, std::ptr::null_mut(), flags) };
-            if fd >= 0 {
-                // SAFETY: the descriptor is new, open and owned by nobody else.
-                return match Socket::accepted(unsafe { OwnedFd::from_raw_fd(fd) }) {
-                    Ok(socket) => Attempt::Done(Outcome::Accepted(socket)),
-                    Err(error) => Attempt::Failed(error.errno),
-                };
-            }
-            -1
+            return match listener.real().accept().map(|(socket, _)| Socket::accepted(socket.into())) {
+                Ok(Ok(socket)) => Attempt::Done(Outcome::Accepted(socket)),
+                Ok(Err(error)) => Attempt::Failed(error.errno),
+                Err(error) => failure(error.raw_os_error().unwrap_or(libc::EIO)),
+            };
         }
         Operation::Connect { socket } => return connect(socket, done),
         other => unreachable!("{} is no network operation", other.name()),
@@ -177,34 +163,25 @@ fn attempt(operation: &mut Operation, done: &mut usize) -> Attempt {
     if result >= 0 {
         return Attempt::Done(Outcome::Bytes(result as usize));
     }
-    match last_errno() {
+    failure(last_errno())
+}
+
+fn failure(errno: i32) -> Attempt {
+    match errno {
         libc::EAGAIN | libc::EINTR => Attempt::WouldBlock,
         errno => Attempt::Failed(errno),
     }
 }
 
 fn connect(socket: &Socket, begun: &mut usize) -> Attempt {
-    if *begun == 0 {
-        *begun = 1;
-        let address = socket.raw_address();
-        // SAFETY: the address lives in the socket.
-        let result = unsafe { libc::connect(socket.descriptor(), address.pointer(), address.bytes()) };
-        return match last_errno() {
-            _ if result == 0 => Attempt::Done(Outcome::Done),
-            libc::EINPROGRESS | libc::EINTR => Attempt::WouldBlock,
-            errno => Attempt::Failed(errno),
-        };
-    }
-    let (mut errno, mut bytes) = (0_i32, size_of::<i32>() as libc::socklen_t);
-    let fd = socket.descriptor();
-    // SAFETY: writes an int and its length into live locals.
-    let result = unsafe {
-        libc::getsockopt(fd, libc::SOL_SOCKET, libc::SO_ERROR, (&raw mut errno).cast(), &raw mut bytes)
+    let error = match std::mem::replace(begun, 1) {
+        0 => socket.real().connect(socket.raw_address()).err(),
+        _ => socket.real().take_error().unwrap_or_else(Some),
     };
-    match errno {
-        _ if result < 0 => Attempt::Failed(last_errno()),
-        0 => Attempt::Done(Outcome::Done),
-        errno => Attempt::Failed(errno),
+    match error.map(|error| error.raw_os_error().unwrap_or(libc::EIO)) {
+        None => Attempt::Done(Outcome::Done),
+        Some(libc::EINPROGRESS | libc::EINTR) => Attempt::WouldBlock,
+        Some(errno) => Attempt::Failed(errno),
     }
 }
 

@@ -2,14 +2,14 @@
 //!
 //! [`crate::io::Operation::Close`] closes it earlier. Operations in flight then complete with an error or the end of
 //! the stream.
-#![allow(unsafe_code)]
 
-use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::address::RawAddress;
+use socket2::{Domain, SockAddr, Type};
+
 use super::error::IoError;
 use super::sim::SimSocket;
 
@@ -17,7 +17,7 @@ use super::sim::SimSocket;
 #[derive(Debug)]
 pub(crate) enum SocketKind {
     /// A file descriptor.
-    Real(OwnedFd),
+    Real(socket2::Socket),
     /// One end of a simulated connection, or a simulated listener.
     Simulated(SimSocket),
 }
@@ -26,7 +26,8 @@ pub(crate) enum SocketKind {
 struct Inner {
     kind: SocketKind,
     address: SocketAddr,
-    raw_address: RawAddress,
+    /// It must not move while the kernel may read it.
+    raw_address: SockAddr,
 }
 
 /// A stream socket or a listener. Clones share it, and the last one closes it.
@@ -35,22 +36,18 @@ pub struct Socket(Arc<Inner>);
 
 impl Socket {
     pub(crate) fn new(kind: SocketKind, address: SocketAddr) -> Self {
-        Self(Arc::new(Inner { kind, address, raw_address: RawAddress::new(address) }))
+        Self(Arc::new(Inner { kind, address, raw_address: address.into() }))
     }
 
     /// An unconnected socket for `address`; `nonblocking` for the portable backend.
     pub(crate) fn unconnected(address: SocketAddr, nonblocking: bool) -> Result<Self, IoError> {
-        let family = if address.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
-        let nonblocking = if nonblocking { libc::SOCK_NONBLOCK } else { 0 };
-        // SAFETY: a plain system call without pointers.
-        let fd = unsafe { libc::socket(family, libc::SOCK_STREAM | libc::SOCK_CLOEXEC | nonblocking, 0) };
-        if fd < 0 {
-            return Err(error("socket", address, last_errno()));
-        }
-        // SAFETY: the descriptor is new, open and owned by nobody else.
-        let fd = unsafe { OwnedFd::from_raw_fd(fd) };
-        set_no_delay(fd.as_raw_fd());
-        Ok(Self::new(SocketKind::Real(fd), address))
+        let fail =
+            |cause: std::io::Error| error("socket", address, cause.raw_os_error().unwrap_or(libc::EIO));
+        let socket = socket2::Socket::new(Domain::for_address(address), Type::STREAM, None).map_err(fail)?;
+        socket.set_nonblocking(nonblocking).map_err(fail)?;
+        // Without this option, small messages are only slower.
+        let _ = socket.set_tcp_nodelay(true);
+        Ok(Self::new(SocketKind::Real(socket), address))
     }
 
     /// Binds a listener.
@@ -78,9 +75,10 @@ impl Socket {
     /// # Errors
     /// The kernel's error, e.g. when the peer has already disconnected.
     pub fn from_stream(stream: TcpStream) -> std::io::Result<Self> {
-        // io_uring waits only on blocking descriptors. The portable backend passes MSG_DONTWAIT.
-        stream.set_nonblocking(false)?;
-        set_no_delay(stream.as_raw_fd());
+        // io_uring waits only on blocking descriptors. The portable backend passes MSG_DONTWAIT, which macOS ignores
+        // when it sends.
+        stream.set_nonblocking(crate::platform::IS_PORTABLE)?;
+        let _ = stream.set_nodelay(true);
         let address = stream.peer_addr()?;
         Ok(Self::new(SocketKind::Real(stream.into()), address))
     }
@@ -90,7 +88,7 @@ impl Socket {
         self.0.address
     }
 
-    pub(crate) fn raw_address(&self) -> &RawAddress {
+    pub(crate) fn raw_address(&self) -> &SockAddr {
         &self.0.raw_address
     }
 
@@ -104,8 +102,13 @@ impl Socket {
     /// # Panics
     /// On a simulated socket: a real backend cannot use it.
     pub(crate) fn descriptor(&self) -> RawFd {
+        self.real().as_raw_fd()
+    }
+
+    /// The socket of the operating system. It panics like [`Self::descriptor`].
+    pub(crate) fn real(&self) -> &socket2::Socket {
         match &self.0.kind {
-            SocketKind::Real(fd) => fd.as_raw_fd(),
+            SocketKind::Real(socket) => socket,
             SocketKind::Simulated(_) => panic!("simulated socket given to a real backend"),
         }
     }
@@ -123,8 +126,7 @@ impl Socket {
 
     /// Shuts down both directions, which ends all waits on the socket. An error means that it is already closed.
     pub(crate) fn shut_down(&self) {
-        // SAFETY: a plain system call on an open descriptor.
-        let _ = unsafe { libc::shutdown(self.descriptor(), libc::SHUT_RDWR) };
+        let _ = self.real().shutdown(Shutdown::Both);
     }
 
     /// An error of an operation on this socket.
@@ -140,13 +142,4 @@ pub(crate) fn error(operation: &'static str, address: SocketAddr, errno: i32) ->
 
 pub(crate) fn last_errno() -> i32 {
     std::io::Error::last_os_error().raw_os_error().unwrap_or(libc::EIO)
-}
-
-/// Disables Nagle's algorithm, so that small messages are sent at once. A failure only costs speed.
-fn set_no_delay(fd: RawFd) {
-    let one: libc::c_int = 1;
-    let bytes = size_of::<libc::c_int>() as libc::socklen_t;
-    // SAFETY: reads an int from a live local.
-    let _ =
-        unsafe { libc::setsockopt(fd, libc::IPPROTO_TCP, libc::TCP_NODELAY, (&raw const one).cast(), bytes) };
 }

@@ -30,7 +30,7 @@ pub use app::{Context, Next, ShardApp, TimerToken};
 pub use config::{ShardConfig, StopHandle, TurnBudget};
 pub use inbound::RingIndex;
 pub use metrics::ShardMetrics;
-pub use pin::{PinError, allowed_cpus, pin_current_thread};
+pub use pin::{PinError, pin_current_thread};
 pub use run::Shard;
 pub use thread::{Pinned, spawn_pinned};
 

@@ -4,7 +4,7 @@
 //! one word:
 //!
 //! ```text
-//!            prepare_sleep                 wake, wake_if_asleep (+ eventfd write)
+//!            prepare_sleep                 wake, wake_if_asleep (+ event write)
 //!   AWAKE ──────────────────▶ ASLEEP ─────────────────────────────────────────────▶ NOTIFIED
 //!     ▲  ◀────── awoke ──────────┘                                                     │
 //!     └──────────────── prepare_sleep (refuses to sleep), awoke ◀──────────────────────┘
@@ -38,7 +38,7 @@ struct Shared {
 #[derive(Debug)]
 pub struct Sleeper {
     shared: Arc<Shared>,
-    /// Eventfd writes that the state has announced and that were not yet read. A waker may be between the two. An
+    /// Event writes that the state has announced and that were not yet read. A waker may be between the two. An
     /// unread write would end every later sleep at once.
     owed: u64,
 }
@@ -49,7 +49,7 @@ pub struct Waker {
     shared: Arc<Shared>,
 }
 
-/// A new pair with an eventfd. Errors: no file descriptor is left.
+/// A new pair with an event. Errors: no file descriptor is left.
 pub fn waker() -> io::Result<(Sleeper, Waker)> {
     Ok(pair(event::Event::new()?))
 }
@@ -81,7 +81,7 @@ impl Sleeper {
         before.is_none()
     }
 
-    /// Ends the sleep. Takes the token and reads the eventfd if it was written. Call this once after each
+    /// Ends the sleep. Takes the token and reads the event if it was written. Call this once after each
     /// `prepare_sleep` that returned `true`. It makes a system call only after a wake.
     pub fn awoke(&mut self) {
         let before = self.shared.state.swap(AWAKE, Ordering::SeqCst);
@@ -89,7 +89,7 @@ impl Sleeper {
         self.owed += u64::from(before == NOTIFIED);
         if self.owed > 0 {
             let read = self.shared.event.clear(self.owed);
-            assert!(read <= self.owed, "the eventfd was written {read} times, {} announced", self.owed);
+            assert!(read <= self.owed, "the event was written {read} times, {} announced", self.owed);
             self.owed -= read;
         }
     }
@@ -115,7 +115,7 @@ impl Sleeper {
         self.awoke();
     }
 
-    /// The nonblocking eventfd, readable after a wake. The sleeper owns it; do not close it.
+    /// The nonblocking event, readable after a wake. The sleeper owns it; do not close it.
     ///
     /// # Panics
     /// When [`waker_for_io`] created the pair: the `Io` then owns the descriptor.

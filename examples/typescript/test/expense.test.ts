@@ -1,7 +1,7 @@
-// Runs the process on a development broker, with the real workers.
+// Runs the process on its own broker, with the real workers.
 
 import assert from "node:assert/strict";
-import { after, afterEach, before, test } from "node:test";
+import { after, afterEach, beforeEach, test } from "node:test";
 
 import {
   createCamundaClient,
@@ -10,6 +10,7 @@ import {
   type ProcessInstanceKey,
   type UserTaskKey,
 } from "@camunda8/orchestration-cluster-api";
+import { startBroker } from "tidemill";
 
 import { deployModels, startWorkers } from "../src/workers.js";
 
@@ -18,13 +19,12 @@ const HOUR_MS = 3_600_000;
 /** Repeats a search until it returns a result. */
 const WAIT = { consistency: { waitUpToMs: 60_000, pollIntervalMs: 100 } };
 
-const client = createCamundaClient();
+// The broker is purged after each test.
+const broker = await startBroker({ afterEach });
+const client = createCamundaClient({ config: broker.clientSettings });
 
-before(async () => {
-  await deployModels(client);
-  startWorkers(client);
-});
-afterEach(() => client.resetClock());
+startWorkers(client);
+beforeEach(() => deployModels(client));
 after(() => client.stopAllWorkers());
 
 async function submit(category: string, amount: number, iban = VALID_IBAN): Promise<ProcessInstanceKey> {
@@ -67,9 +67,8 @@ test("a rejected expense is not paid", async () => {
 test("managers are reminded after two days", async () => {
   const key = await submit("travel", 900);
   await waitForReview(key);
-  await client.pinClock({ timestamp: Date.now() + 49 * HOUR_MS });
+  await broker.advanceClock(49 * HOUR_MS);
   assert.equal(await endEvent(key), "reminded");
-  await client.cancelProcessInstance({ processInstanceKey: key });
 });
 
 test("an invalid IBAN raises an incident that can be resolved", async () => {

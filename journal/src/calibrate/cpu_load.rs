@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use tidemill_core::shard::{allowed_cpus, pin_current_thread};
+use tidemill_core::platform::allowed_cpus;
+use tidemill_core::shard::pin_current_thread;
 
 /// Threads that compute until this is dropped or the time is over.
 pub(super) struct CpuLoad {

@@ -20,6 +20,8 @@ use std::path::Path;
 use tidemill_core::io::{
     Backend, DurableMethod, Io, IoError, RealFiles, filesystem_of, probe_direct_io, replace_file,
 };
+use tidemill_core::limits::JOURNAL_OVERLAP_BYTES;
+use tidemill_core::platform;
 
 pub(crate) use measure::{Candidate, Series, Target};
 
@@ -107,13 +109,30 @@ pub fn load_or_calibrate(io: &mut dyn Io, directory: &Path) -> Result<Calibratio
     Ok(calibration)
 }
 
+/// Settings that work on every disk, for temporary data that is not worth a measurement.
+///
+/// # Errors
+/// The directory cannot be written.
+pub fn unmeasured(backend: Backend, directory: &Path) -> Result<Calibration, IoError> {
+    Ok(Calibration {
+        method: DurableMethod::BlockingThread,
+        idle_write_ns: 0,
+        busy_write_ns: 0,
+        depth: 1,
+        overlap_bytes: JOURNAL_OVERLAP_BYTES,
+        direct: probe_direct_io(directory)?,
+        environment: environment(backend, directory)?,
+        measured: Vec::new(),
+    })
+}
+
 /// Removes temporary files of killed measurements. Other processes may be measuring here now.
 fn remove_leftovers(directory: &Path) {
     for file in std::fs::read_dir(directory).into_iter().flatten().flatten() {
         let name = file.file_name();
         let process =
             name.to_str().and_then(|name| name.strip_prefix(FILE_PREFIX)?.strip_suffix(FILE_SUFFIX));
-        if process.is_some_and(|process| !Path::new("/proc").join(process).exists()) {
+        if process.is_some_and(|process| !process.parse().is_ok_and(platform::is_process_running)) {
             // A file that cannot be removed only takes space.
             let _ = std::fs::remove_file(file.path());
         }
@@ -156,7 +175,7 @@ pub fn calibrate(io: &mut dyn Io, directory: &Path) -> Result<Calibration, IoErr
 }
 
 fn environment(backend: Backend, directory: &Path) -> Result<String, IoError> {
-    let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    let kernel = platform::kernel_release();
     let filesystem = filesystem_of(directory)?;
-    Ok(format!("{} {} {} {}", backend.name(), kernel.trim(), filesystem.kind, filesystem.device))
+    Ok(format!("{} {} {} {}", backend.name(), kernel, filesystem.kind, filesystem.device))
 }

@@ -433,6 +433,14 @@ pub struct Settings {
     #[arg(skip)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub global_task_listeners: BTreeMap<String, ListenerSettings>,
+    /// Set by `tidemill dev`.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub is_development: bool,
+    /// Set by `tidemill dev` if it deletes the data directory when it exits.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub is_temporary: bool,
     /// Format of log messages [default: text]
     #[arg(long, env = "TIDEMILL_LOG_FORMAT", value_enum)]
     pub log_format: Option<LogFormat>,
@@ -457,6 +465,10 @@ pub struct Config {
     pub metrics_addr: Option<SocketAddr>,
     /// Sockets that a service manager has opened for these addresses.
     pub handed_sockets: HandedSockets,
+    /// Whether this is `tidemill dev`, which listens on both loopback addresses and does not pin its threads.
+    pub is_development: bool,
+    /// Whether the data is deleted on exit, so that the disk is not worth measuring.
+    pub is_temporary: bool,
     /// The wanted partition count; `None` takes what the data directory says, or one per core.
     pub partitions: Option<u32>,
     /// The wanted shard count.
@@ -766,6 +778,8 @@ impl Settings {
             rest_addr: rest_address(rest_addr, http_addr),
             metrics_addr,
             handed_sockets: HandedSockets::default(),
+            is_development: self.is_development,
+            is_temporary: self.is_temporary,
             partitions,
             placement,
             cluster,

@@ -31,7 +31,7 @@ use tokio::sync::watch;
 
 use crate::connection::ConnectionLimit;
 use crate::http_connection::HttpService;
-use crate::listen::{HandedSockets, listener, listeners};
+use crate::listen::{HandedSockets, ipv6_loopback, listener, listeners};
 use crate::local::{LocalClient, LocalService};
 use crate::thread::{HttpListener, ThreadPlan, run};
 
@@ -69,6 +69,8 @@ pub struct GatewayConfig {
     pub metrics_address: Option<SocketAddr>,
     /// Inherited sockets, used instead of binding their addresses.
     pub handed_sockets: HandedSockets,
+    /// Whether each address on `127.0.0.1` is also served on `[::1]`.
+    pub has_both_loopbacks: bool,
     /// This broker's `host:port`, for timeout messages.
     pub advertised_address: String,
     /// The cluster's topics, including remote partitions, because messages are hashed over all partitions of a topic.
@@ -124,6 +126,7 @@ impl GatewayConfig {
             rest_address: RestAddress::Nowhere,
             metrics_address: None,
             handed_sockets: HandedSockets::default(),
+            has_both_loopbacks: false,
             advertised_address: address.to_string(),
             topics: Arc::new(TopicDirectory::new(Topic::default_one(partition_count, 1))),
             placement: PlacementSettings::default(),
@@ -204,6 +207,7 @@ impl Gateway {
         assert!((1..=GATEWAY_COUNT_MAX).contains(&threads.len()), "{} gateway threads", threads.len());
         let sockets = listeners(config.address, threads.len(), &config.handed_sockets)?;
         let address = sockets[0].local_addr()?;
+        let mut second_loopback = config.has_both_loopbacks.then(|| ipv6_loopback(address)).flatten();
         let open_streams = Arc::new(OpenStreams::default());
         let all_clients = Arc::new(AtomicUsize::new(0));
         let (mut http, http_addresses, router) = match http {
@@ -229,7 +233,7 @@ impl Gateway {
                 config: requests_config(&config, index),
                 limit,
                 drain: Duration::from_millis(config.drain_ms),
-                listener,
+                listeners: std::iter::once(listener).chain(second_loopback.take()).collect(),
                 http: std::mem::take(&mut http),
                 local: local_service.take(),
                 thread,
@@ -313,7 +317,13 @@ fn http_listeners(
                     limit: ConnectionLimit| {
         let Some(socket) = socket else { return Ok(None) };
         let address = socket.local_addr()?;
-        opened.push((socket, HttpService { router: router.clone(), limit, tls: tls.clone() }));
+        let second_loopback = config.has_both_loopbacks.then(|| ipv6_loopback(address)).flatten();
+        for socket in std::iter::once(socket).chain(second_loopback) {
+            opened.push((
+                socket,
+                HttpService { router: router.clone(), limit: limit.clone(), tls: tls.clone() },
+            ));
+        }
         Ok::<_, io::Error>(Some(address))
     };
     let handed = &config.handed_sockets;

@@ -53,8 +53,7 @@ pub(crate) async fn serve_http(
             idle.close_longest();
         }
         let activity = Rc::new(Activity::new(idle.clone()));
-        // If the socket is already closed, the first read reports it.
-        let _ = socket2::SockRef::from(&stream).set_tcp_user_timeout(Some(UNREAD_TIME_MAX));
+        tidemill_core::platform::limit_unread_time(&stream, UNREAD_TIME_MAX);
         async move {
             let service = |client| ClientService { router, client, activity: activity.clone() };
             let Some(acceptor) = acceptor else {

@@ -1,7 +1,7 @@
 //! Listening sockets: one per gateway thread on the same address, so that the kernel spreads connections.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
 
 use socket2::{Domain, Protocol, Socket, Type};
@@ -12,7 +12,7 @@ const BACKLOG: i32 = 1024;
 /// Listening sockets that a service manager has opened. It keeps them while no broker runs, so that clients wait
 /// instead of being refused.
 #[derive(Clone, Debug, Default)]
-pub struct HandedSockets(Arc<Vec<(SocketAddr, TcpListener)>>);
+pub struct HandedSockets(Vec<(SocketAddr, Arc<TcpListener>)>);
 
 impl HandedSockets {
     /// Wraps inherited sockets.
@@ -22,9 +22,20 @@ impl HandedSockets {
     pub fn new(sockets: Vec<TcpListener>) -> io::Result<Self> {
         let named = sockets.into_iter().map(|socket| {
             socket.set_nonblocking(true)?;
-            Ok((socket.local_addr()?, socket))
+            Ok((socket.local_addr()?, Arc::new(socket)))
         });
-        named.collect::<io::Result<_>>().map(|sockets| Self(Arc::new(sockets)))
+        named.collect::<io::Result<_>>().map(Self)
+    }
+
+    /// Adds a new socket, and returns its actual address.
+    ///
+    /// # Errors
+    /// The address cannot be bound.
+    pub fn bind(&mut self, address: SocketAddr) -> io::Result<SocketAddr> {
+        let socket = listener(address, &Self::default())?;
+        let address = socket.local_addr()?;
+        self.0.push((address, Arc::new(socket)));
+        Ok(address)
     }
 
     /// The address of a socket that matches none of the configured addresses.
@@ -39,7 +50,7 @@ impl HandedSockets {
     }
 
     fn get(&self, address: SocketAddr) -> Option<&TcpListener> {
-        self.0.iter().find(|(other, _)| is_same(*other, address)).map(|(_, socket)| socket)
+        self.0.iter().find(|(other, _)| is_same(*other, address)).map(|(_, socket)| &**socket)
     }
 }
 
@@ -88,6 +99,22 @@ pub(crate) fn listener(address: SocketAddr, handed: &HandedSockets) -> io::Resul
     let listener = bound(address, false)?;
     socket2::SockRef::from(&listener).listen(BACKLOG)?;
     Ok(listener)
+}
+
+/// A socket for `[::1]` with the port of one for `127.0.0.1`, because `localhost` can resolve to either.
+pub(crate) fn ipv6_loopback(address: SocketAddr) -> Option<TcpListener> {
+    if address.ip() != Ipv4Addr::LOCALHOST {
+        return None;
+    }
+    let address = SocketAddr::from((Ipv6Addr::LOCALHOST, address.port()));
+    let socket = listener(address, &HandedSockets::default());
+    // Any other error means that the machine has no IPv6.
+    if socket.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse) {
+        tracing::warn!(
+            "another program is using {address}, so clients that connect to localhost may reach it instead"
+        );
+    }
+    socket.ok()
 }
 
 fn bound(address: SocketAddr, shared: bool) -> io::Result<TcpListener> {

@@ -33,7 +33,8 @@ pub(crate) struct ThreadPlan {
     pub(crate) limit: ConnectionLimit,
     /// How long open requests may take after a shutdown has started.
     pub(crate) drain: Duration,
-    pub(crate) listener: TcpListener,
+    /// For gRPC.
+    pub(crate) listeners: Vec<TcpListener>,
     pub(crate) http: Vec<HttpListener>,
     pub(crate) local: Option<LocalService>,
     pub(crate) thread: GatewayThread,
@@ -67,7 +68,7 @@ pub(crate) fn run(plan: ThreadPlan) -> std::io::Result<()> {
 
 async fn serve_all(plan: ThreadPlan) -> std::io::Result<()> {
     // A standby has no shards. It closes the gRPC port, so that clients and load balancers try another address.
-    let listener = Some(plan.listener).filter(|_| !plan.thread.links.is_empty());
+    let grpc = Some(plan.listeners).filter(|_| !plan.thread.links.is_empty()).unwrap_or_default();
     let pump = tidemill_dispatch::start(
         plan.config,
         plan.thread.links,
@@ -76,7 +77,7 @@ async fn serve_all(plan: ThreadPlan) -> std::io::Result<()> {
         plan.clock,
     );
     let services = Services::new(plan.topology, plan.open_streams, plan.guard);
-    let listener = listener.map(tokio::net::TcpListener::from_std).transpose()?;
+    let grpc = grpc.into_iter().map(tokio::net::TcpListener::from_std).collect::<Result<Vec<_>, _>>()?;
     let mut http = Vec::new();
     for (listener, served) in plan.http {
         http.push((tokio::net::TcpListener::from_std(listener)?, served));
@@ -96,8 +97,9 @@ async fn serve_all(plan: ThreadPlan) -> std::io::Result<()> {
     if let Some(local) = plan.local {
         listeners.spawn_local(local.serve(plan.shutdown.clone()));
     }
-    if let Some(listener) = listener {
-        listeners.spawn_local(serve_grpc(listener, plan.limit, services, plan.tls, plan.shutdown.clone()));
+    for listener in grpc {
+        let (limit, tls) = (plan.limit.clone(), plan.tls.clone());
+        listeners.spawn_local(serve_grpc(listener, limit, services.clone(), tls, plan.shutdown.clone()));
     }
     let end = async {
         shutdown_requested(plan.shutdown).await;

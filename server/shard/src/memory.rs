@@ -8,8 +8,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use tidemill_core::memory::{limit_retained_memory, release_free_memory};
 use tidemill_core::metrics::{Gauge, Registry};
+use tidemill_core::platform::{anonymous_memory_bytes, limit_retained_memory, release_free_memory};
 use tidemill_engine::{Engine, EngineConfig};
 use tidemill_partition::{MemoryRoom, Partition};
 
@@ -163,10 +163,7 @@ fn signed(bytes: u64) -> i64 {
 
 /// Memory that the kernel counts for this process, without mapped files, bytes; 0 where it cannot be read.
 fn taken_by_process() -> u64 {
-    let text = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = text.lines().find_map(|line| line.strip_prefix("RssAnon:"));
-    let kib = line.and_then(|line| line.trim().trim_end_matches("kB").trim().parse::<u64>().ok());
-    kib.unwrap_or(0) << 10
+    anonymous_memory_bytes().unwrap_or(0)
 }
 
 /// What each of `partition_count` partitions may take of a budget: for new instances, and for what runs beyond that.

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::{Duration, Instant, SystemTime};
 
+use tidemill_core::platform::process_cpu_ns;
 use tokio::task::JoinHandle;
 
 use super::calls::Caller;
@@ -14,7 +15,6 @@ use super::history::History;
 use super::latency::Latency;
 use super::ledger::Ledger;
 use super::options::{Connector, LoadOptions, Mode, WorkerMode, Workload};
-use super::process_time::cpu_seconds;
 use super::report::{Report, VerifiedHistory};
 use super::rest::RestClient;
 use super::steps::Steps;
@@ -358,7 +358,7 @@ async fn measure(shared: &Shared, options: &LoadOptions, progress: &mut dyn FnMu
     shared.stop.rest(Duration::from_secs_f64(options.warmup)).await;
     shared.is_warm.set(true);
     shared.measuring.set(true);
-    let (from, cpu_from) = (Instant::now(), cpu_seconds("self"));
+    let (from, cpu_from) = (Instant::now(), process_cpu_ns());
     while from.elapsed().as_secs_f64() < options.duration && !shared.is_over() {
         let left = options.duration - from.elapsed().as_secs_f64();
         shared.stop.rest(Duration::from_secs_f64(left.clamp(0.0, 1.0))).await;
@@ -367,7 +367,7 @@ async fn measure(shared: &Shared, options: &LoadOptions, progress: &mut dyn FnMu
         }
     }
     shared.measuring.set(false);
-    (from.elapsed().as_secs_f64(), cpu_seconds("self") - cpu_from)
+    (from.elapsed().as_secs_f64(), (process_cpu_ns() - cpu_from) as f64 / 1e9)
 }
 
 fn progress_line(shared: &Shared, from: Instant) -> String {

@@ -1,7 +1,7 @@
 //! Style checks for all Rust files.
 //!
 //! Rules: length of files and lines; a module comment in every file; `unsafe` only in core and journal and only with a
-//! SAFETY line; clocks only in `core/src/time`; no leftovers.
+//! SAFETY line; clocks only in `core/src/time`; Linux only in `core/src/platform`; no leftovers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -141,6 +141,23 @@ fn clocks_and_leftovers_stay_out() {
             }
         }
         complaints
+    });
+}
+
+#[test]
+fn only_the_platform_module_depends_on_linux() {
+    check(|name, text| {
+        let is_product = name.contains("/src/") && !name.contains("-peers/");
+        if !is_product || name.starts_with("core/src/platform/") {
+            return Vec::new();
+        }
+        let runtime = name.starts_with("workflow/").then_some("tidemill_core");
+        let words =
+            ["\"/proc/", "\"/sys/", "io_uring::", "os::linux", "target_os"].into_iter().chain(runtime);
+        words
+            .filter(|word| text.contains(word))
+            .map(|word| format!("{word}: use the platform module"))
+            .collect()
     });
 }
 

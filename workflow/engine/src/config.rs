@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use tidemill_core::level::AgreedLevel;
+use tidemill_base::level::AgreedLevel;
 use tidemill_feel::Zone;
 use tidemill_record::slots;
 

@@ -10,7 +10,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_dmn::DecisionEvaluator;
 use tidemill_feel::Evaluator;
 use tidemill_record::frame::{AnswerFrame, FrameKind};

@@ -4,7 +4,7 @@
 //! Invariant: no position is ahead of the clock-based one. A jump consists of whole units, so it ends up to one unit below
 //! that position. A recovery therefore waits for [`RECOVERY_DELAY_NS`], in which the clock advances by one unit.
 
-use tidemill_core::limits::{POSITION_JUMP_UNIT, POSITION_JUMP_UNITS_MAX};
+use tidemill_base::limits::{POSITION_JUMP_UNIT, POSITION_JUMP_UNITS_MAX};
 pub use tidemill_record::value::is_recovery;
 
 /// How long a replica waits before it recovers a partition: one second, and a margin for the resolution of the clock.

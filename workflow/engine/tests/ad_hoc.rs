@@ -1,7 +1,7 @@
 //! Ad-hoc sub-processes, driven by the model, by a client and by a worker.
 
 use serde_json::{Value, json};
-use tidemill_core::level::{AgreedLevel, Level};
+use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 
 use crate::common::bpmn::{boundary, compensated_by, flows, gateway, node, throw, undo};

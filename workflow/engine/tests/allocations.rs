@@ -3,7 +3,7 @@
 use crate::common;
 use crate::common::minimal_engine::{MinimalEngine, encoded};
 use serde_json::{Value, json};
-use tidemill_core::alloc_counter::allocations_of;
+use tidemill_base::alloc_counter::allocations_of;
 use tidemill_record::frame::StreamOpenFrame;
 use tidemill_record::{Intent, JobIntent, MessageIntent, ValueType};
 

@@ -1,7 +1,7 @@
 //! Conditional events. `random_processes` checks their combinations with other elements.
 
 use serde_json::{Value, json};
-use tidemill_core::level::{AgreedLevel, Level};
+use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 
 use crate::common::bpmn::{boundary, flows, node};

@@ -1,7 +1,7 @@
 //! A process definition with running instances drains: each partition deletes it, and its history, after its last instance.
 
 use serde_json::json;
-use tidemill_core::level::{AgreedLevel, Level};
+use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 
 use crate::common::cluster::Cluster;

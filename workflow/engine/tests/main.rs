@@ -68,7 +68,7 @@ mod trace_contexts;
 mod variables;
 mod wait_state_check;
 
-use tidemill_core::alloc_counter::CountingAllocator;
+use tidemill_base::alloc_counter::CountingAllocator;
 
 /// Counts allocations by thread, so that parallel tests do not affect each other.
 #[global_allocator]

@@ -5,7 +5,7 @@ use crate::common::minimal_engine::{MinimalEngine, encoded};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
-use tidemill_core::alloc_counter::allocated_bytes;
+use tidemill_base::alloc_counter::allocated_bytes;
 use tidemill_record::{Intent, ValueType};
 
 /// Log size and allocated memory for a multi-instance activity with this number of items.

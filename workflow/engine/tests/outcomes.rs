@@ -2,7 +2,7 @@
 //! inner flows.
 
 use serde_json::{Value, json};
-use tidemill_core::level::{AgreedLevel, Level};
+use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 
 use crate::common::bpmn::{boundary, gateway, multi_instance_of, node, process_beside, task_with};

@@ -6,7 +6,7 @@ use crate::common::golden::all;
 use crate::common::harness::{Harness, config};
 use crate::common::scenarios;
 use serde_json::{Value, json};
-use tidemill_core::level::{AgreedLevel, Level};
+use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 
 /// The events that release 0.1 applies: value type, record version, intents.

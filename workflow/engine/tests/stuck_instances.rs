@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use tidemill_core::level::{AgreedLevel, Level};
+use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 use tidemill_engine::limits::DEAD_END_SCAN_REPEATED_MAX;
 use tidemill_record::{FLAG_PROCESSED, RecordHeader, put_record, records};

@@ -1,7 +1,7 @@
 //! Suspended process instances do not advance, and continue after their resumption as if nothing had happened.
 
 use serde_json::{Value, json};
-use tidemill_core::level::{AgreedLevel, Level};
+use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 
 use crate::common::bpmn::{Resource, boundary, gateway, multi_instance_of, process_beside, task_with};

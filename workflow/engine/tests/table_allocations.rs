@@ -1,7 +1,7 @@
 //! Tables of constant size do not allocate: neither rows, slots, tree nodes and the undo log nor snapshots of changed
 //! rows.
 
-use tidemill_core::alloc_counter::allocations_of;
+use tidemill_base::alloc_counter::allocations_of;
 use tidemill_engine::table::{AnyTable, Ordered, Table, TableId, Undo};
 
 struct State {

@@ -10,7 +10,7 @@ use crate::common::harness::{Answer, Harness, config};
 use crate::common::random_numbers::Random;
 use crate::common::scenario::check;
 use serde_json::{Value, json};
-use tidemill_core::level::{AgreedLevel, Level};
+use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 use tidemill_record::frame::QueryFrame;
 use tidemill_record::json_reader::put_json_value;

@@ -353,7 +353,7 @@ pub(crate) fn text(bytes: &[u8]) -> Option<&str> {
 
 #[inline(never)]
 fn nonempty_text(bytes: &[u8]) -> Option<&str> {
-    tidemill_core::text::from_ascii(bytes).or_else(|| simdutf8::basic::from_utf8(bytes).ok())
+    tidemill_base::text::from_ascii(bytes).or_else(|| simdutf8::basic::from_utf8(bytes).ok())
 }
 
 /// A type that can be a field of a value.

@@ -1,6 +1,6 @@
 //! Which releases understand a value.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 
 use crate::ValueType;
 use crate::print::with_value;

@@ -62,7 +62,7 @@ pub use trace_context::{TRACEPARENT, TraceContext, span_id};
 pub use value_type::ValueType;
 
 #[doc(hidden)]
-pub use tidemill_core::level::Level;
+pub use tidemill_base::level::Level;
 
 #[doc(hidden)]
 pub use serde_json;

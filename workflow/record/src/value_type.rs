@@ -1,7 +1,7 @@
 //! The value types of records, with the names and numbers of Zeebe's record protocol (`io.camunda:zeebe-protocol`
 //! 8.9.0-rc2).
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 
 /// The type of a record's value. The number is part of stored records and of messages.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug)]

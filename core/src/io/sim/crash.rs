@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::SECTOR_BYTES;
+use super::SimRandom;
 use super::disk::{Inode, NameChange, SimDisk, State, put, set_length};
-use super::random::SimRandom;
 
 impl SimDisk {
     /// The process has ended, but the machine has not. Written data stays in the page cache, and each write in flight

@@ -5,9 +5,9 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use super::SimRandom;
 use super::fault::{Fault, FaultRates};
 use super::network::SimNetwork;
-use super::random::SimRandom;
 use super::sim_io::SimIo;
 use super::time::SimTime;
 use super::{CRASHED_ERRNO, SECTOR_BYTES};

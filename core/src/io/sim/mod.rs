@@ -23,7 +23,6 @@ mod disk;
 mod fault;
 mod files;
 mod network;
-mod random;
 mod sim_io;
 mod time;
 
@@ -31,8 +30,8 @@ pub use disk::SimDisk;
 pub use fault::{Fault, FaultRates};
 pub(crate) use network::SimSocket;
 pub use network::{BACKLOG_COUNT_MAX, NetworkCounts, NetworkRates, Relay, SimNetwork, WINDOW_BYTES};
-pub use random::SimRandom;
 pub use sim_io::{DueTime, SimIo};
+pub use tidemill_base::random::SimRandom;
 pub use time::SimTime;
 
 /// Unit in which a crash tears writes.

@@ -2,6 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use tidemill_gateway::RestAddress;
+
 use crate::config::Config;
 
 /// The addresses of a broker that has started, as a client on the same machine reaches them.
@@ -13,6 +15,8 @@ pub struct Endpoints {
     pub http: SocketAddr,
     /// The REST API's own address, if it has one.
     pub rest: Option<SocketAddr>,
+    /// The default address of the REST API, if another program is using it.
+    pub unavailable_rest: Option<SocketAddr>,
     /// Whether they use TLS.
     pub has_tls: bool,
     /// The start of the addresses of webhooks, if the broker receives them.
@@ -31,6 +35,10 @@ impl Endpoints {
             grpc: local(config.grpc_addr),
             http: local(config.http_addr),
             rest: rest.map(local),
+            unavailable_rest: match config.rest_addr {
+                RestAddress::IfFree(address) if rest.is_none() => Some(address),
+                _ => None,
+            },
             has_tls,
             webhook_url,
         }

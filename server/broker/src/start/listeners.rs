@@ -31,6 +31,23 @@ use super::sinks::Following;
 use super::{loggers, open_doors};
 use crate::config::{Config, ConnectorKind};
 
+/// Binds the gRPC and the HTTP address if their port is 0, so that the broker reports and advertises the actual ports.
+///
+/// # Errors
+/// The address cannot be bound.
+pub fn choose_free_ports(config: &mut Config) -> Result<(), Fatal> {
+    let is_advertised = config.cluster.advertised_grpc_addr == config.grpc_addr.to_string();
+    for address in [&mut config.grpc_addr, &mut config.http_addr].into_iter().filter(|it| it.port() == 0) {
+        let bound = config.handed_sockets.bind(*address);
+        *address = bound
+            .map_err(|error| Fatal::new(ExitCode::Port, format!("cannot listen on {address}: {error}")))?;
+    }
+    if is_advertised {
+        config.cluster.advertised_grpc_addr = config.grpc_addr.to_string();
+    }
+    Ok(())
+}
+
 /// Makes sure that no other process listens at the addresses, before anything is replayed. The
 /// gateway's own sockets share their port between threads and would not notice.
 ///
@@ -115,6 +132,7 @@ pub fn open(
     setup.rest_address = config.rest_addr;
     setup.metrics_address = config.metrics_addr;
     setup.handed_sockets = config.handed_sockets.clone();
+    setup.has_both_loopbacks = config.is_development;
     setup.memory_bytes = config.memory_bytes;
     setup.zone = config.time_zone.zone;
     setup.security = config.security.open_replicated(&config.data_dir, &setup.topics, clock)?;

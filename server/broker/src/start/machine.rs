@@ -5,7 +5,8 @@ use std::path::Path;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::io::{Backend, DurableMethod, Io, IoFactory};
 use tidemill_core::limits::IO_DEPTH;
-use tidemill_journal::calibrate::{Calibration, load_or_calibrate};
+use tidemill_core::platform::IS_PORTABLE;
+use tidemill_journal::calibrate::{Calibration, load_or_calibrate, unmeasured};
 
 use crate::config::{Config, FlushDelay, IoChoice};
 
@@ -36,7 +37,11 @@ impl Machine {
 pub fn examine(config: &Config, directory: &Path, shard_count: usize) -> Result<Machine, Fatal> {
     let io = IoFactory::new(config.io.into(), shard_count, IO_DEPTH)
         .map_err(|reason| Fatal::new(ExitCode::Machine, reason))?;
-    if config.io == IoChoice::Portable {
+    if IS_PORTABLE {
+        if !config.is_development {
+            tracing::warn!("this build is supported for development only; use the Linux build in production");
+        }
+    } else if config.io == IoChoice::Portable {
         tracing::warn!(
             "using portable I/O as configured; it gives the same guarantees as io_uring, with higher latency"
         );
@@ -47,11 +52,15 @@ pub fn examine(config: &Config, directory: &Path, shard_count: usize) -> Result<
         );
     }
     let mut own = io.open_small().map_err(|error| Fatal::new(ExitCode::Machine, error))?;
-    let calibration = load_or_calibrate(&mut *own, directory).map_err(|error| {
+    let calibration = match config.is_temporary {
+        true => unmeasured(own.backend(), directory),
+        false => load_or_calibrate(&mut *own, directory),
+    };
+    let calibration = calibration.map_err(|error| {
         let reason = format!("cannot use the data directory {}: {error}", directory.display());
         Fatal::new(ExitCode::DataDirectory, reason)
     })?;
-    if !calibration.direct {
+    if !calibration.direct && !IS_PORTABLE && !config.is_temporary {
         tracing::warn!("the filesystem does not support O_DIRECT; using buffered writes followed by a flush");
     }
     tracing::info!(method = ?calibration.method, depth = calibration.depth, "durable write method");

@@ -32,7 +32,6 @@ pub use bench_client::BenchClient;
 pub use endpoints::Endpoints;
 pub use logging::install as install_log;
 
-use std::process::ExitCode as ProcessCode;
 use std::sync::Arc;
 
 use tidemill_core::descriptors;
@@ -46,34 +45,20 @@ use crate::config::{Config, Settings, core_count};
 use supervisor::Supervisor;
 
 /// Runs a broker until a signal stops it. It logs `warnings` first, and calls `on_ready` when it serves clients.
-pub fn run(settings: Settings, warnings: &[String], on_ready: impl FnOnce(Endpoints)) -> ProcessCode {
-    let mut config = match settings.resolve() {
-        Ok(config) => config,
-        Err(error) => return complain(&Fatal::new(ExitCode::Configuration, error)),
-    };
-    if let Err(error) = logging::install(&config.log, config.log_format) {
-        return complain(&Fatal::new(ExitCode::Configuration, error));
-    }
-    config.handed_sockets = match HandedSockets::new(descriptors::handed_over()) {
-        Ok(sockets) => sockets,
-        Err(error) => {
-            let reason =
-                format!("cannot use the sockets passed by the service manager (LISTEN_FDS): {error}");
-            return complain(&Fatal::new(ExitCode::Port, reason));
-        }
-    };
+///
+/// # Errors
+/// The broker could not start or has failed.
+pub fn run(settings: Settings, warnings: &[String], on_ready: impl FnOnce(Endpoints)) -> Result<(), Fatal> {
+    let mut config = settings.resolve().map_err(|error| Fatal::new(ExitCode::Configuration, error))?;
+    logging::install(&config.log, config.log_format)
+        .map_err(|error| Fatal::new(ExitCode::Configuration, error))?;
+    config.handed_sockets = HandedSockets::new(descriptors::handed_over()).map_err(|error| {
+        let reason = format!("cannot use the sockets passed by the service manager (LISTEN_FDS): {error}");
+        Fatal::new(ExitCode::Port, reason)
+    })?;
+    listeners::choose_free_ports(&mut config)?;
     warnings.iter().for_each(|text| tracing::warn!("{text}"));
-    match start_and_wait(&config, on_ready) {
-        Ok(()) => ProcessCode::SUCCESS,
-        Err(fatal) => complain(&fatal),
-    }
-}
-
-/// One line that says what to do, and the exit code of its kind.
-fn complain(fatal: &Fatal) -> ProcessCode {
-    use std::io::Write;
-    let _ = writeln!(std::io::stderr(), "tidemill: {}", fatal.reason);
-    ProcessCode::from(fatal.code.code())
+    start_and_wait(&config, on_ready)
 }
 
 /// An upgrade that nobody finishes keeps clients from what is new.

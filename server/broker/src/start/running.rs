@@ -13,7 +13,8 @@ use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::ShardId;
 use tidemill_core::limits;
 use tidemill_core::metrics::{Registry, SeriesLimit};
-use tidemill_core::shard::{Shard, ShardConfig, ShardMetrics, StopHandle, allowed_cpus, spawn_pinned};
+use tidemill_core::platform::allowed_cpus;
+use tidemill_core::shard::{Shard, ShardConfig, ShardMetrics, StopHandle, spawn_pinned};
 use tidemill_core::task::Task;
 use tidemill_core::time::Clock;
 use tidemill_directory::DataDirectory;
@@ -262,7 +263,9 @@ fn start_shard(
     let cpus = allowed_cpus().unwrap_or_default();
     // Brokers that share a machine begin with different cores, or all first shards would share one.
     let first = clustering.view.node() as usize - 1;
-    let cpu = (plan.shard_count <= cpus.len()).then(|| cpus[(first + number) % cpus.len()]);
+    // Development brokers often run side by side, and would all choose the same cores.
+    let is_pinned = plan.shard_count <= cpus.len() && !plan.config.is_development;
+    let cpu = is_pinned.then(|| cpus[(first + number) % cpus.len()]);
     let thread = spawn_pinned(&format!("shard-{number}"), cpu, move |pinned| {
         if let Err(error) = pinned {
             tracing::warn!(shard = number, "cannot pin the shard to a core: {error}");

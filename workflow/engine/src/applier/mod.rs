@@ -78,7 +78,7 @@ mod user_task;
 mod variable;
 mod variable_item;
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_record::value::Value;
 use tidemill_record::{
     AdHocSubProcessInstructionIntent, BatchOperationChunkIntent, BatchOperationCreationIntent,

@@ -36,7 +36,7 @@ pub fn admit(context: &mut Context<'_, '_, '_>, business_id: &str, body: &[u8]) 
     if business_id.is_empty() {
         return Ok(());
     }
-    context.require(tidemill_core::level::Level::RELEASE_0_3);
+    context.require(tidemill_base::level::Level::RELEASE_0_3);
     if context.state.pending_starts.len() < PENDING_STARTS_MAX {
         return Ok(());
     }

@@ -1,6 +1,6 @@
 //! Business ids of process instances: assignment, inheritance and uniqueness.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_record::limits::BUSINESS_ID_CHARS_MAX;
 use tidemill_record::value::BusinessIdValue;
 use tidemill_record::{BusinessIdIntent, RejectionType, ValueType};

@@ -8,7 +8,7 @@
 //! loop. A TRIGGER command continues an evaluation that does not fit into one command. In a suspended process instance,
 //! conditions are evaluated as usual, and a deferred TRIGGER command stands for each true result.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_model::{Element, ElementType, PropertyText};
 use tidemill_record::message_pack::EMPTY_DOCUMENT;
 use tidemill_record::value::{ConditionCause, ConditionalSubscriptionValue, IncidentValue, Value};

@@ -3,7 +3,7 @@
 //!
 //! The trigger belongs to the scope until the start event is activated.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_model::{ElementIndex, ElementType};
 use tidemill_record::value::ProcessEventValue;
 use tidemill_record::{ProcessEventIntent, ValueType};

@@ -3,7 +3,7 @@
 
 use std::cmp::Reverse;
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_record::value::{GlobalListenerBatchValue, GlobalListenerValue, Value};
 use tidemill_record::{JobListenerEventType, List, ListBuffer};
 

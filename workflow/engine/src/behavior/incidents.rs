@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_model::{Element, ElementIndex, ElementType};
 use tidemill_record::value::IncidentValue;
 use tidemill_record::{IncidentIntent, List, ListBuffer, ValueType};

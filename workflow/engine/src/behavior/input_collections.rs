@@ -3,7 +3,7 @@
 //!
 //! A body that an earlier release has activated gets its collection when it next needs it.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_record::value::{DeferralValue, MultiInstanceValue};
 use tidemill_record::{ErrorType, Input, MultiInstanceIntent, ValueType};
 

@@ -1,6 +1,6 @@
 //! Creation and cancellation of the jobs of element instances.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_model::input_branches;
 use tidemill_record::message_pack::{put_map_header, put_text};
 use tidemill_record::value::JobValue;

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_record::message_pack::{Reader, Token, put_array_header};
 use tidemill_record::value::VariableItemValue;
 use tidemill_record::{PackedValue, ValueType, VariableItemIntent};

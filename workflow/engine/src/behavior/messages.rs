@@ -1,6 +1,6 @@
 //! Correlation of messages to subscriptions, on the partition of the message.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_record::value::{
     MessageSubscriptionValue, MessageValue, ProcessMessageSubscriptionValue, Value,
 };

@@ -8,7 +8,7 @@
 //! - Before the next event is released, the instance runs until it waits, because it may open further subscriptions.
 //! - A mark with the time of the resumption ends all this. It is the deferral that has the key of the process instance.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_record::value::{DeferralValue, ProcessMessageSubscriptionValue, TimerValue, Value};
 use tidemill_record::{
     DeferralIntent, Intent, ProcessInstanceIntent, ProcessMessageSubscriptionIntent, RecordHeader, ValueType,

@@ -1,6 +1,6 @@
 //! Message subscriptions of element instances.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_model::ElementIndex;
 use tidemill_record::value::{
     MessageSubscriptionValue, MessageValue, ProcessMessageSubscriptionValue, Value,

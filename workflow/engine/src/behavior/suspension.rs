@@ -4,7 +4,7 @@
 //! turn comes: a command when it is processed, a job when a worker would get it, a timer when it is due, and a message
 //! subscription when it gets a message. [`super::resumption`] releases the deferrals in the order of their times.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_record::value::{DeferralValue, ProcessMessageSubscriptionValue};
 use tidemill_record::{DeferralIntent, ValueType};
 

@@ -1,6 +1,6 @@
 //! Timers of element instances.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_feel::with_warnings;
 use tidemill_model::graph::TimerKind;
 use tidemill_model::timer::{self, Timer};

@@ -1,6 +1,6 @@
 //! State transitions of element instances, and their consequences.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_model::{Element, ElementIndex, ElementType};
 use tidemill_record::ProcessInstanceIntent as Intent;
 

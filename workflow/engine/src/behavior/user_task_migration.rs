@@ -3,7 +3,7 @@
 //! The new task keeps the candidates, dates, form and headers of the job. Its assignee and priority come from the target
 //! element, and so does its form if the old one was embedded in the model. No task listener is called.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_model::Element;
 use tidemill_record::message_pack::{put_map_header, put_text};
 use tidemill_record::{Document, JobKind, task_headers};

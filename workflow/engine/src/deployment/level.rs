@@ -1,6 +1,6 @@
 //! The feature level that a resource needs. During a rolling upgrade, older brokers would execute it differently.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_model::graph::ListenerEvent;
 use tidemill_model::{Element, Process, encoding, secret_inputs};
 

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use md5::{Digest, Md5};
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_feel::budget::{self, Exceeded};
 use tidemill_feel::limits::{EVALUATION_BYTES_MAX, EVALUATION_STEPS_MAX};
 use tidemill_model::limits::DEPLOYMENT_WARNINGS_MAX;

@@ -6,7 +6,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use tidemill_core::level::UPGRADE_UNFINISHED;
+use tidemill_base::level::UPGRADE_UNFINISHED;
 use tidemill_feel::budget::{self, Preempted};
 use tidemill_record::value::ErrorValue;
 use tidemill_record::{ErrorIntent, ProcessInstanceIntent, RawRecord, RecordView, RejectionType, ValueType};

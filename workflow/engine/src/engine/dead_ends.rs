@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_model::{Element, ElementIndex, ElementType, EventType};
 use tidemill_record::value::{DeadEndValue, Value};
 use tidemill_record::{DeadEndIntent, StuckReason, ValueType};

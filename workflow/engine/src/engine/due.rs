@@ -66,6 +66,14 @@ impl Engine {
             .min()
     }
 
+    /// Whether an item is due at this time of the engine's clock, or a follow-up command is waiting.
+    pub(super) fn has_work_due_at(&self, shown_ms: i64) -> bool {
+        let state = &self.state;
+        let indexes = [&state.due_timers, &state.deadlines, &state.backoffs, &state.message_deadlines];
+        indexes.into_iter().filter_map(|index| index.first()).any(|(at_ms, _)| at_ms <= shown_ms)
+            || !state.pending.is_empty()
+    }
+
     /// Processes a limited number of items that are due at `now_ms`, in one entry. If the result has no records,
     /// nothing has to be appended. Commands may still have been sent to other partitions.
     pub fn process_due(

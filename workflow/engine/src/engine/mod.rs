@@ -32,7 +32,7 @@ pub use spilling::Spilling;
 use std::collections::VecDeque;
 
 use thiserror::Error;
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_dmn::DecisionEvaluator;
 use tidemill_feel::Evaluator;
 use tidemill_feel::Zone;

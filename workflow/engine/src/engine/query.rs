@@ -101,6 +101,7 @@ impl Engine {
     ///   camunda      the `camunda` context of the element instance `key`, or of none; `texts`: the expression that reads it
     ///   cluster-variables  the variables of a scope; `texts`: `GLOBAL` or `TENANT`, a name or ""
     ///   clock        what the clock shows: {"pinned":MS}, {"offset":MS} or {}
+    ///   due          whether anything that was due at the engine time `key`, or a command that follows from it, is unprocessed
     ///   identity     the rows of the identity directory, from the revision `from` on; may need several queries
     ///   session      a console session; `texts`: its id
     ///   listeners    the global task listeners
@@ -164,6 +165,7 @@ impl Engine {
                 ShownTime::Ahead(offset_ms) => format!("{{\"offset\":{offset_ms}}}"),
                 ShownTime::Pinned(time_ms) => format!("{{\"pinned\":{time_ms}}}"),
             }),
+            "due" => QueryResult::complete(self.has_work_due_at(key).to_string()),
             "purge" => QueryResult::complete(self.state.counter(Counter::Purge).to_string()),
             // A test hook for queries that panic.
             pattern if self.config.failing_on.is_some_and(|bytes| bytes == pattern.as_bytes()) => {

@@ -1,7 +1,7 @@
 //! Resending of unanswered commands to other partitions. The commands are stored in tables, their send time is not. A
 //! command may be sent twice, because the receiver ignores duplicates.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_record::value::{
     BatchOperationCreationValue, BatchOperationLifecycleValue, BusinessIdValue, ClockValue,
     ClusterVariableValue, CommandDistributionValue, DeploymentValue, GrowthValue, HistoryDeletionValue,

@@ -1,6 +1,6 @@
 //! Snapshots: the state after an entry is written in slices while later entries change it, and can be loaded again.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 
 use super::Engine;
 use crate::awaiting_clients::AwaitingClients;

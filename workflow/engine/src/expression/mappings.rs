@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_feel::limits::DOCUMENT_DEPTH_MAX;
 use tidemill_feel::{
     Entries, Environment, Evaluator, Expression, Failure as Failed, Scope, Text, Value, budget, with_warnings,

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_record::value::{CommandDistributionValue, GrowthValue, TopicValue, Value};
 use tidemill_record::{ClusterVariableScope, GrowthIntent, ListBuffer, TopicIntent, TopicStage, ValueType};
 

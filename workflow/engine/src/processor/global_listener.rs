@@ -8,7 +8,7 @@
 
 use std::ops::Range;
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_record::value::{GlobalListenerBatchValue, GlobalListenerValue, Value};
 use tidemill_record::{
     GlobalListenerBatchIntent as BatchIntent, GlobalListenerIntent as Intent, ListBuffer, RejectionType,

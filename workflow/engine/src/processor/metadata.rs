@@ -1,7 +1,7 @@
 //! METADATA PUT: replaces an entry of the metadata store if it still has the expected revision. Repeating a command is
 //! therefore safe. The engine also writes some entries itself.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_record::limits::{METADATA_ENTRY_BYTES_MAX, METADATA_STORE_BYTES_MAX};
 use tidemill_record::value::{MetadataValue, RECOVERY_ENTRY, claims_entry};
 use tidemill_record::{MetadataIntent, RejectionType, ValueType};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_record::value::{ProcessInstanceCreationValue, Value};
 use tidemill_record::{Document, ListBuffer, ProcessInstanceCreationIntent, RejectionType, ValueType};
 

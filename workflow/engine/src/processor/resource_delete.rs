@@ -4,7 +4,7 @@
 //! A process with running instances drains: each partition allows no new ones, and deletes the process with its last
 //! instance. Until the upgrade to release 0.3 is finished, the client's command is rejected instead, as in release 0.2.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_record::value::{ResourceDeletionValue, Value};
 use tidemill_record::{DEFAULT_TENANT, RejectionType, ResourceDeletionIntent, TopicStage, ValueType};
 

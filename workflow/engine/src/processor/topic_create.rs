@@ -1,7 +1,7 @@
 //! TOPIC CREATE: creates a topic with the next free partitions. Partition 1 processes it, because it has the catalog. A
 //! repeated command gets the same answer. Another topic with the same name is rejected.
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_record::value::TopicValue;
 use tidemill_record::{RejectionType, TopicIntent, TopicStage, ValueType};
 

@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use tidemill_core::level::Level;
+use tidemill_base::level::Level;
 use tidemill_record::value::{TopicValue, Value};
 use tidemill_record::{RejectionType, TopicIntent, TopicStage, ValueType};
 

@@ -9,7 +9,7 @@
 //! clients of the partition. Here a new bucket takes entries from one older bucket.
 
 use super::pool::Pool;
-use tidemill_core::memory::prefer_huge_pages;
+use tidemill_base::huge_pages::prefer_huge_pages;
 
 pub(super) const NONE: u32 = u32::MAX;
 const CHUNK_LENGTH: usize = 1024;

@@ -8,7 +8,7 @@
 //! A small table thus takes little memory, and the list of chunks of a large one stays in the processor's cache. The
 //! memory of a chunk is touched item by item: a large one costs nothing when it is allocated.
 
-use tidemill_core::memory::prefer_huge_pages;
+use tidemill_base::huge_pages::prefer_huge_pages;
 
 const SHIFT_FIRST: u32 = 4;
 const CHUNK_BYTES_MAX: usize = 32 << 20;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
-use tidemill_core::limits::BLOCK_BYTES;
+use tidemill_base::limits::BLOCK_BYTES;
 
 use super::Registry;
 use super::any_table::VISITED_IN_SLICE_MAX;

@@ -11,7 +11,7 @@
 //! large rows does not allocate. Further ones are released.
 
 use std::num::NonZeroU32;
-use tidemill_core::memory::prefer_huge_pages;
+use tidemill_base::huge_pages::prefer_huge_pages;
 
 /// The maximal size of a row, bytes. It exceeds the size of a record.
 pub(super) const BLOCK_BYTES_MAX: usize = 16 << 20;

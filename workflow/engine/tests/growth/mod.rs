@@ -4,7 +4,7 @@ mod messages;
 mod network;
 
 use serde_json::json;
-use tidemill_core::level::{AgreedLevel, Level};
+use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 use tidemill_record::TopicStage;
 

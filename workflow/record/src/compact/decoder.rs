@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use tidemill_core::limits::BATCH_BYTES_MAX;
+use tidemill_base::limits::BATCH_BYTES_MAX;
 
 use super::{HeaderWords, MAGIC, TYPES};
 use crate::{HEADER_BYTES, Input, RecordView};

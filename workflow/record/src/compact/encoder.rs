@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use tidemill_core::limits::BATCH_BYTES_MAX;
+use tidemill_base::limits::BATCH_BYTES_MAX;
 
 use super::window_index::{WINDOW_BYTES, WindowIndex};
 use super::{HeaderWords, MAGIC, TYPES};

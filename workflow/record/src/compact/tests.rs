@@ -1,6 +1,6 @@
 //! Round trips, sizes and corrupt input of compact entries.
 
-use tidemill_core::io::sim::SimRandom;
+use tidemill_base::random::SimRandom;
 
 use super::*;
 use crate::value::{ProcessInstanceCreationValue, Value, VariableValue};

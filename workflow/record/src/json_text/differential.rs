@@ -1,7 +1,7 @@
 //! Compares the conversions with serde_json and with a naive printer, on random and on corrupted values.
 
 use serde_json::Value;
-use tidemill_core::io::sim::SimRandom;
+use tidemill_base::random::SimRandom;
 
 use crate::json::{print_float, put_json_value};
 use crate::message_pack::{Reader, Token, is_well_formed};

@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::random::SimRandom;
+use super::SimRandom;
 use super::time::SimTime;
 use connection::Connection;
 use operations::NetworkOperation;

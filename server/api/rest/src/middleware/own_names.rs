@@ -23,8 +23,8 @@ impl OwnNames {
         if more.iter().any(|name| name == "*") {
             return Self::any(more);
         }
-        let read = |path| std::fs::read_to_string(path).unwrap_or_default();
-        let mut names = names_of(&read("/proc/sys/kernel/hostname"), &read("/etc/resolv.conf"));
+        let resolver = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
+        let mut names = names_of(&tidemill_core::platform::host_name(), &resolver);
         names.extend(more.iter().map(|name| plain(without_port(name))));
         Self { accepted: Some(names.into()), ..Self::any(more) }
     }

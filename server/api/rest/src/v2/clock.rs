@@ -2,6 +2,8 @@
 //!
 //! Camunda Process Test uses `/actuator/clock`.
 
+use std::time::Duration;
+
 use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
@@ -15,11 +17,15 @@ use utoipa::ToSchema;
 
 use super::Done;
 use crate::Routes;
-use crate::extract::Context;
+use crate::extract::{Context, QueryParams};
 use crate::json_body::Body;
 use crate::problem::{ApiResult, Problem};
 use crate::state::{AppState, RestState};
 use crate::validation::Checks;
+
+/// How long a request with `wait=true` waits for due timers, and how often it checks.
+const WAIT_MAX: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
@@ -103,6 +109,37 @@ async fn current_time(state: &RestState, context: &RequestContext) -> ApiResult<
     Ok(Json(CurrentTime { epoch_milli, instant: instant.to_string() }))
 }
 
+/// Changes the clock. With `wait=true`, it responds when all partitions have processed what was due at the new time.
+async fn change(
+    state: &RestState,
+    context: &RequestContext,
+    parameters: &QueryParams,
+    command: Option<SetClock>,
+) -> ApiResult<Json<CurrentTime>> {
+    let waits = parameters.flag("wait").map_err(|_| Problem::invalid("wait must be true or false"))?;
+    if let Some(command) = command {
+        call(command, context).await?;
+    }
+    let time = current_time(state, context).await?;
+    if waits {
+        let detail =
+            "The clock has been changed, but timers are still due. A process may restart its timer in a loop";
+        let waited = tokio::time::timeout(WAIT_MAX, wait_for_timers(context, time.epoch_milli)).await;
+        waited.map_err(|_| Problem::new(504, "DEADLINE_EXCEEDED", detail))??;
+    }
+    Ok(time)
+}
+
+async fn wait_for_timers(context: &RequestContext, time_ms: i64) -> ApiResult<()> {
+    for partition in topics::choose(context, Tenants::None, 0)?.partitions() {
+        let frame = || QueryFrame { question: "due", key: time_ms, ..QueryFrame::default() };
+        while query(&context.principal, partition, frame()).await?.json == "true" {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+    Ok(())
+}
+
 /// Returns the engine's time.
 async fn show(State(state): AppState, Context(context): Context) -> ApiResult<Json<CurrentTime>> {
     current_time(&state, &context).await
@@ -119,13 +156,12 @@ struct AdditionRequest {
 async fn add(
     State(state): AppState,
     Context(context): Context,
+    parameters: QueryParams,
     Body(request): Body<AdditionRequest>,
 ) -> ApiResult<Json<CurrentTime>> {
     check(&state)?;
-    if request.offset_milli != 0 {
-        call(SetClock::Add(request.offset_milli), &context).await?;
-    }
-    current_time(&state, &context).await
+    let command = (request.offset_milli != 0).then_some(SetClock::Add(request.offset_milli));
+    change(&state, &context, &parameters, command).await
 }
 
 /// The time at which to pin the clock.
@@ -139,14 +175,14 @@ struct MomentRequest {
 async fn stop(
     State(state): AppState,
     Context(context): Context,
+    parameters: QueryParams,
     Body(request): Body<MomentRequest>,
 ) -> ApiResult<Json<CurrentTime>> {
     check(&state)?;
     let mut checks = Checks::default();
     let time = checks.not_negative("epochMilli", Some(request.epoch_milli));
     checks.finish()?;
-    call(SetClock::Pin(time), &context).await?;
-    current_time(&state, &context).await
+    change(&state, &context, &parameters, Some(SetClock::Pin(time))).await
 }
 
 /// Resets the clock to the system time.

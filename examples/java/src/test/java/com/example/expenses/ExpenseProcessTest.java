@@ -14,6 +14,7 @@ import io.camunda.process.test.api.CamundaAssert;
 import io.camunda.process.test.api.CamundaProcessTestContext;
 import io.camunda.process.test.api.CamundaSpringProcessTest;
 import io.camunda.process.test.api.assertions.UserTaskSelector;
+import io.tidemill.junit.ProcessTestSupport;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.Map;
@@ -27,6 +28,8 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.test.context.SpringBootTest;
+import org.springframework.test.context.DynamicPropertyRegistry;
+import org.springframework.test.context.DynamicPropertySource;
 
 /** Runs the process with the real workers. The broker is purged after each test. */
 @SpringBootTest
@@ -38,6 +41,11 @@ class ExpenseProcessTest {
 
   @Autowired private CamundaClient client;
   @Autowired private CamundaProcessTestContext context;
+
+  @DynamicPropertySource
+  static void useTidemill(DynamicPropertyRegistry registry) {
+    ProcessTestSupport.addSpringProperties(registry::add);
+  }
 
   @BeforeAll
   static void allowForSlowMachines() {

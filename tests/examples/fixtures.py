@@ -1,0 +1,125 @@
+"""Follows docs/use/fixtures.md in an empty project for each language, and checks the fixtures' errors."""
+
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+
+from tests.examples import dependencies
+from tests.examples.reader import Reader, section
+from tests.harness import ORDER, PROCESSES, ROOT, TIDEMILL, contains, temporary_directory
+
+HEADINGS = {"python": "Python", "typescript": "Node.js", "java": "Java", "go": "Go"}
+# The parent selects the same versions as in the example, whose libraries have been downloaded.
+POM = """<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>{parent}
+<groupId>com.example</groupId><artifactId>orders</artifactId><version>1</version><dependencies>{dependencies}
+<dependency><groupId>org.junit.jupiter</groupId><artifactId>junit-jupiter</artifactId><scope>test</scope></dependency>
+</dependencies></project>"""
+# The operations that neither the page nor the example uses. The second test must find the broker empty.
+JUNIT_TEST = """
+import static org.junit.jupiter.api.Assertions.*;
+import io.camunda.client.CamundaClient;
+import io.tidemill.junit.*;
+import java.time.Duration;
+import org.junit.jupiter.api.*;
+
+@org.junit.jupiter.api.extension.ExtendWith(TidemillExtension.class)
+class ExtensionTest {
+  @RepeatedTest(2)
+  void timerFires(Broker broker) {
+    try (var client = CamundaClient.newClientBuilder().restAddress(broker.restAddress()).grpcAddress(broker.grpcAddress()).build()) {
+      client.newDeployResourceCommand().addResourceFile("timer_wait.bpmn").execute();
+      client.newCreateInstanceCommand().bpmnProcessId("timer_wait").latestVersion().variable("duration", "P1D").execute();
+      broker.advanceClock(Duration.ofDays(2));
+      var states = client.newProcessInstanceSearchRequest().execute().items().stream().map(it -> it.getState().name());
+      assertEquals("[COMPLETED]", states.toList().toString());
+    }
+  }
+
+  @Test
+  void errorsSayWhatToDo() {
+    assertTrue(assertThrows(IllegalStateException.class, () -> Broker.start("--memory", "1K")).getMessage().contains("128M"));
+    String system = System.getProperty("os.name");
+    try {
+      System.setProperty("os.name", "Windows 11");
+      assertTrue(assertThrows(IllegalStateException.class, Broker::start).getMessage().contains("WSL 2"));
+      System.setProperty("os.name", "Mac OS X");
+      assertTrue(assertThrows(IllegalStateException.class, Broker::start).getMessage().contains("io.tidemill:tidemill-macos-"));
+    } finally {
+      System.setProperty("os.name", system);
+    }
+  }
+}
+"""
+TYPE_CHECK = "--noEmit --allowJs --checkJs --strict --skipLibCheck --resolveJsonModule --module nodenext --target es2022 --types node"
+
+
+def package() -> int:
+    """Packages the binary under test without its symbols, which would only take time to compress."""
+    with temporary_directory() as directory:
+        subprocess.run(["strip", "-o", directory / "tidemill", TIDEMILL], check=True)
+        languages = ["python", "node", "go", *([] if dependencies.missing_programs("java") else ["java"])]
+        options = ["--binary", directory / "tidemill", "--out", dependencies.PACKAGES, *(f"--only={it}" for it in languages)]
+        return subprocess.run([sys.executable, ROOT / "package", *options], env=os.environ | dependencies.TOOL_SETTINGS).returncode
+
+
+def failure(reader: Reader, command: str) -> str:
+    return reader.run(f"if {command}; then exit 1; fi")
+
+
+def check_python(reader: Reader) -> None:
+    contains(reader.run(".venv/bin/tidemill --version"), "tidemill ")
+    contains(failure(reader, """.venv/bin/python -c 'import tidemill; tidemill.Broker(["--memory", "1K"])'"""), "128M")
+    contains(failure(reader, "TIDEMILL_BINARY=/absent .venv/bin/pytest"), "TIDEMILL_BINARY is set to /absent")
+    reader.run("TIDEMILL_DATA_DIR=$PWD/real .venv/bin/pytest\n[ ! -e real ]\nrm .venv/bin/tidemill")
+    contains(failure(reader, ".venv/bin/pytest"), "reinstall the wheel")
+
+
+def check_node(reader: Reader) -> None:
+    contains(reader.run("npx tidemill --version"), "tidemill ")
+    start = 'require("tidemill").startBroker'
+    reader.run(f"node -e '{start}().then((broker) => broker.stop()).then(() => console.log(`stopped`))' | grep stopped")
+    contains(failure(reader, f"""node -e '{start}({{options: ["--memory", "1K"]}})'"""), "128M")
+    contains(failure(reader, f"""node -e 'Object.defineProperty(process, "platform", {{value: "win32"}}); {start}()'"""), "WSL 2")
+    reader.run("rm -r node_modules/tidemill-linux-*")
+    contains(failure(reader, "npx tidemill status"), "-npm-linux-", "TIDEMILL_BINARY")
+
+
+def check_java(reader: Reader) -> None:
+    reader.save("src/test/java/ExtensionTest.java", JUNIT_TEST)
+    reader.save("timer_wait.bpmn", (PROCESSES / "timer_wait.bpmn").read_text())
+    contains(reader.run("mvn test -Dtest=ExtensionTest"), "Tests run: 3, Failures: 0, Errors: 0")
+
+
+def check_go(reader: Reader) -> None:
+    reader.run("sed -i 's/Shared(t)/New(t)/' order_test.go\ngo test\ncd tidemilltest\ngo vet .\ngofmt -d . | diff /dev/null -\ncd ..")
+    contains(failure(reader, "TIDEMILL_BINARY=/absent go test"), "add it to the PATH")
+    reader.run("""sed -i 's/New(t)/New(t, "--memory", "1K")/' order_test.go""")
+    contains(failure(reader, "go test"), "128M")
+
+
+def node_lint() -> str:
+    """Returns a script that checks the fixture with the tools of the TypeScript example, in that example's directory."""
+    copy = f"cp -r {shlex.quote(str(dependencies.FIXTURES / 'node'))} fixture"
+    # The type check covers undefined names.
+    rules = "--rule '{no-undef: off, \"@typescript-eslint/no-require-imports\": off}'"
+    return f"{copy}\nnpx tsc {TYPE_CHECK} fixture/*.js\nnpx eslint {rules} fixture"
+
+
+def check(language: str) -> None:
+    page = section((ROOT / "docs" / "use" / "fixtures.md").read_text(), HEADINGS[language])
+    with Reader(binary_on_path=language == "go", own_home=language == "java") as reader:
+        project = reader.directory / "project"
+        project.mkdir()
+        shutil.copy(ORDER, project)
+        reader.run(f"cd {shlex.quote(str(project))}\nPACKAGES={shlex.quote(str(dependencies.PACKAGES))}")
+        without_rust = [it for it in reader.environment["PATH"].split(":") if not shutil.which("cargo", path=it) or shutil.which("sh", path=it)]
+        reader.run(f"PATH={shlex.quote(':'.join(without_rust))}")
+        if fragment := re.search(r"(?s)```xml\n(.*?)```", page):
+            (parent,) = re.findall(r"(?s)<parent>.*</parent>", (ROOT / "examples/java/pom.xml").read_text())
+            reader.save("pom.xml", POM.format(parent=parent, dependencies=fragment[1]))
+            page = page.replace(fragment[0], "")
+        reader.follow(page)
+        {"python": check_python, "typescript": check_node, "java": check_java, "go": check_go}[language](reader)
