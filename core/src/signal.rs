@@ -1,6 +1,6 @@
 //! SIGTERM and SIGINT as a flag and a readable file descriptor.
 //!
-//! The handler stores the signal and signals an event, which are both allowed in a signal handler. A second signal
+//! The handler stores the signal number and writes to an event; both are async-signal-safe. A second signal
 //! ends the process at once. Signals within a second of the first are ignored: a terminal signals a whole process
 //! group, and some of its processes forward the signal.
 //!

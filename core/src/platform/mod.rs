@@ -4,7 +4,7 @@
 //!
 //! - `linux` has io_uring, direct I/O, CPU affinity, and the accounting in `/proc` and `/sys`. Production brokers use it.
 //! - `portable` uses only the standard library and POSIX calls. It is the implementation on macOS, where it is supported
-//!   for development. The Cargo feature `portable` selects it on Linux, where the test suites run on it.
+//!   for development. The Cargo feature `portable` selects it on Linux, so that it can be tested there.
 
 #[cfg(not(unix))]
 compile_error!("Tidemill runs on Linux and macOS. On Windows, use WSL 2.");

@@ -9,8 +9,8 @@ use socket2::{Domain, Protocol, Socket, Type};
 /// Connections that wait to be accepted on one socket.
 const BACKLOG: i32 = 1024;
 
-/// Listening sockets that a service manager has opened. It keeps them while no broker runs, so that clients wait
-/// instead of being refused.
+/// Listening sockets that are opened before the gateway starts: by the broker for port 0, or by a service manager. A
+/// service manager keeps them open while no broker runs, so that clients wait instead of being refused.
 #[derive(Clone, Debug, Default)]
 pub struct HandedSockets(Vec<(SocketAddr, Arc<TcpListener>)>);
 

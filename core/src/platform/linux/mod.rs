@@ -44,7 +44,7 @@ fn field(path: &str, name: &str) -> Option<String> {
     fields.find(|(key, _)| key.trim_end() == name).map(|(_, value)| value.trim().to_owned())
 }
 
-/// The same for a size in kibibytes, converted to bytes.
+/// Reads a `/proc` field that is given in kibibytes, and returns it in bytes.
 fn size_field(path: &str, name: &str) -> Option<u64> {
     field(path, name)?.trim_end_matches(" kB").parse::<u64>().ok().map(|kib| kib << 10)
 }

@@ -42,7 +42,7 @@ struct SessionResponse {
     groups: Vec<String>,
     /// For example `process:read`.
     permissions: Vec<&'static str>,
-    /// Those of `permissions` that apply only to some processes, decisions or tasks.
+    /// The permissions that are restricted to specific processes, decisions or tasks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     limited_permissions: Vec<&'static str>,
     /// Present if the broker is a standby, for which the console has only one page.
