@@ -91,6 +91,8 @@ def everything_is_there():
     ):
         work(broker)
         eventually("jobs are counted", lambda: broker.metric("tidemill_waiting_jobs") >= 1)
+        # A background task publishes the metrics by process, independently of the others.
+        eventually("processes are counted", lambda: broker.metric("tidemill_process_running_instances") >= 1)
         series = series_of(broker.get("/metrics") + standby.get("/metrics"))
         asked = list(expressions())
         expect(len(asked) > 50, f"only {len(asked)} expressions were found")
