@@ -32,9 +32,10 @@ enum Command {
     /// The value is stored in the replicated log, and takes precedence over flags, environment variables and
     /// configuration files.
     Set {
-        /// `backup-interval-seconds`, `backup-log`, `backup-retention-seconds`, `time-zone` or `unique-business-ids`
+        /// `backup-interval-seconds`, `backup-log`, `backup-retention-seconds`, `idempotency-seconds`, `time-zone` or
+        /// `unique-business-ids`
         name: String,
-        /// The new value, as for the flag. 0 seconds turn the feature off
+        /// The new value, as for the flag. 0 seconds turn a backup feature off
         #[arg(allow_hyphen_values = true)]
         value: String,
     },

@@ -2,9 +2,10 @@
 
 use clap::Args;
 use serde_json::{Value, json};
-use tidemill_grpc::metadata::INSTANCE_METADATA;
+use tidemill_grpc::metadata::{IDEMPOTENCY_METADATA, INSTANCE_METADATA};
 use tidemill_grpc::proto::gateway::{CreateProcessInstanceRequest, CreateProcessInstanceWithResultRequest};
-use tonic::{Code, Status};
+use tonic::metadata::{Ascii, MetadataValue};
+use tonic::{Code, Request, Status};
 
 use super::connection::{Connection, block_on, with_hints};
 use super::error::without_rejection_prefix;
@@ -25,6 +26,9 @@ pub struct Arguments {
     /// Business ID of the instance, such as an order number
     #[arg(long, value_name = "ID")]
     business_id: Option<String>,
+    /// Create no second instance if a request with this key was already sent, and print the first one
+    #[arg(long, value_name = "KEY")]
+    idempotency_key: Option<MetadataValue<Ascii>>,
     /// Wait for the instance to complete, and print its variables. If the timeout expires first, the instance keeps running
     /// and the command prints its key
     #[arg(long)]
@@ -89,6 +93,13 @@ enum Made {
 }
 
 impl Arguments {
+    fn with_key<T>(&self, mut request: Request<T>) -> Request<T> {
+        if let Some(key) = &self.idempotency_key {
+            request.metadata_mut().insert(IDEMPOTENCY_METADATA, key.clone());
+        }
+        request
+    }
+
     /// Prints the known fields of the instance.
     fn print(&self, created: &Value) {
         if json::is_requested() {
@@ -126,7 +137,11 @@ async fn create(arguments: &Arguments, request: CreateProcessInstanceRequest) ->
     let mut client = arguments.connection.client().await?;
     let refused = || CliError::not_done(format!("cannot create an instance of {}", arguments.process));
     if !arguments.result {
-        let it = client.create_process_instance(request).await.map_err(refused())?.into_inner();
+        let it = client
+            .create_process_instance(arguments.with_key(Request::new(request)))
+            .await
+            .map_err(refused())?
+            .into_inner();
         return Ok(Made::Created(json::keyed(json!({
             "processInstanceKey": it.process_instance_key, "bpmnProcessId": it.bpmn_process_id,
             "version": it.version, "processDefinitionKey": it.process_definition_key,
@@ -137,7 +152,7 @@ async fn create(arguments: &Arguments, request: CreateProcessInstanceRequest) ->
         request_timeout: i64::try_from(arguments.timeout.saturating_mul(1_000)).unwrap_or(i64::MAX),
         ..Default::default()
     };
-    let it = match client.create_process_instance_with_result(with_hints(request)).await {
+    let it = match client.create_process_instance_with_result(arguments.with_key(with_hints(request))).await {
         Ok(answer) => answer.into_inner(),
         Err(status) => return arguments.without_result(&status).ok_or_else(|| refused()(status)),
     };

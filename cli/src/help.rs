@@ -19,6 +19,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "deploy",
             "create",
             "worker",
+            "job-policy",
             "complete",
             "activate",
             "publish",

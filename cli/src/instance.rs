@@ -176,7 +176,14 @@ fn wait_text(wait: &Value) -> String {
         "JOB" => {
             let state = match text("state").as_str() {
                 "ACTIVATED" => format!("activated by {} until {}", text("worker"), text("deadlineText")),
-                "ACTIVATABLE" => "waiting for a worker".to_owned(),
+                "ACTIVATABLE" => match wait["waitsFor"].as_str() {
+                    None => "waiting for a worker".to_owned(),
+                    Some("PAUSE") => "its type is paused; see `tidemill job-policy list`".to_owned(),
+                    Some("KEY_LIMIT") => {
+                        "waiting for the limit of its key; see `tidemill job-policy list`".to_owned()
+                    }
+                    Some(_) => "waiting for the limit of its type; see `tidemill job-policy list`".to_owned(),
+                },
                 _ if !wait["recurringTime"].is_null() => {
                     format!("next retry at {}", text("recurringTimeText"))
                 }

@@ -29,6 +29,7 @@ mod help;
 mod incidents;
 mod init;
 mod instance;
+mod job_policy;
 mod journal;
 mod json;
 mod listeners;
@@ -114,6 +115,10 @@ enum Verb {
     Create(create::Arguments),
     /// Run a program for each job, or complete or fail jobs directly
     Worker(worker::Arguments),
+    /// Limit, pause or retry the jobs of a type
+    ///
+    /// A policy applies to one job type in one topic, across all partitions, brokers and workers.
+    JobPolicy(job_policy::Arguments),
     /// Complete a job or a user task
     Complete(complete::Arguments),
     /// Activate elements in an ad-hoc sub-process
@@ -277,6 +282,7 @@ fn main() -> ExitCode {
         Verb::Init(arguments) => init::run(&arguments),
         Verb::Status(arguments) => status::run(&arguments),
         Verb::Cluster(arguments) => cluster::run(&arguments),
+        Verb::JobPolicy(arguments) => job_policy::run(&arguments),
         Verb::ClusterVariable(arguments) => cluster_variable::run(&arguments),
         Verb::Document(arguments) => document::run(&arguments),
         Verb::Topic(arguments) => topic::run(&arguments),

@@ -88,7 +88,7 @@ KEY_FIELDS = {
     "variables": "variableKey",
 }
 # Segments whose placeholders name nothing that a tenant or a process owns.
-UNOWNED = "backupRuntime backups clients config processes tasklist console documents global global-task-listeners loggers sinks".split()
+UNOWNED = "backupRuntime backups clients config processes tasklist console documents global global-task-listeners job-policies loggers sinks".split()
 # Reading routes whose responses have no names or values of users, so that not even the administrator gets a marker.
 WITHOUT_DATA = re.compile(
     r"/|/console/.*|(/actuator)?/health.*|/operations|/stages|/sinks|/(operate|tasklist|task-documents|query/task-variables).*|/backups|/config|/query/(digest|inputs/.*)"
@@ -248,6 +248,8 @@ class World:
         self.broker.post("cluster-variables/global", {"name": "1", "value": "shared"})
         for tenant in ("acme", TENANT):
             self.broker.post(f"cluster-variables/tenants/{tenant}", {"name": "1", "value": f"{tenant}-value"})
+        for name, topic in ((PROCESS, None), (TENANT, TENANT)):
+            self.broker.call("PUT", f"job-policies/{name}-job", {"maxTimeouts": 9}, topic=topic)
         instances = {name: self.create(name) for name in self.OWNERS}
         for name, tenant in self.OWNERS.items():
             self.work_on(name, tenant, instances[name])
@@ -360,6 +362,7 @@ class World:
             r"instances/(cancellation|suspension|resumption|incident-resolution)": [{"filter": {"elementId": "none"}}],
             r"}/variables": [{"variables": {"a": 1}}],
             r"jobs/activation": [poll | {"type": "shared", "tenantIds": [tenant]} for _, tenant in owners],
+            r"job-policies/{type}": [{"maxTimeouts": 9}],
             r"me/password": [{"currentPassword": "a wrong guess", "newPassword": "never stored"}],
             r"}/failure": [{"retries": 1}],
             r"}/error": [{"errorCode": "none"}],

@@ -33,7 +33,7 @@ BROKER = re.compile(r"\S*tidemill (dev|start)\b")
 # A reader leaves these running in a terminal of their own.
 WORKER = re.compile(r"tidemill worker (?!.*--jobs)|\S*python \w+\.py|npm start|mvn spring-boot:run|go run ", re.DOTALL)
 # A reader is slower than a worker. The test repeats these commands until they show what the page promises.
-QUERY = re.compile(r"tidemill (search|instance|incidents)\b")
+QUERY = re.compile(r"tidemill (search|instance|incidents|job-policy list)\b")
 PLACEHOLDERS = {
     "TASK_KEY": ("user-tasks", "CREATED", "userTaskKey"),
     "INCIDENT_KEY": ("incidents", "ACTIVE", "incidentKey"),

@@ -175,6 +175,15 @@ def check_quick_start() -> None:
         expect(api.variables_of(order).get("approved") is False, "the worker did not reject the order")
 
 
+def check_flow_control() -> None:
+    require("python")
+    with Reader(own_home=True) as reader:
+        reader.follow((ROOT / "docs" / "use" / "flow-control.md").read_text())
+        for order in ("A-17", "A-18"):
+            found = api.broker.search("variables", name="orderId", value=f'"{order}"')
+            expect(len(found) == 1, f"{order} has {len(found)} instances")
+
+
 def check_diagrams() -> None:
     models = [path for path in dependencies.source_files("examples", "samples") if path.suffix in (".bpmn", ".dmn")]
     expect(len(models) >= 5, f"the models were not found: {models}")
@@ -208,6 +217,7 @@ def main() -> int:
             suite.one("every sample model has a diagram", check_diagrams)
             suite.one("the README's quick start works", check_quick_start)
             suite.one("the tutorial works", check_tutorial)
+            suite.one("the page on flow control works", check_flow_control)
         else:
             suite.one(f"the {name} example works as its README describes", check_example, name)
             suite.one(f"the {name} fixture works in an empty project", check_fixture, name)

@@ -273,7 +273,7 @@ def replicated():
 def refusals():
     with Broker(users={"root": "--role admin"}, flags=["--history-mask", "iban"]) as broker:
         broker.log_in("root")
-        for text in ("4h", "P1M", "PT0S", "-PT1H", "=limit", "P99999999999999999D"):
+        for text in ("4 hours", "P1M", "PT0S", "-PT1H", "=limit", "P99999999999999999D"):
             files = {"p.bpmn": model("claim", 1).replace('"PT2H"', f'"{text}"')}
             contains(broker.deploy(files, 400)["detail"], "check", "io.tidemill:durationTarget", text)
         broker.deploy({"claim.bpmn": model("claim", 1).replace('"PT9H"', '" p1dt1h "'), "brief.bpmn": definitions("brief", '<task id="e"/>')})

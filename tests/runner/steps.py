@@ -183,7 +183,7 @@ def broker_suites() -> Iterator[Step]:
     for name in ("verbs", "cli_commands", "dev", "tenant_jobs", "dashboards", "batches", "selection", "search_filters", "isolation", "memory"):
         yield suite(name, f"broker.{name}")
     features = ("ad_hoc", "called_instances", "conditional_events", "context", "deployments", "jobs", "plans", "stuck")
-    for name in (*features, "suspension", "task_listeners"):
+    for name in (*features, "suspension", "task_listeners", "job_policies", "idempotency"):
         yield suite(f"features/{name}", f"broker.{name}")
     yield suite("features/rest_connector", "broker.rest_connector", needs=["openssl"])
     yield suite("features/webhooks", "broker.webhooks", needs=["openssl"])
@@ -201,6 +201,8 @@ def broker_suites() -> Iterator[Step]:
     yield suite("cluster/partitions", "cluster.partitions", cores=1)
     yield suite("cluster/cancellation", "cluster.cancellation", cores=0.5)
     yield suite("features/mcp", "broker.mcp", after=["install/mcp-clients"], needs=["node"])
+    yield suite("cluster/job-limits", "cluster.job_limits", "--kills", "4", cores=0.6)
+    yield slow(suite("cluster/job-limits-long", "cluster.job_limits", "--kills", "50", cores=0.6))
     yield suite("cluster/metadata", "cluster.metadata", cores=0.3)
     yield suite("cluster/joining", "cluster.joining", cores=0.3)
     yield suite("cluster/recoverability", "cluster.recoverability", cores=0.3)
@@ -241,6 +243,7 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/joined", "released.joined", cores=0.3)
     yield suite("compat/running", "released.running", cores=0.3)
     yield suite("compat/analytics", "released.analytics", cores=0.3)
+    yield suite("compat/policies", "released.policies", cores=0.3)
     yield suite("compat/redo", "released.redo", cores=0.3)
     yield shared("compat/data", "compat/check.py")
     yield shared("compat/stores", "compat/stores.py")
@@ -283,6 +286,7 @@ def simulations() -> Iterator[Step]:
         "sinks": "--scenario sinks --seeds 5..9 --seconds 5",
         "checkpoints": "--scenario checkpoints --seeds 9..12 --seconds 30",
         "crash-in-checkpoints": "--scenario crash-in-checkpoints --seed 1",
+        "job-policies": "--scenario job-policies --seeds 1..9 --seconds 8",
     }
     for number, line in enumerate((ROOT / "tests" / "seeds").read_text().splitlines(), 1):
         if line.strip() and not line.startswith("#"):
@@ -298,6 +302,7 @@ def simulations() -> Iterator[Step]:
         ("zone-failover", "--scenario zone-failover --seconds 6", range(1, 101), 2),
         ("careless-operator", "--scenario careless-operator --seconds 10", range(1, 301), 2),
         ("backup-restore", "--scenario backup-restore --seconds 8", range(1, 251), 4),
+        ("job-policies", "--scenario job-policies --seconds 8", range(1, 2001), 20),
     ):
         long_runs |= {f"{name}/{part}": f"{arguments} --seeds {first}..{end}" for part, first, end in seed_ranges(seeds, count)}
     for name, arguments in long_runs.items():
@@ -316,6 +321,7 @@ def simulations() -> Iterator[Step]:
         ("incidents", "equivalence::incidents", 4_000, 2),
         ("spilling", "equivalence::spilling", 4_000, 2),
         ("growth", "growth::messages", 500, 2),
+        ("job-limits", "job_policies::random", 500, 2),
     ):
         command = ["nice", *module("cargo", "run", "engine", "--test", "engine", tests)]
         for part, first, end in seed_ranges(range(1, last + 1), count):

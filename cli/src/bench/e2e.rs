@@ -43,6 +43,7 @@ pub fn options(broker: &Measured, load: Load, seconds: f64) -> LoadOptions {
         count: None,
         warmup: WARM_UP_MAX.min(seconds / 2.0),
         create_only: false,
+        idempotency_keys: false,
         job_type: "bench".to_owned(),
         worker_mode: WorkerMode::Stream,
         workers: broker.addresses.len(),

@@ -150,6 +150,10 @@ pub struct Settings {
     /// brokers [default: false]
     #[arg(long, env = "TIDEMILL_UNIQUE_BUSINESS_IDS", num_args = 0..=1, default_missing_value = "true", help_heading = RESOURCES)]
     pub unique_business_ids: Option<bool>,
+    /// How long a repeated request with the same idempotency key returns the first process instance. Use the same value on all
+    /// brokers [default: 86400]
+    #[arg(long, env = "TIDEMILL_IDEMPOTENCY_SECONDS", value_name = "SECONDS", help_heading = RESOURCES)]
+    pub idempotency_seconds: Option<std::num::NonZeroU32>,
     /// I/O backend for the disk and the network [default: auto]
     #[arg(long, env = "TIDEMILL_IO", value_enum, help_heading = STORAGE)]
     pub io: Option<IoChoice>,
@@ -477,6 +481,8 @@ pub struct Config {
     pub gateway_threads: usize,
     /// Where new instances go.
     pub placement: PlacementSettings,
+    /// How long idempotency keys are stored, ms.
+    pub idempotency_ms: i64,
     /// How to reach the disk.
     pub io: IoChoice,
     /// What a crash of the machine may lose.
@@ -782,6 +788,8 @@ impl Settings {
             is_temporary: self.is_temporary,
             partitions,
             placement,
+            idempotency_ms: (self.idempotency_seconds.or(file.idempotency_seconds))
+                .map_or(tidemill_engine::limits::IDEMPOTENCY_MS, |seconds| i64::from(seconds.get()) * 1_000),
             cluster,
             security,
             console_hosts: self.console_host.or(file.console_host).unwrap_or_default(),

@@ -19,16 +19,18 @@ pub enum OnlineSetting {
     BackupIntervalSeconds,
     BackupLog,
     BackupRetentionSeconds,
+    IdempotencySeconds,
     TimeZone,
     UniqueBusinessIds,
 }
 
 impl OnlineSetting {
     /// All of them.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::BackupIntervalSeconds,
         Self::BackupLog,
         Self::BackupRetentionSeconds,
+        Self::IdempotencySeconds,
         Self::TimeZone,
         Self::UniqueBusinessIds,
     ];
@@ -39,6 +41,7 @@ impl OnlineSetting {
             Self::BackupIntervalSeconds => "backup-interval-seconds",
             Self::BackupLog => "backup-log",
             Self::BackupRetentionSeconds => "backup-retention-seconds",
+            Self::IdempotencySeconds => "idempotency-seconds",
             Self::TimeZone => "time-zone",
             Self::UniqueBusinessIds => "unique-business-ids",
         }

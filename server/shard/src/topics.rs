@@ -162,10 +162,16 @@ impl BrokerShard {
     fn apply_overrides(&mut self) {
         let settings = self.view.settings();
         let version = settings.version();
-        let zone = settings.override_of(OnlineSetting::TimeZone);
-        let has_unique_business_ids = settings.switch_override(OnlineSetting::UniqueBusinessIds);
+        let idempotency_seconds = settings.override_of(OnlineSetting::IdempotencySeconds);
+        let overrides = tidemill_engine::Overrides {
+            zone: settings.override_of(OnlineSetting::TimeZone),
+            has_unique_business_ids: settings.switch_override(OnlineSetting::UniqueBusinessIds),
+            idempotency_ms: idempotency_seconds
+                .and_then(|text| text.parse::<u32>().ok())
+                .map(|it| i64::from(it) * 1_000),
+        };
         for partition in &mut self.partitions {
-            partition.engine_mut().set_overrides(version, zone.as_deref(), has_unique_business_ids);
+            partition.engine_mut().set_overrides(version, &overrides);
         }
     }
 

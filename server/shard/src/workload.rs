@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 use tidemill_core::limits::UNCOMMITTED_ENTRY_COUNT_MAX;
 use tidemill_core::metrics::{Gauge, Registry, SeriesLimit};
 use tidemill_engine::state::{JobRow, NumberRow, State};
-use tidemill_engine::table::Registry as _;
+use tidemill_engine::table::{Registry as _, text_hash_wide};
 use tidemill_partition::Partition;
 use tidemill_record::value::Value;
 
@@ -91,12 +91,15 @@ struct WaitingJobs {
 #[derive(Clone, Copy)]
 struct Waiting {
     count: i64,
+    /// Those that wait for a limit or a pause. `count` does not include them.
+    held: i64,
     /// Key of the oldest one.
     oldest: i64,
 }
 
 struct ShownType {
     count: Gauge,
+    held: Gauge,
     seconds: Gauge,
     oldest: i64,
     /// When `oldest` was seen for the first time, monotonic ns.
@@ -147,7 +150,7 @@ impl Workload {
                 self.registry.remove(TABLE_BYTES, &[("partition", &id), ("table", table)]);
             }
             for label in shown.jobs.shown.keys() {
-                for name in [WAITING, WAITING_SECONDS] {
+                for name in [WAITING, HELD, WAITING_SECONDS] {
                     self.registry.remove(name, &[("partition", &id), ("type", label)]);
                 }
             }
@@ -250,6 +253,7 @@ const TABLE_BYTES: &str = "tidemill_table_bytes";
 /// Smaller tables are not shown.
 const SHOWN_TABLE_BYTES: usize = 1 << 20;
 const WAITING: &str = "tidemill_waiting_jobs";
+const HELD: &str = "tidemill_held_jobs";
 const WAITING_SECONDS: &str = "tidemill_waiting_jobs_seconds";
 
 /// Cuts a run of keys of jobs where their type changes.
@@ -307,13 +311,30 @@ impl WaitingJobs {
                 Some(waiting) => {
                     (waiting.count, waiting.oldest) = (waiting.count + count, waiting.oldest.min(key));
                 }
-                None => drop(self.counted.insert(label.clone(), Waiting { count, oldest: key })),
+                None => drop(self.counted.insert(label.clone(), Waiting { count, held: 0, oldest: key })),
             }
             if let Some(next) = run.get(taken) {
                 self.next = Some(*next);
                 return Ok(false);
             }
             left_count -= taken;
+        }
+        for policy in state.all_job_policies() {
+            let job_type = text_hash_wide(policy.job_type);
+            let Some(gate) =
+                state.job_gate_of(job_type).filter(|_| state.activatable_from(job_type, i64::MIN).is_some())
+            else {
+                continue;
+            };
+            if let Some(waiting) = self.counted.get_mut(&label(policy.job_type)) {
+                let held = state.held_count(&gate, state.activatable_count(job_type)).min(waiting.count);
+                // The oldest job may wait for the limit of its key, while workers take all others.
+                let oldest = state
+                    .first_job(&gate, job_type)
+                    .filter(|_| held < waiting.count)
+                    .map_or(i64::MIN, |(_, key)| key);
+                *waiting = Waiting { count: waiting.count - held, held: waiting.held + held, oldest };
+            }
         }
         Ok(true)
     }
@@ -327,6 +348,7 @@ impl WaitingJobs {
                     |name, help| registry.gauge(name, help, &[("partition", &partition), ("type", label)]);
                 ShownType {
                     count: gauge(WAITING, "Jobs waiting for a worker."),
+                    held: gauge(HELD, "Jobs waiting for a limit of their job policy, or for the end of its pause."),
                     seconds: gauge(
                         WAITING_SECONDS,
                         "How long the oldest job has been waiting for a worker, as observed by the current leader.",
@@ -336,10 +358,11 @@ impl WaitingJobs {
                     is_seen: true,
                 }
             });
-            if shown.oldest != waiting.oldest {
+            if shown.oldest != waiting.oldest || waiting.count == 0 {
                 (shown.oldest, shown.since_ns) = (waiting.oldest, now_ns);
             }
             shown.count.set(waiting.count);
+            shown.held.set(waiting.held);
             shown.seconds.set(((now_ns - shown.since_ns) / 1_000_000_000) as i64);
             // Those that are not seen in the next round have none.
             shown.is_seen = true;
@@ -347,6 +370,7 @@ impl WaitingJobs {
         for shown in self.shown.values_mut() {
             if !std::mem::take(&mut shown.is_seen) {
                 shown.count.set(0);
+                shown.held.set(0);
                 shown.seconds.set(0);
                 shown.oldest = i64::MIN;
             }

@@ -1,6 +1,7 @@
 //! A simulated client: its calls in flight, the jobs it holds, and its next action.
 
 mod buffered_messages;
+mod policies;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -62,6 +63,10 @@ pub struct Common {
     pub deployed_topics: BTreeSet<u32>,
     /// The messages that never expire, whatever the outcome of their publication.
     pub buffered_messages: Vec<buffered_messages::Sent>,
+    /// The requests with an idempotency key.
+    pub keyed_creations: Vec<policies::KeyedCreation>,
+    /// Number of requested changes of job policies.
+    pub policy_count: u32,
     /// The faults are over, and all open instances must be completed.
     pub draining: bool,
     /// Number of deployments, which makes each one a new version.
@@ -119,6 +124,7 @@ impl Client {
             mix.repair,
             mix.deploy,
             mix.buffered_messages,
+            mix.policies,
         ];
         match rng.weighted(&weights) {
             0 => Some(self.create(swarm, common, rng)),
@@ -130,7 +136,8 @@ impl Client {
             6 => Some(self.query(oracle, rng)),
             7 => self.repair(ledger, rng),
             8 => Some(deploy(common, &[rng.pick(&Model::ALL)])),
-            _ => self.use_buffered_messages(common, oracle, rng),
+            9 => self.use_buffered_messages(common, oracle, rng),
+            _ => self.use_policies(swarm, common, oracle, rng),
         }
     }
 
@@ -303,6 +310,12 @@ impl Client {
         let ledger = &oracle.ledger;
         if let Some(held) = self.jobs_held.pop_front() {
             return Some(complete(held.key, rng));
+        }
+        if swarm.mix.policies > 0
+            && rng.permille(300)
+            && let Some(call) = self.release_work(oracle, rng)
+        {
+            return Some(call);
         }
         if swarm.mix.buffered_messages > 0
             && rng.permille(500)

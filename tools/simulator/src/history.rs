@@ -21,6 +21,12 @@ pub enum ClientRequest {
     CreateWithResult {
         operation: i64,
     },
+    /// A creation with an idempotency key, or its repetition.
+    CreateOnce {
+        operation: i64,
+    },
+    /// A change of a job policy, a suspension, a resumption or a migration. Only its records are checked.
+    Administer,
     Activate,
     Stream,
     Complete {
@@ -67,6 +73,8 @@ impl ClientRequest {
             Self::Deploy => "deploy",
             Self::Create { .. } => "create",
             Self::CreateWithResult { .. } => "create-with-result",
+            Self::CreateOnce { .. } => "create-once",
+            Self::Administer => "administer",
             Self::Activate => "activate",
             Self::Stream => "stream",
             Self::Complete { .. } => "complete",
@@ -86,7 +94,16 @@ impl ClientRequest {
     /// Whether the request names its topic. Other requests are routed by a key.
     pub fn names_topic(&self) -> bool {
         use ClientRequest::*;
-        matches!(self, Deploy | Create { .. } | CreateWithResult { .. } | Activate | Stream | Publish { .. })
+        matches!(
+            self,
+            Deploy
+                | Create { .. }
+                | CreateWithResult { .. }
+                | CreateOnce { .. }
+                | Activate
+                | Stream
+                | Publish { .. }
+        )
     }
 
     /// The number or key that the request refers to.
@@ -94,6 +111,7 @@ impl ClientRequest {
         match self {
             Self::Create { operation }
             | Self::CreateWithResult { operation }
+            | Self::CreateOnce { operation }
             | Self::Publish { operation, .. } => *operation,
             Self::Complete { job }
             | Self::Poison { job }
@@ -104,7 +122,7 @@ impl ClientRequest {
             Self::SetVariables { instance } | Self::Cancel { instance } | Self::Query { instance, .. } => {
                 *instance
             }
-            Self::Deploy | Self::Activate | Self::Stream | Self::Look => -1,
+            Self::Deploy | Self::Administer | Self::Activate | Self::Stream | Self::Look => -1,
         }
     }
 }
@@ -183,6 +201,12 @@ impl History {
                     number_in(&tidemill_dispatch::variables::document_text(response.variables.0), "\"op\":");
                 self.expect(told == Some(*operation), request, || format!("its result is of {told:?}"));
             }
+            (ClientRequest::CreateOnce { operation }, Reply::Event(event)) => {
+                let (key, on_log) = (created_instance(event), ledger.created.get(operation));
+                self.expect(on_log == Some(&key), request, || {
+                    format!("answered with {key}, the log has {on_log:?}")
+                });
+            }
             (ClientRequest::Complete { job: key }, _) => {
                 let once = self.completed.insert(*key);
                 self.expect(once, request, || "acknowledged twice".to_owned());
@@ -236,7 +260,7 @@ impl History {
                     self.expect(ended, request, || "it goes on, but was not found".to_owned());
                 }
             }
-            (ClientRequest::Cancel { .. } | ClientRequest::Look, _) => {}
+            (ClientRequest::Cancel { .. } | ClientRequest::Administer | ClientRequest::Look, _) => {}
             (_, other) => self.expect(false, request, || format!("the answer is {other:?}")),
         }
     }
@@ -332,6 +356,7 @@ impl History {
                     });
                 }
             }
+            ErrorCode::InvalidArgument if *request == ClientRequest::Administer => self.rejected_count += 1,
             ErrorCode::Internal if matches!(request, ClientRequest::Poison { .. }) => {
                 self.poisoned_count += 1
             }

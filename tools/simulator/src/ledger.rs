@@ -17,6 +17,7 @@ use tidemill_record::{
 
 use super::messages::{Correlations, operation_of};
 use super::models::Model;
+use super::policies::Policies;
 
 /// State of an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -129,6 +130,8 @@ pub struct Ledger {
     pub failures: Vec<String>,
     /// The deliveries of messages.
     pub correlations: Correlations,
+    /// The job policies, and what they limit.
+    pub policies: Policies,
     /// Name and partition of new events that are steps of a change of the cluster or its topics.
     pub change_events: Vec<(String, u32)>,
     /// New records as JSON, if the trace is printed.
@@ -168,7 +171,9 @@ impl Ledger {
                 .expect("committed records can be read");
             printed.push(line);
         }
-        if let Err(what) = self.correlations.take(partition, record) {
+        if let Err(what) =
+            self.correlations.take(partition, record).and_then(|()| self.policies.take(partition, record))
+        {
             self.violate(partition, record, &what);
         }
         if record.header.record_type != RecordType::Event {
@@ -466,11 +471,15 @@ impl Ledger {
 
     fn on_process_subscription(&mut self, partition: u32, record: &RecordView<'_>) {
         let is_created = record.header.intent == ProcessMessageSubscriptionIntent::Created.into();
+        let value =
+            ProcessMessageSubscriptionValue::take(record.body).expect("committed records can be read");
+        // A resumed instance subscribes again.
+        if record.header.intent == ProcessMessageSubscriptionIntent::Creating.into() && value.is_ordered {
+            self.subscriptions_open.remove(&(value.element_instance_key, value.message_name.to_owned()));
+        }
         if !is_created && record.header.intent != ProcessMessageSubscriptionIntent::Correlated.into() {
             return;
         }
-        let value =
-            ProcessMessageSubscriptionValue::take(record.body).expect("committed records can be read");
         if is_created {
             let once =
                 self.subscriptions_open.insert((value.element_instance_key, value.message_name.to_owned()));

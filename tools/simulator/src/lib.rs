@@ -32,6 +32,7 @@
 //!   correlated twice.
 //! - No buffered message is lost, message ids deduplicate, and a correlation key has at most one message-started
 //!   instance at a time (`messages.rs`).
+//! - No activation exceeds the concurrency or the rate of a job policy, and none happens during a pause (`policies.rs`).
 //! - Each change of the cluster completes, and its result is what the operator requested (`changes/`).
 //! - A broker process exits only because of an injected fault, and with the matching exit code.
 //! - Sinks receive the committed log correctly, and the history matches it (`sinks.rs`).
@@ -58,6 +59,7 @@ mod ledger;
 mod messages;
 mod models;
 mod oracle;
+mod policies;
 mod relay;
 mod report;
 mod rng;
@@ -145,6 +147,11 @@ impl Plan {
         }
     }
 
+    /// Whether clients also use job policies and idempotency keys.
+    fn has_policies(&self) -> bool {
+        self.scenario == Some("job-policies")
+    }
+
     /// The command that repeats this run.
     pub fn command(&self) -> String {
         let mut command = format!("tidemill sim --seed {} --seconds {}", self.seed, self.seconds);
@@ -199,6 +206,7 @@ fn run_world(mut world: World, run: impl FnOnce(&mut World) -> Result<(), String
     counts.instances += world.oracle.ledger.instances.len() as u64;
     counts.timers += world.oracle.ledger.fired_timer_count() as u64;
     world.oracle.ledger.correlations.add_to(&mut counts);
+    world.oracle.ledger.policies.add_to(&mut counts);
     counts.simulated_ns += world.now_ns;
     Outcome {
         counts,

@@ -64,6 +64,8 @@ pub struct Mix {
     pub deploy: u32,
     /// Messages that never expire, and the instances that receive them.
     pub buffered_messages: u32,
+    /// Job policies, idempotency keys, suspensions and migrations.
+    pub policies: u32,
     /// Of a thousand jobs: those that fail, end with an error, or are abandoned.
     pub fail_permille: u32,
     pub throw_permille: u32,
@@ -297,6 +299,18 @@ impl Swarm {
         self
     }
 
+    /// Lets clients use job policies and idempotency keys, if the plan has them.
+    pub fn with_policies_of(mut self, plan: &crate::Plan) -> Self {
+        if plan.has_policies() {
+            (self.mix.policies, self.mix.deploy, self.mix.cancel) = (60, 1, 4);
+            self.mix.buffered_messages = self.mix.buffered_messages.min(10);
+            self.think_ns = self.think_ns.min(80 * MS_NS);
+            // The rates are checked with the timestamps of records.
+            self.faults.clock_jump = 0;
+        }
+        self
+    }
+
     /// Lets clients keep a minimum rate, so that all runs do a comparable amount of work.
     pub fn paced(mut self) -> Self {
         self.pace = PACE;
@@ -328,6 +342,7 @@ impl Mix {
             repair: some(&[10, 20]),
             deploy: some(&[0, 0, 1]),
             buffered_messages: 0,
+            policies: 0,
             fail_permille: some(&[0, 50, 200]),
             throw_permille: some(&[0, 100, 400]),
             leave_permille: some(&[0, 20, 100]),

@@ -3,7 +3,7 @@
 use http::uri::PathAndQuery;
 use prost::Message;
 use tidemill_grpc::InTopic;
-use tidemill_grpc::metadata::TOPIC_METADATA;
+use tidemill_grpc::metadata::{IDEMPOTENCY_METADATA, TOPIC_METADATA};
 use tonic::client::Grpc;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
@@ -85,17 +85,26 @@ impl Caller {
     ///
     /// # Errors
     /// What the gateway says, or that it does not answer.
-    pub async fn ask<Q, M>(&mut self, method: &'static str, request: Q) -> Result<M, Status>
+    pub async fn ask<Q, M>(
+        &mut self,
+        method: &'static str,
+        request: Q,
+        idempotency_key: Option<String>,
+    ) -> Result<M, Status>
     where
         Q: Message + 'static,
         M: Message + Default + 'static,
     {
         match self {
-            Self::Direct(client) => client.ask(method, &request).await,
+            Self::Direct(client) => client.ask(method, &request, idempotency_key).await,
             Self::Library(client) => {
                 client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
                 let (path, codec) = (PathAndQuery::from_static(method), ProstCodec::<Q, M>::default());
-                client.unary(Request::new(request), path, codec).await.map(tonic::Response::into_inner)
+                let mut request = Request::new(request);
+                if let Some(key) = idempotency_key {
+                    request.metadata_mut().insert(IDEMPOTENCY_METADATA, key.parse().expect("keys are ASCII"));
+                }
+                client.unary(request, path, codec).await.map(tonic::Response::into_inner)
             }
         }
     }
@@ -110,7 +119,7 @@ impl Caller {
         M: Message + Default + 'static,
     {
         match self {
-            Self::Direct(client) => Ok(Messages::Direct(client.call(method, &request))),
+            Self::Direct(client) => Ok(Messages::Direct(client.call(method, &request, None))),
             Self::Library(client) => {
                 client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
                 let (path, codec) = (PathAndQuery::from_static(method), ProstCodec::<Q, M>::default());

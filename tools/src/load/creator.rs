@@ -43,13 +43,15 @@ async fn send_create(shared: &Shared, client: &mut Caller) -> Result<i64, tonic:
         ..Default::default()
     };
     let timeout = shared.request_timeout;
+    // It has the length of a UUID.
+    let key = shared.idempotency_prefix.map(|run| format!("{run:019}-{instance:016x}"));
     let number = shared.begun(Action::Create, 0);
     let outcome = if let Some(rest) = &shared.rest {
         let result_ms = (!shared.create_only).then_some(timeout.as_millis() as i64);
-        let call = rest.create(request.process_definition_key, &request.variables, result_ms);
+        let call = rest.create(request.process_definition_key, &request.variables, result_ms, key);
         tokio::time::timeout(timeout, call).await
     } else if shared.create_only {
-        let call = client.ask(method::CREATE, request);
+        let call = client.ask(method::CREATE, request, key);
         let answer = tokio::time::timeout(timeout, call).await;
         answer.map(|answer| answer.map(|it: CreateProcessInstanceResponse| it.process_instance_key))
     } else {
@@ -58,7 +60,7 @@ async fn send_create(shared: &Shared, client: &mut Caller) -> Result<i64, tonic:
             request_timeout: timeout.as_millis() as i64,
             fetch_variables: vec![if shared.is_order { order::RESULT_VARIABLE } else { "bench_id" }.into()],
         };
-        let call = client.ask(method::CREATE_WITH_RESULT, request);
+        let call = client.ask(method::CREATE_WITH_RESULT, request, key);
         let answer = tokio::time::timeout(timeout, call).await;
         let check = |result: CreateProcessInstanceWithResultResponse| {
             if let Some(mismatch) = shared.variables.mismatch(instance, &result.variables) {

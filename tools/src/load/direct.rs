@@ -16,6 +16,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use prost::Message;
+use tidemill_grpc::metadata::IDEMPOTENCY_METADATA;
 use tidemill_grpc::{GRPC_PREFIX_BYTES, encoded_message};
 use tidemill_http2::{Answer, ClientConnection, Ending};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -95,6 +96,7 @@ impl DirectMessages {
 
 struct Request {
     method: &'static str,
+    idempotency_key: Option<String>,
     body: Vec<u8>,
     inbox: SharedInbox,
 }
@@ -130,9 +132,15 @@ impl DirectClient {
     }
 
     /// Calls a method of the gateway's service.
-    pub fn call(&self, method: &'static str, request: &impl Message) -> DirectMessages {
+    pub fn call(
+        &self,
+        method: &'static str,
+        request: &impl Message,
+        idempotency_key: Option<String>,
+    ) -> DirectMessages {
         let inbox = SharedInbox::default();
-        let request = Request { method, body: encoded_message(request), inbox: inbox.clone() };
+        let request =
+            Request { method, idempotency_key, body: encoded_message(request), inbox: inbox.clone() };
         self.0.waiting.borrow_mut().push_back(request);
         self.0.connection.take().into_iter().for_each(Waker::wake);
         DirectMessages(inbox)
@@ -143,8 +151,9 @@ impl DirectClient {
         &self,
         method: &'static str,
         request: &impl Message,
+        idempotency_key: Option<String>,
     ) -> Result<M, Status> {
-        let mut messages = self.call(method, request);
+        let mut messages = self.call(method, request, idempotency_key);
         let answer = messages.next().await?;
         // What stands behind the message can still be an error.
         messages.next::<M>().await?;
@@ -222,7 +231,8 @@ impl<'a> Connection<'a> {
                 ("user-agent", concat!("tidemill/", env!("CARGO_PKG_VERSION"))),
             ];
             let further = self.fields.iter().map(|(name, value)| (*name, &**value));
-            self.http2.begin(head.into_iter().chain(further), &request.body, request.inbox);
+            let key = request.idempotency_key.as_deref().map(|key| (IDEMPOTENCY_METADATA, key));
+            self.http2.begin(head.into_iter().chain(further).chain(key), &request.body, request.inbox);
         }
     }
 

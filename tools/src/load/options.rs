@@ -99,6 +99,9 @@ pub struct LoadOptions {
     /// Do not wait for instances to complete, and measure only the latency of creating them
     #[arg(long)]
     pub create_only: bool,
+    /// Send a unique idempotency key with each creation
+    #[arg(long)]
+    pub idempotency_keys: bool,
     /// Job type to complete
     #[arg(long, default_value = "bench")]
     pub job_type: String,

@@ -2,9 +2,11 @@
 
 use std::rc::Rc;
 
+use http::request::Builder;
 use http::{Method, Request, StatusCode};
 use serde_json::{Value, json};
 use tidemill_core::address::BrokerAddress;
+use tidemill_grpc::metadata::IDEMPOTENCY_METADATA;
 use tidemill_outbound::limits::HTTP_CALL_TIME_MAX;
 use tidemill_outbound::{ClientTls, HttpClient, RequestOptions, Routing};
 use tonic::Status;
@@ -62,16 +64,16 @@ impl RestClient {
 
     /// Sends a POST request.
     pub async fn ask(&self, path: &str, body: String) -> Result<Value, Status> {
-        self.send(Method::POST, path, body).await
+        self.send(self.request(Method::POST, path), body).await
     }
 
     /// Sends a GET request.
     pub async fn get(&self, path: &str) -> Result<Value, Status> {
-        self.send(Method::GET, path, String::new()).await
+        self.send(self.request(Method::GET, path), String::new()).await
     }
 
-    async fn send(&self, method: Method, path: &str, body: String) -> Result<Value, Status> {
-        let (status, response) = self.exchange(method, path, body).await?;
+    async fn send(&self, request: Builder, body: String) -> Result<Value, Status> {
+        let (status, response) = self.respond(request, body).await?;
         if status.is_success() { Ok(response) } else { Err(broken(&response["detail"])) }
     }
 
@@ -82,11 +84,19 @@ impl RestClient {
         path: &str,
         body: String,
     ) -> Result<(StatusCode, Value), Status> {
+        self.respond(self.request(method, path), body).await
+    }
+
+    fn request(&self, method: Method, path: &str) -> Builder {
         let request = Request::builder().method(method).uri(format!("{}{path}", self.address.url()));
         let mut request = request.header("content-type", "application/json");
         if let Some(authorization) = &self.authorization {
             request = request.header("authorization", authorization);
         }
+        request
+    }
+
+    async fn respond(&self, request: Builder, body: String) -> Result<(StatusCode, Value), Status> {
         let options = RequestOptions::within(HTTP_CALL_TIME_MAX, RESPONSE_BYTES_MAX);
         let response =
             self.http.send(request.body(body.into()).map_err(broken)?, &options).await.map_err(broken)?;
@@ -100,13 +110,18 @@ impl RestClient {
         definition_key: i64,
         variables: &str,
         result_ms: Option<i64>,
+        idempotency_key: Option<String>,
     ) -> Result<i64, Status> {
         let awaited = result_ms.map_or(String::new(), |timeout_ms| {
             format!(r#","awaitCompletion":true,"requestTimeout":{timeout_ms},"fetchVariables":["bench_id"]"#)
         });
         let body =
             format!(r#"{{"processDefinitionKey":"{definition_key}","variables":{variables}{awaited}}}"#);
-        key(&self.ask("/v2/process-instances", body).await?, "processInstanceKey")
+        let mut request = self.request(Method::POST, "/v2/process-instances");
+        if let Some(idempotency_key) = idempotency_key {
+            request = request.header(IDEMPOTENCY_METADATA, idempotency_key);
+        }
+        key(&self.send(request, body).await?, "processInstanceKey")
     }
 
     /// Waits for jobs.

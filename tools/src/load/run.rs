@@ -37,6 +37,8 @@ const SECONDS_MAX: f64 = 365.0 * 86_400.0;
 pub(super) struct Shared {
     pub process_definition_key: i64,
     pub create_only: bool,
+    /// What makes the idempotency keys of this run unique, if creations have them.
+    pub idempotency_prefix: Option<u64>,
     /// Whether the process is the user's, whose last job is unknown.
     is_custom: bool,
     pub is_order: bool,
@@ -213,6 +215,7 @@ async fn run_here(
     let shared = Rc::new(Shared {
         process_definition_key: process.definition_key,
         create_only: options.create_only,
+        idempotency_prefix: options.idempotency_keys.then_some(run),
         is_custom: options.bpmn.is_some(),
         is_order: options.workload == Workload::Order,
         request_timeout: Duration::from_secs_f64(options.request_timeout),

@@ -164,7 +164,7 @@ fn complete(shared: &Rc<Shared>, client: &Caller, job: ActivatedJob) {
         let begin = Instant::now();
         let request = CompleteJobRequest { job_key: job.key, variables, ..Default::default() };
         let number = shared.begun(Action::Complete, job.key);
-        let answer: Result<CompleteJobResponse, _> = client.ask(method::COMPLETE_JOB, request).await;
+        let answer: Result<CompleteJobResponse, _> = client.ask(method::COMPLETE_JOB, request, None).await;
         shared.ended(number, &answer.as_ref().map(|_| None).map_err(Clone::clone));
         match answer {
             Ok(_) => shared.job_completed(job.key, is_last.then_some(job.process_instance_key), begin),
@@ -189,7 +189,7 @@ async fn publish(shared: &Shared, client: &mut Caller, payment: Payment) {
     };
     let start = Instant::now();
     while start.elapsed() < PAYMENT_LIFETIME {
-        match client.ask::<_, PublishMessageResponse>(method::PUBLISH_MESSAGE, request.clone()).await {
+        match client.ask::<_, PublishMessageResponse>(method::PUBLISH_MESSAGE, request.clone(), None).await {
             Ok(_) => return,
             Err(status) => shared.failed("publish", &status),
         }

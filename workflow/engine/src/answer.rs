@@ -21,6 +21,7 @@ pub fn value_for_client<'a>(value_type: ValueType, body: &'a [u8], scratch: &'a 
         | ValueType::Deployment
         | ValueType::DecisionEvaluation
         | ValueType::Topic
+        | ValueType::JobPolicy
         | ValueType::ClusterVariable
         | ValueType::Cluster => body,
         ValueType::MessageCorrelation => {

@@ -1,7 +1,11 @@
 //! Reusable scratch buffers, so that processing a record allocates no memory after warm-up.
 
+use std::sync::Arc;
+
+use hashbrown::HashMap;
 use tidemill_record::ListBuffer;
 
+use crate::expression::Property;
 use crate::limits::SCRATCH_BYTES_RETAINED;
 use crate::state::VariableCollector;
 
@@ -14,6 +18,8 @@ pub struct Buffers {
     pub collection: VariableCollector,
     /// The reasons to evaluate conditions that the current command has given: `ConditionCause`.
     pub condition_causes: ListBuffer,
+    /// The compiled key expressions of job policies, by their text.
+    pub key_expressions: HashMap<String, Arc<Property>>,
 }
 
 impl Buffers {

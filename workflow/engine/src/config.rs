@@ -37,6 +37,8 @@ pub struct EngineConfig {
     pub nonce: u64,
     /// Whether two active root instances of a process must not have the same business id.
     pub has_unique_business_ids: bool,
+    /// How long an idempotency key is stored, ms.
+    pub idempotency_ms: i64,
     /// Whether deployments with invalid webhooks or with clashing webhook addresses are rejected.
     pub checks_webhooks: bool,
     /// The global task listeners of the configuration file, as an encoded `GlobalListenerBatchValue`. Events contain the
@@ -47,6 +49,17 @@ pub struct EngineConfig {
     /// For tests: commands that another partition repeats are executed twice.
     #[cfg(feature = "sabotage")]
     pub repeats: bool,
+}
+
+/// The settings that an operator has changed while the cluster runs. They take precedence over the [`EngineConfig`].
+#[derive(Clone, Debug, Default)]
+pub struct Overrides {
+    /// The name of the time zone.
+    pub zone: Option<String>,
+    /// Whether business ids are unique.
+    pub has_unique_business_ids: Option<bool>,
+    /// How long an idempotency key is stored, ms.
+    pub idempotency_ms: Option<i64>,
 }
 
 impl EngineConfig {
@@ -70,6 +83,7 @@ impl EngineConfig {
             is_restored: false,
             nonce: 0,
             has_unique_business_ids: false,
+            idempotency_ms: limits::IDEMPOTENCY_MS,
             checks_webhooks: false,
             global_listeners: Vec::new(),
             failing_on: None,

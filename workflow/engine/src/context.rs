@@ -344,6 +344,7 @@ impl Context<'_, '_, '_> {
         let intent: Intent = match value_type {
             ValueType::ResourceDeletion => ResourceDeletionIntent::Deleted.into(),
             ValueType::GlobalListenerBatch => tidemill_record::GlobalListenerBatchIntent::Configured.into(),
+            ValueType::JobPolicy => tidemill_record::JobPolicyIntent::Updated.into(),
             ValueType::Signal => SignalIntent::Broadcasted.into(),
             ValueType::BatchOperationCreation => BatchOperationCreationIntent::Created.into(),
             ValueType::BatchOperationLifecycleManagement => BatchOperationLifecycleIntent::Resumed.into(),

@@ -24,6 +24,7 @@ pub use scope_variables::ScopeVariables;
 
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::limits::JOB_KEY_BYTES_MAX;
 use crate::state::State;
 
 /// A property of an element: an expression or a static value.
@@ -292,6 +293,31 @@ pub fn job_priority(
         let message = format!("Expected the job priority '{source}' to be a 32-bit integer, but it was not.");
         Failure::new(ErrorType::ExtractValueError, message)
     })
+}
+
+/// Evaluates the key of a job policy and hashes it; `None` for null. A number is the same key as its text.
+pub fn job_key(
+    context: &mut Context<'_, '_, '_>,
+    property: &Property,
+    scope_key: i64,
+    hash: fn(&str) -> u64,
+) -> Result<Option<u64>, Failure> {
+    let expected = [ResultType::String, ResultType::Number, ResultType::Boolean, ResultType::Null];
+    let measure = |text: &str| Some(Some((hash(text), text.len())));
+    let key = evaluate(context, property, scope_key, &expected, |value| match value {
+        Value::Null => Some(None),
+        Value::String(text) => measure(text),
+        Value::Number(number) => measure(&number.to_string()),
+        _ => measure(&value.as_bool()?.to_string()),
+    })?;
+    if let Some((_, length)) = key.filter(|(_, length)| *length > JOB_KEY_BYTES_MAX) {
+        let message = format!(
+            "The result of '{}' has {length} bytes, and the limit is {JOB_KEY_BYTES_MAX}.",
+            property.source()
+        );
+        return Err(Failure::new(ErrorType::ExtractValueError, message));
+    }
+    Ok(key.map(|(hash, _)| hash))
 }
 
 /// Evaluates a correlation key and appends it to `out`: a string, or a number without its fraction.

@@ -29,6 +29,7 @@ mod failure;
 mod growth;
 mod input_collections;
 mod instance;
+mod job_limits;
 mod keys;
 pub mod limits;
 mod log;
@@ -41,7 +42,7 @@ mod streams;
 pub mod table;
 
 pub use command::{Command, Processed};
-pub use config::EngineConfig;
+pub use config::{EngineConfig, Overrides};
 pub use definition::{CompiledModel, ModelSource};
 pub use deployment::ParsedDeployment;
 pub use effects::{Effect, Effects, SendFrame};

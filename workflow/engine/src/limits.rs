@@ -236,6 +236,32 @@ pub const TOPICS_MAX: usize = 256;
 pub const TOPIC_NAME_BYTES_MAX: usize = 64;
 /// The maximal length of a tenant id, characters, as in Zeebe.
 pub const TENANT_ID_CHARS_MAX: usize = 31;
+/// The maximum number of job policies of a topic.
+pub const JOB_POLICIES_MAX: usize = 256;
+/// The maximum length of a job type that has a policy, bytes.
+pub const JOB_POLICY_TYPE_BYTES_MAX: usize = 256;
+/// The maximum length of a setting of a job policy, bytes.
+pub const JOB_SETTING_BYTES_MAX: usize = 1_024;
+/// The highest concurrency, rate or burst.
+pub const JOB_LIMIT_MAX: i64 = 1_000_000_000;
+/// The maximum length of the key that a policy gives to a job, bytes.
+pub const JOB_KEY_BYTES_MAX: usize = 256;
+/// The number of jobs, accounts or buckets that one step of the permit protocol visits.
+pub const PERMIT_ITEMS_MAX: usize = 256;
+/// The number of rows of a retired limit that one step deletes.
+pub const PERMIT_ROWS_REMOVED_MAX: i64 = 2_000;
+/// How long a message about permits can be unacknowledged before it is sent again, ms.
+pub const PERMIT_RESEND_INTERVAL_MS: i64 = 250;
+/// How long a partition keeps permits that others wait for after a worker has passed over their jobs, ms.
+pub const DECLINED_PERMIT_MS: i64 = 100;
+/// The default time for which an idempotency key is stored, ms.
+pub const IDEMPOTENCY_MS: i64 = 24 * 3_600_000;
+/// The time between the expiry of the oldest idempotency key and its deletion, so that keys are deleted in batches, ms.
+pub const IDEMPOTENCY_EXPIRY_DELAY_MS: i64 = 1_000;
+/// The maximum number of idempotency keys that one sweep deletes.
+pub const IDEMPOTENCY_KEYS_EXPIRED_MAX: i64 = 1_024;
+/// The maximum size of an awaited result that is stored with an idempotency key, bytes.
+pub const IDEMPOTENT_RESULT_BYTES_MAX: usize = 256 << 10;
 
 const _: () = assert!(RECORDS_IN_BATCH_SOFT < RECORDS_IN_BATCH_MAX);
 // The `camunda` context has each variable of both scopes twice.

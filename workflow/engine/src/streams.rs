@@ -175,10 +175,12 @@ impl JobStreams {
         Some(stream)
     }
 
-    /// Makes a new job of this type wait, if pushes are deferred. It does not wait behind jobs that no stream may have.
-    pub(crate) fn defer(&mut self, job_type: &str) -> bool {
+    /// Makes a new job of this type wait, if pushes are deferred or if it is not next in the order of its policy. It does not wait
+    /// behind jobs that no stream may have.
+    pub(crate) fn defer(&mut self, job_type: &str, is_next: bool) -> bool {
         let is_in_order = |of_type: &StreamsOfType| !of_type.is_stuck && of_type.next_job_key.is_none();
-        let is_deferred = self.defers_pushes && self.by_type.get(job_type).is_some_and(is_in_order);
+        let is_deferred =
+            (self.defers_pushes || !is_next) && self.by_type.get(job_type).is_some_and(is_in_order);
         if is_deferred {
             self.job_returned(job_type);
         }
@@ -345,9 +347,9 @@ mod tests {
             assert!(
                 streams.open(&StreamOpenFrame { stream_id, job_type, credit: 9, ..Default::default() }, true)
             );
-            assert!(streams.defer(job_type));
+            assert!(streams.defer(job_type, true));
         }
-        assert!(!streams.defer("unattended"));
+        assert!(!streams.defer("unattended", true));
         let turns = [(); 3].map(|()| {
             let job_type = streams.type_to_push().unwrap().to_owned();
             streams.end_turn(&job_type);

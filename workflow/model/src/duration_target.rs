@@ -1,22 +1,18 @@
 //! Duration targets of processes and elements. They are `zeebe:property` entries, so the model still deploys on Camunda.
 
-use crate::timer::Interval;
+use crate::timer::parse_fixed_duration;
 use crate::{Element, Process, Violation};
 
 /// The name of the property.
 pub const PROPERTY: &str = "io.tidemill:durationTarget";
 
-const DAY_MS: i64 = 24 * 3_600_000;
-
 fn property(element: &Element) -> Option<&str> {
-    let (_, value) = element.properties.iter().rev().find(|(name, _)| name.trim() == PROPERTY)?;
-    Some(value.trim()).filter(|value| !value.is_empty())
+    element.own_property("durationTarget")
 }
 
 /// The target of a process or an element in milliseconds; `None` if it has no valid one. A day has 24 hours.
 pub fn of(element: &Element) -> Option<i64> {
-    let interval = Interval::parse(&property(element)?.to_ascii_uppercase()).filter(|it| it.months == 0)?;
-    interval.days.checked_mul(DAY_MS)?.checked_add(interval.milliseconds).filter(|target_ms| *target_ms > 0)
+    parse_fixed_duration(property(element)?)
 }
 
 /// The invalid targets of a process.

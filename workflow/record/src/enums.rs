@@ -221,6 +221,34 @@ named_enum! {
 }
 
 named_enum! {
+    /// The table that an item of JOB_PERMIT UPDATED changes. `Cleanup` deletes rows of a retired limit from all tables.
+    PermitTable {
+        Account = 0 "ACCOUNT", Loan = 1 "LOAN", Bucket = 2 "BUCKET", Limit = 3 "LIMIT", Link = 4 "LINK", Holder = 5 "HOLDER",
+        Job = 6 "JOB", Cleanup = 7 "CLEANUP",
+    }
+}
+
+named_enum! {
+    /// The progress of a job limit on a partition. It counts the activated jobs, waits until all other partitions have done
+    /// that, and gives keys to the waiting jobs.
+    LimitPhase { Counting = 0 "COUNTING", Counted = 1 "COUNTED", Keying = 2 "KEYING", Active = 3 "ACTIVE", Retired = 4 "RETIRED" }
+}
+
+named_enum! {
+    /// Who waits for the permits of a limit: only this partition, other partitions too, or nobody. In the last case, the
+    /// partition may keep permits in stock.
+    PermitMode { Own = 0 "OWN", Shared = 1 "SHARED", Stock = 2 "STOCK" }
+}
+
+named_enum! {
+    /// The outcome of a process instance whose creator has awaited its result.
+    AwaitedOutcome {
+        NotAwaited = 0 "NOT_AWAITED", Running = 1 "RUNNING", Completed = 2 "COMPLETED", Canceled = 3 "CANCELED",
+        TooLarge = 4 "TOO_LARGE",
+    }
+}
+
+named_enum! {
     /// Why nothing can wake a process instance.
     StuckReason {
         Join = 1 "JOIN", MultiInstance = 2 "MULTI_INSTANCE", CalledProcessInstance = 3 "CALLED_PROCESS_INSTANCE",

@@ -108,7 +108,7 @@ record_value! {
         shown message: &'a str = "", "message";
         /// Whether the cause may be over in a moment, so that the gateway tries again before it tells the client.
         shown transient: bool = false, "transient";
-        /// The partition to which the slot of a message has moved; 0 for none.
+        /// The partition to which the gateway has to send a message or a creation instead; 0 for none.
         newest moved_to: i32 = 0, "movedTo";
     }
 }

@@ -268,6 +268,16 @@ intents! {
     DeadEndIntent of DeadEnd {
         Marked = 0 "MARKED", Cleared = 1 "CLEARED", Scanned = 2 "SCANNED",
     }
+    JobPolicyIntent of JobPolicy {
+        Set = 0 "SET", Remove = 1 "REMOVE", Updated = 2 "UPDATED", Configure = 3 "CONFIGURE", Configured = 4 "CONFIGURED",
+        Renew = 5 "RENEW",
+    }
+    JobPermitIntent of JobPermit {
+        Continue = 0 "CONTINUE", Report = 1 "REPORT", Grant = 2 "GRANT", Updated = 3 "UPDATED",
+    }
+    IdempotencyKeyIntent of IdempotencyKey {
+        Stored = 0 "STORED", Repeated = 1 "REPEATED", Resolved = 2 "RESOLVED", Expire = 3 "EXPIRE", Expired = 4 "EXPIRED",
+    }
     PurgeIntent of Purge {
         Purge = 0 "PURGE", Purged = 1 "PURGED",
     }

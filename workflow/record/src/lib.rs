@@ -43,10 +43,10 @@ mod value_type;
 
 pub use codec::{Field, Input, Malformed, Out, SliceOut};
 pub use enums::{
-    AutoMapping, BatchOperationItemState, BatchOperationType, BpmnElementType, BpmnEventType, ChangeCause,
-    ClusterVariableScope, ErrorType, GrowthStep, HistoryDeletionType, JobKind, JobListenerEventType,
-    JobResultType, PlanWarningType, RecordType, RejectionType, StuckReason, TopicStage,
-    VariableDocumentUpdateSemantic,
+    AutoMapping, AwaitedOutcome, BatchOperationItemState, BatchOperationType, BpmnElementType, BpmnEventType,
+    ChangeCause, ClusterVariableScope, ErrorType, GrowthStep, HistoryDeletionType, JobKind,
+    JobListenerEventType, JobResultType, LimitPhase, PermitMode, PermitTable, PlanWarningType, RecordType,
+    RejectionType, StuckReason, TopicStage, VariableDocumentUpdateSemantic,
 };
 pub use header::{FLAG_PROCESSED, HEADER_BYTES, RawRecord, RecordHeader, RecordView, put_record, records};
 pub use intent::*;

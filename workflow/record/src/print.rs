@@ -89,6 +89,18 @@ macro_rules! with_value {
                 type $view<'v> = value::MetadataValue<'v>;
                 $use
             }
+            ValueType::JobPolicy => {
+                type $view<'v> = value::JobPolicyValue<'v>;
+                $use
+            }
+            ValueType::JobPermit => {
+                type $view<'v> = value::JobPermitValue<'v>;
+                $use
+            }
+            ValueType::IdempotencyKey => {
+                type $view<'v> = value::IdempotencyValue<'v>;
+                $use
+            }
             ValueType::DeadEnd => {
                 type $view<'v> = value::DeadEndValue<'v>;
                 $use

@@ -78,6 +78,12 @@ pub enum ValueType {
     Metadata = 231,
     /// Not part of Zeebe's protocol: an element instance that nothing can wake.
     DeadEnd = 232,
+    /// Not part of Zeebe's protocol: the limits and retry settings of job types.
+    JobPolicy = 233,
+    /// Not part of Zeebe's protocol: the accounting of job limits.
+    JobPermit = 234,
+    /// Not part of Zeebe's protocol: a request that must create at most one process instance.
+    IdempotencyKey = 236,
     /// Not part of Zeebe's protocol: the deletion of all process data, between tests.
     Purge = 248,
     /// Not part of Zeebe's protocol: one item of a long list changed.
@@ -161,6 +167,9 @@ const TABLE: &[(ValueType, &str)] = &[
     (ValueType::Identity, "IDENTITY"),
     (ValueType::Metadata, "METADATA"),
     (ValueType::DeadEnd, "DEAD_END"),
+    (ValueType::JobPolicy, "JOB_POLICY"),
+    (ValueType::JobPermit, "JOB_PERMIT"),
+    (ValueType::IdempotencyKey, "IDEMPOTENCY_KEY"),
     (ValueType::Purge, "PURGE"),
     (ValueType::VariableItem, "VARIABLE_ITEM"),
     (ValueType::Topic, "TOPIC"),
@@ -205,6 +214,7 @@ impl ValueType {
             Self::HistoryDeletion | Self::Identity | Self::Purge => Level::RELEASE_0_3,
             Self::AdHocSubProcessInstruction | Self::Resource => Level::RELEASE_0_3,
             Self::DeadEnd | Self::Metadata | Self::MultiInstance => Level::RELEASE_0_4,
+            Self::IdempotencyKey | Self::JobPermit | Self::JobPolicy => Level::RELEASE_0_4,
             _ => Level::RELEASE_0_1,
         }
     }

@@ -69,6 +69,10 @@ fn parse(setting: OnlineSetting, text: &str) -> Result<(String, bool), String> {
                 text.to_lowercase().parse().map_err(|_| format!("{name} must be true or false"))?;
             Ok((is_on.to_string(), is_on && setting == OnlineSetting::BackupLog))
         }
+        OnlineSetting::IdempotencySeconds => match text.parse::<std::num::NonZeroU32>() {
+            Ok(seconds) => Ok((seconds.to_string(), false)),
+            Err(_) => Err(format!("{name} must be a positive number of seconds")),
+        },
         OnlineSetting::TimeZone => match Zone::from_setting(text) {
             Some(_) => Ok((text.to_owned(), false)),
             None => {

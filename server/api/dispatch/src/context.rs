@@ -1,7 +1,8 @@
 //! Everything about a request apart from its body: the caller, and the options in its headers.
 
-use http::HeaderMap;
+use http::{HeaderMap, HeaderValue};
 use tidemill_auth::Principal;
+use tidemill_record::limits::IDEMPOTENCY_KEY_BYTES_MAX;
 use tidemill_record::{TRACEPARENT, TraceContext};
 
 use crate::error::{ApiError, invalid};
@@ -12,6 +13,8 @@ pub const TOPIC_HEADER: &str = "tidemill-topic";
 pub const PLACEMENT_HEADER: &str = "tidemill-placement-key";
 /// The header, of any value, with which an interactive client requests [`hints`](crate::hints).
 pub const HINTS_HEADER: &str = "tidemill-hints";
+/// The header whose value makes a request create at most one process instance.
+pub const IDEMPOTENCY_HEADER: &str = "idempotency-key";
 
 const VALUE_BYTES_MAX: usize = 1024;
 
@@ -42,6 +45,45 @@ pub struct CallOptions {
     pub hints: bool,
     /// The caller's trace context. An invalid or repeated header is ignored.
     pub trace: Option<TraceContext>,
+    /// The idempotency key. Only a creation validates it, because all other requests ignore it.
+    pub idempotency_key: IdempotencyKey,
+}
+
+/// The values of the header [`IDEMPOTENCY_HEADER`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct IdempotencyKey {
+    first: Option<HeaderValue>,
+    has_other: bool,
+}
+
+impl IdempotencyKey {
+    fn of(headers: &HeaderMap) -> Self {
+        let mut values = headers.get_all(IDEMPOTENCY_HEADER).iter();
+        let first = values.next();
+        Self { has_other: values.any(|other| Some(other) != first), first: first.cloned() }
+    }
+
+    /// The key without the quotes that the IETF's draft puts around it; empty if there is none.
+    ///
+    /// # Errors
+    /// INVALID_ARGUMENT.
+    pub(crate) fn text(&self) -> Result<&str, ApiError> {
+        let Some(value) = &self.first else { return Ok("") };
+        let text = value.to_str().unwrap_or_default().trim();
+        let text = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(text);
+        if self.has_other || !(1..=IDEMPOTENCY_KEY_BYTES_MAX).contains(&text.len()) {
+            return Err(invalid(format!(
+                "The header 'Idempotency-Key' must have one value of 1 to {IDEMPOTENCY_KEY_BYTES_MAX} printable ASCII characters"
+            )));
+        }
+        Ok(text)
+    }
+}
+
+impl From<HeaderValue> for IdempotencyKey {
+    fn from(value: HeaderValue) -> Self {
+        Self { first: Some(value), has_other: false }
+    }
 }
 
 impl CallOptions {
@@ -64,7 +106,8 @@ impl CallOptions {
             .get(TRACEPARENT)
             .filter(|_| headers.get_all(TRACEPARENT).iter().count() == 1)
             .and_then(|value| TraceContext::parse(value.as_bytes()));
-        Ok(Self { topic: read(TOPIC_HEADER)?, placement_key: read(PLACEMENT_HEADER)?, hints, trace })
+        let (topic, placement_key) = (read(TOPIC_HEADER)?, read(PLACEMENT_HEADER)?);
+        Ok(Self { topic, placement_key, hints, trace, idempotency_key: IdempotencyKey::of(headers) })
     }
 }
 

@@ -57,7 +57,9 @@ pub mod topics;
 pub mod variables;
 
 pub use call::{call, call_blocking};
-pub use context::{CallOptions, HINTS_HEADER, PLACEMENT_HEADER, RequestContext, TOPIC_HEADER};
+pub use context::{
+    CallOptions, HINTS_HEADER, IDEMPOTENCY_HEADER, PLACEMENT_HEADER, RequestContext, TOPIC_HEADER,
+};
 pub use error::{ApiError, ErrorCode};
 pub use event::{Event, JobBatch, activated_job_keys};
 pub use identity_store::IdentityStore;

@@ -17,6 +17,8 @@ pub enum Route {
     Partition(u32),
     /// The partition of the hash of a business id. Unless ids are unique, that is only the preferred one.
     BusinessId(i32),
+    /// The initial partition of the hash of an idempotency key. It may redirect the command.
+    IdempotencyKey(i32),
     /// Any partition. A refused command moves to the next one.
     Anywhere,
 }

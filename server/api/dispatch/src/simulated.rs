@@ -48,6 +48,8 @@ pub type CallId = u64;
 pub enum ClientCall {
     /// A command with one response.
     Command(Box<dyn Command>),
+    /// A command with the value of its header `Idempotency-Key`.
+    WithIdempotencyKey(Box<dyn Command>, String),
     /// A long poll.
     Activate(ActivateJobs),
     /// A job stream.
@@ -178,6 +180,10 @@ impl SimulatedGateway {
                 Call::Stream(self.requests.open_stream(&request, &context, |_, job, out| job.put(out))?)
             }
             request => {
+                if let ClientCall::WithIdempotencyKey(_, key) = &request {
+                    context.options.idempotency_key =
+                        http::HeaderValue::from_str(key).expect("a valid header").into();
+                }
                 let mut attempt = Attempt::default();
                 let id = send(&mut self.requests, &request, &context, &mut attempt, now_ms)?;
                 Call::Command { request, context, attempt, id }
@@ -355,7 +361,9 @@ fn send(
     now_ms: u64,
 ) -> Result<i64, ApiError> {
     match request {
-        ClientCall::Command(command) => requests.send(&**command, context, attempt, now_ms),
+        ClientCall::Command(command) | ClientCall::WithIdempotencyKey(command, _) => {
+            requests.send(&**command, context, attempt, now_ms)
+        }
         ClientCall::Query(question, key, partition) => {
             let frame = QueryFrame { question, key: *key, ..QueryFrame::default() };
             requests.query(&context.principal, *partition, &frame, now_ms)

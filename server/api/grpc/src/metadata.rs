@@ -1,6 +1,9 @@
 //! Tidemill's own gRPC metadata. Zeebe and earlier releases ignore what they do not know.
 
-pub use tidemill_dispatch::{HINTS_HEADER as HINTS_METADATA, TOPIC_HEADER as TOPIC_METADATA};
+pub use tidemill_dispatch::{
+    HINTS_HEADER as HINTS_METADATA, IDEMPOTENCY_HEADER as IDEMPOTENCY_METADATA,
+    TOPIC_HEADER as TOPIC_METADATA,
+};
 
 /// In a response with hints: the kind of name that is unknown. `message` means that no instance waits for it and no
 /// process starts with it; `job-type` means that no process has such jobs.

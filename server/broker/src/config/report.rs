@@ -48,6 +48,7 @@ impl Config {
             ("backup-store", presence(self.backup.is_some())),
             ("document-store", presence(self.documents.store.is_some())),
             ("global-task-listeners", format!("checksum {listeners:016x}")),
+            ("idempotency-seconds", (self.idempotency_ms / 1_000).to_string()),
             ("sinks", Vec::from_iter(self.sinks.keys().map(String::as_str)).join(",")),
             ("time-zone", self.time_zone.zone.to_string()),
             ("unique-business-ids", self.placement.has_unique_business_ids.to_string()),

@@ -115,6 +115,7 @@ pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
             global_listeners: plan.config.global_listeners.clone(),
             is_restored: identity.restored || engine.is_restored,
             nonce: super::bootstrap::random(),
+            idempotency_ms: plan.config.idempotency_ms,
             checks_webhooks: plan.config.checks_webhooks,
             has_unique_business_ids: plan.config.placement.has_unique_business_ids,
             ..engine

@@ -245,6 +245,8 @@ export interface Job {
   processInstanceKey: string;
   processDefinitionId: string;
   elementId: string;
+  /** The part of a job policy that holds the job. */
+  waitsFor?: string;
 }
 
 export interface Variable {

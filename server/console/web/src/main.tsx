@@ -37,6 +37,7 @@ const CompareVersions = late(async () => (await import("./pages/versions")).Comp
 const DecisionPage = late(async () => (await import("./pages/decision")).DecisionPage);
 const Decisions = late(async () => (await import("./pages/decisions")).Decisions);
 const Instance = late(async () => (await import("./pages/instance")).Instance);
+const JobPolicies = late(async () => (await import("./pages/job-policies")).JobPolicies);
 const Live = late(async () => (await import("./pages/live")).Live);
 const Messages = late(async () => (await import("./pages/messages")).Messages);
 const Process = late(async () => (await import("./pages/process")).Process);
@@ -64,6 +65,8 @@ function Content() {
       return key ? <Process key={key} of={key} /> : <Processes />;
     case "jobs":
       return <Jobs />;
+    case "policies":
+      return <JobPolicies />;
     case "tasks":
       return <Tasks />;
     case "start":

@@ -25,6 +25,7 @@ const SECTIONS: Record<Section, Partial<Record<PageName, Permission>>> = {
     incidents: "process:read",
     instances: "process:read",
     jobs: "process:read",
+    policies: "process:read",
     messages: "process:read",
     decisions: "decision:read",
     batches: "process:read",
@@ -35,7 +36,7 @@ const SECTIONS: Record<Section, Partial<Record<PageName, Permission>>> = {
 };
 
 /** These pages need their permission for all processes. */
-const UNLIMITED: PageName[] = ["batches", "variables", "live"];
+const UNLIMITED: PageName[] = ["batches", "policies", "variables", "live"];
 
 const pagesOf = (section: Section) =>
   (Object.keys(SECTIONS[section]) as PageName[]).filter((page) => (UNLIMITED.includes(page) ? mayForAll : may)(SECTIONS[section][page]!));

@@ -21,7 +21,7 @@ export const folder = mkdtempSync(join(tmpdir(), "tidemill-console-"));
 /** The heading of each page. */
 export const PAGES = {
   tasks: "Tasks", start: "Start a process", overview: "Overview", incidents: "Incidents", instances: "Instances", jobs: "Jobs",
-  messages: "Messages", decisions: "Decisions", batches: "Batch operations", processes: "Processes", tools: "Tools",
+  policies: "Job policies", messages: "Messages", decisions: "Decisions", batches: "Batch operations", processes: "Processes", tools: "Tools",
   variables: "Cluster variables", live: "Live records", cluster: "Cluster", access: "Access", sinks: "Sinks", backups: "Backups", audit: "Audit log",
 };
 const brokers = [];

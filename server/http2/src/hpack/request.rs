@@ -39,6 +39,12 @@ impl RequestEncoder {
         if let Some(place) = place {
             return put_number(STANDARD_COUNT + 1 + place, 7, 0x80, out);
         }
+        // A header whose value changes would fill the table with values that are never repeated.
+        let place = self.sent.iter().rev().position(|(sent, _)| sent == name).filter(|_| name != ":path");
+        if let Some(place) = place {
+            put_number(STANDARD_COUNT + 1 + place, 4, 0, out);
+            return put_text(value.as_bytes(), out);
+        }
         let left = self.free_bytes.checked_sub(FIELD_BYTES + name.len() + value.len());
         out.push(if left.is_some() { 0x40 } else { 0 });
         put_text(name.as_bytes(), out);

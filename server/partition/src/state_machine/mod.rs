@@ -375,7 +375,10 @@ impl StateMachine {
 
     /// The next job whose activation may not have reached its client, if it is still activated.
     pub(crate) fn take_undelivered(&mut self) -> Option<i64> {
-        let key = self.undelivered.take().expect("there is one");
+        let (key, delivery) = self.undelivered.take().expect("there is one");
+        if delivery == undelivered_jobs::Delivery::Unknown && self.engine.state().holds_permit(key) {
+            return None;
+        }
         let is_activated =
             |state: &State| state.job(key).is_some_and(|job| job.job_state() == JobState::Activated);
         // If it is not in memory, the command finds out.

@@ -5,7 +5,8 @@
 //! effects have left up to the commit index of a tick before its leader's last message. A start knows it up to the last
 //! watermark of the log, or up to the hint in the hard state file.
 //!
-//! A job that did reach its client may be yielded as well. Another worker then does it again, and it is completed once.
+//! A job that did reach its client may be yielded as well. Another worker then does it again, and it is completed once. A job
+//! under a concurrency limit therefore waits for its timeout instead, unless it is known not to have left.
 
 use std::collections::VecDeque;
 
@@ -15,10 +16,19 @@ use tidemill_record::{JobBatchIntent, RecordType, ValueType, records};
 /// Jobs that are remembered. Beyond that the oldest ones wait for their timeout.
 const JOB_COUNT_MAX: usize = 65_536;
 
+/// What is known about the delivery of a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Delivery {
+    /// It did not reach its client.
+    Failed,
+    /// Its client may have it.
+    Unknown,
+}
+
 /// Jobs in the order of their entries.
 #[derive(Debug, Default)]
 pub struct UndeliveredJobs {
-    jobs: VecDeque<(u64, i64)>,
+    jobs: VecDeque<(u64, i64, Delivery)>,
     settled: u64,
     /// The commit index at the last tick. It is settled at the next tick with a message of the leader before it.
     at_last_tick: u64,
@@ -48,7 +58,7 @@ impl UndeliveredJobs {
                 if self.jobs.len() == JOB_COUNT_MAX {
                     self.jobs.pop_front();
                 }
-                self.jobs.push_back((index, key));
+                self.jobs.push_back((index, key, Delivery::Unknown));
             }
         }
     }
@@ -56,8 +66,8 @@ impl UndeliveredJobs {
     /// Adds a job whose activation did not reach its client.
     pub fn add(&mut self, key: i64) {
         if self.jobs.len() < JOB_COUNT_MAX {
-            let last = self.jobs.back().map_or(0, |(index, _)| *index);
-            self.jobs.push_back((last.max(self.settled + 1), key));
+            let last = self.jobs.back().map_or(0, |(index, ..)| *index);
+            self.jobs.push_back((last.max(self.settled + 1), key, Delivery::Failed));
         }
     }
 
@@ -78,7 +88,7 @@ impl UndeliveredJobs {
     pub fn settle(&mut self, index: u64) {
         self.settled = self.settled.max(index);
         self.at_last_tick = self.at_last_tick.max(index);
-        while self.jobs.pop_front_if(|(at, _)| *at <= index).is_some() {}
+        while self.jobs.pop_front_if(|(at, ..)| *at <= index).is_some() {}
     }
 
     /// Effects of entries up to here have left.
@@ -87,8 +97,8 @@ impl UndeliveredJobs {
     }
 
     /// Removes the next job.
-    pub fn take(&mut self) -> Option<i64> {
-        self.jobs.pop_front().map(|(_, key)| key)
+    pub fn take(&mut self) -> Option<(i64, Delivery)> {
+        self.jobs.pop_front().map(|(_, key, delivery)| (key, delivery))
     }
 
     /// Whether there is none.
@@ -139,6 +149,6 @@ mod tests {
         unsettled.hear();
         unsettled.tick(7);
         assert_eq!(unsettled.settled(), 6);
-        assert_eq!((unsettled.take(), unsettled.take()), (Some(4), None));
+        assert_eq!((unsettled.take(), unsettled.take()), (Some((4, Delivery::Unknown)), None));
     }
 }

@@ -28,7 +28,7 @@ const OPERATION_COUNT_MIN: usize = 4;
 
 /// Runs the scenario. The plan's number of brokers is the initial one.
 pub fn run(plan: &Plan, trace: Trace) -> Outcome {
-    let mut world = World::new(plan.seed, swarm_of(plan), trace);
+    let mut world = World::new(plan.seed, swarm_of(plan).with_policies_of(plan), trace);
     for host in &mut world.hosts[world.swarm.broker_count..] {
         host.site.empty_directory(world.rng.next());
         (host.site.joined, host.site.has_peers) = (true, true);

@@ -37,7 +37,9 @@ pub fn run(plan: &Plan, trace: Trace) -> Outcome {
         swarm.faults.members = rng.pick(&[2, 4]) * SECOND_NS;
     }
     let promotes = plan.seed.is_multiple_of(2);
-    run_world(World::new(plan.seed, swarm, trace), |world| world.run_with(|world| operate(world, promotes)))
+    run_world(World::new(plan.seed, swarm.with_policies_of(plan), trace), |world| {
+        world.run_with(|world| operate(world, promotes))
+    })
 }
 
 /// `promotes` is whether the run ends with a promotion instead of a restore.

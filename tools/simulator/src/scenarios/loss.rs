@@ -9,7 +9,7 @@ use crate::world::World;
 use crate::{Counts, Outcome, Plan, run_world};
 
 /// Names and descriptions of the scenarios.
-pub const LOSS_SCENARIOS: [(&str, &str); 17] = [
+pub const LOSS_SCENARIOS: [(&str, &str); 18] = [
     (
         "snapshots",
         "a broker is partitioned until the log that it needs is compacted: it gets snapshots in small pieces",
@@ -55,6 +55,10 @@ pub const LOSS_SCENARIOS: [(&str, &str); 17] = [
         "zone-failover",
         "one of two zones is lost, and an operator fails over and back, with faults at each step",
     ),
+    (
+        "job-policies",
+        "job limits and idempotency keys, in a random run, or in `cluster-changes` or `backup-restore`, depending on the seed",
+    ),
     ("forgotten-votes", "replicas lose power directly after a vote, and restart at once"),
     (
         "careless-operator",
@@ -75,6 +79,16 @@ pub fn run(name: &str, plan: &Plan, swarm: Swarm, trace: Trace) -> Option<Outcom
             swarm.faults = FaultTimes { kill: 5 * SECOND_NS, ..none };
             act = lag_in_turn;
             proof = |counts| counts.installed_snapshots;
+        }
+        "job-policies" => {
+            return Some(match plan.seed / 2 % 4 {
+                0 => crate::changes::run(plan, trace),
+                1 => super::backup_restore::run(plan, trace),
+                _ => {
+                    let swarm = Swarm::of_seed(plan.seed, plan.seconds, plan.brokers).with_policies_of(plan);
+                    run_world(World::new(plan.seed, swarm, trace), World::run)
+                }
+            });
         }
         "crash-in-install" => return Some(crash_in_install(plan, swarm, trace)),
         "snapshot-damage" => {

@@ -13,7 +13,7 @@ pub fn apply(context: &mut ApplierContext<'_, '_>) {
     state.incidents.put(&mut state.undo, key, &incident);
     if incident.job_key >= 0 {
         state.job_incidents.put(&mut state.undo, incident.job_key, &NumberRow { number: key });
-        if incident.error_type == ErrorType::MessageSizeExceeded {
+        if matches!(incident.error_type, ErrorType::MessageSizeExceeded | ErrorType::ExtractValueError) {
             disable(state, incident.job_key);
         }
     } else {
@@ -25,7 +25,7 @@ pub fn apply(context: &mut ApplierContext<'_, '_>) {
     }
 }
 
-/// Disables a job that is too large for any worker until its incident is resolved.
+/// Disables a job until its incident is resolved. It is too large for any worker, or its policy cannot give it a key.
 fn disable(state: &mut State, job_key: i64) {
     let Some(bytes) = state.jobs.get(&job_key).map(<[u8]>::to_vec) else { return };
     let row = JobRow::take(&bytes).expect("rows contain valid values");

@@ -3,6 +3,7 @@
 use tidemill_record::value::{JobPlace, JobValue};
 use tidemill_record::{Document, Out, put_nested};
 
+use super::permit_accounts::{self, WaitingJob};
 use crate::state::{JobRow, JobState, State, prioritized_type};
 use crate::table::text_hash_wide;
 
@@ -23,16 +24,28 @@ pub fn put_encoded_job(state: &mut State, key: i64, job_state: JobState, job: &J
 }
 
 fn put_staged(state: &mut State, key: i64, job_state: JobState, job: &JobValue<'_>) {
-    unindex(state, key);
+    let previous = IndexEntry::of_job(state, key);
+    // This comes first, because any other row would replace the staged one.
     state.jobs.put_staged(&mut state.undo, key);
+    if let Some(entry) = previous {
+        entry.remove(state, key, job_state == JobState::Activated);
+    }
     match job_state {
-        JobState::Activatable if job.priority == 0 => {
-            state.activatable.insert(&mut state.undo, (text_hash_wide(job.job_type), key));
-        }
         JobState::Activatable => {
-            let job_type = text_hash_wide(job.job_type);
-            state.activatable.insert(&mut state.undo, (prioritized_type(job_type), key));
-            state.prioritized.insert(&mut state.undo, (job_type, -i64::from(job.priority), key));
+            let (job_type, priority) = (text_hash_wide(job.job_type), job.priority);
+            if priority == 0 {
+                state.activatable.insert(&mut state.undo, (job_type, key));
+            } else {
+                state.activatable.insert(&mut state.undo, (prioritized_type(job_type), key));
+                state.prioritized.insert(&mut state.undo, (job_type, -i64::from(priority), key));
+            }
+            if !state.job_limits.is_empty() {
+                permit_accounts::add_waiting(
+                    state,
+                    key,
+                    WaitingJob { job_type, priority, policy_key: job.policy_key() },
+                );
+            }
         }
         JobState::Activated => {
             state.deadlines.insert(&mut state.undo, (job.deadline, key));
@@ -43,9 +56,8 @@ fn put_staged(state: &mut State, key: i64, job_state: JobState, job: &JobValue<'
 
 /// Removes a job from the index of its state. Does nothing if there is no job.
 pub fn unindex(state: &mut State, key: i64) {
-    let entry = state.job_place(key).map(|(job_state, place)| IndexEntry::new(job_state, &place));
-    if let Some(entry) = entry {
-        entry.remove(state, key);
+    if let Some(entry) = IndexEntry::of_job(state, key) {
+        entry.remove(state, key, false);
     }
 }
 
@@ -58,7 +70,7 @@ pub fn remove_job(state: &mut State, key: i64) {
 
 /// Like [`remove_job`], for a job whose row was read before.
 pub fn remove_known_job(state: &mut State, key: i64, entry: IndexEntry, element_instance_key: i64) {
-    entry.remove(state, key);
+    entry.remove(state, key, false);
     assert!(state.jobs.remove(&mut state.undo, &key), "job {key} ends once");
     set_job_of_element(state, element_instance_key, -1);
 }
@@ -73,8 +85,8 @@ pub fn set_job_of_element(state: &mut State, element_instance_key: i64, job_key:
 /// The entry of a job in the index of its state.
 #[derive(Clone, Copy, Debug)]
 pub enum IndexEntry {
-    /// The hash of its type, and its priority.
-    Activatable(u128, i32),
+    /// What finds it among the activatable jobs.
+    Activatable(WaitingJob),
     /// The end of its activation, epoch ms.
     Activated(i64),
     /// The end of its back-off, epoch ms. There is no entry for a job that does not wait for it.
@@ -85,22 +97,42 @@ impl IndexEntry {
     /// The entry of a job in this state.
     pub fn new(job_state: JobState, place: &JobPlace<'_>) -> Self {
         match job_state {
-            JobState::Activatable => Self::Activatable(text_hash_wide(place.job_type), place.priority),
+            JobState::Activatable => Self::Activatable(WaitingJob {
+                job_type: text_hash_wide(place.job_type),
+                priority: place.priority,
+                policy_key: place.policy_key,
+            }),
             JobState::Activated => Self::Activated(place.deadline),
             JobState::Failed | JobState::ErrorThrown => Self::Resting(place.recurring_time),
         }
     }
 
-    fn remove(self, state: &mut State, key: i64) {
+    fn of_job(state: &State, key: i64) -> Option<Self> {
+        state.job_place(key).map(|(job_state, place)| Self::new(job_state, &place))
+    }
+
+    /// `is_activated` says whether the job is activated afterwards, and so uses or keeps its permits.
+    fn remove(self, state: &mut State, key: i64, is_activated: bool) {
         match self {
-            Self::Activatable(job_type, 0) => state.activatable.remove(&mut state.undo, (job_type, key)),
-            Self::Activatable(job_type, priority) => {
-                state.activatable.remove(&mut state.undo, (prioritized_type(job_type), key));
-                state.prioritized.remove(&mut state.undo, (job_type, -i64::from(priority), key))
+            Self::Activatable(job @ WaitingJob { job_type, priority, .. }) => {
+                let was_indexed = if priority == 0 {
+                    state.activatable.remove(&mut state.undo, (job_type, key))
+                } else {
+                    state.activatable.remove(&mut state.undo, (prioritized_type(job_type), key));
+                    state.prioritized.remove(&mut state.undo, (job_type, -i64::from(priority), key))
+                };
+                if was_indexed && !state.job_limits.is_empty() {
+                    permit_accounts::remove_waiting(state, key, job, is_activated);
+                }
             }
-            Self::Activated(deadline) => state.deadlines.remove(&mut state.undo, (deadline, key)),
-            Self::Resting(until) => state.backoffs.remove(&mut state.undo, (until, key)),
-        };
+            Self::Activated(deadline) => {
+                state.deadlines.remove(&mut state.undo, (deadline, key));
+                if !is_activated && !state.permit_holders.is_empty() {
+                    permit_accounts::release(state, key);
+                }
+            }
+            Self::Resting(until) => _ = state.backoffs.remove(&mut state.undo, (until, key)),
+        }
     }
 }
 

@@ -30,6 +30,7 @@ mod form_created;
 mod form_deleted;
 mod global_listeners;
 mod growth;
+mod idempotency;
 mod identity;
 mod incident_created;
 mod incident_resolved;
@@ -40,6 +41,8 @@ mod job_completed;
 mod job_created;
 mod job_error_thrown;
 mod job_failed;
+mod job_permit;
+mod job_policy;
 mod job_priority_updated;
 mod job_recurred;
 mod job_retries_updated;
@@ -56,6 +59,7 @@ mod metadata;
 mod migrated;
 mod multi_instance;
 mod pending_subscription;
+pub mod permit_accounts;
 mod process_created;
 mod process_deleted;
 mod process_event;
@@ -95,7 +99,7 @@ use tidemill_record::{
 };
 use tidemill_record::{ConditionalEvaluationIntent, ConditionalSubscriptionIntent};
 use tidemill_record::{DeferralIntent, MultiInstanceIntent, RuntimeInstructionIntent};
-use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent};
+use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent, JobPermitIntent, JobPolicyIntent};
 
 use crate::definition::Definitions;
 use crate::instance::Instance;
@@ -104,6 +108,7 @@ use crate::state::State;
 pub use job::{IndexEntry, put_encoded_job, remove_known_job};
 pub use job_created::add_job;
 pub use job_error_thrown::NO_CATCH_EVENT_FOUND;
+pub use job_permit::apply_item as apply_permit_item;
 pub use pending_subscription::Pending;
 pub use process_event::{Triggering, add_trigger, remove_trigger};
 pub use variable::set_variable;
@@ -308,6 +313,10 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         (ValueType::ProcessInstanceBusinessId, 1) => business_id::applier(intent),
         (ValueType::Metadata, 1) if intent == MetadataIntent::Stored.into() => Some(metadata::stored),
         (ValueType::DeadEnd, 1) => tidemill_record::DeadEndIntent::from_intent(intent).map(dead_end::applier),
+        (ValueType::JobPolicy, 1) if intent == JobPolicyIntent::Configured.into() => Some(job_policy::apply),
+        (ValueType::JobPolicy, 1) if intent == JobPolicyIntent::Updated.into() => Some(none),
+        (ValueType::JobPermit, 1) if intent == JobPermitIntent::Updated.into() => Some(job_permit::apply),
+        (ValueType::IdempotencyKey, 1) => idempotency::applier(intent),
         (ValueType::Identity, 1) => identity::applier(intent),
         (ValueType::ClusterVariable, 1) => cluster_variable::applier(intent),
         (ValueType::Clock, 1) => clock::applier(ClockIntent::from_intent(intent)?),
@@ -323,7 +332,7 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
                 Some(cluster_changed::apply)
             }
             // The event only contains the next key, which replay reads from the header.
-            ClusterIntent::Recovered => Some(none),
+            ClusterIntent::Recovered => Some(job_policy::retire_limits),
             ClusterIntent::Change | ClusterIntent::Move | ClusterIntent::Arrive | ClusterIntent::Recover => {
                 None
             }

@@ -30,6 +30,19 @@ pub fn raise_for_event(context: &mut Context<'_, '_, '_>, instance: &Instance<'_
     }
 }
 
+/// Creates an incident for a job that cannot be activated, unless it has one.
+pub fn create_for_job(context: &mut Context<'_, '_, '_>, job_key: i64, failure: &Failure) {
+    let (_, job) = context.state.job_place(job_key).expect("the caller has found the job");
+    let element_instance_key = job.element_instance_key;
+    let Some(row) = context.state.element(element_instance_key) else { return };
+    if !context.state.job_incidents.contains(&job_key) {
+        let definition =
+            context.definition(row.process_definition_key).expect("the definition of an instance exists");
+        let instance = Instance::from_row(&definition, element_instance_key, &row);
+        create(context, &instance, failure, job_key, &instance.element.id);
+    }
+}
+
 /// Writes INCIDENT CREATED.
 pub fn create(
     context: &mut Context<'_, '_, '_>,

@@ -7,7 +7,6 @@ use tidemill_record::{ErrorType, JSON_BYTES_PER_BYTE_MAX, ListBuffer, json_lengt
 use super::incidents;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::instance::Instance;
 use crate::limits::JOB_FIELDS_BYTES;
 
 /// The size of a batch of jobs. It is measured only when an estimate comes near the limit.
@@ -66,22 +65,12 @@ fn user_task_bytes(job: &JobValue<'_>) -> usize {
 
 /// Raises an incident for a job that is too large for any message. Without it the job would be activated again and again.
 pub fn create_size_incident(context: &mut Context<'_, '_, '_>, job_key: i64) {
-    let job = context.state.job(job_key).expect("seen before").job;
-    let element_instance_key = job.element_instance_key;
-    let Some(row) = context.state.element(element_instance_key) else { return };
-    if context.state.job_incidents.contains(&job_key) {
-        return;
-    }
-    let definition =
-        context.definition(row.process_definition_key).expect("instances are of deployed processes");
-    let instance: Instance<'_> = Instance::from_row(&definition, element_instance_key, &row);
     let message = format!(
         "The job with key '{job_key}' can not be activated, because with its variables it is larger than \
          the configured message size (per default is 4 MB). Try to reduce the size by reducing \
          the number of fetched variables or modifying the variable values."
     );
-    let failure = Failure::new(ErrorType::MessageSizeExceeded, message);
-    incidents::create(context, &instance, &failure, job_key, &instance.element.id);
+    incidents::create_for_job(context, job_key, &Failure::new(ErrorType::MessageSizeExceeded, message));
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use crate::definition::{JobOptions, JobProgram};
 use crate::expression::{self, Property};
 use crate::failure::Failure;
 use crate::instance::Instance;
+use crate::job_limits::keys;
 
 /// The evaluated properties of a job.
 #[derive(Debug)]
@@ -115,8 +116,11 @@ pub fn create(
             (headers.as_deref().map_or(job.custom_headers, Document), context.config.nonce);
         headers = Some(with_header(current, input_branches::NONCE_HEADER, &format!("{nonce:016x}")));
     }
+    let (key_limit_id, key_hash) = keys::of_new_job(context, job_type, instance.key);
     let value = JobValue {
         job_type,
+        key_limit_id,
+        key_hash,
         priority: properties.priority,
         custom_headers: headers.as_deref().map_or(job.custom_headers, Document),
         retries: properties.retries,

@@ -8,7 +8,9 @@ use super::job_size::{create_size_incident, is_too_large};
 use super::{leases, task_listener_jobs};
 use crate::applier;
 use crate::context::Context;
+use crate::job_limits::keys;
 use crate::state::{JobRow, JobState, LabelsRow};
+use crate::table::text_hash_wide;
 
 /// Pushes an activatable job to a stream. Without a stream, notifies clients that a job of its type is available.
 pub fn publish(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>) {
@@ -16,7 +18,21 @@ pub fn publish(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'
         // The command will be undone, and the job does not exist.
         return;
     }
-    if context.streams.is_empty() || context.streams.defer(job.job_type) || !push(context, job_key, job) {
+    let mut is_next = true;
+    if let Some(policy) = context.state.job_gate(job.job_type) {
+        // The grant of a permit and the end of a pause notify the workers.
+        if !keys::ensure(context, &policy, job_key, job)
+            || context.state.job_hold(&policy, job.policy_key()).is_some()
+        {
+            return;
+        }
+        let first = context.state.first_job(&policy, text_hash_wide(job.job_type));
+        is_next = first.is_none_or(|(_, first)| first == job_key);
+    }
+    if context.streams.is_empty()
+        || context.streams.defer(job.job_type, is_next)
+        || !push(context, job_key, job)
+    {
         let partition_id = context.config.partition_id as i32;
         let notice = JobsAvailableFrame { job_type: job.job_type, partition_id };
         context.effects.frame(FrameKind::JobsAvailable, &notice);
@@ -44,7 +60,7 @@ pub fn with_job<'e, 'b, 'm, T>(
 }
 
 /// Writes JOB_BATCH ACTIVATED and pushes the job to the next stream. Returns false if no stream for it has credit. A job that is
-/// too large for a message gets an incident instead.
+/// too large for a message gets an incident instead. The caller has checked that no policy holds the job.
 pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>) -> bool {
     if context.state.is_suspended(job.process_instance_key) {
         super::suspension::defer_entity(context, job.process_instance_key, ValueType::Job, job_key);

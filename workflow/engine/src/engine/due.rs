@@ -1,5 +1,5 @@
-//! Due items: timers, job deadlines, retry back-offs, expired messages, unanswered subscription commands and steps of
-//! batch operations and growths.
+//! Due items: timers, job deadlines, retry back-offs, expired messages, expired idempotency keys, unanswered commands, and
+//! steps of batch operations, growths and job limits.
 //!
 //! Each due item becomes a command without a source, which runs in a batch of its own. All commands of a kind are
 //! written first. If one of them makes a later one invalid, the later one is rejected, as in Zeebe. A sweep handles a
@@ -8,19 +8,21 @@
 
 use tidemill_record::value::{JobValue, MessageBatchValue, TimerValue, Value};
 use tidemill_record::{
-    Document, GrowthIntent, JobIntent, MessageBatchIntent, RawRecord, SliceOut, TimerIntent, ValueType,
+    Document, GrowthIntent, IdempotencyKeyIntent, Intent, JobIntent, JobPermitIntent, MessageBatchIntent,
+    RawRecord, RecordType, SliceOut, TimerIntent, ValueType,
 };
 
 use super::Engine;
 use crate::backlog::root_of;
+use crate::behavior::idempotency;
 use crate::command::{Command, Processed};
 use crate::effects::Effects;
-use crate::growth;
 use crate::limits::{
     BATCH_BYTES_SOFT, DUE_IN_SWEEP_MAX, EXPIRED_IN_SWEEP_MAX, RECORDS_IN_BATCH_SOFT, RESEND_INTERVAL_MS,
 };
 use crate::log::{Log, WrittenRecord};
 use crate::state::ShownTime;
+use crate::{growth, job_limits};
 
 /// The kinds of due items that have a command of their own.
 #[derive(Clone, Copy, Debug)]
@@ -48,7 +50,9 @@ impl Engine {
         let own = own.into_iter().skip(usize::from(self.is_memory_exhausted()));
         let own = own.filter(|_| !self.has_unprocessed_due());
         let firsts = own.chain([&state.message_deadlines]).filter_map(|index| index.first());
-        let next = firsts.map(|(at_ms, _)| at_ms).min();
+        let upkeep =
+            self.next_upkeep().into_iter().filter_map(|(at_ms, _)| Some(at_ms?.max(self.upkeep_at_ms)));
+        let next = firsts.map(|(at_ms, _)| at_ms).chain(upkeep).min();
         let next = match state.shown_time() {
             ShownTime::Machine => next,
             ShownTime::Ahead(offset_ms) => next.map(|at_ms| at_ms.saturating_sub(offset_ms)),
@@ -57,6 +61,7 @@ impl Engine {
         };
         next.into_iter()
             .chain(self.next_resend_ms())
+            .chain(self.next_permit_resend_ms())
             .chain(self.next_batch_ms())
             .chain(self.next_growth_ms())
             .chain(
@@ -71,6 +76,7 @@ impl Engine {
         let state = &self.state;
         let indexes = [&state.due_timers, &state.deadlines, &state.backoffs, &state.message_deadlines];
         indexes.into_iter().filter_map(|index| index.first()).any(|(at_ms, _)| at_ms <= shown_ms)
+            || state.due_buckets.first().is_some_and(|(at_ms, ..)| at_ms <= shown_ms)
             || !state.pending.is_empty()
     }
 
@@ -92,7 +98,9 @@ impl Engine {
             if let Some(scan) = self.due_dead_end_scan() {
                 scan.next_slice(&self.state, |key| candidates.push(key));
             }
+            let limit = job_limits::next_unsettled(&self.state, &self.config);
             self.want_more(|wanted| {
+                limit.iter().for_each(|limit| wanted.add_limit_step(limit));
                 wanted.add_due(shown_ms);
                 wanted.add_batch_items();
                 candidates.into_iter().for_each(|key| wanted.add_element(key));
@@ -112,6 +120,7 @@ impl Engine {
         let now_ms = log.timestamp;
         self.timer_shares.begin(self.wall_clock_ms);
         self.resend(self.wall_clock_ms, effects);
+        self.resend_permits(self.wall_clock_ms, effects);
         if self.next_growth_ms().is_some_and(|at_ms| at_ms <= self.wall_clock_ms) {
             self.continue_growth(&mut log, effects);
         }
@@ -123,6 +132,7 @@ impl Engine {
             self.sweep(due, now_ms, &mut log, effects);
         }
         self.expire_messages(now_ms, &mut log, effects);
+        self.run_upkeep(now_ms, &mut log, effects);
         if log.record_count as usize <= RECORDS_IN_BATCH_SOFT && log.end() < BATCH_BYTES_SOFT {
             self.run_batch_operations(&mut log, effects);
         }
@@ -136,6 +146,47 @@ impl Engine {
         self.dead_end_scan = scan;
         self.timer_shares.end();
         processed
+    }
+
+    /// The commands that maintain job limits and idempotency keys, and when each is due in the engine's time.
+    fn next_upkeep(&self) -> [(Option<i64>, (ValueType, Intent)); 2] {
+        let (state, config) = (&self.state, &self.config);
+        [
+            (
+                job_limits::next_step_ms(state, config),
+                (ValueType::JobPermit, JobPermitIntent::Continue.into()),
+            ),
+            (
+                idempotency::next_expiry_ms(state, config),
+                (ValueType::IdempotencyKey, IdempotencyKeyIntent::Expire.into()),
+            ),
+        ]
+    }
+
+    /// Runs those that are due. If one fails, they are retried after a pause.
+    fn run_upkeep(&mut self, now_ms: i64, log: &mut Log<'_, '_>, effects: &mut Effects) {
+        for (at_ms, (value_type, intent)) in self.next_upkeep() {
+            let has_room = log.record_count as usize <= RECORDS_IN_BATCH_SOFT && log.end() < BATCH_BYTES_SOFT;
+            if !has_room || at_ms.is_none_or(|at_ms| at_ms.max(self.upkeep_at_ms) > now_ms) {
+                continue;
+            }
+            let (mut at, command) = (
+                log.end(),
+                Command { value_type, intent, key: -1, operation_reference: -1, request_id: -1, value: &[] },
+            );
+            self.run_client_command(&command, log, effects);
+            self.upkeep_at_ms = 0;
+            while at < log.end() {
+                let written = log.written_at(at);
+                if log
+                    .view(written)
+                    .is_some_and(|record| record.header.record_type == RecordType::CommandRejection)
+                {
+                    self.upkeep_at_ms = now_ms.saturating_add(RESEND_INTERVAL_MS);
+                }
+                at = written.end;
+            }
+        }
     }
 
     fn next_growth_ms(&self) -> Option<i64> {

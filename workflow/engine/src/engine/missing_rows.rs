@@ -10,6 +10,7 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use tidemill_feel::budget::Preempted;
+use tidemill_record::frame::QueryFrame;
 use tidemill_record::{SliceOut, records};
 
 use super::Engine;
@@ -151,10 +152,12 @@ impl Engine {
         self.rows_for_entry(missing, None, entry)
     }
 
-    /// The same for a question about an element instance or its process instance, or about timers.
-    pub(super) fn rows_for_query(&self, missing: &MissingRows, key: i64) -> Vec<WantedRows> {
-        let mut wanted = Wanted::new(&self.state, missing.range);
-        if key < 0 {
+    /// The same for a question about an element instance or its process instance, about jobs, or about timers.
+    pub(super) fn rows_for_query(&self, missing: &MissingRows, question: &QueryFrame<'_>) -> Vec<WantedRows> {
+        let (mut wanted, key) = (Wanted::new(&self.state, missing.range), question.key);
+        if question.question == "job-holds" {
+            question.texts.iter().filter_map(|key| key.parse().ok()).for_each(|key| wanted.add_key(key));
+        } else if key < 0 {
             wanted.add_due(i64::MAX);
         }
         wanted.add_element(key);

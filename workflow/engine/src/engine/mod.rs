@@ -47,7 +47,7 @@ use crate::awaiting_clients::AwaitingClients;
 use crate::backlog::{Backlog, Subject};
 use crate::buffers::Buffers;
 use crate::command::{Command, Processed};
-use crate::config::EngineConfig;
+use crate::config::{EngineConfig, Overrides};
 use crate::context::FollowUp;
 use crate::definition::Definitions;
 use crate::document_order::DocumentOrder;
@@ -107,8 +107,8 @@ pub enum ApplyError {
 /// The engine of one partition.
 pub struct Engine {
     config: EngineConfig,
-    /// The time zone and the uniqueness of business IDs without overrides.
-    configured: (Zone, bool),
+    /// The settings of [`Overrides`] as they are configured.
+    configured: (Zone, bool, i64),
     overrides_version: u64,
     /// Boxed, because the table headers take more than 100 KB.
     state: Box<State>,
@@ -161,6 +161,10 @@ pub struct Engine {
     redistribute_from: (i64, i64),
     /// The earliest time of the next step of a growth, epoch ms. Not stored.
     growth_at_ms: i64,
+    /// The earliest time of the next step of job limits or idempotency keys after one has failed, epoch ms. Not stored.
+    upkeep_at_ms: i64,
+    /// When messages about permits were last sent again, epoch ms. Not stored.
+    permits_resent_ms: i64,
     /// The cold rows that the last entry has missed.
     missing: Vec<WantedRows>,
     /// The key of the large model that the last entry needed.
@@ -168,11 +172,13 @@ pub struct Engine {
 }
 
 impl Engine {
-    /// Overrides the time zone and the uniqueness of business IDs for later commands. `None` restores the configured value.
-    pub fn set_overrides(&mut self, version: u64, zone: Option<&str>, has_unique_business_ids: Option<bool>) {
+    /// Overrides settings for later commands. `None` restores the configured value.
+    pub fn set_overrides(&mut self, version: u64, overrides: &Overrides) {
         self.overrides_version = version;
-        self.config.zone = zone.and_then(Zone::from_setting).unwrap_or(self.configured.0);
-        self.config.has_unique_business_ids = has_unique_business_ids.unwrap_or(self.configured.1);
+        self.config.zone =
+            overrides.zone.as_deref().and_then(Zone::from_setting).unwrap_or(self.configured.0);
+        self.config.has_unique_business_ids = overrides.has_unique_business_ids.unwrap_or(self.configured.1);
+        self.config.idempotency_ms = overrides.idempotency_ms.unwrap_or(self.configured.2);
     }
 
     /// The version in the last call of [`Engine::set_overrides`]; 0 for a new engine.
@@ -189,7 +195,7 @@ impl Engine {
         let definitions = Definitions::new(config.compiled_bytes_max);
         Self {
             level: config.level.get(),
-            configured: (config.zone, config.has_unique_business_ids),
+            configured: (config.zone, config.has_unique_business_ids, config.idempotency_ms),
             overrides_version: 0,
             config,
             state: Box::new(State::new()),
@@ -224,6 +230,8 @@ impl Engine {
             resend_from: resend::FIRST,
             redistribute_from: (0, 0),
             growth_at_ms: 0,
+            upkeep_at_ms: 0,
+            permits_resent_ms: 0,
             missing: Vec::new(),
             missing_model: None,
         }

@@ -1,4 +1,4 @@
-//! Pushes waiting jobs in the order of their keys after streams got new credit.
+//! Pushes waiting jobs after streams got new credit: in the order of their policy, or else in that of their keys.
 
 use tidemill_record::{JobBatchIntent, SliceOut, ValueType};
 
@@ -7,6 +7,7 @@ use crate::behavior::push;
 use crate::command::Processed;
 use crate::context::{CommandHeader, Context};
 use crate::effects::Effects;
+use crate::job_limits;
 use crate::limits::PUSHED_PER_ENTRY_MAX;
 use crate::table::text_hash_wide;
 
@@ -71,20 +72,45 @@ impl Engine {
         let Some(job_type) = self.streams.type_to_push().map(str::to_owned) else { return };
         self.streams.job_returned(&job_type);
         let job_type = text_hash_wide(&job_type);
-        self.want_more(|wanted| wanted.add_jobs(job_type, i64::MIN, PUSHED_PER_ENTRY_MAX));
+        self.want_more(|wanted| {
+            if !wanted.add_permitted_jobs(job_type, PUSHED_PER_ENTRY_MAX) {
+                wanted.add_jobs(job_type, i64::MIN, PUSHED_PER_ENTRY_MAX);
+            }
+        });
     }
 }
 
 fn push_waiting(context: &mut Context<'_, '_, '_>, job_type: &str) {
-    let hash = text_hash_wide(job_type);
-    let mut from = context.streams.next_job_key(job_type).unwrap_or(i64::MIN);
+    let (hash, policy) = (text_hash_wide(job_type), context.state.job_gate(job_type));
+    let resumed = context.streams.next_job_key(job_type);
+    if let Some(policy) = policy.filter(|_| resumed.is_none()) {
+        let keys = context.state.next_jobs(&policy, hash, PUSHED_PER_ENTRY_MAX);
+        if keys.is_empty() {
+            return context.streams.no_jobs_left(job_type);
+        }
+        let is_complete = keys
+            .into_iter()
+            .all(|key| push::with_job(context, key, |context, job| push::push(context, key, job)));
+        if is_complete || !context.streams.has_credit(job_type) {
+            return;
+        }
+    }
+    let mut from = resumed.unwrap_or(i64::MIN);
     for _ in 0..PUSHED_PER_ENTRY_MAX {
-        let Some(key) = context.state.activatable_from(hash, from) else {
+        let has_permits = policy.is_none_or(|policy| context.state.free_permits(&policy) > 0);
+        let Some(key) = context.state.activatable_from(hash, from).filter(|_| has_permits) else {
             return context.streams.no_jobs_left(job_type);
         };
         from = key + 1;
         let is_passed_over = push::with_job(context, key, |context, job| {
-            job.job_type == job_type && !push::push(context, key, job)
+            if policy.is_some_and(|policy| context.state.job_hold(&policy, job.policy_key()).is_some()) {
+                return true;
+            }
+            let is_passed_over = job.job_type == job_type && !push::push(context, key, job);
+            if let Some(policy) = policy.filter(|_| is_passed_over && context.streams.has_credit(job_type)) {
+                job_limits::decline(context, &policy, job.policy_key());
+            }
+            is_passed_over
         });
         if is_passed_over {
             if !context.streams.has_credit(job_type) {

@@ -11,6 +11,7 @@ mod identity;
 mod incidents;
 mod inputs;
 mod instance;
+mod job_policies;
 mod owner;
 mod present;
 mod resources;
@@ -105,6 +106,8 @@ impl Engine {
     ///   identity     the rows of the identity directory, from the revision `from` on; may need several queries
     ///   session      a console session; `texts`: its id
     ///   listeners    the global task listeners
+    ///   job-policies the job policies of the topic, with the numbers of jobs on this partition
+    ///   job-holds    which jobs wait for a limit or a pause; `texts`: their keys
     ///   webhooks     the webhooks in use, from the index `from` on; `texts`: a context or ""; may need several queries
     ///   purge        the key of the last purge, or 0
     /// ```
@@ -119,7 +122,7 @@ impl Engine {
         let result = catch_unwind(AssertUnwindSafe(|| self.answer(question)));
         result.map_err(|panic| {
             match (panic.downcast_ref::<MissingRows>(), panic.downcast_ref::<MissingModel>()) {
-                (Some(missing), _) => QueryError::Missing(self.rows_for_query(missing, question.key)),
+                (Some(missing), _) => QueryError::Missing(self.rows_for_query(missing, question)),
                 (_, Some(model)) => QueryError::MissingModel(model.key),
                 _ => QueryError::Failed(panic_message(panic.as_ref())),
             }
@@ -156,6 +159,8 @@ impl Engine {
             "identity" => self.query_identity(from),
             "session" => self.query_session(text()),
             "listeners" => self.query_global_listeners(),
+            "job-policies" => self.query_job_policies(),
+            "job-holds" => self.query_job_holds(question.texts.iter()),
             "webhooks" => self.query_webhooks(text(), from),
             "variables" => self.query_variables(key),
             "camunda" => self.query_camunda_context(key, text()),

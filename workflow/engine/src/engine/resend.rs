@@ -5,7 +5,7 @@ use tidemill_base::level::Level;
 use tidemill_record::value::{
     BatchOperationCreationValue, BatchOperationLifecycleValue, BusinessIdValue, ClockValue,
     ClusterVariableValue, CommandDistributionValue, DeploymentValue, GrowthValue, HistoryDeletionValue,
-    ResourceDeletionValue, SignalValue, Value,
+    JobPermitValue, JobPolicyValue, ResourceDeletionValue, SignalValue, Value,
 };
 use tidemill_record::{
     Intent, MessageSubscriptionIntent, ProcessMessageSubscriptionIntent, ValueType, partition_of_key,
@@ -15,7 +15,9 @@ use super::Engine;
 use crate::applier::Pending;
 use crate::behavior::{messages, partitions, subscriptions};
 use crate::effects::{Effects, SendFrame};
-use crate::limits::{DUE_IN_SWEEP_MAX, RESEND_INTERVAL_GROWING_MS, RESEND_INTERVAL_MS};
+use crate::limits::{
+    DUE_IN_SWEEP_MAX, PERMIT_RESEND_INTERVAL_MS, RESEND_INTERVAL_GROWING_MS, RESEND_INTERVAL_MS,
+};
 use crate::state::{Counter, MessageSubscriptionRow, ProcessMessageSubscriptionRow};
 
 impl Engine {
@@ -97,43 +99,89 @@ impl Engine {
         let mut pending =
             all.range_from(start).chain(all.range_from((0, 0)).take_while(|entry| *entry < start));
         for (key, partition) in pending.by_ref().take(DUE_IN_SWEEP_MAX) {
-            let row: CommandDistributionValue<'_> =
-                self.state.distributions.row(&key).expect("a pending distribution has its command");
-            let (to, command) = (partition as i32, row.command_value);
-            let intent = u8::try_from(row.intent).map(Intent).expect("rows contain valid values");
-            let what = (key, row.value_type, intent);
-            match row.value_type {
-                ValueType::Deployment => resend_as::<DeploymentValue<'_>>(effects, to, what, now_ms, command),
-                ValueType::ResourceDeletion => {
-                    resend_as::<ResourceDeletionValue<'_>>(effects, to, what, now_ms, command);
-                }
-                ValueType::ClusterVariable => {
-                    resend_as::<ClusterVariableValue<'_>>(effects, to, what, now_ms, command)
-                }
-                ValueType::ProcessInstanceBusinessId => {
-                    resend_as::<BusinessIdValue<'_>>(effects, to, what, now_ms, command)
-                }
-                ValueType::GlobalListenerBatch => {
-                    resend_as::<tidemill_record::value::GlobalListenerBatchValue<'_>>(
-                        effects, to, what, now_ms, command,
-                    );
-                }
-                ValueType::TopicGrowth => resend_as::<GrowthValue<'_>>(effects, to, what, now_ms, command),
-                ValueType::Signal => resend_as::<SignalValue<'_>>(effects, to, what, now_ms, command),
-                ValueType::HistoryDeletion => {
-                    resend_as::<HistoryDeletionValue<'_>>(effects, to, what, now_ms, command)
-                }
-                ValueType::Clock => resend_as::<ClockValue<'_>>(effects, to, what, now_ms, command),
-                ValueType::BatchOperationCreation => {
-                    resend_as::<BatchOperationCreationValue<'_>>(effects, to, what, now_ms, command);
-                }
-                ValueType::BatchOperationLifecycleManagement => {
-                    resend_as::<BatchOperationLifecycleValue<'_>>(effects, to, what, now_ms, command);
-                }
-                other => panic!("{other:?} is never distributed"),
-            }
+            self.resend_distribution(key, partition, now_ms, effects);
         }
         self.redistribute_from = pending.next().unwrap_or_default();
+    }
+
+    /// The unacknowledged messages about permits: when each is sent again, its key and its receiver. Jobs wait for them, so they
+    /// have a shorter interval than other commands.
+    fn unacknowledged_permits(&self) -> impl Iterator<Item = (i64, i64, i64)> {
+        let links = self
+            .state
+            .permit_links
+            .keys()
+            .iter()
+            .map(|partition| (partition, self.state.permit_link(partition)));
+        let pending = links.filter(|(partition, link)| {
+            self.state.pending_distributions.contains(&(link.sent_key, *partition))
+        });
+        pending.map(|(partition, link)| {
+            (
+                link.sent_at.max(self.permits_resent_ms).saturating_add(PERMIT_RESEND_INTERVAL_MS),
+                link.sent_key,
+                partition,
+            )
+        })
+    }
+
+    /// When a message about permits has to be sent again.
+    pub(super) fn next_permit_resend_ms(&self) -> Option<i64> {
+        if self.state.pending_distributions.is_empty() {
+            return None;
+        }
+        self.unacknowledged_permits().map(|(at_ms, ..)| at_ms).min()
+    }
+
+    /// Sends the overdue messages about permits again, together with those that soon would be.
+    pub(super) fn resend_permits(&mut self, now_ms: i64, effects: &mut Effects) {
+        if self.next_permit_resend_ms().is_some_and(|at_ms| at_ms <= now_ms) {
+            let overdue = self
+                .unacknowledged_permits()
+                .filter(|(at_ms, ..)| *at_ms <= now_ms + PERMIT_RESEND_INTERVAL_MS / 2);
+            overdue.for_each(|(_, key, partition)| self.resend_distribution(key, partition, now_ms, effects));
+            self.permits_resent_ms = now_ms;
+        }
+    }
+
+    fn resend_distribution(&self, key: i64, partition: i64, now_ms: i64, effects: &mut Effects) {
+        let row: CommandDistributionValue<'_> =
+            self.state.distributions.row(&key).expect("a pending distribution has its command");
+        let (to, command) = (partition as i32, row.command_value);
+        let intent = u8::try_from(row.intent).map(Intent).expect("rows contain valid values");
+        let what = (key, row.value_type, intent);
+        match row.value_type {
+            ValueType::Deployment => resend_as::<DeploymentValue<'_>>(effects, to, what, now_ms, command),
+            ValueType::ResourceDeletion => {
+                resend_as::<ResourceDeletionValue<'_>>(effects, to, what, now_ms, command);
+            }
+            ValueType::ClusterVariable => {
+                resend_as::<ClusterVariableValue<'_>>(effects, to, what, now_ms, command)
+            }
+            ValueType::ProcessInstanceBusinessId => {
+                resend_as::<BusinessIdValue<'_>>(effects, to, what, now_ms, command)
+            }
+            ValueType::GlobalListenerBatch => {
+                resend_as::<tidemill_record::value::GlobalListenerBatchValue<'_>>(
+                    effects, to, what, now_ms, command,
+                );
+            }
+            ValueType::TopicGrowth => resend_as::<GrowthValue<'_>>(effects, to, what, now_ms, command),
+            ValueType::JobPolicy => resend_as::<JobPolicyValue<'_>>(effects, to, what, now_ms, command),
+            ValueType::JobPermit => resend_as::<JobPermitValue<'_>>(effects, to, what, now_ms, command),
+            ValueType::Signal => resend_as::<SignalValue<'_>>(effects, to, what, now_ms, command),
+            ValueType::HistoryDeletion => {
+                resend_as::<HistoryDeletionValue<'_>>(effects, to, what, now_ms, command)
+            }
+            ValueType::Clock => resend_as::<ClockValue<'_>>(effects, to, what, now_ms, command),
+            ValueType::BatchOperationCreation => {
+                resend_as::<BatchOperationCreationValue<'_>>(effects, to, what, now_ms, command);
+            }
+            ValueType::BatchOperationLifecycleManagement => {
+                resend_as::<BatchOperationLifecycleValue<'_>>(effects, to, what, now_ms, command);
+            }
+            other => panic!("{other:?} is never distributed"),
+        }
     }
 }
 

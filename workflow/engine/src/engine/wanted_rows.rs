@@ -7,18 +7,18 @@ use std::collections::BTreeSet;
 use std::iter::successors;
 
 use tidemill_record::value::{
-    GrowthValue, JobBatchValue, MessageValue, ProcessInstanceBatchValue, ProcessInstanceValue, SignalValue,
-    TimerValue, UserTaskValue, Value,
+    GrowthValue, JobBatchValue, JobPermitValue, MessageValue, ProcessInstanceBatchValue,
+    ProcessInstanceValue, SignalValue, TimerValue, UserTaskValue, Value,
 };
-use tidemill_record::{RecordType, RecordView, ValueType};
+use tidemill_record::{IdempotencyKeyIntent, LimitPhase, PermitTable, RecordType, RecordView, ValueType};
 
 use crate::command::Command;
 use crate::limits::{
     BATCH_ITEMS_IN_SWEEP_MAX, BYTES_WANTED_SOFT, CALL_DEPTH_MAX, CHILDREN_IN_TERMINATE_BATCH,
-    DUE_IN_SWEEP_MAX, JOBS_IN_ACTIVATION_MAX, RANGES_WANTED_SOFT, SCOPE_WALK_MAX, SCOPES_WANTED_MAX,
-    SIGNALLED_PER_COMMAND_MAX,
+    DUE_IN_SWEEP_MAX, IDEMPOTENCY_KEYS_EXPIRED_MAX, JOBS_IN_ACTIVATION_MAX, PERMIT_ITEMS_MAX,
+    RANGES_WANTED_SOFT, SCOPE_WALK_MAX, SCOPES_WANTED_MAX, SIGNALLED_PER_COMMAND_MAX,
 };
-use crate::state::{ElementRow, JobPosition, JobRow, State, texts_hash};
+use crate::state::{ElementRow, JobPosition, JobRow, LimitRow, State, texts_hash};
 use crate::table::{KeyRange, Registry, WantedRows, text_hash_wide};
 
 /// Cold rows that are wanted together.
@@ -64,7 +64,7 @@ impl<'s> Wanted<'s> {
         }
     }
 
-    fn add_key(&mut self, key: i64) {
+    pub fn add_key(&mut self, key: i64) {
         if key >= 0 {
             self.add_range(KeyRange::of(key));
         }
@@ -99,6 +99,24 @@ impl<'s> Wanted<'s> {
         let next = |from| self.state.activatable_from(job_type, from);
         let keys: Vec<i64> = successors(next(from), |key| next(key + 1)).take(count).collect();
         self.add_each_job(keys);
+    }
+
+    /// The jobs that the policy of a type permits next. Returns false if it has no such policy.
+    pub fn add_permitted_jobs(&mut self, job_type: u128, count: usize) -> bool {
+        let policy = self.state.job_gate_of(job_type);
+        policy.inspect(|policy| self.add_each_job(self.state.next_jobs(policy, job_type, count))).is_some()
+    }
+
+    /// The jobs that the next step of a new limit visits.
+    pub fn add_limit_step(&mut self, limit: &LimitRow) {
+        match limit.phase {
+            LimitPhase::Counting => {
+                let activated = self.state.deadlines.range_from((limit.cursor_deadline, limit.cursor_key));
+                self.add_each_job(activated.take(PERMIT_ITEMS_MAX).map(|(_, key)| key).collect());
+            }
+            LimitPhase::Keying => self.add_jobs(limit.job_type, limit.cursor_key, PERMIT_ITEMS_MAX),
+            LimitPhase::Counted | LimitPhase::Active | LimitPhase::Retired => {}
+        }
     }
 
     /// The next activatable jobs of a type, in the order of polling.
@@ -196,6 +214,16 @@ impl<'s> Wanted<'s> {
                     }
                 }
             }
+            ValueType::JobPermit => {
+                let items = JobPermitValue::take(body).unwrap_or_default().items.iter();
+                items
+                    .filter(|item| item.table == PermitTable::Job)
+                    .for_each(|item| self.add_key(item.number));
+            }
+            ValueType::IdempotencyKey if header.intent.0 >= IdempotencyKeyIntent::Expire as u8 => {
+                let first = self.state.idempotency_queue().first;
+                (first..=first + IDEMPOTENCY_KEYS_EXPIRED_MAX).for_each(|sequence| self.add_key(sequence));
+            }
             ValueType::Purge => self.add_all(),
             ValueType::Signal => {
                 if let Ok(value) = SignalValue::take(body) {
@@ -231,7 +259,10 @@ impl<'s> Wanted<'s> {
         let Ok(value) = JobBatchValue::take(body) else { return };
         if record_type == RecordType::Command {
             let count = (value.max_jobs_to_activate.max(0) as usize).min(JOBS_IN_ACTIVATION_MAX);
-            self.add_polled_jobs(text_hash_wide(value.job_type), JobPosition::start_of(&value), count);
+            let (job_type, from) = (text_hash_wide(value.job_type), JobPosition::start_of(&value));
+            if from != JobPosition::FIRST || !self.add_permitted_jobs(job_type, count) {
+                self.add_polled_jobs(job_type, from, count);
+            }
         }
         value.job_keys.iter().take(JOBS_IN_ACTIVATION_MAX).for_each(|key| self.add_job(key));
     }

@@ -32,6 +32,7 @@ pub fn begin_stage(context: &mut Context<'_, '_, '_>, added: &TopicValue<'_>) {
             copy::push_variables(context.state, ClusterVariableScope::Global, &mut items);
             if context.level >= Level::RELEASE_0_4 {
                 copy::push_listeners(context.state, &mut items);
+                copy::push_job_policies(context, added.extends, &mut items);
             }
             added.partitions().collect()
         }

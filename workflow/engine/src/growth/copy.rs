@@ -17,7 +17,7 @@ use super::{VALID, send_chunk};
 use crate::behavior::start_events;
 use crate::context::Context;
 use crate::limits::{GROWTH_BYTES_SOFT, GROWTH_ITEMS_SOFT};
-use crate::processor::{store_process, store_variable_copy};
+use crate::processor::{job_policy, store_process, store_variable_copy};
 use crate::state::{Counter, ShownTime, State};
 
 fn push(items: &mut ListBuffer, value_type: ValueType, key: i64, row: &[u8]) {
@@ -35,6 +35,17 @@ pub(super) fn push_variables(state: &State, scope: ClusterVariableScope, items: 
 pub(super) fn push_listeners(state: &State, items: &mut ListBuffer) {
     if let Some(row) = state.global_listeners.get(&0) {
         push(items, ValueType::GlobalListenerBatch, -1, row);
+    }
+}
+
+/// Appends the job policies of a topic.
+pub(super) fn push_job_policies(
+    context: &mut Context<'_, '_, '_>,
+    first_partition: i32,
+    items: &mut ListBuffer,
+) {
+    if let Some(list) = job_policy::list_for_growth(context, first_partition) {
+        push(items, ValueType::JobPolicy, -1, &list);
     }
 }
 
@@ -118,6 +129,7 @@ pub(super) fn create_items<'a>(context: &mut Context<'_, '_, '_>, items: List<'a
             ValueType::Clock if chunk_key > context.state.counter(Counter::Clock) => {
                 write::<ClockValue<'_>>(context, &setting, ClockIntent::Pinned);
             }
+            ValueType::JobPolicy => _ = job_policy::store_list(context, &Value::take(item.row).expect(VALID)),
             ValueType::GlobalListenerBatch => {
                 let batch = GlobalListenerBatchValue::take(item.row).expect(VALID);
                 if batch.change_key > context.state.stored_global_listeners().change_key {

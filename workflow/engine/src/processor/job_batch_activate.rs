@@ -1,16 +1,19 @@
 //! JOB_BATCH ACTIVATE: activates jobs of a type for a worker. The number and the message size are limited.
 
+use std::collections::BTreeSet;
+
 use tidemill_record::pattern::matches;
-use tidemill_record::value::{JobBatchValue, JobValue, Value};
+use tidemill_record::value::{JobBatchValue, JobKey, JobValue, Value};
 use tidemill_record::{Document, JobBatchIntent, List, ListBuffer, RejectionType, ValueType};
 
 use super::decode;
 use crate::behavior::job_size::{BatchSize, create_size_incident};
 use crate::behavior::{leases, task_listener_jobs};
 use crate::context::{Context, Outcome};
+use crate::job_limits;
 use crate::limits::{JOBS_IN_ACTIVATION_MAX, JOBS_PASSED_OVER_MAX};
 use crate::log::WrittenRecord;
-use crate::state::{JobPosition, LabelsRow};
+use crate::state::{JobPosition, LabelsRow, PolicyRow, State};
 use crate::table::text_hash_wide;
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
@@ -26,7 +29,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         variables: List::EMPTY,
         process_ids: List::EMPTY,
         from_key: continues_at.map_or(i64::MIN, |position| position.key),
-        from_priority: continues_at.map_or(0, |position| position.priority),
+        from_priority: continues_at
+            .filter(|position| *position != JobPosition::FIRST)
+            .map_or(0, |position| position.priority),
         ..value
     };
     let key = context.next_key();
@@ -82,7 +87,74 @@ struct Collected {
     has_called_instance: bool,
 }
 
-/// Fills the batch by descending priority, and in the order of keys within a priority.
+/// The jobs that an activation considers: by descending priority, and in the order of their keys within a priority.
+///
+/// If the policy of the type gives keys to jobs, these take turns instead. Only a worker that may not have one of those jobs
+/// then goes through the others in the usual order.
+struct Candidates {
+    job_type: u128,
+    policy: Option<PolicyRow>,
+    /// The number of jobs that the batch can still take.
+    room: usize,
+    /// The jobs whose keys are next in turn, the last one first; `None` once the usual order applies.
+    in_turn: Option<Vec<i64>>,
+    /// Whether the worker has passed over a permitted job.
+    is_declined: bool,
+    from: JobPosition,
+    /// The jobs in the batch by the hashes of their keys. Their permits are not used yet.
+    taken: BTreeSet<(i64, i64)>,
+}
+
+impl Candidates {
+    fn new(state: &State, job_type: u128, from: JobPosition, count_max: usize) -> Self {
+        let policy = if state.job_policies.is_empty() { None } else { state.job_gate_of(job_type) };
+        let room = policy.map_or(count_max, |policy| count_max.min(state.free_permits(&policy)));
+        let keyed = policy.filter(|policy| policy.key_limit_id != 0 && from == JobPosition::FIRST);
+        let in_turn =
+            keyed.map(|policy| state.next_jobs(&policy, job_type, room).into_iter().rev().collect());
+        Self { job_type, policy, room, in_turn, is_declined: false, from, taken: BTreeSet::new() }
+    }
+
+    fn next(&mut self, state: &State) -> Option<i64> {
+        if self.room == 0 {
+            return None;
+        }
+        if let Some(in_turn) = self.in_turn.as_mut().filter(|jobs| !jobs.is_empty() || !self.is_declined) {
+            return in_turn.pop();
+        }
+        let position = state.next_to_poll(self.job_type, self.from)?;
+        (self.in_turn, self.from) = (None, position.next());
+        Some(position.key)
+    }
+
+    fn is_in_turn(&self) -> bool {
+        self.in_turn.is_some()
+    }
+
+    /// Where the next activation continues. Any key but the lowest selects the usual order.
+    fn continuation(&self) -> JobPosition {
+        if self.is_in_turn() && self.is_declined { self.from.next() } else { self.from }
+    }
+
+    /// Whether the key of a job has a permit besides those of the jobs in the batch.
+    fn is_permitted(&self, state: &State, job_key: i64, job: &JobValue<'_>) -> bool {
+        let Some(policy) = self.policy.filter(|policy| policy.key_limit_id != 0 && !self.is_in_turn()) else {
+            return true;
+        };
+        let taken_count = self.taken.range((job.key_hash, i64::MIN)..=(job.key_hash, i64::MAX)).count();
+        !self.taken.contains(&(job.key_hash, job_key))
+            && state.free_key_permits(&policy, job.policy_key()) > taken_count
+    }
+
+    fn take(&mut self, job_key: i64, (_, key_hash): JobKey) {
+        self.room -= 1;
+        if self.policy.is_some_and(|policy| policy.key_limit_id != 0) {
+            self.taken.insert((key_hash, job_key));
+        }
+    }
+}
+
+/// Fills the batch.
 fn collect(
     context: &mut Context<'_, '_, '_>,
     value: &JobBatchValue<'_>,
@@ -94,12 +166,9 @@ fn collect(
     let deadline = context.now_ms().saturating_add(value.timeout);
     let job_type = text_hash_wide(value.job_type);
     let mut variables = context.buffers.take();
-    let mut from = JobPosition::start_of(value);
+    let mut candidates = Candidates::new(context.state, job_type, JobPosition::start_of(value), count_max);
     let (mut size, mut collected, mut passed_over) = (BatchSize::default(), Collected::default(), 0);
-    while keys.len() < count_max {
-        let Some(position) = context.state.next_to_poll(job_type, from) else { break };
-        let key = position.key;
-        from = position.next();
+    while let Some(key) = candidates.next(context.state) {
         let job = context.state.job(key).expect("an activatable job exists").job;
         if job.job_type != value.job_type {
             continue;
@@ -108,16 +177,23 @@ fn collect(
         let (instance_key, is_suspended) =
             (job.process_instance_key, context.state.is_suspended(job.process_instance_key));
         let needs_lease = !job.lease_token.is_empty() && !value.with_lease;
+        let (policy_key, is_permitted) =
+            (job.policy_key(), candidates.is_permitted(context.state, key, &job));
         if is_suspended
+            || !is_permitted
             || needs_lease
             || (!value.process_ids.is_empty() && !value.process_ids.iter().any(is_requested))
         {
             if is_suspended {
                 crate::behavior::suspension::defer_entity(context, instance_key, ValueType::Job, key);
+                collected.continues_at = candidates.is_in_turn().then_some(JobPosition::FIRST);
+            } else if let Some(policy) = candidates.policy.filter(|_| is_permitted) {
+                job_limits::decline(context, &policy, policy_key);
+                candidates.is_declined = true;
             }
             passed_over += 1;
             if passed_over == JOBS_PASSED_OVER_MAX {
-                collected.continues_at = Some(from);
+                collected.continues_at = Some(candidates.continuation());
                 break;
             }
             continue;
@@ -153,6 +229,7 @@ fn collect(
             break;
         }
         keys.push(&key);
+        candidates.take(key, policy_key);
         collected.has_called_instance |= context.state.callers(instance_key).next().is_some();
     }
     context.buffers.give(variables);

@@ -1,9 +1,11 @@
-//! JOB TIME_OUT: the deadline of an activated job has passed, so it becomes activatable again.
+//! JOB TIME_OUT: the deadline of an activated job has passed, so it becomes activatable again. After as many timeouts as its
+//! retry policy allows, it fails without retries instead.
 
+use tidemill_record::value::JobValue;
 use tidemill_record::{JobIntent, RejectionType, ValueType};
 
 use super::job;
-use crate::behavior::push;
+use crate::behavior::{push, retries};
 use crate::context::{Context, Outcome};
 use crate::state::JobState;
 
@@ -17,8 +19,27 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         );
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
-    let written = context.log.event(key, ValueType::Job, JobIntent::TimedOut, &row.job);
+    // A worker cannot complete the job of a suspended instance, so such a timeout does not count.
+    let is_counted = !context.state.is_suspended(row.job.process_instance_key);
+    let count_max = retries::policy_of(context, key).timeout_count_max.filter(|_| is_counted);
+    let job = context.state.job(key).expect("the guard checked that the job exists").job;
+    let timeout_count = job.timeout_count.saturating_add(count_max.is_some().into());
+    let written =
+        context.log.event(key, ValueType::Job, JobIntent::TimedOut, &JobValue { timeout_count, ..job });
     context.apply(written);
-    push::publish_again(context, key);
+    match count_max.filter(|count_max| timeout_count >= *count_max) {
+        None => push::publish_again(context, key),
+        Some(count_max) => {
+            let error_message = &format!(
+                "The job has timed out {timeout_count} time(s), and its 'maxTimeouts' is {count_max}."
+            );
+            retries::fail(
+                context,
+                key,
+                &JobValue { retries: 0, error_message, ..JobValue::default() },
+                |_, _| {},
+            );
+        }
+    }
     Ok(())
 }

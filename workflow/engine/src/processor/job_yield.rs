@@ -5,7 +5,9 @@ use tidemill_record::frame::{FrameKind, JobsAvailableFrame};
 use tidemill_record::{JobIntent, RejectionType, ValueType};
 
 use super::job;
+use crate::behavior::push;
 use crate::context::{Context, Outcome};
+use crate::job_limits::keys;
 use crate::state::JobState;
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
@@ -22,6 +24,10 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let notice = JobsAvailableFrame { job_type: row.job.job_type, partition_id };
     context.effects.frame(FrameKind::JobsAvailable, &notice);
     context.streams.job_returned(row.job.job_type);
+    let policy = context.state.job_gate(row.job.job_type);
     context.apply(written);
+    if let Some(policy) = policy.filter(|_| !context.log.overflowed()) {
+        push::with_job(context, key, |context, job| keys::ensure(context, &policy, key, job));
+    }
     Ok(())
 }

@@ -16,21 +16,34 @@ pub fn put(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     if let Some((rejection, reason)) = catalog_error(context) {
         return context.reject(rejection, &reason, &[]);
     }
-    let state = &*context.state;
-    let old = state.metadata_entry(name).unwrap_or_default();
-    let stored_bytes = state.store(state.metadata.id()).expect("declared").sums().rows.bytes;
-    let growth = content.len().saturating_sub(old.content.len());
-    let (rejection, problem) = if old.revision != revision {
-        (RejectionType::InvalidState, "it was changed concurrently")
-    } else if name.is_empty() || name.len() + content.len() > METADATA_ENTRY_BYTES_MAX {
-        (RejectionType::InvalidArgument, "it has no name or is too large")
-    } else if growth > 0 && stored_bytes + name.len() + growth > METADATA_STORE_BYTES_MAX {
-        (RejectionType::InvalidArgument, "the store is full")
-    } else {
-        store(context, MetadataValue { name, revision: state.metadata_revision() + 1, content });
-        return Ok(());
+    let result = match context.state.metadata_entry(name).unwrap_or_default().revision == revision {
+        true => replace(context, name, content).map_err(|problem| (RejectionType::InvalidArgument, problem)),
+        false => Err((RejectionType::InvalidState, "it was changed concurrently")),
     };
+    let Err((rejection, problem)) = result else { return Ok(()) };
     context.reject(rejection, &format!("Expected to store a metadata entry, but {problem}"), &[])
+}
+
+/// Replaces an entry, or deletes it if `content` is empty.
+///
+/// # Errors
+/// The limit that it would exceed.
+pub(super) fn replace(
+    context: &mut Context<'_, '_, '_>,
+    name: &str,
+    content: &str,
+) -> Result<(), &'static str> {
+    let state = &*context.state;
+    let stored_bytes = state.store(state.metadata.id()).expect("declared").sums().rows.bytes;
+    let growth = content.len().saturating_sub(state.metadata_entry(name).unwrap_or_default().content.len());
+    if name.is_empty() || name.len() + content.len() > METADATA_ENTRY_BYTES_MAX {
+        return Err("it has no name or is too large");
+    }
+    if growth > 0 && stored_bytes + name.len() + growth > METADATA_STORE_BYTES_MAX {
+        return Err("the metadata store is full");
+    }
+    store(context, MetadataValue { name, revision: state.metadata_revision() + 1, content });
+    Ok(())
 }
 
 fn store(context: &mut Context<'_, '_, '_>, value: MetadataValue<'_>) {

@@ -25,6 +25,7 @@ mod job_batch_activate;
 mod job_cancel;
 mod job_complete;
 mod job_fail;
+pub mod job_policy;
 mod job_recur_after_backoff;
 mod job_throw_error;
 mod job_time_out;
@@ -72,14 +73,14 @@ use tidemill_record::{
     UserTaskIntent, ValueType, VariableDocumentIntent,
 };
 use tidemill_record::{ConditionalEvaluationIntent, ConditionalSubscriptionIntent};
-use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent};
+use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent, IdempotencyKeyIntent};
 
 pub use batch_operation::remove as remove_batch_operation;
 pub use cluster_variable::store_copy as store_variable_copy;
 pub use deployment_create::store_process;
 pub use instance_of::{instance_of, instance_of_parts};
 
-use crate::behavior::{condition_triggers, joins};
+use crate::behavior::{condition_triggers, idempotency, joins};
 use crate::context::{Context, Outcome, Rejected};
 
 /// A processor. It gets the context and the encoded value of the command.
@@ -287,6 +288,11 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
         }
         ValueType::ProcessInstanceBusinessId => business_id::processor(intent),
         ValueType::Metadata if intent == MetadataIntent::Put.into() => Some(metadata::put),
+        ValueType::JobPolicy => job_policy::processor(intent),
+        ValueType::JobPermit => crate::job_limits::processor(intent),
+        ValueType::IdempotencyKey if intent == IdempotencyKeyIntent::Expire.into() => {
+            Some(idempotency::expire)
+        }
         ValueType::Identity => identity::processor(intent),
         ValueType::ClusterVariable => cluster_variable::processor(intent),
         ValueType::Purge if intent == PurgeIntent::Purge.into() => Some(purge::process),

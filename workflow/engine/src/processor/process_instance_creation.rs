@@ -3,61 +3,55 @@
 use std::sync::Arc;
 
 use tidemill_base::level::Level;
-use tidemill_record::value::{ProcessInstanceCreationValue, Value};
-use tidemill_record::{Document, ListBuffer, ProcessInstanceCreationIntent, RejectionType, ValueType};
+use tidemill_record::value::ProcessInstanceCreationValue;
+use tidemill_record::{Document, ProcessInstanceCreationIntent, RejectionType, ValueType};
 
 use super::{decode, start_instructions};
-use crate::awaiting_clients::AwaitingClient;
 use crate::behavior::submissions::Submission;
 use crate::behavior::variables;
 use crate::behavior::variables::Owner;
-use crate::behavior::{business_ids, deletions, runtime_instructions, transitions};
+use crate::behavior::{business_ids, deletions, idempotency, results, runtime_instructions, transitions};
 use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
 use crate::instance::{Caller, Instance};
-use crate::state::LabelsRow;
+use crate::log::WrittenRecord;
 
 /// A property of the none start event: the variable that receives the name of the user who creates the instance.
 const STARTED_BY_VARIABLE: &str = "io.tidemill:startedByVariable";
 
 /// Processes CREATE. The client gets the answer immediately.
 pub fn create(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
-    let written = create_instance(context, body)?.1;
-    context.respond(written);
+    let value: ProcessInstanceCreationValue<'_> = decode(context, body)?;
+    if let Some((_, written)) = create_instance(context, value, body)? {
+        context.respond(written);
+    }
     Ok(())
 }
 
 /// Processes CREATE_WITH_AWAITING_RESULT. The client gets the answer when the instance completes.
 pub fn create_with_awaiting_result(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: ProcessInstanceCreationValue<'_> = decode(context, body)?;
-    let request_id = context.header.request_id;
     if context.awaiting.is_full() {
         let reason = "Expected to await the result of a process instance, but too many creators wait already";
         return context.reject(RejectionType::InvalidState, reason, body);
     }
-    let (process_instance_key, _) = create_instance(context, body)?;
-    if request_id >= 0 {
-        let mut fetch_variables = ListBuffer::default();
-        value.fetch_variables.iter().for_each(|name| fetch_variables.push(&name));
-        let mut labels = Vec::new();
-        if !value.tags.is_empty() || !value.business_id.is_empty() {
-            LabelsRow { tags: value.tags, business_id: value.business_id, ..LabelsRow::default() }
-                .put(&mut labels);
-        }
-        context.awaiting.insert(
-            process_instance_key,
-            AwaitingClient { request_id, fetch_variables, value: labels, ..Default::default() },
-        );
+    if let Some((process_instance_key, _)) = create_instance(context, value, body)? {
+        results::add_client(context, process_instance_key, &value);
     }
     Ok(())
 }
 
+/// Returns the key of the instance and the event, unless the request repeats an earlier one.
 fn create_instance(
     context: &mut Context<'_, '_, '_>,
+    value: ProcessInstanceCreationValue<'_>,
     body: &[u8],
-) -> Result<(i64, crate::log::WrittenRecord), Rejected> {
-    let value: ProcessInstanceCreationValue<'_> = decode(context, body)?;
-    let definition = find_definition(context, &value, body)?;
+) -> Result<Option<(i64, WrittenRecord)>, Rejected> {
+    let definition = find_definition(context, &value);
+    let Some(idempotency_keys) = idempotency::check(context, &value, definition.as_deref())? else {
+        return Ok(None);
+    };
+    let definition = definition.ok_or_else(|| reject_missing(context, &value, body))?;
     check(context, &definition, &value, body)?;
     let starter_variable = starter_variable(&definition);
     if value.is_form_submission {
@@ -104,8 +98,10 @@ fn create_instance(
         // The gateway may learn before this broker that an upgrade is finished. That must not fail the request.
         traceparent: if context.level >= Level::RELEASE_0_3 { value.traceparent } else { "" },
         started_by: if context.level >= Level::RELEASE_0_4 { value.started_by } else { "" },
+        redirected_to: 0,
         ..value
     };
+    idempotency::store(context, &idempotency_keys, &created);
     let key = context.next_key();
     let intent = ProcessInstanceCreationIntent::Created.into();
     let has_labels = !created.tags.is_empty() || !created.business_id.is_empty();
@@ -117,7 +113,7 @@ fn create_instance(
     let value_type = ValueType::ProcessInstanceCreation;
     let written = context.log.versioned_event(version, key, value_type, intent, &created);
     context.apply(written);
-    Ok((process_instance_key, written))
+    Ok(Some((process_instance_key, written)))
 }
 
 fn starter_variable(definition: &Definition) -> Option<&str> {
@@ -151,33 +147,36 @@ fn start_form(
 fn find_definition(
     context: &mut Context<'_, '_, '_>,
     value: &ProcessInstanceCreationValue<'_>,
+) -> Option<Arc<Definition>> {
+    let key = match value.bpmn_process_id {
+        "" => value.process_definition_key,
+        id if value.version >= 0 => context.state.process_version(id, value.version)?,
+        id => context.state.latest_process(id)?.process_definition_key,
+    };
+    if context.state.is_available(key) { context.definition(key) } else { None }
+}
+
+/// Rejects a request whose definition was not found.
+fn reject_missing(
+    context: &mut Context<'_, '_, '_>,
+    value: &ProcessInstanceCreationValue<'_>,
     body: &[u8],
-) -> Result<Arc<Definition>, Rejected> {
+) -> Rejected {
     let id = value.bpmn_process_id;
     if id.is_empty() && value.process_definition_key < 0 {
         let reason = "Expected at least a bpmnProcessId or a key greater than -1, but none given";
-        let outcome = context.reject(RejectionType::InvalidArgument, reason, body);
-        return Err(outcome.expect_err("a rejection was written"));
-    }
-    let key = if id.is_empty() {
-        Some(value.process_definition_key)
-    } else if value.version >= 0 {
-        context.state.process_version(id, value.version)
-    } else {
-        context.state.latest_process(id).map(|row| row.process_definition_key)
-    };
-    let key = key.filter(|key| context.state.is_available(*key));
-    if let Some(definition) = key.and_then(|key| context.definition(key)) {
-        return Ok(definition);
+        return context
+            .reject(RejectionType::InvalidArgument, reason, body)
+            .expect_err("a rejection was written");
     }
     let draining = deletions::draining_error(context.state, "create an instance of", |process| match id {
         "" => process.process_definition_key == value.process_definition_key,
         _ => process.bpmn_process_id == id && (value.version < 0 || process.version == value.version),
     });
     if let Some(reason) = draining {
-        return Err(context
+        return context
             .reject(RejectionType::InvalidState, &reason, body)
-            .expect_err("a rejection was written"));
+            .expect_err("a rejection was written");
     }
     let what = if id.is_empty() {
         format!("key '{}'", value.process_definition_key)
@@ -187,7 +186,7 @@ fn find_definition(
         format!("process ID '{id}'")
     };
     let reason = format!("Expected to find process definition with {what}, but none found");
-    Err(context.reject(RejectionType::NotFound, &reason, body).expect_err("a rejection was written"))
+    context.reject(RejectionType::NotFound, &reason, body).expect_err("a rejection was written")
 }
 
 fn check(

@@ -36,5 +36,6 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     context.backlog.clear();
     context.input_collections.clear();
     context.respond(written);
+    super::job_policy::restart_limits(context);
     Ok(())
 }

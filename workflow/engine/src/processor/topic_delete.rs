@@ -31,6 +31,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     let ranges = ranges_of(context, first_partition);
     ranges.iter().for_each(|range| mark_deleted(context, range));
+    super::job_policy::remove_all(context, first_partition);
     for range in ranges {
         distribute::abandon(context, &range, usize::MAX);
         complete_moves(context, range);

@@ -24,6 +24,8 @@ pub enum Counter {
     Metadata = 20,
     /// 1 once a scan for dead ends that earlier releases have left is recorded as complete.
     DeadEndScan = 21,
+    /// The key of the last change of the job policies.
+    JobPolicies = 22,
 }
 
 /// The row of the time at which the clock is pinned. It is missing while the clock runs.

@@ -28,10 +28,16 @@ pub struct JobPosition {
 }
 
 impl JobPosition {
+    /// The position before all jobs.
+    pub const FIRST: Self = Self { priority: i32::MAX, key: i64::MIN };
+
     /// The position at which an activation starts.
     pub fn start_of(request: &JobBatchValue<'_>) -> Self {
-        let priority = if request.from_key == i64::MIN { i32::MAX } else { request.from_priority };
-        Self { priority, key: request.from_key }
+        if request.from_key == i64::MIN {
+            Self::FIRST
+        } else {
+            Self { priority: request.from_priority, key: request.from_key }
+        }
     }
 
     /// The position after this one.

@@ -15,7 +15,10 @@ mod decisions;
 mod elements;
 mod forms;
 mod growth;
+mod idempotency;
 mod identity;
+mod job_limits;
+mod job_order;
 mod jobs;
 mod list_items;
 mod messages;
@@ -39,11 +42,18 @@ pub use conditions::{ConditionId, condition_owner, condition_variable_hash};
 pub use counters::{Counter, ShownTime};
 pub use elements::Trigger;
 pub use growth::{SlotItem, SlotLocation, first_position, target_of};
+pub use idempotency::{IdempotencyQueueRow, idempotency_entry};
 pub use identity::{IdentitySummaryRow, identity_row_bytes, session_bytes};
+pub use job_limits::{
+    AccountId, AccountRow, BucketRow, JOB_POLICY_ENTRIES, LimitRow, LinkRow, LoanRow, PENDING_RENEWAL,
+    PolicyRow, Rank, WHOLE_LIMIT,
+};
+pub use job_order::{JobHold, KeyTurn};
 pub use jobs::{JobPosition, prioritized_type, timer_owner};
 pub use list_items::{ListSize, SIZE_INDEX};
 pub use messages::{retention_slot, texts_hash};
 pub use resources::resource_hashes;
+pub(crate) use rows::number_row;
 pub use rows::{
     BatchFailureRow, BatchLifecycleRow, BatchProgressRow, BytesRow, ElementRow, FormerProcessesRow,
     GrowthSourceRow, JobRow, LabelsRow, LatestDecisionRow, LatestFormRow, LatestProcessRow,
@@ -303,6 +313,40 @@ tables! {
         192 => dead_end_counts: Table<i64> = Table::new;
         /// The process instances among the dead ends.
         193 => stuck_instances: Ordered<i64> = Ordered::new;
+        /// The job policies of the topic by hash of the job type: `JobPolicy`.
+        200 => job_policies: Table<u128> = Table::ordered;
+        /// Their limits by id, and retired ones whose rows are being deleted: [`LimitRow`].
+        201 => job_limits: Table<i64> = Table::ordered;
+        /// The limits that are not in the phase `ACTIVE`.
+        202 => unsettled_limits: Ordered<i64> = Ordered::new;
+        /// The permits of this partition: [`AccountRow`].
+        203 => permit_accounts: Table<AccountId> = Table::ordered;
+        /// The accounts by the time of their next report.
+        204 => due_accounts: Ordered<(i64, i64, i64)> = Ordered::new;
+        /// The activated jobs that count towards a concurrency, with their accounts.
+        205 => permit_holders: Ordered<(i64, i64, i64)> = Ordered::new;
+        /// Activatable jobs that have a key: account, negated priority, job.
+        206 => keyed_jobs: Ordered<(i64, i64, i64, i64)> = Ordered::new;
+        /// The keys that have a permitted job, in the order of their turns.
+        207 => key_turns: Ordered<KeyTurn> = Ordered::new;
+        /// The lent permits by account and partition, only on the first partition of a topic: [`LoanRow`].
+        208 => permit_loans: Table<(i64, i64, i64)> = Table::ordered;
+        /// The loans that have a grant to send: partition, account.
+        209 => unsent_loans: Ordered<(i64, i64, i64)> = Ordered::new;
+        /// The token buckets, only on the first partition of a topic: [`BucketRow`].
+        210 => permit_buckets: Table<AccountId> = Table::ordered;
+        /// The buckets by the time of their next refill.
+        211 => due_buckets: Ordered<(i64, i64, i64)> = Ordered::new;
+        /// The messages about permits by partition: [`LinkRow`].
+        212 => permit_links: Table<i64> = Table::ordered;
+        /// Idempotency keys by their numbers, which are below all other keys: `IdempotencyValue`.
+        220 => idempotency_keys: Table<i64> = Table::spilling;
+        /// The [`idempotency_entry`] of each key.
+        221 => idempotency_index: Ordered<u64> = Ordered::new;
+        /// A single [`IdempotencyQueueRow`].
+        222 => idempotency_queue: Table<u8> = Table::new;
+        /// The running instances whose results will be stored with a key, and the number of that key.
+        223 => awaited_results: Ordered<(i64, i64)> = Ordered::new;
         beside
         /// Element instances that the current entry has changed. Their rows in `elements` are old until it ends, so
         /// [`State::element`] and its neighbours are the way to them.

@@ -4,13 +4,15 @@ use super::{ShownTime, State};
 use crate::table::{AnyTable, ColdUse, Registry, TableId};
 
 impl State {
-    /// The tables with process data. The others hold the counters, the topics, the cluster's membership and identity.
+    /// The tables with process data. The others hold the counters, the topics, the job policies, and the cluster's membership
+    /// and identity.
     fn purged_tables(&self) -> Vec<TableId> {
         let mut retained = vec![
             self.counters.id(),
             self.topics.id(),
             self.cluster.id(),
             self.metadata.id(),
+            self.job_policies.id(),
             self.growth.id(),
             self.growth_sources.id(),
         ];

@@ -45,6 +45,7 @@ macro_rules! number_row {
         }
     };
 }
+pub(crate) use number_row;
 
 number_row! {
     /// An element instance. The definition has its ids. `element_index` is the index of the element in the graph that

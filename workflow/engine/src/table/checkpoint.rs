@@ -13,6 +13,7 @@ use super::cold::ColdUse;
 use super::key_range::{KeyRange, RangeSet};
 use super::listed::ListedSegment;
 use super::segments::ColdSegments;
+use super::spilling::table_bit;
 use super::{Digest, LoadError, Registry, SnapshotLoader, SnapshotStep, SpillingState, TableId, unpack_rows};
 
 const VERSION: u32 = 3;
@@ -150,9 +151,12 @@ impl<S: Registry + Default> CheckpointLoader<S> {
         let parts: Vec<(KeyRange, u16)> =
             self.segments.sorted_parts().map(|part| (part.range, part.tables)).collect();
         for (place, (id, sums)) in self.sums.into_iter().enumerate() {
-            let own = parts.iter().filter(|(_, tables)| tables & 1 << place != 0);
-            let ranges = RangeSet::from_sorted(own.map(|(range, _)| *range));
             let (table, _) = state.store_mut(id).expect("it was looked for");
+            // A table that shares its bit gets the ranges of the others too, unless all its rows are loaded.
+            let is_shared = table_bit(place) == table_bit(place + 1);
+            let is_loaded = is_shared && table.row_count() == sums.rows.row_count;
+            let own = parts.iter().filter(|(_, tables)| !is_loaded && tables & table_bit(place) != 0);
+            let ranges = RangeSet::from_sorted(own.map(|(range, _)| *range));
             if !table.load_rest(sums, ranges) {
                 return Err(LoadError::Key { table: id.0 });
             }

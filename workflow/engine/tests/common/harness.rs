@@ -330,6 +330,7 @@ impl Harness {
                         ValueType::ClusterVariable
                             | ValueType::GlobalListenerBatch
                             | ValueType::TopicGrowth
+                            | ValueType::JobPolicy
                             | ValueType::CommandDistribution
                     );
                     assert!(

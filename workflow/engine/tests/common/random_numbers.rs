@@ -24,3 +24,9 @@ impl Random {
         (!items.is_empty()).then(|| &items[self.below(items.len() as u64) as usize])
     }
 }
+
+/// The seeds from `FIRST_SEED` to `SEEDS` in the environment, by default from 1 to `last`.
+pub fn seeds(last: u64) -> std::ops::RangeInclusive<u64> {
+    let number = |name, default| std::env::var(name).map_or(default, |text| text.parse().expect(name));
+    number("FIRST_SEED", 1)..=number("SEEDS", last)
+}

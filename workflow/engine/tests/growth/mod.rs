@@ -1,7 +1,7 @@
 //! Topics that gain partitions while they are in use, and the deletion of topics.
 
 mod messages;
-mod network;
+pub mod network;
 
 use serde_json::json;
 use tidemill_base::level::{AgreedLevel, Level};

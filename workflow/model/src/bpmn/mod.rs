@@ -51,6 +51,8 @@ pub fn read_bpmn(resource_name: &str, bytes: &[u8]) -> Result<Definitions, Vec<V
         violations.extend(recursion::find(executable()));
     }
     violations.extend(executable().flat_map(crate::duration_target::violations));
+    violations.extend(executable().flat_map(crate::retry_policy::violations));
+    violations.extend(executable().flat_map(crate::idempotency::violations));
     if !violations.is_empty() {
         violations.truncate(crate::limits::VIOLATIONS_MAX);
         return Err(violations);

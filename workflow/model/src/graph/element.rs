@@ -135,6 +135,20 @@ impl Element {
         self.element_type == ElementType::InclusiveGateway && self.incoming.len() > 1
     }
 
+    /// The properties with the prefix `io.tidemill:`, without that prefix. Those with a blank value are left out.
+    pub fn own_properties(&self) -> impl Iterator<Item = (&str, &str)> {
+        let own = self
+            .properties
+            .iter()
+            .filter_map(|(name, value)| Some((name.trim().strip_prefix("io.tidemill:")?, value.trim())));
+        own.filter(|(_, value)| !value.is_empty())
+    }
+
+    /// The last of the [`Self::own_properties`] with this name.
+    pub fn own_property(&self, name: &str) -> Option<&str> {
+        self.own_properties().filter(|(other, _)| *other == name).last().map(|(_, value)| value)
+    }
+
     /// Creates an element without any optional properties.
     pub(crate) fn new(index: ElementIndex, id: &str, element_type: ElementType, scope: ElementIndex) -> Self {
         assert!(

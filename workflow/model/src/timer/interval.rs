@@ -17,6 +17,29 @@ pub struct Interval {
     pub milliseconds: i64,
 }
 
+/// Parses a positive duration of fixed length into milliseconds: ISO 8601 without years and months, or a whole number with
+/// one of the units `ms`, `s`, `m`, `min`, `h` and `d`. A day has 24 hours.
+pub fn parse_fixed_duration(text: &str) -> Option<i64> {
+    const DAY_MS: i64 = 24 * 3_600_000;
+    let (count, unit) = text.split_at(text.find(|letter: char| !letter.is_ascii_digit())?);
+    let unit_ms = match unit.trim_start() {
+        "ms" => 1,
+        "s" => 1_000,
+        "m" | "min" => 60_000,
+        "h" => 3_600_000,
+        "d" => DAY_MS,
+        _ => {
+            let interval = Interval::parse(&text.to_ascii_uppercase()).filter(|it| it.months == 0)?;
+            return interval
+                .days
+                .checked_mul(DAY_MS)?
+                .checked_add(interval.milliseconds)
+                .filter(|ms| *ms > 0);
+        }
+    };
+    count.parse::<i64>().ok()?.checked_mul(unit_ms).filter(|ms| *ms > 0)
+}
+
 impl Interval {
     /// Parses a duration; `None` if it is malformed or too large.
     pub fn parse(text: &str) -> Option<Self> {

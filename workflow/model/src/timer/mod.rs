@@ -11,7 +11,7 @@ mod interval;
 pub use cron::Cron;
 pub use cycle::{Cycle, Schedule};
 pub use date_time::{java_date_time, parse_date_time};
-pub use interval::Interval;
+pub use interval::{Interval, parse_fixed_duration};
 
 use crate::graph::TimerKind;
 use crate::limits::TIMER_TEXT_BYTES_MAX;

@@ -62,6 +62,14 @@ record_value! {
         newest result: EncodedJobResult<'a> = EncodedJobResult::NONE, "result";
         /// The root of the call hierarchy, for a job of a called instance. It is set only in the response to a poll.
         since_0_4 root_process_instance_key: i64 = -1, "rootProcessInstanceKey";
+        /// The limit whose expression has given the job its key; 0 for none.
+        hidden_0_4 key_limit_id: i64 = 0, "keyLimitId";
+        /// The hash of that key.
+        hidden_0_4 key_hash: i64 = 0, "keyHash";
+        /// The failures since the last incident that a retry policy has counted.
+        hidden_0_4 failure_count: i32 = 0, "failureCount";
+        /// The timeouts since the last incident that a retry policy has counted.
+        hidden_0_4 timeout_count: i32 = 0, "timeoutCount";
     }
 }
 nested_value!(JobValue);
@@ -97,7 +105,15 @@ record_value! {
     }
 }
 
+/// The key that a job policy has given to a job: the id of the limit, and the hash of the key. Both are 0 for none.
+pub type JobKey = (i64, i64);
+
 impl<'a> JobValue<'a> {
+    /// The key that a job policy has given to the job.
+    pub fn policy_key(&self) -> JobKey {
+        (self.key_limit_id, self.key_hash)
+    }
+
     /// Passes over the fields before the variables.
     fn skip_to_variables(input: &mut Input<'a>) -> Result<(), Malformed> {
         input.skip::<i64>()?;
@@ -185,6 +201,8 @@ pub struct JobPlace<'a> {
     pub priority: i32,
     /// The token of the latest lease; empty if the job was never leased.
     pub lease_token: &'a str,
+    /// The key that a job policy has given to the job.
+    pub policy_key: JobKey,
 }
 
 impl<'a> JobPlace<'a> {
@@ -211,24 +229,36 @@ impl<'a> JobPlace<'a> {
         input.skip::<&str>()?;
         let element_instance_key = take_or(&mut input, -1)?;
         let job_kind = take_or(&mut input, JobKind::BpmnElement)?;
-        let (priority, lease_token) =
-            if input.rest() == Self::DEFAULT_REST { (0, "") } else { Self::take_optional(input)? };
-        Ok(Self { deadline, recurring_time, job_type, element_instance_key, job_kind, priority, lease_token })
+        let (priority, lease_token, policy_key) =
+            if input.rest() == Self::DEFAULT_REST { (0, "", (0, 0)) } else { Self::take_optional(input)? };
+        Ok(Self {
+            deadline,
+            recurring_time,
+            job_type,
+            element_instance_key,
+            job_kind,
+            priority,
+            lease_token,
+            policy_key,
+        })
     }
 
     /// The encoding of the fields after the kind, if all of them have their defaults.
     const DEFAULT_REST: &'static [u8] = b"\0\0\0\x09<default>";
 
-    /// Reads the priority and the lease token from the fields after the kind.
+    /// Reads the priority, the lease token and the key from the fields after the kind.
     #[inline(never)]
-    fn take_optional(mut input: Input<'a>) -> Result<(i32, &'a str), Malformed> {
+    fn take_optional(mut input: Input<'a>) -> Result<(i32, &'a str, JobKey), Malformed> {
         input.skip::<JobListenerEventType>()?;
         input.skip::<List<'_, &str>>()?;
         input.skip::<&str>()?;
         input.skip::<List<'_, &str>>()?;
         input.skip::<&str>()?;
         input.skip::<&str>()?;
-        Ok((take_or(&mut input, 0)?, take_or(&mut input, "")?))
+        let (priority, lease_token) = (take_or(&mut input, 0)?, take_or(&mut input, "")?);
+        input.skip::<EncodedJobResult<'_>>()?;
+        input.skip::<i64>()?;
+        Ok((priority, lease_token, (take_or(&mut input, 0)?, take_or(&mut input, 0)?)))
     }
 }
 

@@ -4,7 +4,7 @@
 //! them. Fields marked `newer` stand at the end and are those that Zeebe 8.6 does not have: they are encoded and printed only
 //! where one of them is set. Fields marked `newest` were added in release 0.3 and come last. They are encoded up to the
 //! last one that is set, so that all other values keep the encoding of release 0.2. Fields marked `since_0_4` follow them,
-//! and are encoded in the same way.
+//! and are encoded in the same way. Fields marked `hidden_0_4` are like those, but are not printed.
 
 mod ad_hoc;
 mod batch_operation;
@@ -24,9 +24,11 @@ mod escalation;
 mod form;
 mod global_listener;
 mod growth;
+mod idempotency;
 mod identity;
 mod incident;
 mod job;
+mod job_policy;
 mod job_result;
 mod message;
 mod metadata;
@@ -71,9 +73,11 @@ pub use escalation::EscalationValue;
 pub use form::{FormMetadata, FormValue};
 pub use global_listener::{GlobalListenerBatchValue, GlobalListenerValue};
 pub use growth::{GrowthItem, GrowthValue};
+pub use idempotency::IdempotencyValue;
 pub use identity::{IdentityRowValue, IdentityValue};
 pub use incident::IncidentValue;
-pub use job::{JobBatchValue, JobCompletion, JobPlace, JobValue};
+pub use job::{JobBatchValue, JobCompletion, JobKey, JobPlace, JobValue};
+pub use job_policy::{JobPermitValue, JobPolicy, JobPolicyValue, JobSetting, PermitItem};
 pub use job_result::{EncodedJobResult, JobResultActivateElement, JobResultCorrections, JobResultValue};
 pub use message::{
     MessageBatchValue, MessageCorrelationValue, MessageStartEventSubscriptionValue, MessageSubscriptionValue,
@@ -250,6 +254,7 @@ macro_rules! record_value {
         $crate::value::print_field($json, &$self.$field, $form, $out);
     };
     (@print hidden $self:ident $field:ident $json:literal $form:ident $out:ident) => { let _ = $form; };
+    (@print hidden_0_4 $self:ident $field:ident $json:literal $form:ident $out:ident) => {};
     (@print $newer:ident $self:ident $field:ident $json:literal $form:ident $out:ident) => {
         if $self.$field != Self::default().$field {
             $crate::record_value!(@print shown $self $field $json $form $out);
@@ -258,17 +263,21 @@ macro_rules! record_value {
     (@set newer $self:ident $field:ident) => { $self.$field != Self::default().$field };
     (@set newest $self:ident $field:ident) => { $crate::record_value!(@set newer $self $field) };
     (@set since_0_4 $self:ident $field:ident) => { $crate::record_value!(@set newer $self $field) };
+    (@set hidden_0_4 $self:ident $field:ident) => { $crate::record_value!(@set newer $self $field) };
     (@set $mark:ident $self:ident $field:ident) => { false };
     (@named newer $object:ident $json:literal) => { $object.get($json).is_some_and(|json| !json.is_null()) };
     (@named newest $object:ident $json:literal) => { $crate::record_value!(@named newer $object $json) };
     (@named since_0_4 $object:ident $json:literal) => { $crate::record_value!(@named newer $object $json) };
+    (@named hidden_0_4 $object:ident $json:literal) => { $crate::record_value!(@named newer $object $json) };
     (@named $mark:ident $object:ident $json:literal) => { false };
     (@put newer $optional:ident) => { $optional.next_field().is_any_set };
     (@put newest $optional:ident) => { $optional.next_field().is_before_end };
     (@put since_0_4 $optional:ident) => { $crate::record_value!(@put newest $optional) };
+    (@put hidden_0_4 $optional:ident) => { $crate::record_value!(@put newest $optional) };
     (@put $mark:ident $optional:ident) => {{ $optional.next_field(); true }};
     (@level newest) => { $crate::Level::RELEASE_0_3 };
     (@level since_0_4) => { $crate::Level::RELEASE_0_4 };
+    (@level hidden_0_4) => { $crate::Level::RELEASE_0_4 };
     (@level $mark:ident) => { $crate::Level::RELEASE_0_2 };
 }
 pub use record_value;

@@ -159,6 +159,10 @@ record_value! {
         since_0_4 started_by: &'a str = "", "startedBy";
         /// Whether the variables come from the start form, to which they are then limited.
         since_0_4 is_form_submission: bool = false, "formSubmission";
+        /// Requests with the same key create at most one instance of the process.
+        since_0_4 idempotency_key: &'a str = "", "idempotencyKey";
+        /// The partition to which another one has redirected the request; 0 for none.
+        hidden_0_4 redirected_to: i32 = 0, "redirectedTo";
     }
 }
 

@@ -8,6 +8,7 @@ mod admin;
 mod batch_operations;
 mod cluster_variables;
 mod conditionals;
+mod job_policies;
 mod job_result;
 mod jobs;
 mod messages;
@@ -21,6 +22,7 @@ pub use admin::*;
 pub use batch_operations::*;
 pub use cluster_variables::*;
 pub use conditionals::*;
+pub use job_policies::*;
 pub use job_result::*;
 pub use jobs::*;
 pub use messages::*;
@@ -35,6 +37,7 @@ use tidemill_record::limits::BUSINESS_ID_CHARS_MAX;
 use tidemill_record::value::Value;
 use tidemill_record::{Intent, ListBuffer, TraceContext, ValueType};
 
+use crate::context::IdempotencyKey;
 use crate::error::{ApiError, invalid};
 use crate::route::Route;
 use crate::tenant::Tenants;
@@ -123,6 +126,10 @@ pub struct Scratch {
     pub(crate) trace: Option<TraceContext>,
     /// The name of the authenticated caller, for a new instance.
     pub(crate) caller: String,
+    /// The idempotency key, for a new instance.
+    pub(crate) idempotency_key: IdempotencyKey,
+    /// The partition to which another one has redirected the command; 0 for none.
+    pub(crate) redirected_to: u32,
 }
 
 impl Scratch {
@@ -141,6 +148,7 @@ impl Scratch {
         self.tenant.clear();
         self.trace = None;
         self.caller.clear();
+        (self.idempotency_key, self.redirected_to) = (IdempotencyKey::default(), 0);
         self.process_ids.clear();
         (self.from_key, self.from_priority) = (i64::MIN, 0);
         for list in [&mut self.list, &mut self.other_list] {

@@ -73,7 +73,10 @@ impl Command for CreateProcessInstance {
         }
         push_all(&mut scratch.other_list, self.await_result.as_ref().map_or(&[], |it| &it.fetch_variables));
         let traceparent = scratch.trace.map(|trace| trace.to_string()).unwrap_or_default();
+        let idempotency_key = scratch.idempotency_key.text()?;
         let value = ProcessInstanceCreationValue {
+            idempotency_key,
+            redirected_to: scratch.redirected_to as i32,
             bpmn_process_id: &self.bpmn_process_id,
             version: self.version,
             process_definition_key: self.process_definition_key,
@@ -90,6 +93,8 @@ impl Command for CreateProcessInstance {
         };
         put_value(&value, &mut scratch.value);
         let route = match self.business_id.as_str() {
+            _ if scratch.redirected_to > 0 => Route::Partition(scratch.redirected_to),
+            _ if !idempotency_key.is_empty() => Route::IdempotencyKey(correlation_hash(idempotency_key)),
             "" => Route::Anywhere,
             id => Route::BusinessId(correlation_hash(id)),
         };

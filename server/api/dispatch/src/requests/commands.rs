@@ -45,6 +45,11 @@ impl PendingRequests {
         {
             self.scratch.caller.push_str(&caller.name);
         }
+        // Release 0.3 ignores the header, so a client that sends it keeps working during an upgrade.
+        if self.agreed_level() >= Level::RELEASE_0_4 {
+            self.scratch.idempotency_key.clone_from(&context.options.idempotency_key);
+        }
+        self.scratch.redirected_to = attempt.moved_to;
         let mut header = command.encode(&mut self.scratch)?;
         if let Route::BusinessId(hash) = header.route
             && self
@@ -55,6 +60,7 @@ impl PendingRequests {
             header.route = Route::Partition(self.topic(topic).topic.business_id_partition(hash));
         }
         self.check_level(&header)?;
+        attempt.is_creation = header.value_type == ValueType::ProcessInstanceCreation;
         let timeout_ms = command.timeout_ms().unwrap_or(self.config.request_timeout_ms);
         attempt.is_pinned |= !matches!(header.route, Route::Anywhere | Route::BusinessId(_));
         attempt.candidate_count = self.topic(topic).placeable().len();
@@ -130,6 +136,7 @@ impl PendingRequests {
             Route::Deployment => i64::from(first),
             Route::Catalog => i64::from(CATALOG_PARTITION),
             Route::Partition(id) => i64::from(id),
+            Route::IdempotencyKey(hash) => i64::from(known.topic.business_id_partition(hash)),
             Route::Correlation(hash) => i64::from(known.topic.message_partition(hash).max(attempt.moved_to)),
             Route::Anywhere | Route::BusinessId(_) if count == 0 => i64::from(first),
             Route::Anywhere | Route::BusinessId(_) => {

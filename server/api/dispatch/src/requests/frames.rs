@@ -53,7 +53,7 @@ impl PendingRequests {
     }
 
     fn on_refusal(&mut self, refusal: &RefusalFrame<'_>) {
-        self.metrics.refusals.increment();
+        self.metrics.refusals.add(u64::from(refusal.moved_to == 0));
         let code = ErrorCode::from_number(refusal.code);
         let error = ApiError::new(code, refusal.message);
         // After these codes, the command may be retried on another partition.

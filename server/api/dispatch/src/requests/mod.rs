@@ -56,6 +56,9 @@ pub const PROBE_MS_DEFAULT: u64 = 10_000;
 /// least as long.
 pub(crate) const REFUSED_WAIT_MS_MAX: u64 = 5_000;
 
+/// A creation visits at most one partition for each growth of its topic, and then that of its business id.
+const REDIRECT_COUNT_MAX: u32 = 260;
+
 /// Configuration of [`PendingRequests`].
 #[derive(Debug, Clone)]
 pub struct RequestsConfig {
@@ -120,8 +123,11 @@ pub(crate) struct Attempt {
     pub(crate) last_sent: Option<(u32, i64)>,
     /// At least one refusal was transient.
     transient: bool,
-    /// The partition to which a message was last redirected; 0 for none. Slots only move to higher ids.
+    /// The partition to which the command was last redirected; 0 for none.
     moved_to: u32,
+    /// Message slots only move to higher ids, but a creation can also be redirected to a lower one.
+    is_creation: bool,
+    redirect_count: u32,
 }
 
 impl Attempt {
@@ -130,8 +136,10 @@ impl Attempt {
     /// # Errors
     /// No partition is left to try.
     pub(crate) fn refused(&mut self, refusal: Refusal) -> Result<(), ApiError> {
-        if refusal.moved_to > self.moved_to {
-            self.moved_to = refusal.moved_to;
+        let may_descend =
+            self.is_creation && refusal.moved_to > 0 && self.redirect_count < REDIRECT_COUNT_MAX;
+        if refusal.moved_to > self.moved_to || may_descend {
+            (self.moved_to, self.redirect_count) = (refusal.moved_to, self.redirect_count + 1);
             return Ok(());
         }
         self.transient |= refusal.transient;

@@ -12,6 +12,7 @@ mod expressions;
 mod global_listeners;
 mod history_deletion;
 mod identity;
+mod job_policies;
 mod jobs;
 mod messages;
 mod migration;
@@ -54,6 +55,7 @@ pub(crate) fn routes(routes: &mut Routes) {
     global_listeners::routes(routes);
     history_deletion::routes(routes);
     identity::routes(routes);
+    job_policies::routes(routes);
     jobs::routes(routes);
     messages::routes(routes);
     migration::routes(routes);

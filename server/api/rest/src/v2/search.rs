@@ -166,5 +166,15 @@ async fn serve(
             tenants: visibility::tenants(principal),
         },
     };
-    Ok(state.helpers.run(Work::Search, move || searcher.search(&request, &scope).map(Found::from)).await??)
+    if endpoint.path != "jobs/search" {
+        return Ok(state
+            .helpers
+            .run(Work::Search, move || searcher.search(&request, &scope).map(Found::from))
+            .await??);
+    }
+    let mut response = state.helpers.run(Work::Search, move || searcher.search(&request, &scope)).await??;
+    if let search::Response::Page(page) = &mut response {
+        super::job_policies::add_holds(&context, page).await;
+    }
+    Ok(response.into())
 }

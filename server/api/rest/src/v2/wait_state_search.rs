@@ -197,6 +197,9 @@ fn details(wait: &Value, element: &Value) -> Option<Value> {
         "AD_HOC_ACTIVATION" | "COMPENSATION" | "PROCESSING" | "RESUMPTION" => json!({}),
         _ => return None,
     };
+    if !wait["waitsFor"].is_null() {
+        details["waitsFor"] = wait["waitsFor"].clone();
+    }
     details["waitStateType"] = wait["type"].clone();
     Some(details)
 }

@@ -10,6 +10,8 @@ export interface Wait {
   jobType?: string;
   state?: string;
   worker?: string;
+  /** The part of a job policy that holds a job. */
+  waitsFor?: string;
   jobKeyText?: string;
   userTaskKeyText?: string;
   messageName?: string;

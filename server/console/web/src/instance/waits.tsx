@@ -3,7 +3,7 @@
 import { href } from "../address";
 import { USER_TASK_JOB } from "../api";
 import { InstanceLink, Pill, Time } from "../parts";
-import { text } from "../text";
+import { named, text } from "../text";
 import { WorkerWarning } from "../workers";
 import type { EngineState, Wait } from "./engine-state";
 
@@ -18,11 +18,18 @@ const task = (key = "", assignee = "") => (
   </>
 );
 
-function job({ jobType = "", jobKeyText, worker, recurringTime, state }: Wait) {
+function job({ jobType = "", jobKeyText, worker, recurringTime, state, waitsFor }: Wait) {
   if (jobType === USER_TASK_JOB) {
     return (
       <>
         {text.waits.jobTask} · <a href={href(["tasks", jobKeyText ?? ""], { view: "all" })}>{text.waits.openTask}</a>
+      </>
+    );
+  }
+  if (waitsFor) {
+    return (
+      <>
+        {named(text.jobStates, waitsFor)} · <a href={href(["policies"])}>{jobType}</a>
       </>
     );
   }
@@ -106,7 +113,7 @@ export function Waits({ state, names }: { state: EngineState; names: (id: string
   const waiting = state.elements.filter(({ waitsFor = [] }) => !waitsFor.some((wait) => wait.type === "INCIDENT"));
   const waits = waiting.flatMap(({ elementId, waitsFor = [] }) => waitsFor.map((wait) => ({ elementId, ...wait })));
   const all = waits.filter((wait) => reason(wait) !== undefined);
-  const unclaimed = waits.filter(({ state, jobType }) => state === "ACTIVATABLE" && jobType !== USER_TASK_JOB);
+  const unclaimed = waits.filter(({ state, jobType, waitsFor }) => state === "ACTIVATABLE" && !waitsFor && jobType !== USER_TASK_JOB);
   if (all.length === 0) return null;
   return (
     <ul class="waits">

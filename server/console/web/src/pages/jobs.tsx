@@ -56,7 +56,7 @@ export function JobRows({ jobs, sort }: { jobs: (Job & Named)[]; sort?: string }
             </td>
             <td class="name">{job.type}</td>
             <td class="name">{job.elementName}</td>
-            <td>{named(text.jobStates, job.state === "CREATED" && isActivated(job) ? "ACTIVATED" : job.state)}</td>
+            <td>{named(text.jobStates, job.waitsFor ?? (job.state === "CREATED" && isActivated(job) ? "ACTIVATED" : job.state))}</td>
             <td class="numeric">{job.retries}</td>
             <td class="name">{job.worker || text.common.none}</td>
             <td>
@@ -210,7 +210,7 @@ export function Jobs() {
       <Loaded data={data}>
         {({ items, page }) => {
           if (items.length === 0) return <Empty title={text.jobs.empty} hint={text.jobs.emptyHint} />;
-          const needsWorker = items.some((job) => job.type === type && job.state !== "FAILED" && !isActivated(job));
+          const needsWorker = items.some((job) => job.type === type && job.state !== "FAILED" && !job.waitsFor && !isActivated(job));
           return (
             <>
               {(items.length < page.totalItems || page.hasMoreTotalItems) && <p class="hint">{text.jobs.newest(items.length)}</p>}

@@ -8,6 +8,9 @@ import { CLAIM_FILES, DESKTOP, claimModel, company, dialog, inspect, link, menu,
 
 const BY_MESSAGE = `<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" targetNamespace="t"><message id="m" name="m"/>
   <process id="inbound" isExecutable="true"><startEvent id="start"><messageEventDefinition messageRef="m"/></startEvent></process></definitions>`;
+const MAIL = `<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:zeebe="http://camunda.org/schema/zeebe/1.0" targetNamespace="t">
+  <process id="mail" isExecutable="true"><startEvent id="start"/><sequenceFlow id="a" sourceRef="start" targetRef="send"/>
+  <serviceTask id="send"><extensionElements><zeebe:taskDefinition type="mail"/></extensionElements></serviceTask></process></definitions>`;
 
 export async function operatorRole() {
   const { call, deploy, find, create, signIn } = await company("operator-role", { olga: "--role operator" });
@@ -33,7 +36,7 @@ export async function operatorRole() {
 
   await step("the navigation has five sections, and shows the pages of one", async () => {
     await signIn("olga");
-    const operations = ["Overview", "Incidents", "Instances", "Jobs", "Messages", "Decisions", "Batch operations"];
+    const operations = ["Overview", "Incidents", "Instances", "Jobs", "Job policies", "Messages", "Decisions", "Batch operations"];
     assert.deepEqual(await menu(), ["Work", "Operations", ...operations, "Processes", "Development", "Administration"]);
     await see("Needs attention");
     await inspect("operator-overview");
@@ -102,6 +105,44 @@ export async function operatorRole() {
     const { y, height } = await page().locator("main tbody tr").first().boundingBox();
     assert.ok(y + height < DESKTOP.height, `the first row ends at ${y + height}`);
     await inspect("operator-instance");
+  });
+
+  await step("an operator limits and pauses a job type, and sees why its jobs wait", async () => {
+    const cells = (...expected) =>
+      until(async () => isDeepStrictEqual(await page().locator("td.numeric").allInnerTexts(), expected), `the counts ${expected}`);
+    const activate = async () => (await call("jobs/activation", { type: "mail", timeout: 600_000, maxJobsToActivate: 9, requestTimeout: -1 })).jobs;
+    await deploy({ "mail.bpmn": MAIL });
+    const mails = [await create({}, "mail"), await create({}, "mail"), await create({}, "mail")];
+    await navigate("Job policies");
+    await button("Add policy").click();
+    await dialog().getByLabel("Type").fill("mail");
+    await dialog().getByLabel("Jobs at once", { exact: true }).fill("1");
+    await dialog().getByLabel("Rate", { exact: true }).fill("fast");
+    await dialog().getByRole("button", { name: "Save" }).click();
+    await see("'rate' is 'fast'");
+    await dialog().getByLabel("Rate", { exact: true }).fill("100/s");
+    await submit("Save");
+    await until(async () => (await activate()).length === 1, "the first job");
+    await cells("1", "2", "0");
+    await inspect("operator-policies");
+    await link("mail").click();
+    await until(async () => (await page().getByRole("cell", { name: "Waiting for a limit" }).count()) === 2, "two held jobs");
+    await visit("#/policies", "Job policies");
+    await button("Pause").click();
+    await button("Edit").click();
+    await dialog().getByLabel("Jobs at once", { exact: true }).fill("");
+    await inspect("operator-policy");
+    await submit("Save");
+    await cells("–", "2", "0");
+    await visit(`#/instances/${mails[2]}`, "mail");
+    await page().locator(".waits").getByText("Paused by a policy").waitFor();
+    assert.deepEqual([await page().locator(".warning").count(), await activate()], [0, []]);
+    await link("mail", page().locator(".waits")).click();
+    await button("Resume").click();
+    await cells("–", "0", "2");
+    await button("Delete: mail").click();
+    await submit("Delete");
+    await see("No job policies");
   });
 
   await step("a process with only a message start event has no start button", async () => {

@@ -297,7 +297,7 @@ const VALUES: &[(ValueType, Fields)] = &[
         (Stored, "variables"),
     ]),
     (ValueType::ProcessInstanceCreation, &[
-        (Keyword, "bpmnProcessId tenantId tags businessId traceparent startedBy"),
+        (Keyword, "bpmnProcessId tenantId tags businessId traceparent startedBy idempotencyKey"),
         (Boolean, "formSubmission"),
         (Long, "processDefinitionKey processInstanceKey"),
         (Integer, "version"),
@@ -331,6 +331,9 @@ const VALUES: &[(ValueType, Fields)] = &[
     ]),
     (ValueType::Identity, &[(Long, "revision")]),
     (ValueType::Metadata, &[(Keyword, "name"), (Long, "revision")]),
+    (ValueType::JobPolicy, &[(Integer, "firstPartition")]),
+    (ValueType::JobPermit, &[(Integer, "itemCount")]),
+    (ValueType::IdempotencyKey, &[(Long, "processInstanceKey processDefinitionKey")]),
     (ValueType::DeadEnd, &[
         (Keyword, "bpmnProcessId reason elementId tenantId"),
         (Long, "processDefinitionKey processInstanceKey parentElementInstanceKey elementInstanceKey calledProcessInstanceKey"),
@@ -443,7 +446,7 @@ mod tests {
             let code: Vec<&str> = text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
             for invocation in code.join("\n").split("\nrecord_value! {").skip(1) {
                 let fields = between(invocation, "{", "\n    }").split_terminator(';').map(str::trim);
-                let fields = fields.filter(|field| !field.starts_with("hidden ")).map(|field| {
+                let fields = fields.filter(|field| !field.starts_with("hidden")).map(|field| {
                     (field.rsplit('"').nth(1).unwrap().to_owned(), between(field, ":", "=").to_owned())
                 });
                 definitions.insert(between(invocation, "", "{").to_owned(), fields.collect());

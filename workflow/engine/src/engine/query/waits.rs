@@ -132,6 +132,9 @@ impl Engine {
             } else if state == JobState::Failed && job.retries > 0 && job.recurring_time > 0 {
                 put_time("recurringTime", job.recurring_time, out);
             }
+            if let Some(hold) = self.hold_of(entry.row.job_key) {
+                put(out, format_args!(",\"waitsFor\":\"{hold}\""));
+            }
             put_key("jobKey", entry.row.job_key, out);
             out.push('}');
         });

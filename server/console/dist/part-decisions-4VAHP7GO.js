@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-VGTMKLCN.js";import"./part-chunk-Q2KV54YN.js";import"./part-chunk-P5TYH3ZZ.js";import"./part-chunk-XHWJCBAN.js";import"./part-chunk-CP3SLTUN.js";import"./part-chunk-NJ3GZRLR.js";import"./part-chunk-EI54GBTL.js";export{b as Decisions,a as Evaluations};

@@ -1,0 +1,123 @@
+//! JOB_PERMIT UPDATED: stores the rows that a step of the permit protocol has computed, and updates their indexes.
+
+use tidemill_record::value::{JobPermitValue, JobValue, PermitItem, Value};
+use tidemill_record::{LimitPhase, PermitTable};
+
+use super::job::put_job;
+use super::{ApplierContext, permit_accounts};
+use crate::state::{
+    AccountId, AccountRow, BucketRow, JobRow, JobState, LimitRow, LoanRow, State, WHOLE_LIMIT,
+};
+
+const VALID: &str = "the engine has encoded the row";
+
+pub fn apply(context: &mut ApplierContext<'_, '_>) {
+    for item in context.value::<JobPermitValue<'_>>().items.iter() {
+        apply_item(context.state, &item);
+    }
+}
+
+/// Applies one item of the event.
+pub fn apply_item(state: &mut State, item: &PermitItem<'_>) {
+    let PermitItem { limit_id, key_hash, number, row, .. } = *item;
+    let id = (limit_id, key_hash);
+    match item.table {
+        PermitTable::Account => match state.job_limit(limit_id) {
+            Some(limit) => {
+                permit_accounts::update(state, &limit, key_hash, |it| *it = Value::take(row).expect(VALID))
+            }
+            None => remove_account(state, id),
+        },
+        PermitTable::Loan => put_loan(state, id, number, &Value::take(row).expect(VALID)),
+        PermitTable::Bucket => put_bucket(state, id, &Value::take(row).expect(VALID)),
+        PermitTable::Limit => put_limit(state, &Value::take(row).expect(VALID)),
+        PermitTable::Link => _ = state.permit_links.put_bytes(&mut state.undo, number, row),
+        PermitTable::Holder => {
+            let limit = state.job_limit(limit_id).expect("only a current limit counts jobs");
+            permit_accounts::add_holder(state, &limit, key_hash, number);
+            if !limit.is_per_key {
+                permit_accounts::update(state, &limit, WHOLE_LIMIT, |account| account.active += 1);
+            }
+        }
+        PermitTable::Job => {
+            let bytes = state.jobs.get(&number).expect("only an activatable job gets a key").to_vec();
+            let job = JobValue { key_limit_id: limit_id, key_hash, ..JobRow::take(&bytes).expect(VALID).job };
+            put_job(state, number, JobState::Activatable, &job);
+        }
+        PermitTable::Cleanup => {
+            if !(0..number).all(|_| remove_next_row(state, limit_id)) {
+                state.job_limits.remove(&mut state.undo, &limit_id);
+                state.unsettled_limits.remove(&mut state.undo, limit_id);
+            }
+        }
+    }
+}
+
+/// Stores a limit.
+pub fn put_limit(state: &mut State, limit: &LimitRow) {
+    state.job_limits.put(&mut state.undo, limit.id, limit);
+    if limit.phase == LimitPhase::Active {
+        state.unsettled_limits.remove(&mut state.undo, limit.id);
+    } else {
+        state.unsettled_limits.insert(&mut state.undo, limit.id);
+    }
+}
+
+fn remove_account(state: &mut State, id: AccountId) {
+    let AccountRow { report_at, .. } = state.permit_account(id);
+    state.due_accounts.remove(&mut state.undo, (report_at, id.0, id.1));
+    state.permit_accounts.remove(&mut state.undo, &id);
+}
+
+fn put_loan(state: &mut State, (limit, key): AccountId, partition: i64, loan: &LoanRow) {
+    assert!(loan.held >= 0 && loan.unspent >= 0 && loan.wanted >= 0, "a loan is negative: {loan:?}");
+    if loan.is_unsent {
+        state.unsent_loans.insert(&mut state.undo, (partition, limit, key));
+    } else {
+        state.unsent_loans.remove(&mut state.undo, (partition, limit, key));
+    }
+    if loan.held + loan.unspent + loan.wanted == 0 && !loan.is_unsent && !loan.is_counted {
+        state.permit_loans.remove(&mut state.undo, &(limit, key, partition));
+    } else {
+        state.permit_loans.put(&mut state.undo, (limit, key, partition), loan);
+    }
+}
+
+fn put_bucket(state: &mut State, id: AccountId, bucket: &BucketRow) {
+    if let Some(BucketRow { due_at, .. }) = state.permit_buckets.row(&id) {
+        state.due_buckets.remove(&mut state.undo, (due_at, id.0, id.1));
+    }
+    if bucket.due_at >= 0 {
+        state.due_buckets.insert(&mut state.undo, (bucket.due_at, id.0, id.1));
+    }
+    if *bucket == BucketRow::default() {
+        state.permit_buckets.remove(&mut state.undo, &id);
+    } else {
+        state.permit_buckets.put(&mut state.undo, id, bucket);
+    }
+}
+
+/// Deletes one row of a retired limit. Returns false if none is left.
+fn remove_next_row(state: &mut State, limit: i64) -> bool {
+    const MIN: i64 = i64::MIN;
+    if let Some(job) = state.keyed_jobs.first_from((limit, MIN, MIN, MIN)).filter(|it| it.0 == limit) {
+        state.keyed_jobs.remove(&mut state.undo, job);
+    } else if let Some(turn) =
+        state.key_turns.first_from((limit, MIN, MIN, (0, MIN), MIN)).filter(|it| it.0 == limit)
+    {
+        state.key_turns.remove(&mut state.undo, turn);
+    } else if let Some(id) = state.permit_accounts.keys().first_from(&(limit, MIN)).filter(|it| it.0 == limit)
+    {
+        remove_account(state, id);
+    } else if let Some(id) =
+        state.permit_loans.keys().first_from(&(limit, MIN, MIN)).filter(|it| it.0 == limit)
+    {
+        put_loan(state, (id.0, id.1), id.2, &LoanRow::default());
+    } else if let Some(id) = state.permit_buckets.keys().first_from(&(limit, MIN)).filter(|it| it.0 == limit)
+    {
+        put_bucket(state, id, &BucketRow::default());
+    } else {
+        return false;
+    }
+    true
+}

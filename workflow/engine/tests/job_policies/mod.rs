@@ -1,0 +1,386 @@
+//! Job policies: limits across partitions, turns of keys, pauses and retries.
+
+mod random;
+mod retries;
+
+use serde_json::{Value, json};
+use tidemill_base::level::{AgreedLevel, Level};
+use tidemill_engine::EngineConfig;
+use tidemill_record::RejectionType;
+use tidemill_record::frame::{QueryFrame, StreamOpenFrame};
+
+use crate::common::bpmn::{Resource, flows, process, start, task_with};
+use crate::common::cluster::Cluster;
+use crate::common::commands::{find, rejection};
+use crate::common::harness::{Cause, Harness};
+
+/// A process with one task of the type `work`, whose priority is the variable `urgency`.
+fn one_task(id: &str) -> Resource {
+    let priority = r#"<zeebe:jobPriorityDefinition priority="=if urgency = null then 0 else urgency"/>"#;
+    process(id, &[start(), task_with("work", priority, "", ""), flows(&["start", "work"])])
+}
+
+/// The value of a SET command for the type `work`. `settings` is a list such as `concurrency=2 rate=5/s`.
+fn policy(first_partition: u32, settings: &str) -> Value {
+    let pairs = settings.split_whitespace().map(|setting| setting.split_once('=').unwrap());
+    let settings: Vec<Value> = pairs.map(|(name, value)| json!({"name": name, "value": value})).collect();
+    json!({"firstPartition": first_partition, "type": "work", "settings": settings})
+}
+
+fn status(harness: &Harness) -> Value {
+    let result =
+        harness.engine.query(&QueryFrame { question: "job-policies", ..Default::default() }).unwrap();
+    serde_json::from_str::<Value>(&result.json).unwrap()[0].take()
+}
+
+/// A topic whose partitions have the processes `p` and `q`.
+struct Topic(Cluster);
+
+impl Topic {
+    fn new(partition_count: u32, settings: &str) -> Self {
+        let mut topic = Self(Cluster::new(partition_count, 1));
+        topic.0.partitions[0].deploy_bytes(&[one_task("p"), one_task("q")]);
+        topic.run(0);
+        if !settings.is_empty() {
+            topic.set(settings);
+        }
+        topic
+    }
+
+    fn set(&mut self, settings: &str) {
+        assert_eq!(
+            rejection(&self.0.partitions[0].command("JOB_POLICY", "SET", -1, &policy(1, settings))),
+            ""
+        );
+        self.run(0);
+    }
+
+    /// Advances the time, and lets the partitions finish their exchanges.
+    fn run(&mut self, duration_ms: i64) {
+        self.0.partitions.iter_mut().for_each(|partition| partition.now_ms += duration_ms);
+        for _ in 0..10_000 {
+            self.0.deliver();
+            if self.0.partitions.iter_mut().map(|partition| partition.wait(0).len()).sum::<usize>() == 0 {
+                return;
+            }
+        }
+        panic!("the partitions never stop");
+    }
+
+    /// Creates an instance of `p`, and returns the key of its job.
+    fn create(&mut self, index: usize, variables: Value) -> i64 {
+        let partition = &mut self.0.partitions[index];
+        partition.create("p", variables);
+        *partition.keys_of("JOB", "CREATED").last().unwrap()
+    }
+
+    /// Polls each partition once.
+    fn activate(&mut self) -> Vec<i64> {
+        self.run(0);
+        self.0.partitions.iter_mut().flat_map(|partition| partition.activate("work", 1_000)).collect()
+    }
+
+    fn of_key(&mut self, key: i64) -> &mut Harness {
+        &mut self.0.partitions[tidemill_record::partition_of_key(key) as usize - 1]
+    }
+}
+
+#[test]
+fn a_limit_of_one_visits_all_partitions_in_turn() {
+    let mut topic = Topic::new(3, "concurrency=1");
+    (0..12).for_each(|number| _ = topic.create(number % 3, json!({})));
+    let mut order = Vec::new();
+    while let [job] = topic.activate()[..] {
+        assert!(topic.activate().is_empty());
+        order.push(tidemill_record::partition_of_key(job));
+        topic.of_key(job).complete(job, json!({}));
+    }
+    // The first permit was in stock.
+    assert_eq!(order[1..10], order[1..4].repeat(3));
+    assert_eq!((order.len(), order[1..4].iter().sum::<i64>()), (12, 1 + 2 + 3));
+    topic.0.check_replay();
+}
+
+#[test]
+fn the_highest_priority_of_all_partitions_gets_the_next_permit() {
+    let mut topic = Topic::new(3, "concurrency=1");
+    topic.create(0, json!({}));
+    let mut running = topic.activate()[0];
+    let jobs = [(0, 1), (1, 5), (2, 9), (1, -1), (2, 3)]
+        .map(|(index, urgency)| topic.create(index, json!({"urgency": urgency})));
+    for expected in [2, 1, 4, 0, 3] {
+        topic.run(0);
+        topic.of_key(running).complete(running, json!({}));
+        running = topic.activate()[0];
+        assert_eq!(running, jobs[expected]);
+    }
+}
+
+#[test]
+fn a_limit_that_is_not_reached_needs_no_messages() {
+    let mut topic = Topic::new(2, "concurrency=100");
+    let before = topic.0.partitions[1].keys_of("JOB_PERMIT", "UPDATED").len();
+    for _ in 0..200 {
+        let job = topic.create(1, json!({}));
+        assert_eq!(topic.0.partitions[1].activate("work", 5), [job]);
+        topic.of_key(job).complete(job, json!({}));
+        topic.run(0);
+    }
+    assert_eq!(topic.0.partitions[1].keys_of("JOB_PERMIT", "UPDATED").len(), before);
+}
+
+#[test]
+fn a_new_limit_counts_the_jobs_that_workers_already_have() {
+    let mut topic = Topic::new(2, "");
+    (0..700).for_each(|number| _ = topic.create(number % 2, json!({"customer": number % 5})));
+    let mut active: Vec<i64> =
+        topic.0.partitions.iter_mut().flat_map(|it| it.activate("work", 300)).collect();
+    topic.set("concurrency=603 key==customer keyConcurrency=122");
+    assert_eq!(topic.activate().len(), 3);
+    topic.set("concurrency=");
+    assert_eq!(topic.activate().len(), 7);
+    let job = active.remove(0);
+    topic.of_key(job).complete(job, json!({}));
+    assert_eq!(topic.activate().len(), 1);
+    topic.0.partitions[0].command("JOB_POLICY", "REMOVE", -1, &policy(1, ""));
+    assert_eq!(topic.activate().len(), 89);
+    let tables = topic.0.partitions.iter().flat_map(Harness::row_counts);
+    let is_left = |(name, count): &(&str, usize)| {
+        *count > 0 && (name.contains("key") || name.contains("limit") || name.contains("loan"))
+    };
+    assert_eq!(tables.filter(is_left).collect::<Vec<_>>(), []);
+    topic.0.check_replay();
+}
+
+#[test]
+fn the_rate_holds_however_late_the_workers_come() {
+    let mut topic = Topic::new(2, "rate=10/s burst=4");
+    (0..60).for_each(|number| _ = topic.create(number % 2, json!({})));
+    topic.run(60_000);
+    assert_eq!(topic.activate().len(), 4);
+    // A new leader grants no new burst.
+    topic.0.partitions[0].engine = topic.0.partitions[0].replayed();
+    let counts = [0, 99, 1, 250, 50, 5_000].map(|duration_ms| {
+        topic.run(0);
+        topic.run(duration_ms);
+        topic.activate().len()
+    });
+    assert_eq!(counts, [0, 0, 1, 2, 1, 4]);
+}
+
+#[test]
+fn an_idle_key_keeps_its_rate_and_is_then_forgotten() {
+    let mut topic = Topic::new(2, "key==customer keyRate=1/min");
+    let first = topic.create(1, json!({"customer": 7}));
+    assert_eq!(topic.activate(), [first]);
+    topic.of_key(first).complete(first, json!({}));
+    let (second, other) =
+        (topic.create(0, json!({"customer": "7"})), topic.create(0, json!({"customer": 8})));
+    assert_eq!(topic.activate(), [other]);
+    topic.run(0);
+    topic.run(60_000);
+    assert_eq!(topic.activate(), [second]);
+    topic.run(0);
+    topic.run(60_000);
+    let state = topic.0.partitions[0].engine.state();
+    assert_eq!(
+        (state.permit_buckets.len(), state.permit_accounts.len(), state.permit_loans.len()),
+        (0, 1, 2)
+    );
+}
+
+#[test]
+fn keys_take_turns_within_a_priority_however_the_jobs_are_polled() {
+    for count in [1, 2, 5, 100] {
+        let mut topic = Topic::new(1, "key==customer");
+        let names = ["a1", "a2", "a3", "a4", "b1", "b2", "c1", "u1", "u2"];
+        let jobs = names.map(|name| {
+            topic.create(0, json!({"customer": name[..1], "urgency": i32::from(name.starts_with('u'))}))
+        });
+        let polls =
+            std::iter::repeat_with(|| topic.0.partitions[0].activate("work", count)).take(9).flatten();
+        let order: Vec<&str> =
+            polls.map(|job| names[jobs.iter().position(|it| *it == job).unwrap()]).collect();
+        assert_eq!(order, ["u1", "u2", "c1", "b1", "a1", "b2", "a2", "a3", "a4"], "{count} at a time");
+    }
+}
+
+#[test]
+fn new_keys_do_not_starve_a_key_with_a_backlog() {
+    let mut topic = Topic::new(1, "key==customer");
+    let backlog = [(); 3].map(|()| topic.create(0, json!({"customer": "large"})));
+    let mut served = Vec::new();
+    for number in 0..12 {
+        topic.create(0, json!({"customer": number}));
+        served.extend(topic.0.partitions[0].activate("work", 1));
+    }
+    assert!(backlog.iter().all(|job| served.contains(job)));
+}
+
+#[test]
+fn a_new_key_passes_a_backlog_on_all_partitions() {
+    for index in 0..4 {
+        let mut topic = Topic::new(4, "concurrency=1 key==customer");
+        (0..200).for_each(|number| _ = topic.create(number % 4, json!({"customer": "large"})));
+        topic.run(0);
+        let small = topic.create(index, json!({"customer": "small"}));
+        let first = topic.activate()[0];
+        topic.of_key(first).complete(first, json!({}));
+        assert!(first == small || topic.activate() == [small], "on partition {}", index + 1);
+    }
+}
+
+#[test]
+fn a_job_that_no_worker_may_have_gives_up_its_permit() {
+    for settings in ["concurrency=1", "key==customer keyConcurrency=1"] {
+        let mut topic = Topic::new(2, settings);
+        topic.create(0, json!({"urgency": 9}));
+        topic.run(0);
+        topic.0.partitions[1].create("q", json!({}));
+        let poll = json!({"type": "work", "timeout": 9_000, "maxJobsToActivate": 1, "processIds": ["q"]});
+        let counts = [(); 2].map(|()| {
+            topic.run(100);
+            let responses =
+                topic.0.partitions.iter_mut().map(|it| it.command("JOB_BATCH", "ACTIVATE", -1, &poll));
+            responses
+                .filter(|records| {
+                    find(records, "JOB_BATCH", "ACTIVATED").unwrap()["value"]["jobKeys"] != json!([])
+                })
+                .count()
+        });
+        assert_eq!(counts, [0, 1], "{settings}");
+    }
+}
+
+#[test]
+fn streams_wait_for_a_pause_and_for_permits_and_get_the_oldest_job() {
+    let mut topic = Topic::new(1, "concurrency=1 paused=true");
+    let frame =
+        StreamOpenFrame { stream_id: 1, job_type: "work", timeout: 9_000, credit: 50, ..Default::default() };
+    topic.0.partitions[0].engine.open_stream(&frame);
+    let pushed = |topic: &mut Topic| {
+        topic.run(0);
+        while topic.0.partitions[0].engine.has_jobs_to_push() {
+            topic.0.partitions[0].run(Cause::Streams);
+        }
+        topic.0.partitions[0].pushes.drain(..).map(|(_, job)| job).collect::<Vec<_>>()
+    };
+    let jobs = [(); 2].map(|()| topic.create(0, json!({})));
+    assert!(pushed(&mut topic).is_empty() && topic.0.partitions[0].jobs_available.is_empty());
+    assert_eq!((&status(&topic.0.partitions[0])["held"], topic.activate().len()), (&json!(2), 0));
+    topic.set("paused=false");
+    assert_eq!(topic.0.partitions[0].jobs_available, ["work"]);
+    assert_eq!(pushed(&mut topic), jobs[..1]);
+    topic.of_key(jobs[0]).complete(jobs[0], json!({}));
+    topic.run(0);
+    topic.create(0, json!({}));
+    assert_eq!(pushed(&mut topic), jobs[1..]);
+}
+
+#[test]
+fn a_key_that_cannot_be_evaluated_raises_an_incident() {
+    let mut topic = Topic::new(1, "");
+    let old = topic.create(0, json!({"customer": [1]}));
+    topic.set("key==customer");
+    let new = topic.create(0, json!({"customer": "x".repeat(257)}));
+    let harness = &mut topic.0.partitions[0];
+    let incidents: Vec<Value> =
+        harness.records.iter().filter(|it| it["valueType"] == "INCIDENT").cloned().collect();
+    assert!(harness.activate("work", 9).is_empty());
+    for (incident, (job, text)) in
+        incidents.iter().zip([(old, "but was 'ARRAY'"), (new, "has 257 bytes, and the limit is 256")])
+    {
+        let message = incident["value"]["errorMessage"].as_str().unwrap();
+        assert!(
+            message.starts_with("Cannot evaluate the key of the job policy") && message.contains(text),
+            "{message}"
+        );
+        harness.set_variables(
+            incident["value"]["processInstanceKey"].as_i64().unwrap(),
+            json!({"customer": 1}),
+            false,
+        );
+        harness.resolve(incident["key"].as_i64().unwrap());
+        assert_eq!(harness.activate("work", 9), [job]);
+    }
+    assert_eq!(incidents.len(), 2);
+    harness.check_replay();
+}
+
+#[test]
+fn lost_entries_and_purges_lose_no_permit() {
+    for (index, is_purge) in [(0, false), (1, false), (0, true), (1, true)] {
+        let mut topic = Topic::new(2, "concurrency=2 key==customer keyConcurrency=2");
+        let kept_count = topic.0.partitions[index].log.len();
+        (0..2).for_each(|number| _ = topic.create(number, json!({})));
+        assert_eq!(topic.activate().len(), 2);
+        topic.run(0);
+        if is_purge {
+            topic.0.partitions[index].command("PURGE", "PURGE", -1, &json!({}));
+        } else {
+            topic.0.partitions[index].undo_to(kept_count);
+            topic.0.partitions[index].command("CLUSTER", "RECOVER", -1, &json!({}));
+        }
+        (0..3).for_each(|_| _ = topic.create(1 - index, json!({})));
+        assert_eq!(topic.activate().len(), 1, "partition {}, purge {is_purge}", index + 1);
+        topic.0.check_replay();
+    }
+}
+
+#[test]
+fn invalid_policies_are_refused_by_name() {
+    let mut harness = Harness::new();
+    for (settings, expected) in [
+        ("concurrency=0", "'concurrency' is '0' and must be a whole number from 1"),
+        ("concurrency=1.5", "'concurrency' is '1.5'"),
+        ("rate=10", "'rate' is '10' and must be a positive number per period"),
+        ("rate=0/s", "'rate' is '0/s'"),
+        ("rate=1/8d", "'rate' is '1/8d'"),
+        ("rate=0.00000000000000000001/s", "'rate' is"),
+        ("burst=2", "'burst' needs the setting 'rate'"),
+        ("keyRate=1/s", "'keyRate' needs the setting 'key'"),
+        ("key=customer", "'key' is 'customer' and must be a FEEL expression"),
+        ("key==1+", "'key' is invalid"),
+        ("retryBackoff=P1M", "'retryBackoff' is 'P1M'"),
+        ("retryBackoff=2s retryBackoffMax=1s", "'retryBackoffMax' is shorter"),
+        ("retryJitter=NaN", "'retryJitter' is 'NaN'"),
+        ("maxTimeouts=-1", "'maxTimeouts' is '-1'"),
+        ("paused=yes", "'paused' is 'yes'"),
+        ("limit=1", "'limit' is not a setting; the settings are concurrency, rate"),
+        ("paused=false", "it has no policy"),
+    ] {
+        harness.command("JOB_POLICY", "SET", -1, &policy(1, settings));
+        let reason = &harness.answers.last().unwrap().reason;
+        assert!(reason.contains(expected), "{settings}: {reason}");
+    }
+    harness.command("JOB_POLICY", "SET", -1, &policy(2, "concurrency=1"));
+    assert_eq!(harness.answers.last().unwrap().rejection_type, RejectionType::NotFound);
+    assert!(harness.engine.state().metadata.is_empty() && harness.engine.state().job_policies.is_empty());
+
+    let mut older = Harness::with(EngineConfig {
+        level: AgreedLevel::new(Level::RELEASE_0_3),
+        ..EngineConfig::new(1, 1)
+    });
+    assert!(
+        rejection(&older.command("JOB_POLICY", "SET", -1, &policy(1, "concurrency=1")))
+            .contains("upgrade --finish")
+    );
+}
+
+#[test]
+fn a_deleted_topic_takes_its_policies_with_it() {
+    let mut harness = Harness::new();
+    harness.command(
+        "TOPIC",
+        "CREATE",
+        -1,
+        &json!({"name": "t", "partitionCount": 1, "replicationFactor": 1}),
+    );
+    let policy_count = |harness: &Harness| {
+        harness.engine.state().metadata_entries().filter(|it| it.name.starts_with("job-")).count()
+    };
+    harness.command("JOB_POLICY", "SET", -1, &policy(2, "concurrency=1"));
+    assert!(policy_count(&harness) == 1 && harness.engine.state().job_policies.is_empty());
+    harness.command("TOPIC", "DELETE", -1, &json!({"name": "t", "firstPartition": 2}));
+    assert!(policy_count(&harness) == 0 && harness.engine.state().distributions.is_empty());
+}

@@ -1,0 +1,32 @@
+//! IDEMPOTENCY_KEY, which is not part of Zeebe's protocol: a request that must create at most one process instance.
+
+use super::record_value;
+use crate::{AwaitedOutcome, List};
+
+record_value! {
+    /// A stored key. It is also the row of the key in the engine.
+    IdempotencyValue {
+        /// The instance that the request has created; -1 if another partition creates it.
+        shown process_instance_key: i64 = -1, "processInstanceKey";
+        /// The definition of that instance.
+        shown process_definition_key: i64 = -1, "processDefinitionKey";
+        /// The version of that definition.
+        hidden version: i32 = -1, "version";
+        /// The number of the key on its partition. In EXPIRED, it is that of the oldest key that remains.
+        hidden sequence: i64 = 0, "sequence";
+        /// When that key was stored, epoch ms.
+        hidden created_at: i64 = 0, "createdAt";
+        /// The hash of the process id and the key.
+        hidden hash: u128 = 0, "hash";
+        /// The hash of the request.
+        hidden fingerprint: i64 = 0, "fingerprint";
+        /// The partition that creates the instance, if it is another one.
+        hidden partition_id: i32 = 0, "partitionId";
+        /// What a repeated request for the result gets.
+        hidden outcome: AwaitedOutcome = AwaitedOutcome::NotAwaited, "outcome";
+        /// The variables that the result contains; empty for all.
+        hidden fetch_variables: List<'a, &'a str> = List::EMPTY, "fetchVariables";
+        /// The encoded result of a completed instance.
+        hidden result: &'a [u8] = &[], "result";
+    }
+}
