@@ -71,15 +71,16 @@ def business_ids():
 
 @suite.check("keys belong to a topic, stay valid when it grows, and grant no access")
 def topics():
-    with Broker(users={"root": "--role admin", "reader": "--role reader"}) as broker:
+    with Broker(users={"root": "--role admin", "reader": "--role reader", "worker": "--role worker"}) as broker:
         broker.run("topic", "create", "other")
         other = broker.client("root", "other")
         for api in (broker, other):
             api.deploy(model())
         expect(create(broker, "k") != create(other, "k"), "two topics share a key")
         create(broker.client("reader"), "k", 403)
+        contains(create(broker.client("worker"), "k", 400)["detail"], "by another user")
         first = [create(other, f"old-{number}") for number in range(10)]
-        broker.run("topic", "grow", "other", "--partitions", 4)
+        broker.run("cluster", "change", "--topic", "other", "--partitions", 4)
         added = [create(other, f"new-{number}") for number in range(40)]
         same([create(other, f"old-{number}") for number in range(10)], first)
         same([create(other, f"new-{number}") for number in range(40)], added)

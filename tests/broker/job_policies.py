@@ -89,7 +89,7 @@ def permits_return():
             [job] = poll.result()
 
 
-@suite.check("the connector, a stream and a poll share a limit, and keys have their own")
+@suite.check("the connector and a poll share a limit, and keys have their own")
 def connector():
     lock, running, peaks = threading.Lock(), [], {"all": 0, "key": 0}
 
@@ -105,10 +105,10 @@ def connector():
     mock = Mock(lambda request: work(request.path))
     with Broker(partitions=3, flags=connectors()) as broker:
         inputs = {"method": "GET", "url": f'="{mock.url}/" + customer'}
-        broker.deploy({"call.bpmn": connector_model("call", inputs)})
+        broker.deploy({"call.bpmn": connector_model("rest", inputs)})
         broker.run("job-policy", "set", JOB_TYPE, "--concurrency", 3, "--key", "=customer", "--key-concurrency", 2)
         broker.run("job-policy", "pause", JOB_TYPE)
-        instances = [broker.create("call", {"customer": customer}) for customer in "a" * 20 + "bbbbcccc"]
+        instances = [broker.create("rest", {"customer": customer}) for customer in "a" * 20 + "bbbbcccc"]
         broker.post(f"job-policies/{quote(JOB_TYPE)}/resume")
 
         def is_done():
@@ -195,7 +195,7 @@ def tenants():
         broker.client("acme", "default").post("job-policies/work/pause", status=(403, 404))
         entries = broker.find("audit-logs", actorId="acme", result="SUCCESS", operationType="UPDATE")
         contains(json.dumps(entries), "job policy work")
-        broker.run("topic", "delete", "acme", "--yes")
+        broker.run("topic", "delete", "acme", "--yes", "--force")
         broker.run("topic", "create", "acme", "--tenant", "acme")
         same(acme.get("job-policies")["items"], [])
 

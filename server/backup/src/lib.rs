@@ -50,6 +50,7 @@ mod verify;
 
 pub use archive::{
     ARCHIVE_INTERVAL, ArchiveGaps, LogStream, Mark, Stored, keep_marks, log_archiver, marks_of,
+    read_archived_records,
 };
 pub use copies::{join_copy, restore_token};
 pub use creation::{Completed, Creation, begun, earlier_manifest, keep_partition};

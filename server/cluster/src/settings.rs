@@ -4,8 +4,10 @@
 //! that is down. An [`OnlineSetting`] can also have an *override* there, which takes precedence on all brokers.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tidemill_record::value::JOB_POLICY_ENTRIES;
 
 use crate::{ClusterView, Metadata};
 
@@ -59,6 +61,7 @@ pub struct SharedSettings {
     own: Mutex<SettingValues>,
     overrides: Mutex<SettingValues>,
     version: AtomicU64,
+    has_job_policies: AtomicBool,
 }
 
 fn lock(values: &Mutex<SettingValues>) -> MutexGuard<'_, SettingValues> {
@@ -93,6 +96,13 @@ impl SharedSettings {
     pub(crate) fn learn(&self, metadata: &Metadata) {
         let value = |it: OnlineSetting| Some((it.name().to_owned(), metadata.get(&it.entry())?.to_owned()));
         self.set_overrides(OnlineSetting::ALL.into_iter().filter_map(value).collect());
+        let has_job_policies = metadata.values().any(|entry| entry.name.starts_with(JOB_POLICY_ENTRIES));
+        self.has_job_policies.store(has_job_policies, Ordering::Relaxed);
+    }
+
+    /// Whether any topic has a job policy, as far as this broker knows.
+    pub fn has_job_policies(&self) -> bool {
+        self.has_job_policies.load(Ordering::Relaxed)
     }
 
     /// A number that grows with each change of the overrides; 0 while there were none.

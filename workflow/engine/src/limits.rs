@@ -238,6 +238,10 @@ pub const TOPIC_NAME_BYTES_MAX: usize = 64;
 pub const TENANT_ID_CHARS_MAX: usize = 31;
 /// The maximum number of job policies of a topic.
 pub const JOB_POLICIES_MAX: usize = 256;
+/// The maximum size of the job policies of a topic, bytes.
+pub const TOPIC_JOB_POLICIES_BYTES_MAX: usize = 64 << 10;
+/// The same for all topics. They share the metadata store with the cluster's configuration.
+pub const JOB_POLICIES_BYTES_MAX: usize = 1 << 20;
 /// The maximum length of a job type that has a policy, bytes.
 pub const JOB_POLICY_TYPE_BYTES_MAX: usize = 256;
 /// The maximum length of a setting of a job policy, bytes.

@@ -175,8 +175,8 @@ impl JobStreams {
         Some(stream)
     }
 
-    /// Makes a new job of this type wait, if pushes are deferred or if it is not next in the order of its policy. It does not wait
-    /// behind jobs that no stream may have.
+    /// Makes a new job of this type wait, if pushes are deferred or if it is not next in the order of its policy. It does not
+    /// wait behind jobs that no stream may have.
     pub(crate) fn defer(&mut self, job_type: &str, is_next: bool) -> bool {
         let is_in_order = |of_type: &StreamsOfType| !of_type.is_stuck && of_type.next_job_key.is_none();
         let is_deferred =

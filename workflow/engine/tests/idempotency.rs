@@ -83,7 +83,7 @@ fn only_the_same_request_is_a_repetition() {
     };
     assert!(create(&mut harness, &request(json!({"version": 7}))).is_err(), "a rejection is not remembered");
     let first = create(&mut harness, &request(json!({})));
-    assert_eq!(create(&mut harness, &request(json!({"traceparent": "t", "startedBy": "other"}))), first);
+    assert_eq!(create(&mut harness, &request(json!({"traceparent": "t"}))), first);
     let mut reordered = Vec::new();
     tidemill_record::json_to_message_pack(r#"{"b": {"d": "x", "c": null}, "a": [1, 2]}"#, &mut reordered)
         .unwrap();
@@ -108,13 +108,14 @@ fn only_the_same_request_is_a_repetition() {
         json!({"variables": {"a": [1, 2], "b": {"d": "x"}}}),
         json!({"variables": {"a": [1, "2"], "b": {"c": null, "d": "x"}}}),
         json!({"version": 1}),
+        json!({"startedBy": "other"}),
         json!({"businessId": "b"}),
         json!({"tags": ["t"]}),
         json!({"startInstructions": [{"elementId": "work"}]}),
     ] {
         let error = create(&mut harness, &request(changes.clone())).unwrap_err();
         assert!(
-            error.ends_with("its idempotency key was already used for a different request"),
+            error.contains("its idempotency key was already used for a different request"),
             "{changes}: {error}"
         );
     }
@@ -225,6 +226,25 @@ fn send(network: &mut Network, mut request: Value) -> Result<i64, String> {
         (0..network.random.below(20)).for_each(|_| _ = network.step());
     }
     panic!("{request} is redirected forever");
+}
+
+#[test]
+fn a_key_with_a_business_id_survives_a_rejection_and_keeps_its_instance() {
+    for number in 0..8 {
+        let mut network = Network::new(number);
+        network.first().deploy_bytes(&[one_task("by_id", true)]);
+        network.settle();
+        let request =
+            |key: &str, id: &str| json!({"bpmnProcessId": "by_id", "idempotencyKey": key, "businessId": id});
+        let (id, mut mistyped) = (number.to_string(), request("first", &number.to_string()));
+        mistyped["startInstructions"] = json!([{"elementId": "none"}]);
+        assert!(send(&mut network, mistyped).is_err());
+        let instance = send(&mut network, request("first", &id)).unwrap();
+        assert_eq!(send(&mut network, request("second", &id)), Ok(instance));
+        for other in ["a", "b", "c"] {
+            assert!(send(&mut network, request("second", other)).unwrap_err().contains("different request"));
+        }
+    }
 }
 
 #[test]

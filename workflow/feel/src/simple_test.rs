@@ -99,6 +99,23 @@ impl SimpleTest {
         self.0.memory_bytes()
     }
 
+    /// The literals with which the test compares its input.
+    pub fn literals(&self) -> Vec<Value<'_>> {
+        let (mut literals, mut pending) = (Vec::new(), vec![&self.0]);
+        while let Some(kind) = pending.pop() {
+            match kind {
+                Kind::Any => {}
+                Kind::Integers { general: inner, .. } | Kind::Not(inner) => pending.push(inner),
+                Kind::Text(_, text) => literals.push(Value::String(Text::Borrowed(text))),
+                Kind::Boolean(value) => literals.push(Value::Boolean(*value)),
+                Kind::Compare { literal, .. } | Kind::Equals(literal) => literals.push(literal.value()),
+                Kind::Interval(interval) => literals.extend([interval.start.value(), interval.end.value()]),
+                Kind::AnyOf(kinds) => pending.extend(kinds.iter().rev()),
+            }
+        }
+        literals
+    }
+
     /// Whether the input passes the test; `None` if the answer is null.
     #[inline]
     pub fn accepts(&self, input: &TestInput<'_, '_>) -> Option<bool> {

@@ -28,6 +28,11 @@ pub fn require_catalog() -> Result<(), ApiError> {
     thread_local::with(|requests| requests.require_catalog())
 }
 
+/// Whether any topic has a job policy, as far as this broker knows.
+pub fn has_job_policies() -> bool {
+    thread_local::with(|requests| requests.settings().has_job_policies())
+}
+
 /// The cluster's override of `--time-zone`.
 pub fn time_zone_override() -> Option<String> {
     let setting = tidemill_cluster::OnlineSetting::TimeZone;

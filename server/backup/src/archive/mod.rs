@@ -21,6 +21,7 @@ mod follow;
 mod piece;
 mod prune;
 mod reach;
+mod records;
 mod ship;
 mod topic_change;
 
@@ -30,5 +31,6 @@ pub(crate) use piece::Piece;
 pub(crate) use prune::{prune, unneeded_log};
 pub(crate) use reach::{Archive, list_pieces, list_pieces_after};
 pub use reach::{Mark, keep_marks, marks_of};
+pub use records::read_archived_records;
 pub use ship::{LogStream, Stored};
 pub(crate) use topic_change::{Coverage, TopicChange, latest_covered_ms};

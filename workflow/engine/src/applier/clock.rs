@@ -30,4 +30,5 @@ fn change(context: &mut ApplierContext<'_, '_>, shown: ShownTime) {
     let key = context.key();
     context.state.show_time(shown);
     context.state.set_counter(Counter::Clock, key);
+    super::job_permit::reschedule_buckets(context.state);
 }

@@ -97,6 +97,14 @@ fn put_bucket(state: &mut State, id: AccountId, bucket: &BucketRow) {
     }
 }
 
+/// Makes all buckets due, because the clock may have gone back.
+pub fn reschedule_buckets(state: &mut State) {
+    while let Some((_, limit_id, key_hash)) = state.due_buckets.first_from((1, i64::MIN, i64::MIN)) {
+        let bucket: BucketRow = state.permit_buckets.row(&(limit_id, key_hash)).expect("a due bucket exists");
+        put_bucket(state, (limit_id, key_hash), &BucketRow { due_at: 0, ..bucket });
+    }
+}
+
 /// Deletes one row of a retired limit. Returns false if none is left.
 fn remove_next_row(state: &mut State, limit: i64) -> bool {
     const MIN: i64 = i64::MIN;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use tidemill_record::LimitPhase;
-use tidemill_record::value::{JobPolicyValue, Value};
+use tidemill_record::value::{JOB_POLICY_ENTRIES, JobPolicyValue, Value};
 
 use super::job_permit::put_limit;
 use super::{ApplierContext, permit_accounts};
-use crate::state::{Counter, JOB_POLICY_ENTRIES, LimitRow, PENDING_RENEWAL};
+use crate::state::{Counter, LimitRow, PENDING_RENEWAL};
 use crate::table::text_hash_wide;
 
 pub fn apply(context: &mut ApplierContext<'_, '_>) {

@@ -6,12 +6,12 @@
 //! - The message slot of the key has moved to an added partition. Keys do not move: the previous owner keeps those that it has
 //!   until they expire, and takes no new ones. A request therefore visits all owners of its slot, the oldest first.
 //! - The business id of the request belongs to another partition. The key is first stored with that partition's id, so that a
-//!   request with the same key and another business id is still rejected.
+//!   request with the same key is either rejected or compared with the first one there.
 
 use tidemill_base::level::Level;
 use tidemill_record::frame::{FrameKind, RefusalFrame, encoded};
 use tidemill_record::message_pack::{Reader, Token};
-use tidemill_record::value::{IdempotencyValue, ProcessInstanceCreationValue};
+use tidemill_record::value::{IdempotencyValue, ProcessInstanceCreationValue, Value};
 use tidemill_record::{
     AwaitedOutcome, Document, IdempotencyKeyIntent, List, ProcessInstanceCreationIntent, RejectionType,
     TopicStage, ValueType, slots,
@@ -26,6 +26,7 @@ use crate::state::{State, texts_hash};
 use crate::table::text_hash;
 
 const VALUE_TYPE: ValueType = ValueType::IdempotencyKey;
+const VALID: &str = "rows contain valid values";
 
 type Request<'a> = ProcessInstanceCreationValue<'a>;
 
@@ -37,8 +38,8 @@ pub struct NewKeys {
     fingerprint: i64,
 }
 
-/// Looks up the keys of a request. Returns `None` if it is a repetition, which then has its response or awaits it. `definition` is
-/// the one that the request would start.
+/// Looks up the keys of a request. Returns `None` if it is a repetition, which then has its response or awaits it.
+/// `definition` is the one that the request would start.
 ///
 /// # Errors
 /// The request was rejected or redirected.
@@ -68,8 +69,13 @@ pub fn check(
             );
             return Err(rejected(context.reject(RejectionType::InvalidState, &reason, &[])));
         }
-        if repeat(context, request, (hash, fingerprint), "idempotency key")? {
-            return Ok(None);
+        if let Some(row) = find(context, hash) {
+            let first = IdempotencyValue::take(&row).expect(VALID);
+            // The request that was sent there may have been rejected, so only that partition can compare the two.
+            if first.process_instance_key < 0 && first.partition_id == owner_of_id {
+                return Err(redirect(context, owner_of_id));
+            }
+            return repeat(context, request, &first, fingerprint, "idempotency key").map(|()| None);
         }
         // Only a business id leads back to an initial partition, and only after the key was stored.
         if !(is_redirected && context.config.initial_partitions().contains(&context.config.partition_id)) {
@@ -91,7 +97,12 @@ pub fn check(
             return Err(redirect(context, owner_of_id));
         }
         let hash = texts_hash(&["business id", process_id, business_id]);
-        if repeat(context, request, (hash, fingerprint), "business id")? {
+        if let Some(row) = find(context, hash) {
+            let first = IdempotencyValue::take(&row).expect(VALID);
+            repeat(context, request, &first, fingerprint, "business id")?;
+            keys.hashes[0]
+                .into_iter()
+                .for_each(|hash| write_key(context, &IdempotencyValue { hash, ..first }));
             return Ok(None);
         }
         keys.hashes[1] = Some(hash);
@@ -131,27 +142,30 @@ fn redirect(context: &mut Context<'_, '_, '_>, moved_to: i32) -> Rejected {
     rejected(outcome)
 }
 
-/// Responds like the first request with this key. Returns false if there was none.
+/// A copy of the row of a key that has not expired.
+fn find(context: &Context<'_, '_, '_>, hash: u128) -> Option<Vec<u8>> {
+    let expired_at = context.now_ms().saturating_sub(context.config.idempotency_ms);
+    context.state.idempotency_key(hash, expired_at).map(|key| encoded(&key))
+}
+
+/// Responds like the first request with a key.
 fn repeat(
     context: &mut Context<'_, '_, '_>,
     request: &Request<'_>,
-    (hash, fingerprint): (u128, i64),
+    first: &IdempotencyValue<'_>,
+    fingerprint: i64,
     what: &str,
-) -> Result<bool, Rejected> {
-    let expired_at = context.now_ms().saturating_sub(context.config.idempotency_ms);
-    let Some(first) = context.state.idempotency_key(hash, expired_at) else { return Ok(false) };
-    let IdempotencyValue {
-        process_instance_key, process_definition_key, version, outcome, partition_id, ..
-    } = first;
-    let result = first.result.to_vec();
+) -> Result<(), Rejected> {
+    let IdempotencyValue { process_instance_key, process_definition_key, version, outcome, result, .. } =
+        *first;
     if first.fingerprint != fingerprint {
         let reason = format!(
-            "Expected to create an instance, but its {what} was already used for a different request"
+            "Expected to create an instance, but its {what} was already used for a different request or by another user"
         );
         return Err(rejected(context.reject(RejectionType::InvalidArgument, &reason, &[])));
     }
     if process_instance_key < 0 {
-        return Err(redirect(context, partition_id));
+        return Err(redirect(context, first.partition_id));
     }
     let repeated =
         IdempotencyValue { process_instance_key, process_definition_key, ..IdempotencyValue::default() };
@@ -170,17 +184,17 @@ fn repeat(
             }));
         }
         AwaitedOutcome::Running => results::add_client(context, process_instance_key, request),
-        AwaitedOutcome::Completed => results::send_result(context, request_id, process_instance_key, &result),
+        AwaitedOutcome::Completed => results::send_result(context, request_id, process_instance_key, result),
         AwaitedOutcome::Canceled => results::send_cancellation(context, request_id, process_instance_key),
         AwaitedOutcome::TooLarge => {
             let reason = format!(
-                "Expected to repeat the result of process instance '{process_instance_key}', which has completed, but only results \
-                 of up to {IDEMPOTENT_RESULT_BYTES_MAX} bytes are stored"
+                "Expected to repeat the result of process instance '{process_instance_key}', which has completed, but only \
+                 results of up to {IDEMPOTENT_RESULT_BYTES_MAX} bytes are stored"
             );
             return Err(rejected(context.reject(RejectionType::AlreadyExists, &reason, &[])));
         }
     }
-    Ok(true)
+    Ok(())
 }
 
 fn write_key(context: &mut Context<'_, '_, '_>, key: &IdempotencyValue<'_>) {
@@ -226,8 +240,7 @@ pub fn resolve(
             .get(&sequence)
             .expect("a key that awaits a result exists")
             .to_vec();
-        let key: IdempotencyValue<'_> =
-            tidemill_record::value::Value::take(&row).expect("rows contain valid values");
+        let key: IdempotencyValue<'_> = Value::take(&row).expect(VALID);
         let (outcome, result) = match result(context, key.fetch_variables) {
             Some(result) if result.len() <= IDEMPOTENT_RESULT_BYTES_MAX => {
                 (AwaitedOutcome::Completed, result)
@@ -285,7 +298,7 @@ fn mix(hash: u64, word: u64) -> u64 {
     (product as u64 ^ (product >> 64) as u64).wrapping_add(hash)
 }
 
-/// The hash of everything in a request that its sender chooses, apart from the key. It is stored, so it must never change.
+/// The hash of the sender and of everything that it chooses, apart from the key. It is stored, so it must never change.
 fn fingerprint(request: &Request<'_>, is_awaited: bool) -> i64 {
     fn of_set<'t>(texts: impl Iterator<Item = &'t str>) -> u64 {
         texts.map(text_hash).fold(0, u64::wrapping_add)
@@ -298,6 +311,7 @@ fn fingerprint(request: &Request<'_>, is_awaited: bool) -> i64 {
         } as u64,
         document_hash(request.variables),
         text_hash(request.business_id),
+        text_hash(request.started_by),
         of_set(request.tags.iter()),
         of_set(request.fetch_variables.iter()),
         of_set(request.start_instructions.iter().map(|it| it.element_id)),

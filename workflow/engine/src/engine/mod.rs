@@ -442,17 +442,26 @@ impl Engine {
 
     /// Undoes all entries after this one.
     pub fn undo_after(&mut self, entry_index: u64) {
+        if self.undo_instances_after(entry_index) {
+            self.definitions.clear();
+        }
+    }
+
+    /// Like [`Self::undo_after`], but keeps the compiled models, so no undone entry may have deployed one. Returns whether
+    /// any record was undone.
+    pub fn undo_instances_after(&mut self, entry_index: u64) -> bool {
         let position = self.next_position();
         self.state.undo_after(entry_index);
         self.counters = None;
-        if self.next_position() != position {
-            self.definitions.clear();
+        let has_undone = self.next_position() != position;
+        if has_undone {
             self.input_collections.clear();
             self.backlog.clear();
             self.chain_lengths.clear();
             self.unprocessed_due = due::UnprocessedDue::NONE;
             self.awaiting = AwaitingClients::default();
         }
+        has_undone
     }
 
     /// Undoes all entries after the committed one, because this replica is no longer the leader. `unanswered` is called

@@ -94,7 +94,8 @@ fn limit(settings: &Settings<'_>, [concurrency, rate, burst]: [&str; 3]) -> Resu
 /// Parses a rate into a count and a period in milliseconds. Decimal places lengthen the period.
 fn parse_rate(text: &str) -> Option<(i64, i64)> {
     let (count, period) = text.split_once('/').map(|(count, period)| (count.trim(), period.trim()))?;
-    let period_ms = parse_fixed_duration(period).or_else(|| parse_fixed_duration(&format!("1{period}")))?;
+    let has_number = period.contains(|character: char| character.is_ascii_digit());
+    let period_ms = parse_fixed_duration(&format!("{}{period}", if has_number { "" } else { "1" }))?;
     let (whole, fraction) = count.split_once('.').unwrap_or((count, ""));
     let count: i64 = format!("{whole}{fraction}").parse().ok()?;
     let period_ms = period_ms.checked_mul(10i64.checked_pow(fraction.len() as u32)?)?;

@@ -5,7 +5,7 @@
 //! arrives late or twice never replaces a newer list.
 
 use tidemill_record::frame::encoded;
-use tidemill_record::value::{JobPolicy, JobPolicyValue, JobSetting, Value};
+use tidemill_record::value::{JOB_POLICY_ENTRIES, JobPolicy, JobPolicyValue, JobSetting, Value};
 use tidemill_record::{Intent, JobPolicyIntent, ListBuffer, RejectionType, ValueType, serde_json};
 
 use super::cluster_change::{CATALOG_PARTITION, catalog_error};
@@ -15,11 +15,16 @@ use crate::context::{Context, Outcome, Rejected};
 use crate::growth::coordinator::ranges_of;
 use crate::job_limits::settings::{self, Settings};
 use crate::job_limits::wake_workers;
-use crate::limits::{JOB_POLICIES_MAX, JOB_POLICY_TYPE_BYTES_MAX, SETTING_DISTRIBUTIONS_MAX};
-use crate::state::{Counter, JOB_POLICY_ENTRIES, LimitRow, State};
+use crate::limits::{
+    JOB_POLICIES_BYTES_MAX, JOB_POLICIES_MAX, JOB_POLICY_TYPE_BYTES_MAX, SETTING_DISTRIBUTIONS_MAX,
+    TOPIC_JOB_POLICIES_BYTES_MAX,
+};
+use crate::state::{Counter, LimitRow, State};
 use crate::table::text_hash_wide;
 
 const VALUE_TYPE: ValueType = ValueType::JobPolicy;
+/// The approximate size of the name, the limit ids and the row of an entry.
+const ENTRY_OVERHEAD_BYTES: usize = 128;
 
 /// The processor for an intent.
 pub fn processor(intent: Intent) -> Option<Processor> {
@@ -50,6 +55,13 @@ impl StoredPolicy {
 
     fn settings(&self) -> Settings<'_> {
         self.settings.iter().map(|(name, text)| (name.as_str(), text.as_str())).collect()
+    }
+
+    /// The size that counts towards the limits. A pause is free, so that it is always possible for an existing policy.
+    fn byte_count(&self) -> usize {
+        let settings = self.settings.iter().filter(|(name, _)| name != "paused");
+        let json = serde_json::to_string(&(&self.job_type, settings.collect::<Vec<_>>()));
+        ENTRY_OVERHEAD_BYTES + json.expect("texts are JSON").len()
     }
 
     fn setting_list(&self) -> ListBuffer {
@@ -178,7 +190,19 @@ fn changed(
         _ => context.next_key(),
     });
     let settings = new.into_iter().map(|(name, text)| (name.to_owned(), text.to_owned())).collect();
-    Ok(StoredPolicy { first_partition, job_type: job_type.to_owned(), settings, limit_ids })
+    let policy = StoredPolicy { first_partition, job_type: job_type.to_owned(), settings, limit_ids };
+    let growth = policy.byte_count().saturating_sub(old.map_or(0, StoredPolicy::byte_count));
+    let scopes = [
+        ("topic", all, TOPIC_JOB_POLICIES_BYTES_MAX),
+        ("cluster", stored(context.state, None), JOB_POLICIES_BYTES_MAX),
+    ];
+    for (scope, policies, bytes_max) in scopes {
+        if growth > 0 && policies.iter().map(StoredPolicy::byte_count).sum::<usize>() + growth > bytes_max {
+            let but = format!("the policies of the {scope} would exceed {bytes_max} bytes");
+            return Err((RejectionType::InvalidState, but));
+        }
+    }
+    Ok(policy)
 }
 
 /// The encoded value of a CONFIGURE command with the policies of a topic, and its key.

@@ -16,9 +16,6 @@ pub const WHOLE_LIMIT: i64 = 0;
 /// The id of a retired limit without rows. When it is deleted, the partition requests new ids for all limits.
 pub const PENDING_RENEWAL: i64 = i64::MAX;
 
-/// The prefix of the names of policies in the metadata store.
-pub const JOB_POLICY_ENTRIES: &str = "job-policies/";
-
 number_row! {
     /// The first fields of a [`JobPolicy`], which decide whether a job can be activated.
     PolicyRow {

@@ -45,8 +45,8 @@ pub use growth::{SlotItem, SlotLocation, first_position, target_of};
 pub use idempotency::{IdempotencyQueueRow, idempotency_entry};
 pub use identity::{IdentitySummaryRow, identity_row_bytes, session_bytes};
 pub use job_limits::{
-    AccountId, AccountRow, BucketRow, JOB_POLICY_ENTRIES, LimitRow, LinkRow, LoanRow, PENDING_RENEWAL,
-    PolicyRow, Rank, WHOLE_LIMIT,
+    AccountId, AccountRow, BucketRow, LimitRow, LinkRow, LoanRow, PENDING_RENEWAL, PolicyRow, Rank,
+    WHOLE_LIMIT,
 };
 pub use job_order::{JobHold, KeyTurn};
 pub use jobs::{JobPosition, prioritized_type, timer_owner};

@@ -169,6 +169,36 @@ fn the_rate_holds_however_late_the_workers_come() {
 }
 
 #[test]
+fn the_rate_continues_after_the_clock_has_gone_back() {
+    let mut topic = Topic::new(1, "rate=1/s");
+    let time = topic.0.partitions[0].now_ms + 86_400_000;
+    topic.0.partitions[0].command("CLOCK", "PIN", -1, &json!({"time": time}));
+    (0..3).for_each(|_| _ = topic.create(0, json!({})));
+    assert_eq!(topic.activate().len(), 1);
+    topic.run(0);
+    topic.0.partitions[0].command("CLOCK", "RESET", -1, &json!({}));
+    assert!(topic.activate().is_empty());
+    topic.run(1_000);
+    assert_eq!(topic.activate().len(), 1);
+    topic.0.check_replay();
+}
+
+#[test]
+fn a_topic_cannot_fill_the_metadata_store_and_can_still_pause() {
+    let mut harness = Harness::new();
+    let mut set = |job_type: usize, settings: &str| {
+        let mut command = policy(1, settings);
+        command["type"] = job_type.to_string().into();
+        harness.command("JOB_POLICY", "SET", -1, &command);
+        harness.answers.last().unwrap().reason.clone()
+    };
+    let large = format!("concurrency={:0>1000}", 1);
+    let reason = (0..64).map(|job_type| set(job_type, &large)).find(|reason| !reason.is_empty());
+    assert!(reason.unwrap().ends_with("the policies of the topic would exceed 65536 bytes"));
+    assert!((0..50).all(|job_type| set(job_type, "paused=true").is_empty()));
+}
+
+#[test]
 fn an_idle_key_keeps_its_rate_and_is_then_forgotten() {
     let mut topic = Topic::new(2, "key==customer keyRate=1/min");
     let first = topic.create(1, json!({"customer": 7}));
@@ -335,6 +365,7 @@ fn invalid_policies_are_refused_by_name() {
         ("concurrency=1.5", "'concurrency' is '1.5'"),
         ("rate=10", "'rate' is '10' and must be a positive number per period"),
         ("rate=0/s", "'rate' is '0/s'"),
+        ("rate=1/0s", "'rate' is '1/0s'"),
         ("rate=1/8d", "'rate' is '1/8d'"),
         ("rate=0.00000000000000000001/s", "'rate' is"),
         ("burst=2", "'burst' needs the setting 'rate'"),

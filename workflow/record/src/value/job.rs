@@ -365,6 +365,7 @@ mod tests {
             job_kind: JobKind::ExecutionListener,
             priority: 0,
             lease_token: "",
+            policy_key: (0, 0),
         };
         assert_eq!(JobPlace::take(&encoded(&job)), Ok(place));
         assert!(encoded(&job).ends_with(JobPlace::DEFAULT_REST));
@@ -398,6 +399,7 @@ mod tests {
             job_kind: JobKind::BpmnElement,
             priority: 0,
             lease_token: "",
+            policy_key: (0, 0),
         };
         assert_eq!(JobPlace::take(&[]), Ok(nothing));
         assert_eq!(JobBatchValue::take_type_and_count(&[]), Ok(("", 0)));

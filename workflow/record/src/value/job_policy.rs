@@ -4,6 +4,9 @@
 use super::{nested_value, record_value};
 use crate::{List, PermitTable};
 
+/// The prefix of the names of policies in the metadata store.
+pub const JOB_POLICY_ENTRIES: &str = "job-policies/";
+
 record_value! {
     /// A setting of a job policy.
     JobSetting {

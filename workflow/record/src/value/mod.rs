@@ -77,7 +77,7 @@ pub use idempotency::IdempotencyValue;
 pub use identity::{IdentityRowValue, IdentityValue};
 pub use incident::IncidentValue;
 pub use job::{JobBatchValue, JobCompletion, JobKey, JobPlace, JobValue};
-pub use job_policy::{JobPermitValue, JobPolicy, JobPolicyValue, JobSetting, PermitItem};
+pub use job_policy::{JOB_POLICY_ENTRIES, JobPermitValue, JobPolicy, JobPolicyValue, JobSetting, PermitItem};
 pub use job_result::{EncodedJobResult, JobResultActivateElement, JobResultCorrections, JobResultValue};
 pub use message::{
     MessageBatchValue, MessageCorrelationValue, MessageStartEventSubscriptionValue, MessageSubscriptionValue,

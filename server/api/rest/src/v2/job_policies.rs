@@ -1,6 +1,7 @@
 //! Job policies: the limits and the retry settings of the job types in a topic. The engine validates the settings.
 
 use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::Path;
@@ -10,7 +11,6 @@ use serde_json::value::to_raw_value;
 use tidemill_auth::declare::*;
 use tidemill_cluster::Topic;
 use tidemill_core::ids::{Key, PartitionId};
-use tidemill_core::level::Level;
 use tidemill_dispatch::commands::{ChangeJobPolicy, PolicyChange};
 use tidemill_dispatch::error::excerpt;
 use tidemill_dispatch::tenant::Tenants;
@@ -26,6 +26,9 @@ use crate::Routes;
 use crate::extract::Context;
 use crate::json_body::Body;
 use crate::problem::{ApiResult, Problem};
+
+/// A search needs only the history, so it does not wait long for a leader.
+const HOLDS_WAIT_MAX: Duration = Duration::from_secs(1);
 
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
@@ -202,7 +205,7 @@ async fn resume(Path(job_type): Path<String>, Context(context): Context) -> ApiR
 }
 
 /// Adds `waitsFor` to the jobs of a search result that a policy holds. The history does not have it, because it changes with
-/// every permit. The jobs of a partition that does not respond are left as they are.
+/// every permit. If a partition does not respond, jobs are left as they are.
 pub(super) async fn add_holds(context: &RequestContext, page: &mut Page) {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
@@ -210,7 +213,7 @@ pub(super) async fn add_holds(context: &RequestContext, page: &mut Page) {
         job_key: &'a str,
         end_time: Option<&'a str>,
     }
-    if topics::agreed_level() < Level::RELEASE_0_4 {
+    if !topics::has_job_policies() {
         return;
     }
     let (mut keys, mut places) = (BTreeMap::<PartitionId, ListBuffer>::new(), HashMap::new());
@@ -223,7 +226,8 @@ pub(super) async fn add_holds(context: &RequestContext, page: &mut Page) {
     }
     for (partition, keys) in keys {
         let frame = QueryFrame { question: "job-holds", texts: keys.as_list(), ..QueryFrame::default() };
-        let response = query(&context.principal, partition, frame).await;
+        let response = query(&context.principal, partition, frame);
+        let Ok(response) = tokio::time::timeout(HOLDS_WAIT_MAX, response).await else { return };
         let holds: Option<HashMap<String, String>> = response.ok().and_then(|it| it.parse().ok().flatten());
         for (place, hold) in
             holds.into_iter().flatten().filter_map(|(key, hold)| Some((*places.get(&key)?, hold)))
