@@ -1,11 +1,9 @@
 //! `tidemill deploy`: deploys BPMN, DMN and form files, or the directories that contain them.
 
-use std::collections::HashSet;
 use std::fmt;
 use std::fs::File;
 use std::io::Read;
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 use serde_json::{Value, json};
@@ -13,18 +11,10 @@ use tidemill_core::address::BrokerAddress;
 use tidemill_core::limits::MESSAGE_BYTES_MAX;
 use tidemill_grpc::proto::gateway::deployment::Metadata;
 use tidemill_grpc::proto::gateway::{DeployResourceRequest, DeployResourceResponse, Resource};
-use walkdir::WalkDir;
 
 use super::connection::{Connection, block_on, grpc_client};
 use super::login::Login;
-use super::{CliError, json, output};
-
-/// Extensions of the files that are deployed from a directory. Case is ignored.
-const EXTENSIONS: [&str; 4] = ["bpmn", "dmn", "form", "rpa"];
-/// Directories of build tools, which hold dependencies and copies of the project's own files.
-const SKIPPED_DIRECTORIES: [&str; 2] = ["node_modules", "target"];
-/// Maximum number of files and directories that one directory search visits.
-const ENTRY_COUNT_MAX: usize = 100_000;
+use super::{CliError, files, json, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -92,80 +82,9 @@ fn with_rest_names(mut deployed: Value) -> Value {
     json::renamed(deployed, &[("key", "deploymentKey")])
 }
 
-/// Replaces each directory with its resource files. A file that is named more than once is kept only once.
-fn expand(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CliError> {
-    let mut files = Vec::new();
-    for path in paths {
-        let found = if path.is_dir() { resource_files(path)? } else { vec![path.clone()] };
-        if found.is_empty() {
-            return Err(CliError::Other(format!(
-                "{} contains no .bpmn, .dmn, .form or .rpa files",
-                path.display()
-            )));
-        }
-        files.extend(found);
-    }
-    let mut seen = HashSet::new();
-    files.retain(|file| seen.insert(file.canonicalize().unwrap_or_else(|_| file.clone())));
-    Ok(files)
-}
-
-/// Lists the BPMN, DMN, form and RPA files in a directory and its subdirectories, sorted by path. The list may be empty.
-///
-/// Symbolic links are followed, but each file and directory is visited only once.
-///
-/// # Errors
-/// A directory cannot be read, a resource file is a broken link, or there are too many entries.
-pub fn resource_files(directory: &Path) -> Result<Vec<PathBuf>, CliError> {
-    list_resources(directory, ENTRY_COUNT_MAX)
-}
-
-fn list_resources(directory: &Path, entry_count_max: usize) -> Result<Vec<PathBuf>, CliError> {
-    let (mut files, mut visited) = (Vec::new(), HashSet::new());
-    let mut entries = WalkDir::new(directory).follow_links(true).sort_by_file_name().into_iter();
-    for _ in 0..=entry_count_max {
-        let entry = match entries.next() {
-            None => return Ok(files),
-            Some(Ok(entry)) => entry,
-            Some(Err(error)) => {
-                let path = error.path().unwrap_or(directory);
-                let is_needed =
-                    error.depth() == 0 || (!is_skipped(path) && (path.is_dir() || is_resource(path)));
-                // Only a symbolic link loop has no I/O error.
-                match error.io_error().filter(|_| is_needed) {
-                    Some(cause) => return Err(unreadable(path, cause)),
-                    None => continue,
-                }
-            }
-        };
-        let (path, kind) = (entry.path(), entry.file_type());
-        let is_candidate = entry.depth() == 0 || !is_skipped(path);
-        let mut is_new = || entry.metadata().map_or(true, |file| visited.insert((file.dev(), file.ino())));
-        if kind.is_dir() && !(is_candidate && is_new()) {
-            entries.skip_current_dir();
-        } else if kind.is_file() && is_candidate && is_resource(path) && is_new() {
-            files.push(path.to_owned());
-        }
-    }
-    Err(CliError::Other(format!(
-        "{} contains more than {entry_count_max} files and directories; specify the subdirectory that holds the models",
-        directory.display()
-    )))
-}
-
-/// Hidden files include the lock files of editors, such as `.#order.bpmn`.
-fn is_skipped(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    name.starts_with('.') || SKIPPED_DIRECTORIES.contains(&&*name)
-}
-
-fn is_resource(path: &Path) -> bool {
-    path.extension()
-        .is_some_and(|extension| EXTENSIONS.iter().any(|known| extension.eq_ignore_ascii_case(known)))
-}
-
-fn unreadable(path: &Path, error: &std::io::Error) -> CliError {
-    CliError::Other(format!("cannot read {}: {error}", path.display()))
+/// Replaces each directory with its BPMN, DMN, form and RPA files.
+pub fn expand(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CliError> {
+    files::expand(paths, &files::is_resource, ".bpmn, .dmn, .form or .rpa files")
 }
 
 /// Deploys files to the broker at a gRPC address, as one atomic deployment. Blocks until the broker responds, and
@@ -194,13 +113,13 @@ pub fn deploy_files(
 
 /// A resource is named after its file, without the directory. The broker creates a new version when the name changes, and
 /// that should not depend on how the file was specified.
-fn read_resources(files: &[PathBuf]) -> Result<Vec<Resource>, CliError> {
+pub fn read_resources(files: &[PathBuf]) -> Result<Vec<Resource>, CliError> {
     let (mut resources, mut bytes_left) = (Vec::new(), MESSAGE_BYTES_MAX);
     for path in files {
         let mut content = Vec::new();
         let read =
             File::open(path).and_then(|file| file.take(bytes_left as u64 + 1).read_to_end(&mut content));
-        read.map_err(|error| unreadable(path, &error))?;
+        read.map_err(|error| files::unreadable(path, &error))?;
         bytes_left = bytes_left.checked_sub(content.len()).ok_or_else(|| {
             CliError::Other(format!(
                 "cannot deploy: {} makes the deployment larger than the limit of {MESSAGE_BYTES_MAX} bytes",
@@ -281,79 +200,6 @@ mod tests {
     };
 
     use super::*;
-
-    /// A temporary directory with empty files. Its own name is hidden, which must not matter.
-    struct Tree(PathBuf);
-
-    impl Tree {
-        fn new(name: &str, files: &[&str]) -> Self {
-            let root = std::env::temp_dir().join(format!(".tidemill-{name}-{}", std::process::id()));
-            for path in files.iter().map(|file| root.join(file)) {
-                std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-                std::fs::write(path, "").unwrap();
-            }
-            Self(root)
-        }
-
-        fn link(&self, name: &str, target: &str) {
-            std::os::unix::fs::symlink(target, self.0.join(name)).unwrap();
-        }
-
-        fn list(&self) -> Vec<String> {
-            let files = resource_files(&self.0).unwrap();
-            files.iter().map(|file| file.strip_prefix(&self.0).unwrap().display().to_string()).collect()
-        }
-    }
-
-    impl Drop for Tree {
-        fn drop(&mut self) {
-            let _ = std::fs::remove_dir_all(&self.0);
-        }
-    }
-
-    #[test]
-    fn a_directory_yields_its_models_in_order() {
-        let models = ["A.BPMN", "b/c/d.Form", "b/e.dmn", "dir.bpmn/f.bpmn", "target.bpmn"];
-        let others = [
-            ".git/x.bpmn",
-            "._A.BPMN",
-            "b/node_modules/x.bpmn",
-            "target/x.dmn",
-            "pom.xml",
-            "x.bpmn~",
-            "bpmn",
-        ];
-        assert_eq!(Tree::new("order", &[&others[..], &models].concat()).list(), models);
-    }
-
-    #[test]
-    fn links_are_followed_once() {
-        let tree = Tree::new("links", &["a/one.bpmn", ".shared/two.dmn"]);
-        tree.link("a/loop", "..");
-        tree.link("b", "a");
-        tree.link("c", ".shared");
-        tree.link("copy.bpmn", "a/one.bpmn");
-        tree.link("self", "self");
-        tree.link("broken.txt", "missing");
-        tree.link(".#lock.bpmn", "missing");
-        assert_eq!(tree.list(), ["a/one.bpmn", "c/two.dmn"]);
-        assert_eq!(expand(&[tree.0.clone(), tree.0.join("copy.bpmn")]).unwrap().len(), 2);
-        tree.link("broken.bpmn", "missing");
-        assert!(resource_files(&tree.0).unwrap_err().to_string().contains("broken.bpmn"));
-    }
-
-    #[test]
-    fn limits_and_empty_directories_are_errors() {
-        let tree = Tree::new("limits", &["a.txt", "b.txt"]);
-        assert!(list_resources(&tree.0, 3).unwrap().is_empty());
-        assert!(list_resources(&tree.0, 2).unwrap_err().to_string().contains("more than 2 files"));
-        assert!(expand(std::slice::from_ref(&tree.0)).unwrap_err().to_string().contains("no .bpmn"));
-        assert!(resource_files(&tree.0.join("missing")).unwrap_err().to_string().contains("cannot read"));
-        let file = tree.0.join("a.txt");
-        std::fs::write(&file, vec![b' '; MESSAGE_BYTES_MAX / 2 + 1]).unwrap();
-        assert!(read_resources(std::slice::from_ref(&file)).is_ok());
-        assert!(read_resources(&[file.clone(), file]).unwrap_err().to_string().contains("limit of 4194304"));
-    }
 
     #[test]
     fn all_that_was_deployed_is_shown() {

@@ -16,7 +16,7 @@ use tidemill_broker::start::Endpoints;
 use tidemill_connectors::WebhookConfig;
 
 use super::login::Login;
-use super::{CliError, deploy, environment, json, output, parent, start};
+use super::{CliError, environment, json, output, parent, start};
 
 const FREE_PORT: &str = "127.0.0.1:0";
 
@@ -45,7 +45,7 @@ pub fn run(arguments: Arguments) -> ExitCode {
     if exit_with_parent {
         parent::stop_with_parent();
     }
-    let checked = deploy.as_deref().map(deploy::resource_files).transpose();
+    let checked = deploy.as_deref().map(crate::files::resource_files).transpose();
     let mut notes = Vec::new();
     // The directory is removed when this function returns.
     let temporary = match checked.and_then(|_| apply_defaults(&mut settings, free_ports, &mut notes)) {

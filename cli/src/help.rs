@@ -11,8 +11,9 @@ use clap::{Command, CommandFactory};
 use crate::{Cli, json};
 
 /// The groups of the top-level help, and their commands.
-const GROUPS: [(&str, &[&str]); 7] = [
+const GROUPS: [(&str, &[&str]); 8] = [
     ("Run a broker", &["dev", "start", "connectors", "init", "doctor"]),
+    ("Check models", &["check", "test", "replay", "save-test"]),
     (
         "Run processes",
         &[
@@ -65,8 +66,8 @@ const GROUPS: [(&str, &[&str]); 7] = [
 ];
 
 /// Commands whose output is not a result, and that therefore have no `--output` option.
-const WITHOUT_OUTPUT: [&str; 7] =
-    ["start", "connectors", "init", "completions", "feel repl", "feel corpus", "dmn corpus"];
+const WITHOUT_OUTPUT: [&str; 8] =
+    ["save-test", "start", "connectors", "init", "completions", "feel repl", "feel corpus", "dmn corpus"];
 
 const INTRODUCTION: &str = "\
 To get started, run `tidemill dev` and open the web console at http://127.0.0.1:9600/.

@@ -142,7 +142,7 @@ fn normalized(instance: &Value) -> Value {
 }
 
 /// Formats what an element waits for as a table cell.
-fn waits_for(waits: &[Value]) -> String {
+pub fn waits_for(waits: &[Value]) -> String {
     waits.iter().map(wait_text).collect::<Vec<_>>().join("; ")
 }
 

@@ -7,6 +7,7 @@ mod batch;
 mod bench;
 mod bulk;
 mod cancel;
+mod check;
 mod cluster;
 mod cluster_variable;
 mod complete;
@@ -25,6 +26,7 @@ mod ended_instance;
 mod environment;
 mod error;
 mod feel;
+mod files;
 mod help;
 mod incidents;
 mod init;
@@ -45,6 +47,7 @@ mod processes;
 mod profile;
 mod publish;
 mod records;
+mod replay;
 mod resolve;
 mod retry;
 mod role;
@@ -57,6 +60,7 @@ mod standby;
 mod start;
 mod status;
 mod suspend;
+mod test;
 mod topic;
 mod trigger;
 mod user;
@@ -105,6 +109,24 @@ enum Verb {
     Init(Box<init::Arguments>),
     /// Check this machine and the broker's settings, and recommend changes
     Doctor(Box<doctor::Arguments>),
+    /// Find deadlocks and other faults in models, without a broker
+    ///
+    /// The command validates the files as a deployment would, and checks the references between them. It also finds deadlocks,
+    /// unreachable elements, loops without an exit, uncaught errors, and overlaps and gaps in decision tables. It exits with
+    /// status 1 if there is a finding.
+    Check(check::Arguments),
+    /// Run JSON test cases against models, without a broker
+    ///
+    /// The cases have the format of Camunda Process Test. Each one runs in memory, with a virtual clock. The command exits with
+    /// status 1 if a case fails.
+    Test(test::Arguments),
+    /// Run recorded process instances against changed models
+    ///
+    /// The instances get their recorded job results and messages at the recorded times, in memory. No worker or connector is
+    /// called. The command exits with status 1 unless all instances are the same and all records can be read.
+    Replay(replay::Arguments),
+    /// Save a process instance as a test case
+    SaveTest(replay::SaveArguments),
     /// Deploy BPMN, DMN and form files
     ///
     /// The deployment is atomic: if one file is invalid, nothing is deployed. A file that has not changed keeps its version.
@@ -291,6 +313,10 @@ fn main() -> ExitCode {
         Verb::Logout(arguments) => login::logout(&arguments),
         Verb::User(arguments) => user::run(&arguments),
         Verb::Role(arguments) => role::run(&arguments),
+        Verb::Check(arguments) => check::run(&arguments),
+        Verb::Test(arguments) => test::run(&arguments),
+        Verb::Replay(arguments) => replay::run(&arguments),
+        Verb::SaveTest(arguments) => replay::save(&arguments),
         Verb::Deploy(arguments) => deploy::run(&arguments),
         Verb::Create(arguments) => create::run(&arguments),
         Verb::Worker(arguments) => worker::run(&arguments),

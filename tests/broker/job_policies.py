@@ -75,17 +75,17 @@ def permits_return():
         broker.create("p")
         [job] = client.activate("work", wait_ms=100_000)
         for end in (
-            lambda: client.complete(job),
-            lambda: client.cancel(job.processInstanceKey),
-            lambda: broker.post(f"jobs/{job.key}/failure", {"retries": 0}),
-            lambda: broker.post(f"jobs/{job.key}/failure", {"retries": 1, "retryBackOff": 3_600_000}),
-            lambda: broker.post(f"jobs/{job.key}/error", {"errorCode": "uncaught"}),
-            lambda: broker.call("PATCH", f"jobs/{job.key}", {"changeset": {"timeout": 1}}),
+            lambda job: client.complete(job),
+            lambda job: client.cancel(job.processInstanceKey),
+            lambda job: broker.post(f"jobs/{job.key}/failure", {"retries": 0}),
+            lambda job: broker.post(f"jobs/{job.key}/failure", {"retries": 1, "retryBackOff": 3_600_000}),
+            lambda job: broker.post(f"jobs/{job.key}/error", {"errorCode": "uncaught"}),
+            lambda job: broker.call("PATCH", f"jobs/{job.key}", {"changeset": {"timeout": 1}}),
         ):
             broker.create("p")
             poll = pool.submit(client.activate, "work", wait_ms=100_000)
             expect(not concurrent.futures.wait([poll], 0.3).done, "a second job was activated")
-            end()
+            end(job)
             [job] = poll.result()
 
 

@@ -185,6 +185,8 @@ def broker_suites() -> Iterator[Step]:
     features = ("ad_hoc", "called_instances", "conditional_events", "context", "deployments", "jobs", "plans", "stuck")
     for name in (*features, "suspension", "task_listeners", "job_policies", "idempotency"):
         yield suite(f"features/{name}", f"broker.{name}")
+    for name in ("offline", "replay", "zeebe"):
+        yield suite(f"analysis/{name}", f"analysis.{name}")
     yield suite("features/rest_connector", "broker.rest_connector", needs=["openssl"])
     yield suite("features/webhooks", "broker.webhooks", needs=["openssl"])
     for name in ("task_permissions", "clerks", "access"):
@@ -320,6 +322,7 @@ def simulations() -> Iterator[Step]:
         ("migrations", "equivalence::migration", 4_000, 2),
         ("incidents", "equivalence::incidents", 4_000, 2),
         ("spilling", "equivalence::spilling", 4_000, 2),
+        ("replays", "equivalence::replay", 20_000, 4),
         ("growth", "growth::messages", 500, 2),
         ("job-limits", "job_policies::random", 500, 2),
     ):

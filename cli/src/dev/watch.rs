@@ -6,11 +6,12 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use tidemill_analysis::check::Rule;
 use tidemill_broker::start::Endpoints;
 use tidemill_core::address::BrokerAddress;
 
 use crate::login::Login;
-use crate::{deploy, output};
+use crate::{check, deploy, files, output};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
@@ -47,7 +48,7 @@ fn list(directory: &Path) -> Listing {
             path.metadata().ok().map(|file| (file.ino(), file.size(), file.ctime(), file.ctime_nsec()));
         (path, version)
     };
-    let files = deploy::resource_files(directory).map_err(|error| error.to_string())?;
+    let files = files::resource_files(directory).map_err(|error| error.to_string())?;
     Ok(files.into_iter().map(with_version).collect())
 }
 
@@ -58,7 +59,14 @@ fn deploy_listing(directory: &Path, listing: &Listing, address: &BrokerAddress, 
         if files.is_empty() {
             return Err(format!("{} contains no .bpmn, .dmn, .form or .rpa files", directory.display()));
         }
-        deploy::deploy_files(address, None, login, &files).map_err(|error| error.to_string())
+        let deployed =
+            deploy::deploy_files(address, None, login, &files).map_err(|error| error.to_string())?;
+        let mut findings =
+            tidemill_analysis::check::check(files.iter().flat_map(|path| files::read_model(path)).collect());
+        // The deployment has printed these.
+        findings.retain(|finding| finding.rule != Rule::Ignored);
+        findings.iter().for_each(|finding| output::note(&check::text_of(finding)));
+        Ok(deployed)
     });
     let directory = directory.display().to_string();
     match result {

@@ -17,6 +17,15 @@ pub const EXAMPLES: &[Example] = &[
     ("Write tidemill.toml with four partitions", "tidemill init --partitions 4"),
     ("Check the disk that will hold the data", "tidemill doctor --data-dir /var/lib/tidemill"),
 
+    ("Check all models in a directory", "tidemill check models"),
+    ("Write the findings for a code host", "tidemill check models --sarif findings.sarif"),
+    ("Run the test cases next to the models, and write reports", "tidemill test models --junit junit.xml --html coverage.html"),
+    ("Find out what a change would have done to the instances in the log", "tidemill replay models --html replay.html"),
+    ("Compare Tidemill with the broker that has exported these records", "tidemill replay --records zeebe-export"),
+    ("Replay the archived orders since a date",
+        "tidemill replay order.bpmn --archive s3://backups/tidemill --since 2026-01-01T00:00:00Z"),
+    ("Save an instance next to its model", "tidemill save-test 2251799813685251 models/order.test.json"),
+
     ("Deploy a process and its form", "tidemill deploy invoice.bpmn invoice.form"),
     ("Deploy a process with a file that one of its tasks links to", "tidemill deploy invoice.bpmn letter.txt"),
     ("Deploy all models in a directory", "tidemill deploy models"),

@@ -142,6 +142,10 @@ impl Correlations {
         match intent {
             ProcessMessageSubscriptionIntent::Creating => {
                 self.receivers.extend(Address::parse(name, key).map(|address| (instance, address)));
+                // A resumed instance subscribes again. It misses the messages that have expired during its suspension.
+                if value.is_ordered {
+                    self.since_opening.remove(key);
+                }
             }
             ProcessMessageSubscriptionIntent::Created if name == Model::Message.message() => {
                 self.since_opening.insert(key.to_owned(), Vec::new());

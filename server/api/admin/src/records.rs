@@ -1,14 +1,14 @@
 //! Committed records for external readers: exporter JSON from the journal, read on helper threads.
 
+use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::{Counter, Registry};
 use tidemill_journal::{DamagedRange, JournalHandle, ReadError};
-use tidemill_record::KeyForm;
-use tidemill_record::compact;
 use tidemill_record::print::print_record_keys;
+use tidemill_record::{KeyForm, RecordView, compact};
 use tidemill_rest::{RecordRequest, RecordSource, TailRequest};
 
 use super::tail::Tail;
@@ -92,6 +92,30 @@ impl Records {
         journals.iter().find(|(id, _)| *id == partition).map(|(_, journal)| journal.clone())
     }
 
+    /// Passes the records of each entry from the position `from` on to `take`, as long as it returns true.
+    fn read_entries(
+        &self,
+        partition_id: u32,
+        from: i64,
+        mut take: impl FnMut(&[u8]) -> Result<bool, String>,
+    ) -> Result<(), String> {
+        let journal = self.journal(partition_id).ok_or_else(|| self.elsewhere(partition_id))?;
+        let describe = |error: ReadError| {
+            if let ReadError::Damaged(range) = &error {
+                self.corruption.note(partition_id, range);
+            }
+            format!("partition {partition_id}: {error}")
+        };
+        let mut reader = journal.reader();
+        // Without a position, start at the first retained one. Compaction removes what snapshots cover.
+        let start = if from > 0 { from } else { journal.first_position() };
+        reader.seek_position(start).map_err(describe)?;
+        while let Some(entry) = reader.next().map_err(describe)?
+            && take(&compact::expand(entry.records()))?
+        {}
+        Ok(())
+    }
+
     /// Adds partitions.
     pub fn add(&self, journals: Vec<(u32, JournalHandle)>) {
         self.journals.write().unwrap_or_else(PoisonError::into_inner).extend(journals);
@@ -107,22 +131,25 @@ impl Records {
 impl RecordSource for Records {
     fn read(&self, request: &RecordRequest, lines: &mut String) -> Result<(), String> {
         let (RecordRequest { from, keys, .. }, partition_id) = (*request, request.partition_id.get());
-        let journal = self.journal(partition_id).ok_or_else(|| self.elsewhere(partition_id))?;
-        let told = |error: ReadError| {
-            if let ReadError::Damaged(range) = &error {
-                self.corruption.note(partition_id, range);
+        self.read_entries(partition_id, from, |records| {
+            print_entry(partition_id, records, (from, keys), lines)?;
+            Ok(lines.len() < BATCH_BYTES)
+        })
+    }
+
+    fn scan(
+        &self,
+        partition_id: PartitionId,
+        take: &mut dyn FnMut(&RecordView<'_>) -> ControlFlow<()>,
+    ) -> Result<(), String> {
+        self.read_entries(partition_id.get(), 0, |records| {
+            for record in tidemill_record::records(records) {
+                if take(&record.map_err(|error| format!("partition {partition_id}: {error}"))?).is_break() {
+                    return Ok(false);
+                }
             }
-            format!("partition {partition_id}: {error}")
-        };
-        let mut reader = journal.reader();
-        // Without a position, start at the first retained one. Compaction removes what snapshots cover.
-        let start = if from > 0 { from } else { journal.first_position() };
-        reader.seek_position(start).map_err(told)?;
-        while lines.len() < BATCH_BYTES {
-            let Some(entry) = reader.next().map_err(told)? else { break };
-            print_entry(partition_id, &compact::expand(entry.records()), (from, keys), lines)?;
-        }
-        Ok(())
+            Ok(true)
+        })
     }
 
     fn tail(&self, request: &TailRequest) -> Result<String, String> {

@@ -24,6 +24,8 @@ export interface Decoration {
   marks?: Record<string, "added" | "removed" | "changed">;
   /** The element ids of the tokens that a planned modification adds and cancels. */
   preview?: { added: string[]; canceled: string[] };
+  /** The findings of the model's check. */
+  warnings?: { elementId: string; message: string }[];
   chosen?: string;
 }
 
@@ -58,7 +60,7 @@ function classOf(count: ElementCount): string | undefined {
 
 /** Returns a function that removes the decoration. */
 export function decorate(viewer: Viewer, model: Model, decoration: Decoration): () => void {
-  const { flows = [], heat, marks = {}, preview, chosen = "" } = decoration;
+  const { flows = [], heat, marks = {}, preview, warnings = [], chosen = "" } = decoration;
   const [canvas, overlays, registry] = [viewer.get("canvas"), viewer.get("overlays"), viewer.get("elementRegistry")];
   const isCollapsed = (id: string) => registry.get(id)?.collapsed === true;
   const withParents = (id: string) => [id, ...scopesOf(model, id).filter(isCollapsed)];
@@ -101,6 +103,9 @@ export function decorate(viewer: Viewer, model: Model, decoration: Decoration): 
   for (const [id, { length }] of planned(preview?.canceled)) {
     mark(id, "will-end");
     badge(id, "canceled", `−${length}`, { top: -10, left: added.has(id) ? 26 : -8 });
+  }
+  for (const { elementId, message } of warnings.slice(0, BADGES_MAX)) {
+    for (const id of withParents(elementId)) badge(id, "finding", "!", { top: -10, left: -8 }, message);
   }
   mark(chosen, "is-chosen");
   return () => {

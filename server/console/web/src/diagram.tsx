@@ -59,7 +59,7 @@ function Tool({ icon, label, onClick }: { icon: string; label: string; onClick: 
 }
 
 export function Diagram(props: DiagramProps) {
-  const { xml, counts, flows, heat, marks, preview, chosen } = props;
+  const { xml, counts, flows, heat, marks, preview, warnings, chosen } = props;
   const container = useRef<HTMLDivElement>(null);
   const model = useMemo(() => readModel(xml), [xml]);
   const [isFullScreen, setFullScreen] = useFullScreen();
@@ -91,7 +91,7 @@ export function Diagram(props: DiagramProps) {
     };
   }, [xml]);
 
-  useEffect(() => view && decorate(view.viewer, model, props), [view, JSON.stringify([counts, flows, heat, marks, preview, chosen])]);
+  useEffect(() => view && decorate(view.viewer, model, props), [view, JSON.stringify([counts, flows, heat, marks, preview, warnings, chosen])]);
 
   // An element that was selected outside the diagram may be out of sight, or inside a collapsed subprocess.
   useEffect(() => {

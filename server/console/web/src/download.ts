@@ -58,10 +58,15 @@ export async function download(what: string, search: Search, format: Format, onR
       controller.enqueue(encoder.encode(lines));
     },
   });
-  const file = URL.createObjectURL(await new Response(stream).blob());
+  save(await new Response(stream).blob(), `${what}-${new Date().toISOString().slice(0, 16).replaceAll(":", "-")}.${format}`);
+}
+
+/** Hands a file to the browser's downloads. */
+export function save(content: Blob, name: string) {
+  const file = URL.createObjectURL(content);
   const link = document.createElement("a");
   link.href = file;
-  link.download = `${what}-${new Date().toISOString().slice(0, 16).replaceAll(":", "-")}.${format}`;
+  link.download = name;
   link.click();
   setTimeout(() => URL.revokeObjectURL(file), 60_000);
 }

@@ -116,7 +116,9 @@ impl AimedFaults {
 fn survives(world: &World, (partition, factor): (u32, u32), lost: usize) -> bool {
     let placement = &world.oracle.catalog.placement;
     let replica = |host: usize| world.hosts[host].replicas().find(|replica| replica.id() == partition);
-    if world.hosts[lost].process.is_some() && !world.hosts[lost].site.map().is_held(partition) {
+    // A broker claims its replica of a new topic before it knows the topic.
+    let is_needed = factor < 3 && placement.members(partition, factor).contains(&(lost as u32));
+    if !is_needed && world.hosts[lost].process.is_some() && !world.hosts[lost].site.map().is_held(partition) {
         return true;
     }
     let Some(leader) = world.leader_of(partition) else { return false };

@@ -31,7 +31,7 @@ pub fn apply_item(state: &mut State, item: &PermitItem<'_>) {
         PermitTable::Loan => put_loan(state, id, number, &Value::take(row).expect(VALID)),
         PermitTable::Bucket => put_bucket(state, id, &Value::take(row).expect(VALID)),
         PermitTable::Limit => put_limit(state, &Value::take(row).expect(VALID)),
-        PermitTable::Link => _ = state.permit_links.put_bytes(&mut state.undo, number, row),
+        PermitTable::Link => state.permit_links.put_bytes(&mut state.undo, number, row),
         PermitTable::Holder => {
             let limit = state.job_limit(limit_id).expect("only a current limit counts jobs");
             permit_accounts::add_holder(state, &limit, key_hash, number);

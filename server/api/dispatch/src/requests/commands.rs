@@ -48,6 +48,9 @@ impl PendingRequests {
         // Release 0.3 ignores the header, so a client that sends it keeps working during an upgrade.
         if self.agreed_level() >= Level::RELEASE_0_4 {
             self.scratch.idempotency_key.clone_from(&context.options.idempotency_key);
+        } else if context.options.idempotency_key != Default::default() {
+            // A broker that has just joined does not know the cluster's level yet.
+            self.require_catalog()?;
         }
         self.scratch.redirected_to = attempt.moved_to;
         let mut header = command.encode(&mut self.scratch)?;

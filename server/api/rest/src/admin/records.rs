@@ -7,6 +7,7 @@
 //!       the newest few dozen records that match, and how many more there were since the cursor
 //! ```
 
+use std::ops::ControlFlow;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use tidemill_cluster::DEFAULT_TOPIC;
 use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::error::{excerpt, unreadable};
 use tidemill_dispatch::topics;
-use tidemill_record::{KeyForm, ValueType};
+use tidemill_record::{KeyForm, RecordView, ValueType};
 use tokio::time::{sleep, timeout};
 
 use super::masking;
@@ -37,6 +38,18 @@ pub trait RecordSource: Send + Sync {
     /// # Errors
     /// A message for the client.
     fn read(&self, request: &RecordRequest, lines: &mut String) -> Result<(), String>;
+
+    /// Passes all retained records of a partition to `take`, until it breaks. It blocks on the disk.
+    ///
+    /// # Errors
+    /// A message for the client.
+    fn scan(
+        &self,
+        partition_id: PartitionId,
+        _take: &mut dyn FnMut(&RecordView<'_>) -> ControlFlow<()>,
+    ) -> Result<(), String> {
+        Err(format!("this broker has no replica of partition {partition_id}"))
+    }
 
     /// The newest records as JSON: `records`, the number that were skipped, and the next cursor. It may block for a few
     /// milliseconds, however much was written.

@@ -1,6 +1,7 @@
 //! Camunda 8's REST API below `/v2`, with one module per resource.
 
 mod ad_hoc;
+mod analysis;
 mod batch_operations;
 mod clock;
 mod cluster_variables;
@@ -43,6 +44,7 @@ pub(crate) use not_implemented::{no_route, retired_route};
 
 pub(crate) fn routes(routes: &mut Routes) {
     ad_hoc::routes(routes);
+    analysis::routes(routes);
     batch_operations::routes(routes);
     clock::routes(routes);
     cluster_variables::routes(routes);

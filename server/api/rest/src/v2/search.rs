@@ -48,7 +48,7 @@ pub(super) fn routes(routes: &mut Routes) {
 }
 
 /// The response to a search.
-pub(super) struct Found(Response);
+pub(super) struct Found(pub(super) Response);
 
 impl Found {
     pub(super) fn json(value: &impl Serialize) -> Self {

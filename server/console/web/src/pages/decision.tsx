@@ -8,6 +8,7 @@ import { decisionInputs } from "../decision-library";
 import type { Evaluation } from "../decision/evaluations";
 import { type Input, valueOf, variablesOf } from "../decision/inputs";
 import { DecisionLogic } from "../decision/logic";
+import { Findings, useFindings } from "../findings";
 import { JsonField, fault, tidy } from "../json";
 import { useData } from "../live";
 import { Act, Choice, CopyAs, Empty, Field, InstanceLink, Loaded, May, Time, Trouble } from "../parts";
@@ -140,6 +141,7 @@ async function load(key: string) {
 }
 
 function Page({ decision, xml, inputs, versions }: Awaited<ReturnType<typeof load>>) {
+  const findings = useFindings(`decision-definitions/${decision.decisionDefinitionKey}`);
   const { evaluation: key = "" } = address.value.query;
   const [tried, setTried] = useState<Evaluated>();
   const [selected, setSelected] = useState("");
@@ -185,6 +187,7 @@ function Page({ decision, xml, inputs, versions }: Awaited<ReturnType<typeof loa
             </div>
           )}
           <DecisionLogic xml={xml} id={id} matched={outcome?.matchedRules.map(({ ruleIndex }) => ruleIndex) ?? []} />
+          <Findings findings={findings} />
           <Evaluations decision={decision.decisionDefinitionKey} chosen={key} />
         </div>
         <div>

@@ -27,10 +27,10 @@ import { late } from "../late";
 import { useData } from "../live";
 import { type Model, hasNoneStart, readModel } from "../model";
 import { withNames } from "../names";
-import { CopyAs, Empty, InstanceLink, Loaded, May, Message, Pill, Row, Table, Time, duration } from "../parts";
+import { Act, CopyAs, Empty, InstanceLink, Loaded, May, Message, Pill, Row, Table, Time, duration } from "../parts";
 import { type LogRecord, RecordRows } from "../records";
 import { retryCalls } from "../retry";
-import { may, session } from "../session";
+import { may, mayForAll, session } from "../session";
 import { Start } from "../start";
 import { text } from "../text";
 import { RetryButton, retryCommand } from "./incidents";
@@ -211,6 +211,11 @@ function StartAlike({ instance, records, onClose }: { instance: InstanceItem; re
   );
 }
 
+async function saveAsTest({ processInstanceKey: key, processDefinitionId: id }: InstanceItem) {
+  const [content, { save }] = await Promise.all([getText(`process-instances/${key}/test-case`), import("../download")]);
+  save(new Blob([content], { type: "application/json" }), `${id}-${key}.test.json`);
+}
+
 function Head({ found, records, model, onModify }: { found: Found; records: LogRecord[]; model: Model; onModify?: () => void }) {
   const [isStarting, setStarting] = useState(false);
   const { instance, callers } = found;
@@ -268,6 +273,7 @@ function Head({ found, records, model, onModify }: { found: Found; records: LogR
             {text.instance.alike}
           </button>
         )}
+        {mayForAll("process:read") && !instance.parentProcessInstanceKey && <Act do={() => saveAsTest(instance)}>{text.instance.saveAsTest}</Act>}
       </p>
       {isStarting && <StartAlike instance={instance} records={records} onClose={() => setStarting(false)} />}
     </header>

@@ -5,6 +5,7 @@ import { useMemo, useState } from "preact/hooks";
 import { address, go, href, refine } from "../address";
 import { type Call, type Definition, type ElementCount, ask, getText, search } from "../api";
 import { Diagram } from "../diagram";
+import { Findings, useFindings } from "../findings";
 import { late } from "../late";
 import { useData } from "../live";
 import { type Model, hasNoneStart, readModel } from "../model";
@@ -82,6 +83,7 @@ function Version({ definition }: { definition: Definition }) {
   const passed = useData(() => durations(key, span), [key, span]);
   const xml = useData(() => getText(`process-definitions/${key}/xml`), [key], true);
   const model = useMemo(() => readModel(xml.value ?? ""), [xml.value]);
+  const findings = useFindings(`process-definitions/${key}`);
   const isHeat = view === "often" || view === "long";
   const items = passed.value?.items ?? [];
   return (
@@ -100,6 +102,7 @@ function Version({ definition }: { definition: Definition }) {
         <Diagram
           xml={xml.value}
           counts={counts.value?.items ?? []}
+          warnings={findings}
           heat={isHeat ? heatOf(items, view as View, id) : undefined}
           onChoose={(element) => {
             const isCounted = counts.value?.items.some((item) => item.elementId === element && item.active + item.incidents > 0);
@@ -108,6 +111,7 @@ function Version({ definition }: { definition: Definition }) {
           }}
         />
       )}
+      <Findings findings={findings} name={(element) => model.elements.get(element)?.name ?? element} />
       <h2>{text.processes.elements}</h2>
       <Loaded data={counts}>
         {({ items: counted }) => (

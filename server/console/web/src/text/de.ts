@@ -256,6 +256,7 @@ export const german = ({ number, count }: Words): Text => ({
     },
   },
   instance: {
+    saveAsTest: "Als Test speichern",
     suspend: "Aussetzen",
     resume: "Fortsetzen",
     gone: "Instanz nicht gefunden",
@@ -291,6 +292,9 @@ export const german = ({ number, count }: Words): Text => ({
     tabs: "Details der Instanz",
   },
   processes: {
+    findings: "Warnungen",
+    findingPath: (path) => `Pfad: ${path}`,
+    findingExample: (inputs) => `Beispiel: ${inputs}`,
     empty: "Noch keine Prozesse bereitgestellt",
     start: "Instanz starten",
     startWith: "Variablen",

@@ -255,6 +255,7 @@ export const english = ({ number, count }: Words) => ({
     },
   },
   instance: {
+    saveAsTest: "Save as test",
     suspend: "Suspend",
     resume: "Resume",
     gone: "Instance not found",
@@ -290,6 +291,9 @@ export const english = ({ number, count }: Words) => ({
     tabs: "Instance details",
   },
   processes: {
+    findings: "Warnings",
+    findingPath: (path: string) => `Path: ${path}`,
+    findingExample: (inputs: string) => `Example: ${inputs}`,
     empty: "No processes deployed yet",
     start: "Start instance",
     startWith: "Variables",

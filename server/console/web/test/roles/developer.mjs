@@ -1,6 +1,7 @@
 // The tools of a developer in `tidemill dev`, with a role that can neither work on jobs nor change instances.
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 
 import { button, drop, page, see, step, told, until, visit } from "../tools.mjs";
 import { company, inspect, navigate, region } from "./company.mjs";
@@ -40,6 +41,19 @@ export async function developerRole() {
     await see("The next timer, “second”, is due in 14 days");
     await button("Advance to this timer").click();
     await waitsAt("signal");
+  });
+
+  await step("a developer sees a deadlock on the diagram, and saves an instance as a test", async () => {
+    await visit(`#/instances/${key}`, "Trial");
+    const [download] = await Promise.all([page().waitForEvent("download"), button("Save as test").click()]);
+    assert.equal(JSON.parse(readFileSync(await download.path(), "utf8")).testCases[0].instructions[1].type, "CREATE_PROCESS_INSTANCE");
+    await drop("tests/analysis/polling.bpmn");
+    await page().locator("dialog").getByRole("button", { name: "Deploy files" }).click();
+    await page().getByRole("link", { name: "polling v1" }).click();
+    await see("can wait forever");
+    await page().locator(".badge.finding").waitFor();
+    await inspect("findings");
+    await navigate("Development");
   });
 
   await step("a developer sends a signal, and evaluates expressions", async () => {

@@ -4,6 +4,7 @@
 
 mod incidents;
 mod migration;
+mod replay;
 mod run;
 mod script;
 mod spilling;
@@ -52,8 +53,16 @@ struct Runs<'g> {
 
 impl<'g> Runs<'g> {
     fn new(graph: &'g Graph, partition_count: u32, commands_in_batch: [usize; 2]) -> Result<Self, String> {
+        let mut runs = Self::without_definitions(graph, partition_count, commands_in_batch);
+        runs.undisturbed.deploy(false)?;
+        runs.disturbed.deploy(false)?;
+        runs.disturbed.home().keeps_records = true;
+        Ok(runs)
+    }
+
+    fn without_definitions(graph: &'g Graph, partition_count: u32, commands_in_batch: [usize; 2]) -> Self {
         let [undisturbed, disturbed] = commands_in_batch.map(|count| Run::new(graph, partition_count, count));
-        let mut runs = Self {
+        Self {
             undisturbed,
             disturbed,
             is_over: false,
@@ -61,11 +70,7 @@ impl<'g> Runs<'g> {
             comparison_count: 0,
             disturbance_count: 0,
             history: Vec::new(),
-        };
-        runs.undisturbed.deploy(false)?;
-        runs.disturbed.deploy(false)?;
-        runs.disturbed.home().keeps_records = true;
-        Ok(runs)
+        }
     }
 
     /// Compares what has changed since the last comparison, and the open work.

@@ -1,0 +1,104 @@
+//! The findings of `tidemill check` for deployed models, and process instances as test cases.
+
+use std::ops::ControlFlow;
+
+use axum::extract::State;
+use axum::response::IntoResponse;
+use http::header::CONTENT_TYPE;
+use serde_json::json;
+use tidemill_analysis::File;
+use tidemill_analysis::check::check_deployed;
+use tidemill_analysis::replay::{Recorder, test_case};
+use tidemill_auth::declare::*;
+use tidemill_core::ids::Key;
+use tidemill_dispatch::{RequestContext, topics};
+use tidemill_search::{Request, Response};
+
+use super::search::{Found, look_up};
+use crate::Routes;
+use crate::blocking::Work;
+use crate::extract::Context;
+use crate::key::KeyOf;
+use crate::problem::{ApiResult, Problem};
+use crate::state::{AppState, RestState};
+
+#[rustfmt::skip]
+pub(super) fn routes(routes: &mut Routes) {
+    routes.tag = "Process definition";
+    routes.add("GET /v2/process-definitions/{processDefinitionKey}/findings", ById(ProcessRead), of_process,
+        "Check a process definition for deadlocks and other faults");
+    routes.tag = "Decision definition";
+    routes.add("GET /v2/decision-definitions/{decisionDefinitionKey}/findings", ById(DecisionRead), of_decision,
+        "Check a decision table for overlaps and gaps");
+    routes.tag = "Process instance";
+    routes.add("GET /v2/process-instances/{processInstanceKey}/test-case", Full(ProcessRead), of_instance,
+        "Convert a process instance into a test case");
+}
+
+async fn of_process(
+    State(state): AppState,
+    KeyOf(key): KeyOf,
+    Context(context): Context,
+) -> ApiResult<Found> {
+    findings(&state, &context, &format!("process-definitions/{key}"), ("processDefinitionId", "bpmn")).await
+}
+
+async fn of_decision(
+    State(state): AppState,
+    KeyOf(key): KeyOf,
+    Context(context): Context,
+) -> ApiResult<Found> {
+    findings(&state, &context, &format!("decision-definitions/{key}"), ("decisionDefinitionId", "dmn")).await
+}
+
+async fn findings(
+    state: &RestState,
+    context: &RequestContext,
+    path: &str,
+    (id, extension): (&str, &str),
+) -> ApiResult<Found> {
+    let get = async |path: &str| look_up(state, context, Request::parse("GET", path, "", b"")?).await;
+    let (Response::Json(definition), Response::Xml(xml)) =
+        (get(path).await?, get(&format!("{path}/xml")).await?)
+    else {
+        return Err(Problem::internal("The history returned no model."));
+    };
+    let definition: serde_json::Value = serde_json::from_str(definition.get()).unwrap_or_default();
+    let file = File {
+        name: format!("{}.{extension}", definition[id].as_str().unwrap_or_default()),
+        bytes: xml.into_bytes(),
+    };
+    let mut items = state.helpers.run(Work::Expression, move || check_deployed(file)).await?;
+    // The file can define others too.
+    items.retain(|finding| definition[id] == finding.definition_id);
+    Ok(Found::json(&json!({"items": items})))
+}
+
+async fn of_instance(
+    State(state): AppState,
+    KeyOf(key): KeyOf,
+    Context(context): Context,
+) -> ApiResult<Found> {
+    let not_found = move || {
+        let detail = format!(
+            "The log has no records of a root process instance with the key '{key}'. Older records may be in a sink."
+        );
+        Problem::new(404, "NOT_FOUND", detail)
+    };
+    let partition =
+        topics::of_key(&context.principal, key).and(Key::from_raw(key).partition()).ok_or_else(not_found)?;
+    let (source, masks) = (state.backends.records.clone(), state.config.masks.clone());
+    let convert = move || {
+        let (mut recorder, mut outcome) = (Recorder::of_instance(key), Ok(None));
+        let scanned = source.scan(partition, &mut |record| {
+            outcome = recorder.push(record).map(|()| recorder.take_ended());
+            if matches!(outcome, Ok(None)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+        scanned.map_err(Problem::bad_request)?;
+        let ended = outcome.map_err(|error| Problem::internal(error.to_string()))?;
+        let recording = ended.or_else(|| recorder.finish().pop()).ok_or_else(not_found)?;
+        test_case(&recording, &masks).map_err(|reason| Problem::new(409, "INVALID_STATE", reason))
+    };
+    let text = state.helpers.run(Work::Records, convert).await??;
+    Ok(Found(([(CONTENT_TYPE, "application/json")], text).into_response()))
+}

@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-DUDPUY6H.js";import"./part-chunk-O6PU2HHA.js";import"./part-chunk-6CZBI4TA.js";import"./part-chunk-X2YUOVQJ.js";import"./part-chunk-6ZV7TDDU.js";import"./part-chunk-FR43HEYV.js";import"./part-chunk-3Y7YH465.js";export{b as Decisions,a as Evaluations};

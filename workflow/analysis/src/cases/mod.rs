@@ -1,0 +1,97 @@
+//! Runs the JSON test cases of Camunda Process Test.
+
+mod actions;
+mod assertions;
+mod format;
+mod report;
+mod view;
+
+use hashbrown::HashMap;
+use tidemill_feel::Zone;
+use tidemill_model::Process;
+use tidemill_record::BpmnElementType;
+use tidemill_record::frame::QueryFrame;
+
+pub use format::{Case, read};
+pub use report::{Coverage, Outcome, junit};
+
+use crate::File;
+use crate::model::Model;
+use crate::sandbox::{Rejection, Sandbox};
+use format::Expected;
+
+/// The number of active instances that a failure describes.
+const SHOWN_INSTANCES_MAX: usize = 5;
+
+/// Why a case has failed.
+#[derive(Debug)]
+pub struct Failure {
+    /// The instruction and the reason.
+    pub message: String,
+    /// The first active process instances, as the engine's query `instance` describes them.
+    pub instances: Vec<serde_json::Value>,
+}
+
+/// Runs cases against one set of files. Each case begins with an engine in which nothing but their deployment has happened.
+pub struct Runner {
+    sandbox: Sandbox,
+    zone: Zone,
+    models: Vec<Model>,
+    processes: HashMap<String, Process>,
+    covered: view::Covered,
+}
+
+impl Runner {
+    /// Deploys the files together. The clock of each case starts at `now_ms`.
+    ///
+    /// # Errors
+    /// The deployment is rejected.
+    pub fn new(files: Vec<File>, zone: Zone, now_ms: i64) -> Result<Self, Rejection> {
+        let mut sandbox = Sandbox::new(zone);
+        sandbox.now_ms = now_ms;
+        sandbox.deploy(&files, &mut |_| {})?;
+        sandbox.keep();
+        let models: Vec<Model> = files.into_iter().filter_map(|file| Model::read(file).ok()).collect();
+        let processes =
+            models.iter().flat_map(Model::processes).map(|it| (it.id.to_string(), it.clone())).collect();
+        Ok(Self { sandbox, zone, models, processes, covered: view::Covered::default() })
+    }
+
+    /// Runs a case.
+    ///
+    /// # Errors
+    /// An instruction is invalid or has failed.
+    pub fn run(&mut self, case: &Case) -> Result<(), Failure> {
+        let instructions = case
+            .instructions
+            .as_ref()
+            .map_err(|error| Failure { message: error.clone(), instances: Vec::new() })?;
+        self.sandbox.rewind();
+        let mut session =
+            actions::Session::new(&mut self.sandbox, &self.processes, &mut self.covered, self.zone);
+        let outcome = (1..).zip(instructions).try_for_each(|(number, (kind, instruction))| {
+            session.follow(instruction).map_err(|error| format!("instruction {number}: {kind}: {error}"))
+        });
+        let Err(mut message) = outcome else { return Ok(()) };
+        message.extend(
+            session
+                .behavior_failure
+                .take()
+                .map(|error| format!("\nan action of a CONDITIONAL_BEHAVIOR has failed: {error}")),
+        );
+        let runs = std::mem::take(&mut session.view.runs);
+        drop(session);
+        let active = runs.iter().filter(|(_, run)| {
+            (run.element_type, run.state) == (BpmnElementType::Process, Expected::IsActive)
+        });
+        let describe = |(key, _): (&i64, _)| {
+            let result = self.sandbox.engine().query(&QueryFrame {
+                question: "instance",
+                key: *key,
+                ..QueryFrame::default()
+            });
+            serde_json::from_str(&result.ok()?.json).ok()
+        };
+        Err(Failure { message, instances: active.take(SHOWN_INSTANCES_MAX).filter_map(describe).collect() })
+    }
+}

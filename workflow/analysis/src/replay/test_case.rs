@@ -1,0 +1,299 @@
+//! Converts a recording into a test case: its inputs become actions, and its steps become assertions.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use jiff::Timestamp;
+use serde_json::{Value, json};
+use tidemill_record::masks::{MASKED_VALUE, Masks, Shown};
+use tidemill_record::value::{
+    JobValue, MessageValue, ProcessInstanceCreationValue, SignalValue, VariableDocumentValue,
+};
+use tidemill_record::{
+    BpmnElementType, Document, JobIntent, UserTaskIntent, ValueType, VariableDocumentUpdateSemantic,
+};
+
+use super::recorder::MASKED;
+use super::recording::{Did, Flaw, Input, Opened, Recording, Start};
+use crate::sandbox::Request;
+use crate::values::json_text;
+
+const SCHEMA: &str = "https://camunda.com/json-schema/cpt-test-cases/8.9/schema.json";
+
+struct Writer<'w> {
+    recording: &'w Recording,
+    masks: &'w Masks,
+}
+
+/// A file with one test case that repeats a recording. If the format cannot express an input, the case ends before it, and
+/// its description says so.
+///
+/// # Errors
+/// The recording is incomplete, or its start cannot be expressed.
+pub fn test_case(recording: &Recording, masks: &Masks) -> Result<String, String> {
+    let (writer, key) = (Writer { recording, masks }, recording.key);
+    let refuse = |reason: &str| Err(format!("instance {key} cannot be saved as a test case: {reason}"));
+    let start = match (recording.flaw, &recording.start) {
+        (Some(flaw), _) if flaw < Flaw::Masked => return refuse(flaw.text()),
+        (_, None) => return refuse(Flaw::NoStart.text()),
+        (_, Some(Start::Timer(_))) => return refuse("the format has no instruction for a timer start event"),
+        (_, Some(Start::Command(request))) => writer.start(request),
+    };
+    let set_time = |time_ms| json!({"type": "SET_TIME", "time": time_text(time_ms)});
+    let (mut instructions, mut time_ms) = (vec![set_time(recording.start_ms), start], recording.start_ms);
+    let (mut step_count, mut description) =
+        (recording.step_count(), format!("Saved from process instance {key}."));
+    let uses_time = writer.uses_time();
+    for (slot, input) in recording.inputs.iter().zip(in_order_of_creation(recording)) {
+        let instruction = match writer.action(input) {
+            Ok(instruction) => instruction,
+            Err(what) => {
+                description +=
+                    &format!(" The case ends before {what}, for which the format has no instruction.");
+                step_count = slot.step_count;
+                break;
+            }
+        };
+        if uses_time && std::mem::replace(&mut time_ms, slot.time_ms) != slot.time_ms {
+            instructions.push(set_time(time_ms));
+        }
+        instructions.extend(instruction);
+    }
+    instructions.extend(writer.assertions(step_count));
+    // One line for each instruction, with its type first.
+    let line = |mut instruction: Value| {
+        let kind = instruction.as_object_mut().and_then(|fields| fields.remove("type")).unwrap_or_default();
+        format!("    {{\"type\":{kind},{}", &instruction.to_string()[1..])
+    };
+    let lines = instructions.into_iter().map(line).collect::<Vec<_>>().join(",\n");
+    let [id, name, description] =
+        [recording.process_id.clone(), format!("{} {key}", recording.process_id), description]
+            .map(Value::from);
+    Ok(format!(
+        "{{\"$schema\": \"{SCHEMA}\", \"processId\": {id}, \"testCases\": [{{\n  \"name\": {name},\n  \
+         \"description\": {description},\n  \"instructions\": [\n{lines}\n  ]\n}}]}}\n"
+    ))
+}
+
+/// A selector finds the oldest open job or task of an element, so their results have to be in the order of their creation.
+fn in_order_of_creation(recording: &Recording) -> Vec<&Input> {
+    let is_result = |input: &Input| {
+        let kind = (input.request.value_type, input.request.intent);
+        kind.0 == ValueType::Job || kind == (ValueType::UserTask, UserTaskIntent::Complete.into())
+    };
+    let target = |input: &Input| recording.at(input.place).expect("an input has a target");
+    let selector =
+        |input: &Input| (recording.ids(target(input).owner), recording.step(target(input).step).name);
+    let mut results: Vec<&Input> = recording.inputs.iter().filter(|input| is_result(input)).collect();
+    results.sort_by_key(|input| target(input).step);
+    let mut queues = BTreeMap::<_, VecDeque<&Input>>::new();
+    results.into_iter().for_each(|input| queues.entry(selector(input)).or_default().push_back(input));
+    let next = |input| {
+        is_result(input).then(|| queues.get_mut(&selector(input))?.pop_front()).flatten().unwrap_or(input)
+    };
+    recording.inputs.iter().map(next).collect()
+}
+
+fn time_text(time_ms: i64) -> String {
+    Timestamp::from_millisecond(time_ms).unwrap_or_default().to_string()
+}
+
+fn parsed(text: &str) -> Value {
+    // A value that is too deep for the parser is kept as text.
+    serde_json::from_str(text).unwrap_or_else(|_| text.into())
+}
+
+impl Writer<'_> {
+    fn variables(&self, document: Document<'_>) -> Value {
+        let shown = document.entries().filter_map(|(name, value)| match self.masks.of(name) {
+            Shown::Whole => Some((name, parsed(&json_text(value)))),
+            Shown::Masked => Some((name, parsed(MASKED_VALUE))),
+            Shown::LeftOut => None,
+        });
+        shown.collect()
+    }
+
+    /// Whether the instance has timers, or a variable that may contain the current date.
+    fn uses_time(&self) -> bool {
+        let year = time_text(self.recording.start_ms)[..5].to_owned();
+        self.recording.opened.iter().any(|it| it.due_ms != 0)
+            || self
+                .recording
+                .steps()
+                .any(|step| step.value.windows(year.len()).any(|part| part == year.as_bytes()))
+    }
+
+    fn start(&self, request: &Request) -> Value {
+        let variables = self.variables(request.variables());
+        match request.value_type {
+            ValueType::Message => {
+                let MessageValue { name, correlation_key, .. } = request.decoded();
+                json!({"type": "CORRELATE_MESSAGE", "name": name, "correlationKey": correlation_key, "variables": variables})
+            }
+            ValueType::Signal => {
+                let SignalValue { signal_name, .. } = request.decoded();
+                json!({"type": "BROADCAST_SIGNAL", "signalName": signal_name, "variables": variables})
+            }
+            ValueType::ConditionalEvaluation => {
+                json!({"type": "EVALUATE_CONDITIONAL_START_EVENT", "variables": variables})
+            }
+            _ => {
+                let ProcessInstanceCreationValue { start_instructions, runtime_instructions, .. } =
+                    request.decoded();
+                let selector = json!({"processDefinitionId": self.recording.process_id});
+                let mut create = json!({
+                    "type": "CREATE_PROCESS_INSTANCE", "processDefinitionSelector": selector, "variables": variables,
+                });
+                if !start_instructions.is_empty() {
+                    create["startInstructions"] =
+                        start_instructions.iter().map(|it| json!({"elementId": it.element_id})).collect();
+                }
+                if !runtime_instructions.is_empty() {
+                    let stop = |id: &str| json!({"type": "TERMINATE_PROCESS_INSTANCE", "afterElementId": id});
+                    create["runtimeInstructions"] =
+                        runtime_instructions.iter().map(|it| stop(it.after_element_id)).collect();
+                }
+                create
+            }
+        }
+    }
+
+    /// The instruction for an input, if it needs one. The error describes an input that the format cannot express.
+    fn action(
+        &self,
+        Input { place, request, step_count, .. }: &Input,
+    ) -> Result<Option<Value>, &'static str> {
+        let (recording, variables) = (self.recording, self.variables(request.variables()));
+        let target = recording.at(*place).expect("an input has a target");
+        let (process_id, element_id) = recording.ids(target.owner);
+        let selector = json!({"processDefinitionId": process_id, "elementId": element_id});
+        Ok(Some(match request.value_type {
+            ValueType::Job => self.job_action(target, request, selector),
+            ValueType::UserTask if request.intent == UserTaskIntent::Complete.into() => {
+                json!({"type": "COMPLETE_USER_TASK", "userTaskSelector": selector, "variables": variables})
+            }
+            ValueType::UserTask => {
+                let has_listener = *step_count < recording.step_count() && {
+                    let next = recording.step(*step_count);
+                    (next.did, next.owner) == (Did::CreateJob, target.owner)
+                };
+                return if has_listener { Err("a change of a user task with a listener") } else { Ok(None) };
+            }
+            ValueType::ProcessMessageSubscription => {
+                let step = recording.step(target.step);
+                let key = String::from_utf8_lossy(step.value);
+                json!({"type": "CORRELATE_MESSAGE", "name": step.name, "correlationKey": key, "variables": variables})
+            }
+            ValueType::Signal => self.start(request),
+            // The resolution of an incident also appears when its element is terminated.
+            ValueType::Incident
+                if recording
+                    .steps()
+                    .skip(*step_count)
+                    .any(|it| it.owner == target.owner && it.did != Did::Terminate) =>
+            {
+                json!({"type": "RESOLVE_INCIDENT", "incidentSelector": selector})
+            }
+            ValueType::VariableDocument => {
+                let VariableDocumentValue { update_semantics, .. } = request.decoded();
+                let instance = json!({"processDefinitionId": process_id});
+                let mut update = json!({"type": "UPDATE_VARIABLES", "processInstanceSelector": instance, "variables": variables});
+                let is_process = recording.elements[target.owner].element_type == BpmnElementType::Process;
+                if !is_process && update_semantics == VariableDocumentUpdateSemantic::Local {
+                    update["elementSelector"] = json!({"elementId": element_id});
+                }
+                update
+            }
+            ValueType::ProcessInstance => return Err("the cancellation"),
+            ValueType::AdHocSubProcessInstruction => return Err("an activation in an ad-hoc sub-process"),
+            _ => return Ok(None),
+        }))
+    }
+
+    fn job_action(&self, job: &Opened, request: &Request, mut selector: Value) -> Value {
+        let JobValue { error_code, error_message, result, variables, .. } = request.decoded();
+        let (variables, result) = (self.variables(variables), result.decode());
+        selector["jobType"] = self.recording.step(job.step).name.into();
+        if request.intent == JobIntent::ThrowError.into() {
+            json!({
+                "type": "THROW_BPMN_ERROR_FROM_JOB", "jobSelector": selector, "errorCode": error_code,
+                "errorMessage": error_message, "variables": variables,
+            })
+        } else if result.affects_ad_hoc_sub_process() {
+            let elements = result.activate_elements.iter();
+            let elements: Value = elements
+                .map(|it| json!({"elementId": it.element_id, "variables": self.variables(it.variables)}))
+                .collect();
+            json!({
+                "type": "COMPLETE_JOB_AD_HOC_SUB_PROCESS", "jobSelector": selector, "variables": variables,
+                "activateElements": elements, "cancelRemainingInstances": result.is_cancel_remaining_instances,
+                "completionConditionFulfilled": result.is_completion_condition_fulfilled,
+            })
+        } else if result.affects_user_task() {
+            let it = result.corrections;
+            let [users, groups] =
+                [it.candidate_users, it.candidate_groups].map(|names| names.iter().collect::<Value>());
+            let all = json!({
+                "assignee": it.assignee, "dueDate": it.due_date, "followUpDate": it.follow_up_date, "priority": it.priority,
+                "candidateUsers": users, "candidateGroups": groups,
+            });
+            let names = result.corrected_attributes.iter().map(|name| name.trim_end_matches("List"));
+            let corrections: Value = names.map(|name| (name, all[name].clone())).collect();
+            json!({
+                "type": "COMPLETE_JOB_USER_TASK_LISTENER", "jobSelector": selector, "denied": result.denied,
+                "deniedReason": result.denied_reason, "corrections": corrections,
+            })
+        } else {
+            json!({"type": "COMPLETE_JOB", "jobSelector": selector, "variables": variables})
+        }
+    }
+
+    /// Assertions about the root instance after this number of steps.
+    fn assertions(&self, step_count: usize) -> Vec<Value> {
+        let recording = self.recording;
+        let (mut state, mut completed, mut active, mut variables) =
+            ("IS_ACTIVE", Vec::new(), BTreeMap::new(), BTreeMap::new());
+        for step in recording
+            .steps()
+            .take(step_count)
+            .filter(|it| recording.elements[it.owner].instance_key == recording.key)
+        {
+            match step.did {
+                Did::SetVariable if step.owner == 0 => _ = variables.insert(step.name, step.value),
+                Did::Complete if step.owner == 0 => state = "IS_COMPLETED",
+                Did::Terminate if step.owner == 0 => state = "IS_TERMINATED",
+                _ if step.owner == 0 || step.element_type == BpmnElementType::MultiInstanceBody => {}
+                Did::Activate => _ = active.insert(step.owner, step.element_id),
+                Did::Terminate => _ = active.remove(&step.owner),
+                Did::Complete => {
+                    completed.extend(active.remove(&step.owner).filter(|id| !completed.contains(id)))
+                }
+                _ => {}
+            }
+        }
+        let mut active: Vec<&str> = active.into_values().collect();
+        active.sort_unstable();
+        active.dedup();
+        variables.retain(|name, value| self.masks.of(name) == Shown::Whole && *value != MASKED);
+        let instance = json!({"processDefinitionId": recording.process_id});
+        let elements = [("IS_COMPLETED", completed), ("IS_ACTIVE_EXACTLY", active)]
+            .into_iter()
+            .filter(|it| !it.1.is_empty());
+        let elements = elements.map(|(state, ids)| {
+            let selectors: Value = ids.iter().map(|id| json!({"elementId": id})).collect();
+            json!({
+                "type": "ASSERT_ELEMENT_INSTANCES", "processInstanceSelector": instance, "elementSelectors": selectors,
+                "state": state,
+            })
+        });
+        let mut all: Vec<Value> = elements.collect();
+        if !variables.is_empty() {
+            let variables: Value =
+                variables.into_iter().map(|(name, value)| (name, parsed(&json_text(value)))).collect();
+            all.push(json!({"type": "ASSERT_VARIABLES", "processInstanceSelector": instance, "variables": variables}));
+        }
+        all.push(
+            json!({"type": "ASSERT_PROCESS_INSTANCE", "processInstanceSelector": instance, "state": state}),
+        );
+        all
+    }
+}

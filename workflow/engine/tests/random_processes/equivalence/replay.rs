@@ -1,0 +1,76 @@
+//! Replays the log of a random instance as `tidemill replay` does, which must find no difference.
+
+use tidemill_analysis::replay::{Options, Outcome, Recorder, Replay, decode, definition};
+use tidemill_engine::EngineConfig;
+use tidemill_feel::Zone;
+use tidemill_record::print::print_record;
+use tidemill_record::{RecordView, records};
+
+use super::super::case::Case;
+use super::super::graph::Graph;
+use super::run::{Action, Checked};
+use super::{Disturbance, Runs, check};
+
+#[derive(Default)]
+struct Replayed {
+    /// Whether the records are converted to JSON and back.
+    is_exported: bool,
+}
+
+impl Disturbance for Replayed {
+    fn prepare<'g>(&mut self, graph: &'g Graph, case: &Case) -> Result<Runs<'g>, String> {
+        self.is_exported = case.steps.len().is_multiple_of(4);
+        // The size of a batch affects the order of concurrent steps, and a replay uses the default.
+        let mut runs = Runs::without_definitions(
+            graph,
+            case.partition_count,
+            [EngineConfig::new(1, 1).max_commands_in_batch; 2],
+        );
+        runs.undisturbed.deploy(false).map(|()| runs)
+    }
+
+    fn disturb(&mut self, _: &mut Runs<'_>, _: u64, _: u64) -> Checked {
+        Ok(())
+    }
+
+    fn perform(&mut self, runs: &mut Runs<'_>, action: &Action) -> Checked {
+        runs.comparison_count += 1;
+        runs.undisturbed.perform(action)
+    }
+
+    fn finish(&mut self, runs: &mut Runs<'_>) -> Checked {
+        let options = Options {
+            zone: Zone::UTC,
+            ignored_variables: Vec::new(),
+            masks: Default::default(),
+            examples_max: 0,
+        };
+        let (mut replay, mut recorder) = (Replay::new(Vec::new(), options)?, Recorder::default());
+        let mut take = |record: &RecordView<'_>| {
+            definition(record).into_iter().for_each(|(key, file)| replay.define(key, file));
+            recorder.push(record).unwrap();
+        };
+        for record in runs.undisturbed.home().log.iter().flat_map(|entry| records(&entry.bytes)).flatten() {
+            if self.is_exported {
+                let mut line = String::new();
+                print_record(1, &record, &mut line).unwrap();
+                decode(&line, &mut Vec::new())?.event.iter().for_each(&mut take);
+            } else {
+                take(&record);
+            }
+        }
+        for recording in recorder.finish() {
+            let verdict = replay.run(&recording, &mut |_, _| None);
+            if verdict.outcome != Outcome::Same {
+                return Err(format!("{verdict:?}"));
+            }
+            runs.disturbance_count += 1 + runs.comparison_count;
+        }
+        Ok(())
+    }
+}
+
+#[test]
+fn a_replay_with_unchanged_models_finds_no_difference() {
+    check::<Replayed>("replayed starts and steps", &[], 200);
+}
