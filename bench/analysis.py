@@ -11,6 +11,7 @@ import argparse
 import json
 import os
 import pathlib
+import re
 import statistics
 import subprocess
 import sys
@@ -19,7 +20,7 @@ import time
 from typing import Any
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
-from tests.harness import ROOT, Broker, eventually, same  # noqa: E402
+from tests.harness import ROOT, Broker, same  # noqa: E402
 
 
 def measure(command: list[Any], rounds: int, environment: dict[str, str] | None = None) -> tuple[float, int, Any]:
@@ -62,12 +63,8 @@ def test(arguments: argparse.Namespace, folder: pathlib.Path) -> None:
 
 def replay(arguments: argparse.Namespace, folder: pathlib.Path) -> None:
     def load() -> None:
-        start, before = time.monotonic(), count()
-        broker.run("load", "--workload", "order", "--concurrency", 64, "--duration", arguments.seconds)
-        print(f"broker: {(count() - before) / (time.monotonic() - start):,.0f} orders per second")
-
-    def count() -> int:
-        return int(broker.search_page("process-instances", {"filter": {"parentProcessInstanceKey": {"$exists": False}}})["page"]["totalItems"])
+        text = broker.run("load", "--workload", "order", "--concurrency", 64, "--duration", arguments.seconds).stdout
+        print("broker:", *re.findall(r"[\d,]+ instances/s", text))
 
     def report(name: str, *source: object) -> None:
         seconds, peak, result = measure([arguments.tidemill, "replay", *source], arguments.rounds, broker.client_environment())
@@ -82,8 +79,10 @@ def replay(arguments: argparse.Namespace, folder: pathlib.Path) -> None:
         files.mkdir()
         for partition in broker.topics()["default"]:
             with (files / f"{partition}.jsonl").open("w", encoding="utf-8") as out:
-                out.writelines(json.dumps(it, separators=(",", ":")) + "\n" for it in broker.records('"recordType":"EVENT"', partition))
-        eventually("an idle broker", lambda: not broker.search("process-instances", state="ACTIVE"))
+                position = 0
+                while lines := broker.record_page(partition, position):
+                    out.writelines(f"{line}\n" for line in lines if '"recordType":"EVENT"' in line)
+                    position = json.loads(lines[-1])["position"] + 1
         report("files", "--records", files)
 
 
@@ -94,7 +93,7 @@ def main() -> None:
     parser.add_argument("--tidemill", default=ROOT / "target/release/tidemill", help="the binary")
     parser.add_argument("--models", default=ROOT / "tests/records/scenarios")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seconds", type=int, default=4)
+    parser.add_argument("--seconds", type=int, default=3)
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="tidemill-bench-") as folder:
         parts[arguments.part](arguments, pathlib.Path(folder))

@@ -21,7 +21,7 @@ use crate::{CliError, deploy, files, json, output};
 use source::{Item, Problems, Source};
 
 /// The number of recordings that wait between the reader and the engine.
-const QUEUED_MAX: usize = 16;
+const QUEUED_MAX: usize = 64;
 /// The number of groups in the text output.
 const SHOWN_GROUPS_MAX: usize = 50;
 

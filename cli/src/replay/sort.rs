@@ -87,20 +87,21 @@ impl Sorter {
 mod tests {
     use std::ops::ControlFlow;
 
-    use tidemill_analysis::replay::decode;
+    use tidemill_analysis::replay::Page;
 
     use super::*;
 
     #[test]
     fn runs_are_merged_without_duplicates() {
-        let (mut sorter, mut buffer) = (Sorter { run_bytes: 500, ..Sorter::default() }, Vec::new());
+        let mut sorter = Sorter { run_bytes: 500, ..Sorter::default() };
         for number in (0..200).map(|number| number * 37 % 100) {
             let line = serde_json::json!({
                 "partitionId": number / 50, "position": number % 50, "key": number, "timestamp": 1, "recordType": "EVENT",
                 "valueType": "TIMER", "intent": "CREATED", "value": {},
             });
-            let decoded = decode(&line.to_string(), &mut buffer).unwrap();
-            sorter.push(decoded.partition, &decoded.event.unwrap()).unwrap();
+            Page::decode(line.to_string().as_bytes())
+                .records()
+                .for_each(|(partition, event)| sorter.push(partition, &event).unwrap());
         }
         assert!(sorter.runs.len() > 10);
         let mut keys = Vec::new();

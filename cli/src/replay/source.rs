@@ -1,6 +1,6 @@
 //! Reads records from a broker, from files of JSON lines, or from the log archive in a backup store.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::ops::ControlFlow;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use flate2::read::MultiGzDecoder;
-use tidemill_analysis::replay::decode;
+use tidemill_analysis::replay::Page;
 use tidemill_backup::{Location, read_archived_records};
 use tidemill_record::RecordView;
 use tidemill_record::masks::Masks;
@@ -20,6 +20,9 @@ use crate::{CliError, files, output};
 
 /// The length of a line, bytes.
 const LINE_BYTES_MAX: u64 = 256 << 20;
+/// The size of the parts of a file that are decoded in parallel, bytes.
+const PAGE_BYTES: usize = 1 << 20;
+const DECODERS_MAX: usize = 4;
 /// The number of problems that are described.
 const PROBLEMS_SHOWN_MAX: usize = 100;
 const SUFFIXES: [&str; 6] = [".jsonl", ".ndjson", ".json", ".jsonl.gz", ".ndjson.gz", ".json.gz"];
@@ -76,81 +79,69 @@ impl Problems {
     }
 }
 
-/// Decodes the lines of one source, and counts those that are not records.
-#[derive(Default)]
-struct Lines {
-    buffer: Vec<u8>,
-    count: u64,
-    invalid_count: u64,
-    first_error: String,
-    /// The position of the latest record.
-    position: i64,
+/// Decodes pages of lines on several threads, and passes on their records in order. `next_page` returns an empty one at the end.
+fn read_pages(
+    name: &str,
+    next_page: &mut dyn FnMut() -> Result<Vec<u8>, String>,
+    problems: &mut Problems,
+    take: TakeRecord<'_>,
+) -> ControlFlow<()> {
+    let thread_count = std::thread::available_parallelism().map_or(1, usize::from).min(DECODERS_MAX);
+    let (mut decoding, mut end) = (VecDeque::new(), None);
+    let (mut line_count, mut invalid_count, mut first_error) = (0, 0, None);
+    loop {
+        while end.is_none() && decoding.len() <= thread_count {
+            match next_page() {
+                Ok(lines) if !lines.is_empty() => {
+                    decoding.push_back(std::thread::spawn(move || Page::decode(&lines)))
+                }
+                outcome => end = Some(outcome),
+            }
+        }
+        let Some(decoder) = decoding.pop_front() else { break };
+        let page = decoder.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        page.records().try_for_each(|(partition, record)| take(partition, &record))?;
+        first_error = first_error
+            .or(page.first_error.map(|(line, error)| format!("line {}: {error}", line_count + line)));
+        (line_count, invalid_count) = (line_count + page.line_count, invalid_count + page.invalid_count);
+    }
+    if let Some(error) = first_error {
+        problems.add(format!("{name}: {invalid_count} line(s) are not records; the first is {error}"));
+    }
+    if let Some(Err(error)) = end {
+        problems.add(format!("{name}: {error}, after {line_count} line(s)"));
+    }
+    ControlFlow::Continue(())
 }
 
-impl Lines {
-    fn push(&mut self, line: &[u8], take: TakeRecord<'_>) -> ControlFlow<()> {
-        self.count += 1;
-        let text = std::str::from_utf8(line).map(|text| text.trim_start_matches('\u{feff}').trim());
-        if text == Ok("") {
-            return ControlFlow::Continue(());
-        }
-        match text.map_err(|_| "it is not UTF-8".to_owned()).and_then(|text| decode(text, &mut self.buffer)) {
-            Ok(decoded) => {
-                self.position = decoded.position;
-                decoded.event.iter().try_for_each(|event| take(decoded.partition, event))?;
-            }
-            Err(error) if self.invalid_count == 0 => {
-                (self.invalid_count, self.first_error) = (1, format!("line {}: {error}", self.count))
-            }
-            Err(_) => self.invalid_count += 1,
-        }
-        ControlFlow::Continue(())
-    }
-
-    fn report(self, name: &str, problems: &mut Problems) {
-        if self.invalid_count > 0 {
-            problems.add(format!(
-                "{name}: {} line(s) are not records; the first is {}",
-                self.invalid_count, self.first_error
-            ));
-        }
-    }
-}
-
-fn read_lines(path: &Path, lines: &mut Lines, take: TakeRecord<'_>) -> std::io::Result<ControlFlow<()>> {
-    let mut reader: Box<dyn BufRead> = Box::new(BufReader::with_capacity(1 << 18, File::open(path)?));
+fn open(path: &Path) -> std::io::Result<Box<dyn BufRead>> {
+    let mut reader: Box<dyn BufRead> = Box::new(BufReader::new(File::open(path)?));
     if reader.fill_buf()?.starts_with(&[0x1f, 0x8b]) {
-        reader = Box::new(BufReader::with_capacity(1 << 18, MultiGzDecoder::new(reader)));
+        reader = Box::new(BufReader::new(MultiGzDecoder::new(reader)));
     }
     if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = reader.fill_buf()? {
         return Err(std::io::Error::other("it is encoded in UTF-16; convert it to UTF-8"));
     }
-    let mut line = Vec::new();
-    while reader.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line)? > 0 {
-        if line.len() as u64 == LINE_BYTES_MAX {
-            return Err(std::io::Error::other(format!(
-                "line {} is longer than {LINE_BYTES_MAX} bytes",
-                lines.count + 1
-            )));
-        }
-        if lines.push(&line, take).is_break() {
-            return Ok(ControlFlow::Break(()));
-        }
-        line.clear();
+    Ok(reader)
+}
+
+fn read_page(reader: &mut impl BufRead) -> std::io::Result<Vec<u8>> {
+    let mut page = Vec::with_capacity(2 * PAGE_BYTES);
+    reader.by_ref().take(PAGE_BYTES as u64).read_to_end(&mut page)?;
+    if reader.take(LINE_BYTES_MAX).read_until(b'\n', &mut page)? as u64 == LINE_BYTES_MAX {
+        return Err(std::io::Error::other(format!("a line is longer than {LINE_BYTES_MAX} bytes")));
     }
-    Ok(ControlFlow::Continue(()))
+    Ok(page)
 }
 
 fn read_files(paths: &[PathBuf], take: TakeRecord<'_>) -> Problems {
     let mut problems = Problems::default();
-    for path in paths {
-        let (mut lines, name) = (Lines::default(), path.display().to_string());
-        match read_lines(path, &mut lines, take) {
-            Ok(ControlFlow::Break(())) => break,
-            Ok(ControlFlow::Continue(())) => lines.report(&name, &mut problems),
-            Err(error) => problems.add(format!("{name}: {error}, after {} line(s)", lines.count)),
-        }
-    }
+    let _ = paths.iter().try_for_each(|path| {
+        let mut reader = open(path).map_err(|error| error.to_string());
+        let mut next_page =
+            || read_page(reader.as_mut().map_err(|error| error.clone())?).map_err(|error| error.to_string());
+        read_pages(&path.display().to_string(), &mut next_page, &mut problems, take)
+    });
     problems
 }
 
@@ -257,22 +248,31 @@ fn read_broker(connection: &Connection, take: TakeRecord<'_>) -> Result<Problems
     for partition in
         own.flat_map(|topic| crate::json::items(&topic["partitions"])).filter_map(|it| it.as_u64())
     {
-        let (mut lines, mut flow, end) =
-            (Lines { position: -1, ..Lines::default() }, ControlFlow::Continue(()), end_of(partition));
-        while flow.is_continue() && lines.position + 1 < end {
-            let from = lines.position + 1;
-            let read =
-                connection.get_lines(&format!("/records?partition={partition}&from={from}{topic}"), |line| {
-                    flow = lines.push(line.as_bytes(), take);
-                });
-            if let Err(error) = &read {
-                problems.add(format!("partition {partition}: {error}"));
+        let (mut from, end) = (0, end_of(partition));
+        let mut next_page = || {
+            let path = format!("/records?partition={partition}&from={from}&replay=true{topic}");
+            let page = if from < end {
+                connection.get_bytes(&path).map_err(|error| error.to_string())?
+            } else {
+                Vec::new()
+            };
+            if let Some(last) =
+                page.trim_ascii_end().rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty())
+            {
+                from =
+                    serde_json::from_slice::<Positioned>(last).map_err(|error| error.to_string())?.position
+                        + 1;
             }
-            if read.is_err() || lines.position < from {
-                break;
-            }
+            Ok(page)
+        };
+        if read_pages(&format!("partition {partition}"), &mut next_page, &mut problems, take).is_break() {
+            break;
         }
-        lines.report(&format!("partition {partition}"), &mut problems);
     }
     Ok(problems)
+}
+
+#[derive(serde::Deserialize)]
+struct Positioned {
+    position: i64,
 }

@@ -140,9 +140,10 @@ impl RecordSource for Records {
     fn scan(
         &self,
         partition_id: PartitionId,
+        from: i64,
         take: &mut dyn FnMut(&RecordView<'_>) -> ControlFlow<()>,
     ) -> Result<(), String> {
-        self.read_entries(partition_id.get(), 0, |records| {
+        self.read_entries(partition_id.get(), from, |records| {
             for record in tidemill_record::records(records) {
                 if take(&record.map_err(|error| format!("partition {partition_id}: {error}"))?).is_break() {
                     return Ok(false);

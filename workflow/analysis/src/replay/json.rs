@@ -2,12 +2,19 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::LazyLock;
 
+use memchr::memmem::Finder;
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 use tidemill_record::json_reader::put_json_value;
-use tidemill_record::{Intent, RecordHeader, RecordType, RecordView, RejectionType, ValueType};
+use tidemill_record::value::{ProcessInstanceValue, Value as _, VariableValue};
+use tidemill_record::{
+    BpmnElementType, Intent, PackedValue, RecordHeader, RecordType, RecordView, RejectionType, ValueType,
+    json_to_message_pack,
+};
 
 use super::recorder::is_needed;
 
@@ -24,9 +31,14 @@ const UNUSED_FIELDS: [&str; 6] = [
     "checksum",
 ];
 
+/// The beginning of Tidemill's records.
+const START: &str = "{\"partitionId\":";
+/// Their type is among this number of bytes at their end.
+const TAIL_BYTES: usize = 320;
+
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Line<'l> {
+struct Line<'l, V> {
     /// The record, in a hit of Elasticsearch or OpenSearch.
     #[serde(borrow, rename = "_source")]
     hit: Option<&'l RawValue>,
@@ -37,72 +49,206 @@ struct Line<'l> {
     record_type: Option<&'l str>,
     value_type: Option<&'l str>,
     intent: Option<&'l str>,
+    broker_version: Option<&'l str>,
+    value: Option<V>,
+}
+
+/// The needed fields of the most frequent values: those of elements and variables.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Frequent<'l> {
     #[serde(borrow)]
-    broker_version: Option<Cow<'l, str>>,
-    value: Option<&'l RawValue>,
+    bpmn_process_id: Cow<'l, str>,
+    #[serde(borrow)]
+    element_id: Cow<'l, str>,
+    bpmn_element_type: &'l str,
+    process_definition_key: i64,
+    process_instance_key: i64,
+    flow_scope_key: i64,
+    parent_process_instance_key: Option<i64>,
+    parent_element_instance_key: Option<i64>,
+    scope_key: i64,
+    #[serde(borrow)]
+    name: Cow<'l, str>,
+    #[serde(borrow)]
+    value: Cow<'l, str>,
 }
 
-/// A record with its partition.
-#[derive(Debug)]
-pub struct Decoded<'d> {
-    /// The partition.
-    pub partition: u32,
-    /// The position.
-    pub position: i64,
-    /// The record, if it is an event that a replay needs.
-    pub event: Option<RecordView<'d>>,
+impl Frequent<'_> {
+    fn put(&self, value_type: ValueType, out: &mut Vec<u8>) -> Result<(), String> {
+        let Self { process_definition_key, process_instance_key, flow_scope_key, scope_key, .. } = *self;
+        if value_type == ValueType::Variable {
+            let mut packed = Vec::with_capacity(self.value.len());
+            json_to_message_pack(&self.value, &mut packed)
+                .map_err(|error| format!("the variable's value is not JSON: {error}"))?;
+            VariableValue { name: &self.name, value: PackedValue(&packed), scope_key, ..Default::default() }
+                .put(out);
+            return Ok(());
+        }
+        let value = ProcessInstanceValue {
+            bpmn_process_id: &self.bpmn_process_id,
+            element_id: &self.element_id,
+            bpmn_element_type: BpmnElementType::from_name(self.bpmn_element_type)
+                .ok_or("the element's type is unknown")?,
+            parent_process_instance_key: self.parent_process_instance_key.unwrap_or(-1),
+            parent_element_instance_key: self.parent_element_instance_key.unwrap_or(-1),
+            process_definition_key,
+            process_instance_key,
+            flow_scope_key,
+            ..Default::default()
+        };
+        value.put(out);
+        Ok(())
+    }
 }
 
-/// Converts a line to a record, whose value is encoded in `buffer`.
-///
-/// # Errors
-/// The line is not a record.
-pub fn decode<'d>(line: &str, buffer: &'d mut Vec<u8>) -> Result<Decoded<'d>, String> {
-    let parse = |text| serde_json::from_str::<Line<'_>>(text).map_err(|error| error.to_string());
-    let line = parse(line).and_then(|line| line.hit.map_or(Ok(line), |hit| parse(hit.get())))?;
-    let missing = |name: &str| format!("it has no field '{name}'");
-    let partition = line.partition_id.ok_or_else(|| missing("partitionId"))?;
-    let position = line.position.ok_or_else(|| missing("position"))?;
-    let is_event = line.record_type.ok_or_else(|| missing("recordType"))? == RecordType::Event.name();
-    let value_type = ValueType::from_name(line.value_type.ok_or_else(|| missing("valueType"))?);
-    let intent = line.intent.ok_or_else(|| missing("intent"))?;
-    let kind = value_type.and_then(|value_type| Some((value_type, Intent::from_name(value_type, intent)?)));
-    let Some((value_type, intent)) =
-        kind.filter(|(value_type, intent)| is_event && is_needed(*value_type, *intent))
-    else {
-        return Ok(Decoded { partition, position, event: None });
-    };
-    buffer.clear();
-    put_json_value(value_type, &fields(value_type, line.value.ok_or_else(|| missing("value"))?)?, buffer)?;
-    let version: Vec<u32> =
-        line.broker_version.iter().flat_map(|it| it.split('.').take(2)).flat_map(str::parse).collect();
-    let header = RecordHeader {
-        position,
-        key: line.key.ok_or_else(|| missing("key"))?,
-        source_position: -1,
-        timestamp: line
-            .timestamp
-            .filter(|it| (0..1 << 47).contains(it))
-            .ok_or_else(|| missing("timestamp"))?,
-        operation_reference: -1,
+/// The names of the record type, the value type and the intent of a record in Tidemill's own layout. Reading only these is much
+/// faster than parsing, and most records are not needed.
+fn names_in_tail(line: &str) -> Option<[&str; 3]> {
+    static FINDERS: LazyLock<[Finder<'_>; 2]> =
+        LazyLock::new(|| [START, ",\"valueType\":\""].map(Finder::new));
+    // A record that follows a truncated one in the same line must not hide it.
+    let rest = line.strip_prefix(START).filter(|rest| FINDERS[0].find(rest.as_bytes()).is_none())?;
+    let tail = rest.get(rest.len().saturating_sub(TAIL_BYTES)..)?;
+    let start = FINDERS[1].find_iter(tail.as_bytes()).last()? + FINDERS[1].needle().len();
+    let (value_type, rest) = tail[start..].split_once('"')?;
+    let (intent, rest) = rest.strip_prefix(",\"intent\":\"")?.split_once('"')?;
+    let (record_type, rest) = rest.strip_prefix(",\"recordType\":\"")?.split_once('"')?;
+    (rest.starts_with(",\"rejectionType\":") && rest.ends_with('}')).then_some([
+        record_type,
         value_type,
         intent,
-        record_type: RecordType::Event,
-        rejection_type: RejectionType::NullVal,
-        record_version: 1,
-        flags: if version[..] >= [8, 10][..] { FLAG_MAY_OMIT_RESULTS } else { 0 },
-    };
-    Ok(Decoded {
-        partition,
-        position,
-        event: Some(RecordView { header, rejection_reason: "", body: buffer }),
-    })
+    ])
+}
+
+fn needed([record_type, value_type, intent]: [&str; 3]) -> Option<(ValueType, Intent)> {
+    let value_type =
+        (record_type == RecordType::Event.name()).then(|| ValueType::from_name(value_type))??;
+    Some((value_type, Intent::from_name(value_type, intent).filter(|intent| is_needed(value_type, *intent))?))
+}
+
+fn parse<'l, T: Deserialize<'l>>(text: &'l str) -> Result<T, String> {
+    serde_json::from_str(text).map_err(|error| error.to_string())
+}
+
+fn required<T>(field: Option<T>, name: &str) -> Result<T, String> {
+    field.ok_or_else(|| format!("it has no valid field '{name}'"))
+}
+
+/// Converts a line to a partition and a record, whose value is encoded in `buffer`. Returns `None` if a replay does not need it.
+fn decode<'d>(text: &str, buffer: &'d mut Vec<u8>) -> Result<Option<(u32, RecordView<'d>)>, String> {
+    let is_frequent = |value_type| matches!(value_type, ValueType::ProcessInstance | ValueType::Variable);
+    buffer.clear();
+    match names_in_tail(text).map(needed) {
+        Some(None) => return Ok(None),
+        Some(Some(kind)) if is_frequent(kind.0) => {
+            let line: Line<'_, Frequent<'_>> = parse(text)?;
+            required(line.value.as_ref(), "value")?.put(kind.0, buffer)?;
+            return line.record(kind, buffer).map(Some);
+        }
+        _ => {}
+    }
+    let line: Line<'_, &RawValue> = parse(text)?;
+    let line = line.hit.map_or(Ok(line), |hit| parse(hit.get()))?;
+    let names = [
+        required(line.record_type, "recordType")?,
+        required(line.value_type, "valueType")?,
+        required(line.intent, "intent")?,
+    ];
+    let Some(kind @ (value_type, _)) = needed(names) else { return Ok(None) };
+    let value = required(line.value, "value")?;
+    match is_frequent(value_type) {
+        true => parse::<Frequent<'_>>(value.get())?.put(value_type, buffer)?,
+        false => put_json_value(value_type, &fields(value_type, value)?, buffer)?,
+    }
+    line.record(kind, buffer).map(Some)
+}
+
+/// The records of consecutive lines. Pages can be decoded in parallel.
+#[derive(Debug, Default)]
+pub struct Page {
+    /// The number of lines.
+    pub line_count: u64,
+    /// The number of lines that are not records.
+    pub invalid_count: u64,
+    /// The number of the first one, from 1, and the reason.
+    pub first_error: Option<(u64, String)>,
+    headers: Vec<(u32, RecordHeader, Range<usize>)>,
+    bodies: Vec<u8>,
+}
+
+impl Page {
+    /// Decodes whole lines.
+    pub fn decode(lines: &[u8]) -> Self {
+        let (mut page, mut buffer, mut start) = (Self::default(), Vec::new(), 0);
+        let unterminated = lines.last().is_some_and(|last| *last != b'\n').then_some(lines.len());
+        for end in memchr::memchr_iter(b'\n', lines).chain(unterminated) {
+            let line = std::str::from_utf8(&lines[std::mem::replace(&mut start, end + 1)..end]);
+            let line = line
+                .map(|text| text.trim_start_matches('\u{feff}').trim())
+                .map_err(|_| "it is not UTF-8".to_owned());
+            page.line_count += 1;
+            match line.and_then(|text| if text.is_empty() { Ok(None) } else { decode(text, &mut buffer) }) {
+                Ok(None) => {}
+                Ok(Some((partition, RecordView { header, body, .. }))) => {
+                    page.headers.push((partition, header, page.bodies.len()..page.bodies.len() + body.len()));
+                    page.bodies.extend_from_slice(body);
+                }
+                Err(error) => {
+                    page.invalid_count += 1;
+                    page.first_error.get_or_insert((page.line_count, error));
+                }
+            }
+        }
+        page
+    }
+
+    /// The events that a replay needs, with their partitions.
+    pub fn records(&self) -> impl Iterator<Item = (u32, RecordView<'_>)> {
+        self.headers.iter().map(|(partition, header, body)| {
+            (
+                *partition,
+                RecordView { header: *header, rejection_reason: "", body: &self.bodies[body.clone()] },
+            )
+        })
+    }
+}
+
+impl<V> Line<'_, V> {
+    fn record<'b>(
+        &self,
+        (value_type, intent): (ValueType, Intent),
+        body: &'b [u8],
+    ) -> Result<(u32, RecordView<'b>), String> {
+        let version = self.broker_version.unwrap_or_default().split('.').flat_map(str::parse::<u32>);
+        let header = RecordHeader {
+            position: required(self.position, "position")?,
+            key: required(self.key, "key")?,
+            source_position: -1,
+            timestamp: required(self.timestamp.filter(|it| (0..1 << 47).contains(it)), "timestamp")?,
+            operation_reference: -1,
+            value_type,
+            intent,
+            record_type: RecordType::Event,
+            rejection_type: RejectionType::NullVal,
+            record_version: 1,
+            flags: if value_type == ValueType::Job && version.ge([8, 10]) {
+                FLAG_MAY_OMIT_RESULTS
+            } else {
+                0
+            },
+        };
+        Ok((required(self.partition_id, "partitionId")?, RecordView { header, rejection_reason: "", body }))
+    }
 }
 
 fn fields(value_type: ValueType, value: &RawValue) -> Result<Value, String> {
     let mut fields: BTreeMap<Cow<'_, str>, &RawValue> =
         serde_json::from_str(value.get()).map_err(|error| error.to_string())?;
-    fields.retain(|name, _| !UNUSED_FIELDS.contains(&&**name));
+    // The missing fields get their defaults, which are the same as these values.
+    fields.retain(|name, json| {
+        !UNUSED_FIELDS.contains(&&**name) && !matches!(json.get(), "\"\"" | "[]" | "{}")
+    });
     if value_type == ValueType::DecisionEvaluation {
         fields.retain(|name, _| name.ends_with("Key"));
     }

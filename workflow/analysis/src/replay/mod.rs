@@ -1,7 +1,7 @@
 //! Runs recorded process instances again, with the same or with changed models.
 //!
-//! [`decode`] converts JSON records, a [`Recorder`] collects the events of a partition into recordings, and a [`Replay`] judges
-//! each of them. [`test_case`] converts a recording into a test case instead.
+//! A [`Page`] holds decoded JSON records, a [`Recorder`] collects the events of a partition into recordings, and a
+//! [`Replay`] judges each of them. [`test_case`] converts a recording into a test case instead.
 
 mod compare;
 mod deployment;
@@ -22,7 +22,7 @@ use tidemill_record::masks::Masks;
 use tidemill_record::value::{DecisionRequirementsValue, ProcessValue, Value};
 use tidemill_record::{RecordType, RecordView, ValueType};
 
-pub use json::{Decoded, decode};
+pub use json::Page;
 pub use recorder::{Recorder, is_needed};
 pub use recording::Recording;
 pub use report::{Example, Group, Report};

@@ -3,6 +3,7 @@
 //! ```text
 //!   GET /records?partition=1&from=P&wait_ms=2000&topic=NAME&key_text=true
 //!       JSON lines as exporters write them, from position P, or from the first retained record
+//!       With replay=true, only the events that `tidemill replay` needs
 //!   GET /records/tail?type=T&intent=I&process=ID&instance=KEY&after=CURSOR&wait_ms=2000&topic=NAME
 //!       the newest few dozen records that match, and how many more there were since the cursor
 //! ```
@@ -12,12 +13,14 @@ use std::pin::pin;
 use std::time::Duration;
 
 use axum::extract::State;
+use tidemill_analysis::replay::is_needed;
 use tidemill_auth::declare::*;
 use tidemill_cluster::DEFAULT_TOPIC;
 use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::error::{excerpt, unreadable};
 use tidemill_dispatch::topics;
-use tidemill_record::{KeyForm, RecordView, ValueType};
+use tidemill_record::print::print_record_keys;
+use tidemill_record::{KeyForm, RecordHeader, RecordType, RecordView, ValueType};
 use tokio::time::{sleep, timeout};
 
 use super::masking;
@@ -28,6 +31,8 @@ use crate::state::AppState;
 use crate::{HttpResponse, HttpResult, QueryParams, Routes, visibility};
 
 const WAIT_MAX: Duration = Duration::from_secs(30);
+/// A response for a replay ends above this size.
+const REPLAY_BATCH_BYTES: usize = 4 << 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Reads committed records.
@@ -39,13 +44,14 @@ pub trait RecordSource: Send + Sync {
     /// A message for the client.
     fn read(&self, request: &RecordRequest, lines: &mut String) -> Result<(), String>;
 
-    /// Passes all retained records of a partition to `take`, until it breaks. It blocks on the disk.
+    /// Passes the records from the entry with the position `from` on to `take`, until it breaks. It blocks on the disk.
     ///
     /// # Errors
     /// A message for the client.
     fn scan(
         &self,
         partition_id: PartitionId,
+        _from: i64,
         _take: &mut dyn FnMut(&RecordView<'_>) -> ControlFlow<()>,
     ) -> Result<(), String> {
         Err(format!("this broker has no replica of partition {partition_id}"))
@@ -141,12 +147,20 @@ async fn records(State(state): AppState, Caller(principal): Caller, query: Query
     let from = query.number("from")?.unwrap_or(0);
     let partition_id =
         check_partition(&principal, query.text("topic").unwrap_or(DEFAULT_TOPIC), partition_id)?;
-    let request = RecordRequest { partition_id, from, keys };
+    let (request, is_for_replay) =
+        (RecordRequest { partition_id, from, keys }, query.text("replay") == Some("true"));
     let (source, mut deadline) = (&state.backends.records, pin!(sleep(wait)));
     loop {
         let (mark, reader, mut lines) = (source.mark(partition_id), source.clone(), String::new());
         let masks = state.config.masks.clone();
-        let read = move || reader.read(&request, &mut lines).map(|()| masking::record_lines(&masks, lines));
+        let read = move || {
+            let read = if is_for_replay {
+                read_for_replay(&*reader, &request, &mut lines)
+            } else {
+                reader.read(&request, &mut lines)
+            };
+            read.map(|()| masking::record_lines(&masks, lines))
+        };
         let lines =
             state.helpers.run(Work::Records, read).await?.map_err(bad_request)?.map_err(unreadable)?;
         if !lines.is_empty() || wait.is_zero() || deadline.is_elapsed() {
@@ -159,6 +173,27 @@ async fn records(State(state): AppState, Caller(principal): Caller, query: Query
             () = &mut deadline => {}
         }
     }
+}
+
+fn read_for_replay(
+    source: &dyn RecordSource,
+    request: &RecordRequest,
+    lines: &mut String,
+) -> Result<(), String> {
+    let mut printed = Ok(());
+    source.scan(request.partition_id, request.from, &mut |record| {
+        let RecordHeader { position, record_type, value_type, intent, .. } = record.header;
+        if position >= request.from && record_type == RecordType::Event && is_needed(value_type, intent) {
+            printed = print_record_keys(request.partition_id.get(), record, request.keys, lines)
+                .map(|()| lines.push('\n'));
+        }
+        if printed.is_ok() && lines.len() < REPLAY_BATCH_BYTES {
+            ControlFlow::Continue(())
+        } else {
+            ControlFlow::Break(())
+        }
+    })?;
+    printed.map_err(|error| error.to_string())
 }
 
 async fn tail(State(state): AppState, Caller(principal): Caller, query: QueryParams) -> HttpResult {

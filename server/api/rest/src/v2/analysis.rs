@@ -90,7 +90,7 @@ async fn of_instance(
     let (source, masks) = (state.backends.records.clone(), state.config.masks.clone());
     let convert = move || {
         let (mut recorder, mut outcome) = (Recorder::of_instance(key), Ok(None));
-        let scanned = source.scan(partition, &mut |record| {
+        let scanned = source.scan(partition, 0, &mut |record| {
             outcome = recorder.push(record).map(|()| recorder.take_ended());
             if matches!(outcome, Ok(None)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });

@@ -1,6 +1,6 @@
 //! Replays the log of a random instance as `tidemill replay` does, which must find no difference.
 
-use tidemill_analysis::replay::{Options, Outcome, Recorder, Replay, decode, definition};
+use tidemill_analysis::replay::{Options, Outcome, Page, Recorder, Replay, definition};
 use tidemill_engine::EngineConfig;
 use tidemill_feel::Zone;
 use tidemill_record::print::print_record;
@@ -54,7 +54,7 @@ impl Disturbance for Replayed {
             if self.is_exported {
                 let mut line = String::new();
                 print_record(1, &record, &mut line).unwrap();
-                decode(&line, &mut Vec::new())?.event.iter().for_each(&mut take);
+                Page::decode(line.as_bytes()).records().for_each(|(_, event)| take(&event));
             } else {
                 take(&record);
             }
