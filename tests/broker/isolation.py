@@ -184,10 +184,14 @@ def resources(name, called):
     )
     dmn = f"""<definitions xmlns="https://www.omg.org/spec/DMN/20191111/MODEL/" id="{name}-drg" name="{name}"
       namespace="t"><decision id="{name}-decision" name="{name}"><variable name="result"/>
-      <literalExpression><text>"{name}-result"</text></literalExpression></decision></definitions>"""
+      <decisionTable><input id="i"><inputExpression><text>1</text></inputExpression></input><output id="o"/><rule id="r">
+      <inputEntry><text>1</text></inputEntry><outputEntry><text>"{name}-result"</text></outputEntry></rule></decisionTable>
+      </decision></definitions>"""
+    # Like the gap in the table, this causes a finding.
+    unreachable = f'<endEvent id="{name}-unreachable"/></process>'
     staying = [task(f"{name}-stays", f"{name}-job"), element("userTask", f"{name}-child-review", assigned)]
     return {
-        f"{name}.bpmn": parallel(name, elements, form, messages),
+        f"{name}.bpmn": parallel(name, elements, form, messages).replace("</process>", unreachable),
         f"{name}-ending.bpmn": parallel(f"{name}-ending", [task(f"{name}-ends", f"{name}-ending")]),
         f"{name}-staying.bpmn": parallel(f"{name}-staying", staying),
         f"{name}.dmn": dmn,

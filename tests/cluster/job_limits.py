@@ -24,8 +24,10 @@ from tests.broker.job_policies import model
 from tests.harness import OUTAGE, Cluster, Events, Suite, eventually, expect, retry, same
 from tests.harness.rpc import OPTIONS
 
-# The limit of each job type, the seconds that a job takes, and the number of open instances.
-TYPES = {"one": (1, 0.02, 9), "fifty": (50, 0.7, 100)}
+# The limit of each job type, the jobs of an instance, and the number of instances that no worker has seen yet.
+TYPES = {"one": (1, 1, 9), "fifty": (50, 20, 6)}
+# A worker holds a job until the limit is reached, so that a slow machine reaches it too, and then long enough for an excess to show.
+HOLD_SECONDS_MAX, EXCESS_SECONDS = 2.2, {"one": 0.02, "fifty": 0.3}
 # A job that was activated for a client of a killed broker keeps its permit for this long.
 JOB_TIMEOUT_MS = 3_000
 
@@ -39,21 +41,23 @@ class Clients:
         self.handled = {job_type: set() for job_type in TYPES}
 
     async def handle(self, job: Job):
-        limit, seconds, _ = TYPES[job.type]
-        deadlines = self.deadlines[job.type]
+        limit, deadlines, reached = TYPES[job.type][0], self.deadlines[job.type], self.reached[job.type]
         deadlines.append(job.deadline)
         # The broker may give a job's permit to another one after its timeout.
         count = sum(deadline > time.time() * 1000 for deadline in deadlines)
         self.peaks[job.type] = max(self.peaks[job.type], count)
         self.reached[job.type] += count == limit
         try:
-            await asyncio.sleep(seconds)
+            end = time.monotonic() + HOLD_SECONDS_MAX
+            while self.reached[job.type] == reached and time.monotonic() < end:
+                await asyncio.sleep(0.05)
+            await asyncio.sleep(EXCESS_SECONDS[job.type])
         finally:
             deadlines.remove(job.deadline)
         self.handled[job.type].add(job.process_instance_key)
 
     async def work(self, broker, streams):
-        """Restarts the worker, which ends on some errors and waits five seconds after others."""
+        """Restarts the worker, which ends or stops polling on some errors and waits five seconds after others."""
         while self.is_working:
             process = broker.process
             async with grpc.aio.insecure_channel(broker.grpc, OPTIONS) as channel:
@@ -61,7 +65,8 @@ class Clients:
                 for job_type in TYPES:
                     worker.task(job_type, timeout_ms=JOB_TIMEOUT_MS, max_jobs_to_activate=64, max_running_jobs=200)(self.handle)
                 task = asyncio.create_task(worker.work())
-                while self.is_working and not task.done() and broker.process is process:
+                adapter = worker.zeebe_adapter
+                while self.is_working and not task.done() and broker.process is process and (adapter.connected or adapter.retrying_connection):
                     await asyncio.sleep(0.1)
                 task.cancel()
                 await asyncio.gather(task, return_exceptions=True)
@@ -84,14 +89,22 @@ class Clients:
 
     def wait_for_limits(self):
         before = self.reached.copy()
-        eventually(lambda: f"both limits, with {self.reached - before}", lambda: len(self.reached - before) == len(TYPES))
+
+        def state():
+            unseen = {name: len(keys) - len(self.handled[name]) for name, keys in self.created.items()}
+            policies = self.cluster.running()[0].get("job-policies")
+            return f"both limits, with {self.reached - before}, the peaks {self.peaks}, {unseen} unseen instances and {policies}"
+
+        eventually(state, lambda: len(self.reached - before) == len(TYPES))
 
 
 def check(kill_count, chance):
     with Cluster() as cluster, contextlib.ExitStack() as stack:
         first = cluster.brokers[0]
-        for job_type, (limit, *_) in TYPES.items():
-            first.deploy(model(job_type, job_type))
+        for job_type, (limit, job_count, _) in TYPES.items():
+            each = f"""<multiInstanceLoopCharacteristics><extensionElements><z:loopCharacteristics
+              inputCollection="=for item in 1..{job_count} return item"/></extensionElements></multiInstanceLoopCharacteristics>"""
+            first.deploy({name: xml.replace("</serviceTask>", each + "</serviceTask>") for name, xml in model(job_type, job_type).items()})
             first.run("job-policy", "set", job_type, "--concurrency", limit)
         clients, events = Clients(cluster), Events(cluster)
         creators = [threading.Thread(target=clients.run_creator, args=[job_type], daemon=True) for job_type in TYPES]

@@ -314,7 +314,8 @@ def failing_archiver():
 
         # It fails because the store has no backup.
         eventually(lambda: f"the failure, with {archivers('peerSinks')}", lambda: archivers("peerSinks") == [(leader.node, "failing")])
-        same(archivers("sinks"), [(other.node, "standby")])
+        # It may have been the leader before the transfer.
+        eventually(lambda: f"the standby, with {archivers('sinks')}", lambda: archivers("sinks") == [(other.node, "standby")])
         contains(other.run("sinks").stdout, "the store has no backup")
         contains(other.run("status", check=False).stderr, "backup-log failing")
 

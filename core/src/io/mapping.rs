@@ -11,9 +11,9 @@ use std::sync::Once;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use memmap2::{Advice, Mmap, MmapOptions, UncheckedAdvice};
-use rustix::param::page_size;
 
 use super::files::Mapping;
+use crate::platform::page_size;
 
 /// Maximum number of mappings in the process. The table has a fixed size because a signal handler reads it.
 pub const MAPPINGS_MAX: usize = 256;

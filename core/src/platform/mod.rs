@@ -63,12 +63,19 @@ pub fn is_process_running(process_id: u32) -> bool {
     process.is_some_and(|process| test_kill_process(process) != Err(rustix::io::Errno::SRCH))
 }
 
+/// The size of a memory page in bytes. `rustix::param` reads the kernel's auxiliary vector instead, which crashes under Valgrind.
+#[allow(unsafe_code)]
+pub(crate) fn page_size() -> usize {
+    // SAFETY: no memory is passed.
+    usize::try_from(unsafe { libc::sysconf(libc::_SC_PAGESIZE) }).expect("every system has a page size")
+}
+
 /// The physical memory of this machine in bytes.
 #[allow(unsafe_code)]
 pub fn machine_memory_bytes() -> Option<u64> {
     // SAFETY: no memory is passed.
     let portable = || u64::try_from(unsafe { libc::sysconf(libc::_SC_PHYS_PAGES) }).ok();
-    system::reported_memory_bytes().or_else(|| Some(portable()? * rustix::param::page_size() as u64))
+    system::reported_memory_bytes().or_else(|| Some(portable()? * page_size() as u64))
 }
 
 /// The CPU time of all threads of this process, including kernel workers, in nanoseconds.

@@ -6,7 +6,7 @@ use std::ops::Range;
 /// Asks for huge pages for these addresses. An old kernel ignores the advice.
 pub fn advise_huge_pages(addresses: Range<usize>) {
     // The range is extended to whole pages, so that the ranges of adjacent buffers are merged.
-    let page_bytes = rustix::param::page_size();
+    let page_bytes = crate::platform::page_size();
     let (start, end) =
         (addresses.start / page_bytes * page_bytes, addresses.end.next_multiple_of(page_bytes));
     // SAFETY: the advice changes no content, and fails for addresses that are not mapped.
