@@ -27,7 +27,7 @@ from waiting import PROCESS, Waiting
 
 # The type of its job cannot be evaluated.
 FAILING = PROCESS.replace('id="waiting"', 'id="failing"').replace('type="waiting"', 'type="=missing"')
-LISTS = ROOT / "server" / "history" / "tests" / "console_lists.json"
+LISTS = ROOT / "server" / "query" / "history" / "tests" / "console_lists.json"
 LIST_REPEATS = 5
 LOOK_SECONDS = 0.1
 # A search has the history written at once. This is just before it would be anyway, so that the write is as large.

@@ -4,7 +4,7 @@ use clap::Args;
 use tidemill_core::address::BrokerAddress;
 use tidemill_core::exit::ExitCode;
 use tidemill_grpc::InTopic;
-use tidemill_tools::load::{Connector, LoadOptions, run as run_load};
+use tidemill_load::{Connector, LoadOptions, run as run_load};
 use tonic::transport::Endpoint;
 
 use super::connection::{Connection, block_on};

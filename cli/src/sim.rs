@@ -1,7 +1,7 @@
 //! `tidemill sim`: simulates brokers and clients with faults, reproducible from a seed.
 
 use clap::Args;
-use tidemill_tools::linear::JobsEnd;
+use tidemill_checks::linear::JobsEnd;
 
 use super::{CliError, json, output};
 use tidemill_simulator::{
@@ -151,9 +151,9 @@ impl Arguments {
 fn check_history(path: &std::path::Path, by_completion: bool) -> Result<(), CliError> {
     let failed = |what: String| CliError::Other(format!("{}: {what}", path.display()));
     let text = std::fs::read_to_string(path).map_err(|error| failed(error.to_string()))?;
-    let history = tidemill_tools::linear::read(&text).map_err(failed)?;
+    let history = tidemill_checks::linear::read(&text).map_err(failed)?;
     let jobs_end = if by_completion { JobsEnd::ByCompletion } else { JobsEnd::ByThemselves };
-    let key_count = tidemill_tools::linear::check(&history, jobs_end).map_err(failed)?;
+    let key_count = tidemill_checks::linear::check(&history, jobs_end).map_err(failed)?;
     match json::is_envelope() {
         true => json::print(serde_json::json!({"operationCount": history.len(), "keyCount": key_count})),
         false => output::line(&format!("{} operations on {key_count} keys are linearizable", history.len())),
@@ -200,7 +200,7 @@ fn run_all(arguments: &Arguments, plans: &[Plan]) -> (Counts, Shares, Vec<String
             counts.add(&outcome.counts);
             shares.note(&outcome.counts);
             if let Some(path) = &arguments.history
-                && let Err(error) = std::fs::write(path, tidemill_tools::linear::write(&outcome.history))
+                && let Err(error) = std::fs::write(path, tidemill_checks::linear::write(&outcome.history))
             {
                 output::note(&format!("{}: {error}", path.display()));
             }

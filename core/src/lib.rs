@@ -23,6 +23,7 @@ pub mod ring;
 #[cfg(not(loom))]
 pub mod shard;
 pub mod signal;
+pub mod size;
 pub mod stages;
 mod sync;
 #[cfg(not(loom))]

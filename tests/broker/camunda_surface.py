@@ -195,7 +195,7 @@ def snake_case(name):
 
 @suite.check("every query parameter is read")
 def rest_parameters():
-    code = sources("server/api/rest/src", "server/search/src")
+    code = sources("server/api/rest/src", "server/query/search/src")
     names = {name for operation in served_operations() for name in operation.parameters}
     expect(len(names) > 5, f"{names}")
     expect_none([name for name in names if f'"{name}"' not in code and f".{snake_case(name)}" not in code])

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use tidemill_bench::report::{Latency, Load, Row};
 use tidemill_core::address::BrokerAddress;
 use tidemill_core::histogram::{Histogram, HistogramSnapshot};
-use tidemill_tools::load::pacer;
+use tidemill_load::pacer;
 use tokio::task::{JoinError, JoinSet, LocalSet};
 use tonic::Status;
 use tonic::transport::Channel;

@@ -2,7 +2,7 @@
 //! an instance needs, each with one durable write.
 
 use tidemill_bench::report::{Latency, Load, Row, Stages};
-use tidemill_tools::load::{self, LoadOptions, Mode, WorkerMode, Workload};
+use tidemill_load::{self as load, LoadOptions, Mode, WorkerMode, Workload};
 
 use super::bare_server::Answer;
 use super::beside_bare::{Comparison, Outcome};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::json;
 use tidemill_bench::report::{Figure, Group, Latency, Load, Report, Row};
-use tidemill_tools::load::{self, LoadOptions, WorkerMode, Workload};
+use tidemill_load::{self as load, LoadOptions, WorkerMode, Workload};
 
 use super::broker::{Measured, Target};
 use super::e2e::{options, run_load};

@@ -45,9 +45,9 @@ pub use placement::PlacementChoice;
 pub(crate) use security::restrict_access;
 pub use security::{AuthChoice, ClientAuthChoice, SecurityConfig};
 pub use tidemill_connectors::Kind as ConnectorKind;
+pub use tidemill_core::size::{ByteCount, KibCount, MibCount, Size};
 pub use tidemill_directory::HistoryChoice;
 pub use tidemill_documents::limits::DOCUMENT_BYTES_MAX;
-pub use tidemill_size::{ByteCount, KibCount, MibCount, Size};
 pub use time_zone::TimeZone;
 
 /// Which way disk and wake-ups go.

@@ -6,7 +6,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, LazyLock};
 
-use tidemill_proxy::IpRange;
+use crate::ip_range::IpRange;
 use url::Host;
 
 /// The part of the address space that an address belongs to.

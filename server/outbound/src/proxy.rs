@@ -1,10 +1,10 @@
 //! Chooses the proxy of an outbound request from `http_proxy`, `https_proxy`, `all_proxy` and `no_proxy`.
 //! The rules are those of curl.
 
+use crate::ip_range::{IpRange, parse_address};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::HeaderValue;
-use tidemill_proxy::{IpRange, parse_address};
 use url::Url;
 
 use crate::Destination;

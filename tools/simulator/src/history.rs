@@ -9,7 +9,7 @@ use tidemill_record::value::{DeploymentValue, ProcessInstanceCreationValue, Proc
 
 use super::client::is_open;
 use super::ledger::{InstanceState, JobState, Ledger, number_in};
-use tidemill_tools::linear::{Action, EntityKind, Observed, Operation};
+use tidemill_checks::linear::{Action, EntityKind, Observed, Operation};
 
 /// A client's request.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -26,7 +26,7 @@
 //! - The committed log only grows, its positions are consecutive, and each key belongs to one entity.
 //! - The state of a replica that has applied only committed entries matches a replay of the log, even after a restart.
 //! - Acknowledged commands are in the committed log, and entities that were reported as not found do not exist in it.
-//! - Refused commands are never executed, and all calls are linearizable (`tools/src/linear.rs`).
+//! - Refused commands are never executed, and all calls are linearizable (`tools/checks/src/linear.rs`).
 //! - A create command starts one instance, and no instance ends twice.
 //! - No job is completed twice or activated while a worker holds it, no timer fires twice or early, and no message is
 //!   correlated twice.
@@ -127,7 +127,7 @@ pub struct Outcome {
     /// The detected violation; `None` for a clean run.
     pub violation: Option<String>,
     /// Operations of clients, for the linearizability check.
-    pub history: Vec<tidemill_tools::linear::Operation>,
+    pub history: Vec<tidemill_checks::linear::Operation>,
     /// The last lines of the trace, if they were kept.
     pub lines: Vec<String>,
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use tidemill_auth::declare::*;
 use tidemill_backup::{BackupId, Overview, State};
+use tidemill_dispatch::auth::declare::*;
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_recovery::coordinator::{Coordinator, Refused};
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};

@@ -8,9 +8,9 @@ use tidemill_core::time::Clock;
 use tidemill_shard::ClusterRequest;
 
 use serde_json::{Value, json};
-use tidemill_auth::declare::*;
 use tidemill_cluster::topology::TopologySource;
 use tidemill_core::wake::Waker;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_net::gossip::MemberState;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use serde_json::Value;
-use tidemill_auth::declare::*;
 use tidemill_cluster::MetadataError;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
 use crate::ClusterSettings;

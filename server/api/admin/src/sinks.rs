@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tidemill_auth::declare::*;
 use tidemill_cluster::MetadataError;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_exporters::Exporters;
 use tidemill_history::History;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};

@@ -9,10 +9,10 @@
 use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
-use tidemill_auth::declare::*;
 use tidemill_core::histogram::HistogramSnapshot;
 use tidemill_core::metrics::Registry;
 use tidemill_core::stages::{Stage, StageHistograms};
+use tidemill_dispatch::auth::declare::*;
 use tidemill_rest::{HttpResponse, Routes};
 
 use tidemill_cluster::ClusterView;

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde_json::json;
-use tidemill_auth::declare::*;
 use tidemill_backup::standby::{Mirror, Phase, Status};
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::topology::{Topology, TopologySource};
@@ -15,6 +14,7 @@ use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::Registry;
 use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_recovery::Standby;
 use tidemill_rest::{
     AdminRequest, Backends, HealthStatus, HttpResponse, RecordRequest, RecordSource, Routes, TailRequest,

@@ -1,7 +1,7 @@
 //! Authorizes commands of callers whose permission is limited to some processes or decisions.
 
+use crate::auth::{AllowedIds, Principal};
 use serde::Deserialize;
-use tidemill_auth::{AllowedIds, Principal};
 use tidemill_core::ids::PartitionId;
 use tidemill_record::ListBuffer;
 use tidemill_record::frame::QueryFrame;

@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use tidemill_auth::Principal;
+use crate::auth::Principal;
 use tokio::time::{sleep, timeout};
 
 use crate::commands::{Command, Subject};

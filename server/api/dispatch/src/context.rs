@@ -1,7 +1,7 @@
 //! Everything about a request apart from its body: the caller, and the options in its headers.
 
+use crate::auth::Principal;
 use http::{HeaderMap, HeaderValue};
-use tidemill_auth::Principal;
 use tidemill_record::limits::IDEMPOTENCY_KEY_BYTES_MAX;
 use tidemill_record::{TRACEPARENT, TraceContext};
 

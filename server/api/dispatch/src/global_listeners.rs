@@ -1,8 +1,8 @@
 //! Global task listeners. Partition 1 decides on changes and distributes them to all topics. Until an upgrade from release
 //! 0.3 is finished, it reaches only its own topic, and the gateway copies the listeners to the others.
 
+use crate::auth::Principal;
 use serde::{Deserialize, Serialize};
-use tidemill_auth::Principal;
 use tidemill_cluster::Topic;
 use tidemill_core::level::Level;
 use tidemill_record::frame::QueryFrame;

@@ -1,8 +1,8 @@
 //! Hints for interactive clients that request them: a name may be misspelt, or an instance is still running after its
 //! request timed out. Hints are best effort, so errors only suppress them.
 
+use crate::auth::Principal;
 use serde::Deserialize;
-use tidemill_auth::Principal;
 use tidemill_core::ids::PartitionId;
 use tidemill_record::frame::QueryFrame;
 use tidemill_record::{ListBuffer, TopicStage};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidemill_auth::Principal;
+use crate::auth::Principal;
 use tidemill_cluster::TopicDirectory;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;

@@ -31,6 +31,7 @@
 //! part of the same process. A frame that cannot be decoded is logged and dropped, and if a shard exits, its pending
 //! requests fail with `ABORTED`.
 
+pub mod auth;
 mod authorization;
 mod call;
 pub mod commands;

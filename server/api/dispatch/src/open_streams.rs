@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
+use crate::auth::Principal;
 use serde::Serialize;
-use tidemill_auth::Principal;
 
 use crate::commands::ActivateJobs;
 

@@ -1,7 +1,7 @@
 //! Queries of a partition's state.
 
+use crate::auth::Principal;
 use serde::Deserialize;
-use tidemill_auth::Principal;
 use tidemill_core::ids::{Key, PartitionId};
 use tidemill_record::frame::QueryFrame;
 use tidemill_record::partition_of_key;

@@ -1,6 +1,6 @@
 //! The topics and partitions that a caller may use.
 
-use tidemill_auth::Principal;
+use crate::auth::Principal;
 use tidemill_cluster::Topic;
 use tidemill_core::ids::{Key, PartitionId};
 use tidemill_core::level::Level;

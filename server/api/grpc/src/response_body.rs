@@ -6,7 +6,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use http::HeaderMap;
 use hyper::body::Body;
-use tidemill_auth::AuthRecheck;
+use tidemill_dispatch::auth::AuthRecheck;
 use tidemill_dispatch::{ChunkJobs, thread_local};
 use tidemill_http2::OnWritten;
 use tidemill_identity::Refusal;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use prost::Message;
-use tidemill_auth::Operation;
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::Operation;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::Command;
 use tidemill_dispatch::tenant::Tenants;
 use tidemill_dispatch::{ApiError, Event, call, hints, topics};

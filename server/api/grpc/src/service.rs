@@ -5,8 +5,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use http::{HeaderValue, Request, Response};
-use tidemill_auth::{AuthRecheck, Client, Guard, Principal};
 use tidemill_cluster::topology::TopologySource;
+use tidemill_dispatch::auth::{AuthRecheck, Client, Guard, Principal};
 use tidemill_dispatch::error::exhausted;
 use tidemill_dispatch::{ApiError, ErrorCode, OpenStreams, RequestContext};
 use tonic::Status;

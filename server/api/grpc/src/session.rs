@@ -14,7 +14,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use tidemill_auth::Client;
+use tidemill_dispatch::auth::Client;
 use tidemill_http2::{ConnectionError, ErrorCode, Event, Limits, StreamId};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep, sleep_until, timeout};

@@ -6,7 +6,7 @@ use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request};
 use serde_json::{Value, json};
-use tidemill_auth::Client;
+use tidemill_dispatch::auth::Client;
 use tower_service::Service;
 
 use crate::limits::MCP_RESULT_BYTES_MAX;

@@ -17,9 +17,9 @@ use rmcp::transport::streamable_http_server::session::never::NeverSessionManager
 use rmcp::transport::{StreamableHttpServerConfig, StreamableHttpService};
 use rmcp::{ErrorData, RoleServer, ServerHandler};
 use serde_json::Value;
-use tidemill_auth::Operation;
 use tidemill_core::limits::MESSAGE_BYTES_MAX;
 use tidemill_core::metrics::Registry;
+use tidemill_dispatch::auth::Operation;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::api::Api;
@@ -46,7 +46,7 @@ impl McpServer {
         Self { tools: tools::build(operations, openapi, registry).into() }
     }
 
-    /// Serves an authenticated request, which has its [`Client`](tidemill_auth::Client) as an extension. Tools send their
+    /// Serves an authenticated request, which has its [`Client`](tidemill_dispatch::auth::Client) as an extension. Tools send their
     /// requests to `router`.
     pub fn serve(
         &self,

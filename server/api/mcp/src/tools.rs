@@ -2,8 +2,8 @@
 
 use rmcp::model::ToolAnnotations;
 use serde_json::Value;
-use tidemill_auth::Operation;
 use tidemill_core::metrics::{Counter, Registry};
+use tidemill_dispatch::auth::Operation;
 use tidemill_search::Entity;
 use tidemill_search::entity::{INCIDENTS, PROCESS_DEFINITIONS, PROCESS_INSTANCES, USER_TASKS, VARIABLES};
 

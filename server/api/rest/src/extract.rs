@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use axum::extract::FromRequestParts;
 use http::request::Parts;
-use tidemill_auth::Principal;
+use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::error::excerpt;
 use tidemill_dispatch::{CallOptions, RequestContext};
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
-use tidemill_auth::declare::*;
 use tidemill_core::metrics::Registry;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_mcp::McpServer;
 use utoipa::openapi::OpenApi;
 

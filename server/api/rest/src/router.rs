@@ -8,8 +8,8 @@ use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router};
 use http::{Method, Uri};
 use serde_json::{Value, json};
-use tidemill_auth::{Guard, Operation, Principal};
 use tidemill_core::metrics::Registry;
+use tidemill_dispatch::auth::{Guard, Operation, Principal};
 use tidemill_identity::Requirement;
 
 use crate::blocking::Helpers;
@@ -23,7 +23,7 @@ use crate::{Backends, HttpResponse, RestConfig, Routes, admin, console, mcp, ope
 /// The routes of the metrics address, which has no authentication.
 const SCRAPER_PATHS: [&str; 3] = ["/metrics", "/health", "/health/ready"];
 
-/// The routers of a broker. Each request must have its [`Client`](tidemill_auth::Client) as an extension.
+/// The routers of a broker. Each request must have its [`Client`](tidemill_dispatch::auth::Client) as an extension.
 pub struct Routers {
     /// All routes.
     pub all: Router,

@@ -9,7 +9,7 @@ use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use bytes::Bytes;
 use http::Method;
-use tidemill_auth::Operation;
+use tidemill_dispatch::auth::Operation;
 use tidemill_identity::Requirement;
 use tidemill_identity::audit::AuditKind;
 

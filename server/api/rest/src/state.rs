@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tidemill_auth::Operation;
 use tidemill_cluster::topology::TopologySource;
 use tidemill_core::time::Clock;
 use tidemill_dispatch::OpenStreams;
+use tidemill_dispatch::auth::Operation;
+use tidemill_dispatch::auth::TrustedProxies;
 use tidemill_documents::Documents;
 use tidemill_feel::Zone;
 use tidemill_identity::Identity;
 use tidemill_identity::limits::PROVIDER_CALL_COUNT_MAX;
-use tidemill_proxy::TrustedProxies;
 use tidemill_record::masks::Masks;
 use tidemill_search::Searcher;
 

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use serde_json::value::{RawValue, to_raw_value};
-use tidemill_auth::Principal;
 use tidemill_cluster::Topic;
+use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::topics;
 
 /// Replaces a name that the caller may not see.

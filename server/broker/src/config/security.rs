@@ -10,6 +10,7 @@ use tidemill_cluster::TopicDirectory;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::time::Clock;
 use tidemill_dispatch::IdentityStore;
+use tidemill_dispatch::auth::TrustedProxies;
 use tidemill_gateway::Security;
 use tidemill_identity::access::Directory;
 use tidemill_identity::limits::PASSWORD_BYTES_MAX;
@@ -20,7 +21,6 @@ use tidemill_identity::{
     ClientCertificates, EndpointTls, EndpointTlsFiles, Identity, IdentityError, IdentitySettings,
     LoginMethod, PasswordPolicy,
 };
-use tidemill_proxy::TrustedProxies;
 
 use super::{ConfigError, Settings};
 

@@ -9,7 +9,7 @@
 //! NAME is `ROOT` or a module such as `tidemill_raft`.
 
 use serde_json::{Map, Value, json};
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_rest::{AdminRequest, HttpResponse, Routes};
 
 use super::logging::levels as log_levels;

@@ -1,7 +1,7 @@
 //! The end of a run: the faults stop, all instances end, and the final state is checked.
 
+use tidemill_checks::linear::{self, JobsEnd};
 use tidemill_record::frame::QueryFrame;
-use tidemill_tools::linear::{self, JobsEnd};
 
 use super::*;
 use crate::host::Process;

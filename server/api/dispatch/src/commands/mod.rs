@@ -31,7 +31,7 @@ pub use process_instances::*;
 pub use resources::*;
 pub use user_tasks::*;
 
-use tidemill_auth::AuditTarget;
+use crate::auth::AuditTarget;
 use tidemill_core::limits::NAME_BYTES_MAX;
 use tidemill_record::limits::BUSINESS_ID_CHARS_MAX;
 use tidemill_record::value::Value;

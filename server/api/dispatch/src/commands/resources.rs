@@ -1,6 +1,6 @@
 //! Commands for deployed resources: deploying and deleting them, and evaluating decisions.
 
-use tidemill_auth::AuditTarget;
+use crate::auth::AuditTarget;
 use tidemill_record::value::{
     DecisionEvaluationValue, DeploymentResource, DeploymentValue, HistoryDeletionValue, ResourceDeletionValue,
 };

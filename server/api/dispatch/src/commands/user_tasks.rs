@@ -1,6 +1,6 @@
 //! Commands for user tasks.
 
-use tidemill_auth::{AuditTarget, Principal};
+use crate::auth::{AuditTarget, Principal};
 use tidemill_core::level::Level;
 use tidemill_identity::audit::EntityType;
 use tidemill_identity::{Caller, IdPatterns, Permission};

@@ -2,7 +2,7 @@
 
 use std::task::{Context, Poll};
 
-use tidemill_auth::Principal;
+use crate::auth::Principal;
 use tidemill_cluster::OnlineSetting;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;

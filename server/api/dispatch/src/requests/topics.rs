@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use tidemill_auth::Principal;
+use crate::auth::Principal;
 use tidemill_cluster::{Policy, Topic, TopicDirectory};
 use tidemill_core::limits::MESSAGE_BYTES_MAX;
 use tidemill_record::{DEFAULT_TENANT, TopicStage, partition_of_key};

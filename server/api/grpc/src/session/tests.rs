@@ -77,7 +77,8 @@ impl Client {
 }
 
 fn session_on<S: AsyncRead + AsyncWrite + Unpin>(socket: S) -> Session<S> {
-    let client = tidemill_auth::Client { address: std::net::Ipv4Addr::LOCALHOST.into(), certificate: None };
+    let client =
+        tidemill_dispatch::auth::Client { address: std::net::Ipv4Addr::LOCALHOST.into(), certificate: None };
     let services = Services::new(Arc::new(NoBrokers), Arc::default(), None);
     Session::new(socket, ClientServices { services, client })
 }

@@ -12,7 +12,7 @@ mod webhooks;
 use axum::extract::State;
 use http::header::CONTENT_TYPE;
 use serde_json::json;
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_identity::audit;
 
 use crate::extract::Caller;

@@ -6,8 +6,8 @@ use axum::Json;
 use axum::extract::State;
 use serde::Serialize;
 use serde_json::json;
-use tidemill_auth::declare::*;
 use tidemill_cluster::topology::{Health, Role};
+use tidemill_dispatch::auth::declare::*;
 
 use crate::extract::Caller;
 use crate::state::AppState;

@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use http::StatusCode;
 use serde::Serialize;
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::Purge;
 use tidemill_dispatch::{RequestContext, call, query, topics};
 use tidemill_record::frame::QueryFrame;

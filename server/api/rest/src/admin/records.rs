@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use axum::extract::State;
 use tidemill_analysis::replay::is_needed;
-use tidemill_auth::declare::*;
 use tidemill_cluster::DEFAULT_TOPIC;
 use tidemill_core::ids::PartitionId;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::error::{excerpt, unreadable};
 use tidemill_dispatch::topics;
 use tidemill_record::print::print_record_keys;

@@ -3,9 +3,9 @@
 use axum::extract::{Path, State};
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use tidemill_auth::Principal;
-use tidemill_auth::declare::*;
 use tidemill_core::ids::PartitionId;
+use tidemill_dispatch::auth::Principal;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::error::{unknown_partition, unreadable};
 use tidemill_dispatch::{query, query_key, topics};
 use tidemill_record::frame::QueryFrame;

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tidemill_auth::Principal;
-use tidemill_auth::declare::*;
 use tidemill_cluster::{DEFAULT_TOPIC, Policy, Topic};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
+use tidemill_dispatch::auth::Principal;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::{CopyClusterVariables, CreateTopic, DeleteTopic};
 use tidemill_dispatch::error::{excerpt, foreign_tenant, unreadable};
 use tidemill_dispatch::{

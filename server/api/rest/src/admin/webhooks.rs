@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, HashMap};
 
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::value::RawValue;
-use tidemill_auth::Principal;
-use tidemill_auth::declare::*;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::limits::NAME_BYTES_MAX;
+use tidemill_dispatch::auth::Principal;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::tenant::Tenants;
 use tidemill_dispatch::{CallOptions, RequestContext, query, topics};
 use tidemill_record::frame::QueryFrame;

@@ -10,7 +10,7 @@ use http::StatusCode;
 use http::header::{CACHE_CONTROL, HeaderMap, HeaderValue, SET_COOKIE};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tidemill_auth::Client;
+use tidemill_dispatch::auth::Client;
 use tidemill_identity::{LoginMethod, Permission, Permissions, Refusal, RefusalKind};
 
 use super::code_login;

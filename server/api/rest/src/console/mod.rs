@@ -10,7 +10,7 @@ use axum::body::Body;
 use axum::response::{IntoResponse, Redirect, Response};
 use http::Uri;
 use http::header::{ACCEPT_ENCODING, HeaderMap, HeaderName, IF_NONE_MATCH};
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 
 use crate::{HttpResponse, Routes, admin};
 pub(crate) use login::refused;

@@ -21,8 +21,8 @@ use axum::response::{IntoResponse, Response};
 use http::Request;
 use http::header::{AUTHORIZATION, COOKIE, HeaderMap, HeaderValue, ORIGIN};
 use serde::{Deserialize, Serialize};
-use tidemill_auth::{AuthRecheck, Client};
 use tidemill_core::time::Clock;
+use tidemill_dispatch::auth::{AuthRecheck, Client};
 use tidemill_identity::oidc::Tokens;
 use tidemill_identity::{Identity, PasswordProof, Refusal};
 

@@ -5,8 +5,8 @@ use axum::extract::State;
 use axum::middleware::Next;
 use axum::response::Response;
 use http::Request;
-use tidemill_auth::Client;
-use tidemill_proxy::TrustedProxies;
+use tidemill_dispatch::auth::Client;
+use tidemill_dispatch::auth::TrustedProxies;
 
 /// The `Host` header that the client has sent to the proxy.
 #[derive(Clone)]

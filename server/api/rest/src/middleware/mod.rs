@@ -14,7 +14,7 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::Method;
-use tidemill_auth::{BuiltinCaller, Client, Guard, Operation, Principal};
+use tidemill_dispatch::auth::{BuiltinCaller, Client, Guard, Operation, Principal};
 use tidemill_dispatch::thread_local;
 use tidemill_identity::{Refusal, RefusalKind};
 use tokio::task::JoinSet;

@@ -1,7 +1,7 @@
 //! Activates elements in ad-hoc sub-processes.
 
 use serde::Deserialize;
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::call;
 use tidemill_dispatch::commands::ActivateAdHocElements;
 use utoipa::ToSchema;

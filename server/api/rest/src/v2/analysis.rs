@@ -9,8 +9,8 @@ use serde_json::json;
 use tidemill_analysis::File;
 use tidemill_analysis::check::check_deployed;
 use tidemill_analysis::replay::{Recorder, test_case};
-use tidemill_auth::declare::*;
 use tidemill_core::ids::Key;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::{RequestContext, topics};
 use tidemill_search::{Request, Response};
 

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use serde::{Deserialize, Serialize};
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::EvaluateDecision;
 use tidemill_dispatch::variables::value_text;
 use tidemill_dispatch::{Event, call};

@@ -4,7 +4,7 @@ use crate::openapi::{Describe, Description};
 use axum::Json;
 use axum::extract::{FromRequest, Request};
 use serde::{Deserialize, Serialize};
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::{DeleteResource, DeployResource};
 use tidemill_dispatch::{Event, call};
 use tidemill_record::value::DeploymentValue;

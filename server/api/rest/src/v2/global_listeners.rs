@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::error::excerpt;
 use tidemill_dispatch::global_listeners::{self, GlobalListener};
 use tidemill_dispatch::{RequestContext, topics};

@@ -2,7 +2,7 @@
 
 use axum::extract::State;
 use serde_json::json;
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::DeleteHistory;
 use tidemill_dispatch::{RequestContext, call};
 use tidemill_record::HistoryDeletionType;

@@ -5,8 +5,8 @@ use std::future::poll_fn;
 use axum::Json;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use tidemill_auth::declare::*;
 use tidemill_core::level::Level;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::{
     self, ActivateJobs, CompleteJob, FailJob, JobChanges, ThrowError, UpdateJob, UpdateJobRetries,
     UpdateJobTimeout, UserTaskChanges,

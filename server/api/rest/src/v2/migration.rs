@@ -2,7 +2,7 @@
 
 use axum::Json;
 use serde::Deserialize;
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::call;
 use tidemill_dispatch::commands::{DryRun, MigrateProcessInstance};
 use utoipa::ToSchema;

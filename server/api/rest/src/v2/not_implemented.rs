@@ -2,7 +2,7 @@
 //! entity that is gone.
 
 use http::{Method, Uri};
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 
 use crate::Routes;
 use crate::problem::Problem;

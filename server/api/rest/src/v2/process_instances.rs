@@ -3,7 +3,7 @@
 use axum::Json;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::{
     AssignBusinessId, AwaitResult, CancelProcessInstance, CreateProcessInstance, ResolveIncident,
     SetSuspended, SetVariables,

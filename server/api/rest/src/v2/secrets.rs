@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use serde::Serialize;
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::tenant::Tenants;
 use tidemill_dispatch::topics;
 use tidemill_model::secret_inputs::PREFIX;

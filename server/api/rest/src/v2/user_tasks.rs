@@ -6,7 +6,7 @@ use axum::extract::{FromRequest, Request};
 use http::header::{CONTENT_TYPE, HeaderValue};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::{ChangeUserTask, TaskCaller, UserTaskChanges, UserTaskStep};
 use tidemill_dispatch::{RequestContext, call};
 use utoipa::ToSchema;

@@ -6,7 +6,7 @@
 use axum::extract::State;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::{RequestContext, query_key};
 use tidemill_search::entity::WAIT_STATES;
 use tidemill_search::memory::{self, Collector};

@@ -6,7 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tidemill_auth::Principal;
+use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::commands::{
     AddBatchItems, BatchChange, BatchPace, ChangeBatchOperation, CreateBatchOperation, JobChanges,
 };

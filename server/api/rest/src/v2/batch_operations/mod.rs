@@ -18,7 +18,7 @@ use axum::Json;
 use axum::extract::State;
 use progress::Progress;
 use serde::{Deserialize, Serialize};
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::{BatchChange, BatchPace, ChangeBatchOperation};
 use tidemill_dispatch::{RequestContext, call};
 use utoipa::ToSchema;

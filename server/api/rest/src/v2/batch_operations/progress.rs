@@ -1,8 +1,8 @@
 //! The progress of a batch operation, merged from all partitions.
 
 use serde::{Deserialize, Serialize};
-use tidemill_auth::Principal;
 use tidemill_core::ids::PartitionId;
+use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::commands::BatchPace;
 use tidemill_dispatch::{query, topics};
 use tidemill_record::frame::QueryFrame;

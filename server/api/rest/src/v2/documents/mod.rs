@@ -9,7 +9,7 @@ use std::sync::Arc;
 use axum::extract::{FromRequestParts, Path, State};
 use http::request::Parts;
 use serde::Serialize;
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::error::{excerpt, foreign_tenant};
 use tidemill_dispatch::{RequestContext, topics};
 use tidemill_documents::{DocumentError, Documents};

@@ -9,7 +9,7 @@ use tidemill_identity::access::Directory;
 use tidemill_identity::{AccessError, AccessFile, Allowance, Permission};
 use tidemill_record::task_pattern::{Relation, TaskPattern};
 
-use tidemill_auth::Principal;
+use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::error::excerpt;
 use tidemill_search::Entity;
 use tidemill_search::schema::text;

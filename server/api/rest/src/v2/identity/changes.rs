@@ -6,7 +6,7 @@ use std::sync::Arc;
 use axum::extract::FromRequestParts;
 use http::request::Parts;
 use serde_json::{Map, Value};
-use tidemill_auth::Principal;
+use tidemill_dispatch::auth::Principal;
 use tidemill_identity::access::{Directory, Entry, List};
 use tidemill_identity::replication::StoreError;
 use tidemill_identity::{AccessError, AccessFile, HashedPassword, Identity, LoginMethod};

@@ -11,7 +11,7 @@ use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use serde_json::{Map, Value, json};
-use tidemill_auth::declare::*;
+use tidemill_dispatch::auth::declare::*;
 use tidemill_search::{Entity, Query, memory};
 use utoipa::openapi::{ArrayBuilder, ObjectBuilder, Required, Type};
 

@@ -1,0 +1,417 @@
+//! Gateway startup and shutdown.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, mpsc};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use axum::Router;
+use tidemill_cluster::topology::TopologySource;
+use tidemill_cluster::{Topic, TopicDirectory};
+use tidemill_core::background;
+use tidemill_core::limits::{
+    CLIENT_CONNECTION_COUNT_MAX, GATEWAY_COUNT_MAX, HTTP_CONNECTION_COUNT_MAX, OPEN_REQUEST_COUNT_MAX,
+    PARKED_POLL_MS_DEFAULT,
+};
+use tidemill_core::metrics::{Gauge, Registry};
+use tidemill_core::time::Clock;
+use tidemill_core::wake::Sleeper;
+use tidemill_dispatch::auth::Guard;
+use tidemill_dispatch::auth::TrustedProxies;
+use tidemill_dispatch::{
+    GatewayMetrics, OpenStreams, PROBE_MS_DEFAULT, PlacementSettings, RequestsConfig, ShardLink,
+};
+use tidemill_feel::Zone;
+use tidemill_identity::{EndpointTls, Identity};
+use tidemill_record::masks::Masks;
+use tidemill_rest::{Backends, RestConfig, Routes, routers};
+use tokio::sync::watch;
+
+use crate::connection::ConnectionLimit;
+use crate::http_connection::HttpService;
+use crate::listen::{HandedSockets, ipv6_loopback, listener, listeners};
+use crate::local::{LocalClient, LocalService};
+use crate::thread::{HttpListener, ThreadPlan, run};
+
+/// The default request timeout, which matches Zeebe's.
+const REQUEST_TIMEOUT_MS_DEFAULT: u64 = 15_000;
+
+/// Connections to the address for scrapers and probes.
+const SCRAPER_COUNT_MAX: usize = 256;
+
+/// How long a shutdown waits for open requests, ms.
+const DRAIN_MS_DEFAULT: u64 = 3000;
+
+/// A second HTTP address, at which Camunda's clients expect the API.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum RestAddress {
+    /// Disabled.
+    #[default]
+    Nowhere,
+    /// Startup fails if this address is in use.
+    Chosen(SocketAddr),
+    /// If this address is in use, the gateway logs that and starts without it.
+    IfFree(SocketAddr),
+}
+
+/// Gateway configuration.
+#[derive(Debug, Clone)]
+pub struct GatewayConfig {
+    /// The gRPC address; port 0 picks a free port.
+    pub address: SocketAddr,
+    /// The HTTP address, served by the first thread; `None` disables it.
+    pub http_address: Option<SocketAddr>,
+    /// The second HTTP address.
+    pub rest_address: RestAddress,
+    /// An address for metrics and health only; `None` disables it.
+    pub metrics_address: Option<SocketAddr>,
+    /// Inherited sockets, used instead of binding their addresses.
+    pub handed_sockets: HandedSockets,
+    /// Whether each address on `127.0.0.1` is also served on `[::1]`.
+    pub has_both_loopbacks: bool,
+    /// This broker's `host:port`, for timeout messages.
+    pub advertised_address: String,
+    /// The cluster's topics, including remote partitions, because messages are hashed over all partitions of a topic.
+    pub topics: Arc<TopicDirectory>,
+    /// Placement for topics without their own policy.
+    pub placement: PlacementSettings,
+    /// Limit for gRPC connections per thread; more are closed at once.
+    pub connection_count_max: usize,
+    /// Limit for HTTP connections per address.
+    pub http_connection_count_max: usize,
+    /// Limit for all client connections. A seventh is reserved for gRPC.
+    pub client_count_max: usize,
+    /// Limit for open requests per thread; more are refused.
+    pub open_request_count_max: usize,
+    /// The timeout of requests that have none, ms.
+    pub request_timeout_ms: u64,
+    /// The timeout of polls that have none, ms.
+    pub long_poll_ms: u64,
+    /// A waiting poll retries after this time even without a notification, ms.
+    pub probe_ms: u64,
+    /// How long a shutdown waits for open requests, ms.
+    pub drain_ms: u64,
+    /// Clients may stop the engine's clock.
+    pub is_clock_controlled: bool,
+    /// Whether clients may delete all process data.
+    pub allows_purge: bool,
+    /// Whether the MCP server is enabled.
+    pub has_mcp: bool,
+    /// The variables that routes for people hide.
+    pub masks: Masks,
+    /// The secrets that are put into activated jobs.
+    pub secrets: tidemill_secrets::Secrets,
+    /// The time zone of expressions.
+    pub zone: Zone,
+    /// The broker's memory budget.
+    pub memory_bytes: u64,
+    /// Authentication and TLS.
+    pub security: Security,
+    /// Host names of the console in addition to the machine's; `*` for all.
+    pub console_hosts: Vec<String>,
+    /// Reverse proxies whose `X-Forwarded-*` headers are trusted.
+    pub trusted_proxies: TrustedProxies,
+    /// The broker's clock. Commands are timestamped to measure their latency to the shard.
+    pub clock: Clock,
+}
+
+impl GatewayConfig {
+    /// The defaults, for an address and a number of partitions, all of the default topic.
+    pub fn new(address: SocketAddr, partition_count: u32, clock: Clock) -> Self {
+        Self {
+            address,
+            http_address: None,
+            rest_address: RestAddress::Nowhere,
+            metrics_address: None,
+            handed_sockets: HandedSockets::default(),
+            has_both_loopbacks: false,
+            advertised_address: address.to_string(),
+            topics: Arc::new(TopicDirectory::new(Topic::default_one(partition_count, 1))),
+            placement: PlacementSettings::default(),
+            connection_count_max: CLIENT_CONNECTION_COUNT_MAX,
+            http_connection_count_max: HTTP_CONNECTION_COUNT_MAX,
+            client_count_max: usize::MAX,
+            open_request_count_max: OPEN_REQUEST_COUNT_MAX,
+            request_timeout_ms: REQUEST_TIMEOUT_MS_DEFAULT,
+            long_poll_ms: PARKED_POLL_MS_DEFAULT,
+            probe_ms: PROBE_MS_DEFAULT,
+            drain_ms: DRAIN_MS_DEFAULT,
+            is_clock_controlled: false,
+            allows_purge: false,
+            has_mcp: false,
+            masks: Masks::default(),
+            secrets: Default::default(),
+            zone: Zone::UTC,
+            memory_bytes: u64::MAX,
+            security: Security::default(),
+            console_hosts: Vec::new(),
+            trusted_proxies: TrustedProxies::default(),
+            clock,
+        }
+    }
+}
+
+/// Authentication and TLS.
+#[derive(Clone, Debug, Default)]
+pub struct Security {
+    /// `None` disables authentication.
+    pub identity: Option<Arc<Identity>>,
+    /// `None` disables TLS.
+    pub tls: Option<Arc<EndpointTls>>,
+}
+
+/// The broker's part of the HTTP API.
+pub struct HttpParts {
+    /// The backends of the standard routes.
+    pub backends: Backends,
+    /// Its own routes.
+    pub routes: Routes,
+}
+
+/// The inputs of one gateway thread.
+pub struct GatewayThread {
+    /// Shards wake the thread through this; the rings in `links` hold its waker. See `core::wake::waker`.
+    pub sleeper: Sleeper,
+    /// One per shard, in the same order on every thread.
+    pub links: Vec<ShardLink>,
+}
+
+/// Starts gateways.
+#[derive(Debug)]
+pub struct Gateway;
+
+/// A running gateway; dropping it starts a shutdown without waiting for the threads.
+#[derive(Debug)]
+pub struct GatewayHandle {
+    address: SocketAddr,
+    http: HttpAddresses,
+    local: Option<LocalClient>,
+    shutdown: watch::Sender<bool>,
+    threads: Vec<JoinHandle<io::Result<()>>>,
+}
+
+impl Gateway {
+    /// Binds the addresses and starts one thread for each of `threads`.
+    ///
+    /// # Errors
+    /// An address cannot be bound, or a thread cannot be started.
+    pub fn start(
+        config: GatewayConfig,
+        threads: Vec<GatewayThread>,
+        topology: Arc<dyn TopologySource>,
+        http: Option<HttpParts>,
+        registry: &Registry,
+    ) -> io::Result<GatewayHandle> {
+        assert!((1..=GATEWAY_COUNT_MAX).contains(&threads.len()), "{} gateway threads", threads.len());
+        let sockets = listeners(config.address, threads.len(), &config.handed_sockets)?;
+        let address = sockets[0].local_addr()?;
+        let mut second_loopback = config.has_both_loopbacks.then(|| ipv6_loopback(address)).flatten();
+        let open_streams = Arc::new(OpenStreams::default());
+        let all_clients = Arc::new(AtomicUsize::new(0));
+        let (mut http, http_addresses, router) = match http {
+            Some(parts) => {
+                http_listeners(&config, parts, &topology, &open_streams, (registry, &all_clients))?
+            }
+            None => Default::default(),
+        };
+        let (mut local_service, local) = router.map(LocalService::new).unzip();
+        let (shutdown, receiver) = watch::channel(false);
+        let (started, starts) = mpsc::channel();
+        let mut handle =
+            GatewayHandle { address, http: http_addresses, local, shutdown, threads: Vec::new() };
+        for (index, (thread, listener)) in threads.into_iter().zip(sockets).enumerate() {
+            let metrics = GatewayMetrics::register(registry, index);
+            let limit = ConnectionLimit {
+                own: metrics.connections.clone(),
+                own_max: config.connection_count_max,
+                all: all_clients.clone(),
+                all_max: config.client_count_max,
+            };
+            let plan = ThreadPlan {
+                config: requests_config(&config, index),
+                limit,
+                drain: Duration::from_millis(config.drain_ms),
+                listeners: std::iter::once(listener).chain(second_loopback.take()).collect(),
+                http: std::mem::take(&mut http),
+                local: local_service.take(),
+                thread,
+                topology: topology.clone(),
+                open_streams: open_streams.clone(),
+                metrics,
+                guard: config
+                    .security
+                    .identity
+                    .clone()
+                    .map(|identity| Guard::new(identity, config.trusted_proxies.clone())),
+                identity: config.security.identity.clone().filter(|_| index == 0),
+                tls: config.security.tls.clone(),
+                clock: config.clock.clone(),
+                shutdown: receiver.clone(),
+                started: started.clone(),
+            };
+            handle.threads.push(background::spawn(&format!("gateway-{index}"), move || run(plan))?);
+        }
+        drop(started);
+        if starts.iter().take(handle.threads.len()).count() < handle.threads.len() {
+            // The thread that failed returns the error.
+            handle.shutdown()?;
+            return Err(io::Error::other("a gateway thread failed to start"));
+        }
+        Ok(handle)
+    }
+}
+
+/// The bound HTTP addresses.
+#[derive(Clone, Copy, Debug, Default)]
+struct HttpAddresses {
+    http: Option<SocketAddr>,
+    rest: Option<SocketAddr>,
+    metrics: Option<SocketAddr>,
+}
+
+/// The HTTP sockets, each with its service, and the router for local clients.
+fn http_listeners(
+    config: &GatewayConfig,
+    parts: HttpParts,
+    topology: &Arc<dyn TopologySource>,
+    open_streams: &Arc<OpenStreams>,
+    (registry, all_clients): (&Registry, &Arc<AtomicUsize>),
+) -> io::Result<(Vec<HttpListener>, HttpAddresses, Option<Router>)> {
+    let rest_config = RestConfig {
+        topology: topology.clone(),
+        open_streams: open_streams.clone(),
+        identity: config.security.identity.clone(),
+        has_tls: config.security.tls.is_some(),
+        console_hosts: config.console_hosts.clone(),
+        trusted_proxies: config.trusted_proxies.clone(),
+        is_clock_controlled: config.is_clock_controlled,
+        allows_purge: config.allows_purge,
+        has_mcp: config.has_mcp,
+        masks: config.masks.clone(),
+        secrets: config.secrets.clone(),
+        zone: config.zone,
+        clock: config.clock.clone(),
+        memory_bytes: config.memory_bytes,
+        rpcs: tidemill_grpc::operations(),
+    };
+    let routers = routers(rest_config, parts.backends, parts.routes, registry);
+    let mut opened = Vec::new();
+    let own_max = config.http_connection_count_max;
+    let of_clients = || ConnectionLimit {
+        own: Gauge::default(),
+        own_max,
+        all: all_clients.clone(),
+        all_max: config.client_count_max / 7 * 6,
+    };
+    // A separate limit, so that probes work while clients use all of theirs.
+    let of_scrapers = ConnectionLimit {
+        own_max: own_max.min(SCRAPER_COUNT_MAX),
+        all_max: usize::MAX,
+        ..ConnectionLimit::default()
+    };
+    let mut open = |socket: Option<TcpListener>,
+                    router: &Router,
+                    tls: &Option<Arc<EndpointTls>>,
+                    limit: ConnectionLimit| {
+        let Some(socket) = socket else { return Ok(None) };
+        let address = socket.local_addr()?;
+        let second_loopback = config.has_both_loopbacks.then(|| ipv6_loopback(address)).flatten();
+        for socket in std::iter::once(socket).chain(second_loopback) {
+            opened.push((
+                socket,
+                HttpService { router: router.clone(), limit: limit.clone(), tls: tls.clone() },
+            ));
+        }
+        Ok::<_, io::Error>(Some(address))
+    };
+    let handed = &config.handed_sockets;
+    let listener = |address| listener(address, handed);
+    let http = open(
+        config.http_address.map(listener).transpose()?,
+        &routers.all,
+        &config.security.tls,
+        of_clients(),
+    )?;
+    let metrics = config.metrics_address.map(listener).transpose()?;
+    let metrics = open(metrics, &routers.scrapers, &None, of_scrapers)?;
+    let rest =
+        open(rest_listener(config.rest_address, handed)?, &routers.all, &config.security.tls, of_clients())?;
+    Ok((opened, HttpAddresses { http, rest, metrics }, Some(routers.all)))
+}
+
+fn rest_listener(address: RestAddress, handed: &HandedSockets) -> io::Result<Option<TcpListener>> {
+    match address {
+        RestAddress::Nowhere => Ok(None),
+        RestAddress::Chosen(address) => listener(address, handed).map(Some),
+        RestAddress::IfFree(address) => match listener(address, handed) {
+            Ok(socket) => Ok(Some(socket)),
+            Err(error) => {
+                tracing::info!(%address, "cannot listen on the default REST address: {error}; the REST API is still \
+                    served on --http-addr, or set --rest-addr");
+                Ok(None)
+            }
+        },
+    }
+}
+
+fn requests_config(config: &GatewayConfig, thread: usize) -> RequestsConfig {
+    RequestsConfig {
+        thread,
+        topics: config.topics.clone(),
+        placement: config.placement.clone(),
+        open_request_count_max: config.open_request_count_max.min(OPEN_REQUEST_COUNT_MAX),
+        request_timeout_ms: config.request_timeout_ms,
+        long_poll_ms: config.long_poll_ms,
+        probe_ms: config.probe_ms,
+        address: config.advertised_address.clone(),
+        secrets: config.secrets.clone(),
+    }
+}
+
+impl GatewayHandle {
+    /// The bound gRPC address.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// A client of the HTTP API for the broker itself; `None` if there is no HTTP API.
+    pub fn local_client(&self) -> Option<LocalClient> {
+        self.local.clone()
+    }
+
+    /// The bound HTTP address.
+    pub fn http_address(&self) -> Option<SocketAddr> {
+        self.http.http
+    }
+
+    /// The bound second HTTP address, for Camunda's REST clients.
+    pub fn rest_address(&self) -> Option<SocketAddr> {
+        self.http.rest
+    }
+
+    /// The bound address for metrics and health only.
+    pub fn metrics_address(&self) -> Option<SocketAddr> {
+        self.http.metrics
+    }
+
+    /// Starts a shutdown without waiting for it: new requests are refused and open ones are completed.
+    pub fn begin_shutdown(&self) {
+        self.shutdown.send_replace(true);
+    }
+
+    /// Shuts down and waits for the threads, for little more than `drain_ms`. The shards must still be running.
+    ///
+    /// # Errors
+    /// A thread had failed.
+    pub fn shutdown(self) -> io::Result<()> {
+        self.begin_shutdown();
+        let mut all = Ok(());
+        for thread in self.threads {
+            // Join all threads, even after an error.
+            all = all.and(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        }
+        all
+    }
+}

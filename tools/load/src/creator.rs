@@ -1,0 +1,137 @@
+//! Creates instances, in a closed loop or at due times, and records the latency of the answers.
+
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use tidemill_grpc::proto::gateway::{
+    CreateProcessInstanceRequest, CreateProcessInstanceResponse, CreateProcessInstanceWithResultRequest,
+    CreateProcessInstanceWithResultResponse,
+};
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+
+use super::calls::{Caller, method};
+use super::run::Shared;
+use super::{order, pacer};
+use tidemill_checks::linear::Action;
+
+/// Pause after an error, to avoid flooding a broker that is down.
+const REST_AFTER_ERROR: Duration = Duration::from_millis(20);
+
+/// Creates one instance and records the result. Returns `false` after an error.
+async fn create_one(shared: &Shared, client: &mut Caller, due: Instant) -> bool {
+    loop {
+        let outcome = send_create(shared, client).await;
+        let is_refused =
+            outcome.as_ref().is_err_and(|status| status.code() == tonic::Code::ResourceExhausted);
+        let is_created = shared.created(outcome, due);
+        // A refused order is retried, so that backpressure counts as latency.
+        if !(shared.is_order && is_refused && due.elapsed() < shared.request_timeout) {
+            return is_created;
+        }
+        tokio::time::sleep(REST_AFTER_ERROR).await;
+    }
+}
+
+/// Sends one request, and returns the key of the instance.
+async fn send_create(shared: &Shared, client: &mut Caller) -> Result<i64, tonic::Status> {
+    let instance = shared.next_number();
+    let request = CreateProcessInstanceRequest {
+        process_definition_key: shared.process_definition_key,
+        version: -1,
+        variables: shared.variables.of(instance),
+        ..Default::default()
+    };
+    let timeout = shared.request_timeout;
+    // It has the length of a UUID.
+    let key = shared.idempotency_prefix.map(|run| format!("{run:019}-{instance:016x}"));
+    let number = shared.begun(Action::Create, 0);
+    let outcome = if let Some(rest) = &shared.rest {
+        let result_ms = (!shared.create_only).then_some(timeout.as_millis() as i64);
+        let call = rest.create(request.process_definition_key, &request.variables, result_ms, key);
+        tokio::time::timeout(timeout, call).await
+    } else if shared.create_only {
+        let call = client.ask(method::CREATE, request, key);
+        let answer = tokio::time::timeout(timeout, call).await;
+        answer.map(|answer| answer.map(|it: CreateProcessInstanceResponse| it.process_instance_key))
+    } else {
+        let request = CreateProcessInstanceWithResultRequest {
+            request: Some(request),
+            request_timeout: timeout.as_millis() as i64,
+            fetch_variables: vec![if shared.is_order { order::RESULT_VARIABLE } else { "bench_id" }.into()],
+        };
+        let call = client.ask(method::CREATE_WITH_RESULT, request, key);
+        let answer = tokio::time::timeout(timeout, call).await;
+        let check = |result: CreateProcessInstanceWithResultResponse| {
+            if let Some(mismatch) = shared.variables.mismatch(instance, &result.variables) {
+                shared.wrong_result(result.process_instance_key, &mismatch);
+            }
+            result.process_instance_key
+        };
+        answer.map(|answer| answer.map(check))
+    };
+    let answer = outcome.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("the request timed out")));
+    shared.ended(number, &answer.clone().map(Some));
+    answer
+}
+
+/// Runs `concurrency` tasks. Each creates the next instance after the answer to the previous one.
+pub async fn closed(shared: Rc<Shared>, clients: Vec<Caller>, concurrency: usize, end: Instant) {
+    let mut tasks = JoinSet::new();
+    for number in 0..concurrency {
+        let shared = shared.clone();
+        let mut client = clients[number % clients.len()].clone();
+        tasks.spawn_local(async move {
+            while Instant::now() < end && !shared.is_over() {
+                if !create_one(&shared, &mut client, Instant::now()).await {
+                    tokio::time::sleep(REST_AFTER_ERROR).await;
+                }
+            }
+        });
+    }
+    while tasks.join_next().await.is_some() {}
+}
+
+/// Creates one instance per due time, with up to `in_flight_max` unanswered. Later ones wait, and the wait counts as
+/// latency.
+pub async fn open(shared: Rc<Shared>, clients: Vec<Caller>, rate: f64, seconds: f64, in_flight_max: usize) {
+    let mut due_times = pacer::start(rate, seconds);
+    let room = Rc::new(Semaphore::new(in_flight_max));
+    let mut tasks = JoinSet::new();
+    let mut number = 0;
+    while let Some(due) = due_times.recv().await {
+        let place = room.clone().acquire_owned_local().await;
+        if shared.is_over() {
+            break;
+        }
+        let shared = shared.clone();
+        let mut client = clients[number % clients.len()].clone();
+        number += 1;
+        tasks.spawn_local(async move {
+            create_one(&shared, &mut client, due).await;
+            drop(place);
+        });
+        while tasks.try_join_next().is_some() {}
+    }
+    while tasks.join_next().await.is_some() {}
+}
+
+/// A permit of a semaphore within one thread.
+struct Permit(Rc<Semaphore>);
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        self.0.add_permits(1);
+    }
+}
+
+trait AcquireLocal {
+    async fn acquire_owned_local(self) -> Permit;
+}
+
+impl AcquireLocal for Rc<Semaphore> {
+    async fn acquire_owned_local(self) -> Permit {
+        self.acquire().await.expect("the semaphore stays open").forget();
+        Permit(self)
+    }
+}
