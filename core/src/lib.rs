@@ -31,4 +31,4 @@ pub mod task;
 pub mod time;
 pub mod wake;
 
-pub use tidemill_base::{alloc_counter, huge_pages, ids, level, limits, text};
+pub use tidemill_base::{alloc_counter, huge_pages, ids, invariant, level, limits, text};

@@ -6,6 +6,7 @@
 pub mod alloc_counter;
 pub mod huge_pages;
 pub mod ids;
+pub mod invariant;
 pub mod level;
 pub mod limits;
 pub mod random;
