@@ -1,197 +1,197 @@
-//! One connection.
+//! The server side of a connection: its state, its events and graceful shutdown.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::error::{ConnectionError, ErrorCode};
-use crate::frame::{FrameHead, PAYLOAD_BYTES_MAX, kind, setting};
+use crate::frame::{FrameHeader, PAYLOAD_BYTES_MAX, kind, setting};
 use crate::head::Head;
-use crate::hpack::{Decoder, Encoder, KnownBlocks};
+use crate::hpack::{BlockCache, Decoder, Encoder};
 use crate::limits::Limits;
 use crate::output::{OnWritten, Output};
 use crate::stream::{StreamId, Streams};
 
-/// What each side may send before it hears more, bytes: until it is agreed on otherwise.
+/// The initial flow-control window of a connection or a stream (RFC 9113, section 6.9.2).
 pub(crate) const WINDOW_BYTES: u32 = 65_535;
-/// The largest window that the protocol has.
+/// The maximum flow-control window.
 pub(crate) const WINDOW_BYTES_MAX: i64 = (1 << 31) - 1;
-/// A peer hears of the connection's window again when it has used so much.
+/// A connection-level WINDOW_UPDATE is sent each time this many bytes have been received.
 pub(crate) const WINDOW_STEP_BYTES: u32 = 1 << 30;
 
-/// Something that the owner of a connection has to do.
+/// An event that the caller must handle.
 #[derive(Debug)]
 pub enum Event<'i, H> {
-    /// A request begins.
+    /// The headers of a new request.
     Request {
-        /// Its stream.
+        /// The request's stream.
         stream: StreamId,
-        /// What the owner made of its head.
+        /// The head, as parsed by the caller.
         head: Rc<H>,
-        /// Whether it has no body.
+        /// Whether the request has no body.
         is_end: bool,
     },
-    /// A part of the body of a request.
+    /// A chunk of a request body.
     Data {
-        /// Its stream.
+        /// The request's stream.
         stream: StreamId,
-        /// The bytes. Those that are not released count against the client's window.
+        /// The data, which counts against the stream's receive window until it is [released](Connection::release).
         data: &'i [u8],
-        /// Whether it is the last part.
+        /// Whether this is the last chunk.
         is_end: bool,
     },
-    /// The client has given a request up, or broke a rule. The stream is closed.
+    /// The client reset the stream or caused a stream error. The stream is closed.
     Cancelled {
-        /// Its stream.
+        /// The request's stream.
         stream: StreamId,
     },
 }
 
-/// What was made of some bytes.
+/// The result of processing input.
 #[derive(Debug)]
 pub struct Received<E> {
-    /// So many were used; 0: more are needed.
+    /// The number of bytes consumed; 0 if more input is needed.
     pub byte_count: usize,
-    /// What is to be done, if anything.
+    /// The resulting event, if any.
     pub event: Option<E>,
 }
 
-/// How far the beginning of a connection has come.
+/// The part of the client's connection preface that is expected next.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Greeting {
+pub(crate) enum Handshake {
     Preface,
     Settings,
-    Over,
+    Done,
 }
 
-/// How far the end of a connection has come.
+/// The phase of a graceful shutdown (RFC 9113, section 6.8).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Closing {
     No,
-    /// The client was told. Requests that were under way are served.
-    Told,
-    /// No request above this number is served.
+    /// The first GOAWAY was sent. Requests that are already in flight are still accepted.
+    Announced,
+    /// The final GOAWAY was sent with this last stream identifier. Higher streams are refused.
     Last(u32),
 }
 
-/// A block of headers that needs further frames.
+/// An incomplete header block, which awaits CONTINUATION frames.
 #[derive(Debug)]
-pub(crate) struct Block {
+pub(crate) struct PartialBlock {
     pub(crate) stream: u32,
     pub(crate) bytes: Vec<u8>,
     pub(crate) is_end: bool,
     pub(crate) is_malformed: bool,
 }
 
-impl Block {
-    /// Nothing may come between its frames.
-    pub(crate) fn check_next(&self, head: FrameHead) -> Result<(), ConnectionError> {
-        if head.kind == kind::CONTINUATION && head.stream == self.stream {
+impl PartialBlock {
+    /// Checks that the next frame continues this block. No other frame may be interleaved.
+    pub(crate) fn check_next(&self, header: FrameHeader) -> Result<(), ConnectionError> {
+        if header.kind == kind::CONTINUATION && header.stream == self.stream {
             return Ok(());
         }
         Err(ConnectionError::protocol("expected a CONTINUATION frame"))
     }
 }
 
-/// One connection, seen from the server. `H` is what the owner makes of the head of a request, `P` goes along with data.
+/// The server side of a connection. `H` is the caller's parsed form of a request head, and `P` is its write callback.
 #[derive(Debug)]
 pub struct Connection<H, P> {
     pub(crate) limits: Limits,
-    pub(crate) read_head: fn(Head) -> H,
-    /// What the owner makes of a head, and the length of the body if the client says it.
-    pub(crate) known_heads: KnownBlocks<(Rc<H>, Option<u64>)>,
+    pub(crate) parse_head: fn(Head) -> H,
+    /// Cached parsed heads, each with its `content-length`.
+    pub(crate) head_cache: BlockCache<(Rc<H>, Option<u64>)>,
     pub(crate) decoder: Decoder,
     pub(crate) encoder: Encoder,
     pub(crate) streams: Streams<P>,
     pub(crate) output: Output<P>,
-    pub(crate) greeting: Greeting,
+    pub(crate) handshake: Handshake,
     pub(crate) closing: Closing,
-    pub(crate) block: Option<Block>,
-    /// The largest number of a stream so far.
+    pub(crate) block: Option<PartialBlock>,
+    /// The highest stream identifier that the client has used.
     pub(crate) last_stream: u32,
-    /// Bytes that the client takes on all streams.
+    /// The connection-level send window.
     pub(crate) send_window: i64,
-    /// Bytes that it takes on each stream at first.
+    /// The client's SETTINGS_INITIAL_WINDOW_SIZE.
     pub(crate) stream_window: i64,
-    /// The largest payload that it takes.
+    /// The client's SETTINGS_MAX_FRAME_SIZE, capped at [`WINDOW_BYTES`].
     pub(crate) payload_bytes_max: usize,
-    /// Streams whose answers wait for the connection's window.
-    pub(crate) line: VecDeque<StreamId>,
-    /// Streams whose answers waited and are in the output now.
+    /// Streams that are blocked on the connection window, in FIFO order.
+    pub(crate) blocked: VecDeque<StreamId>,
+    /// Previously blocked streams whose queued data is now in the output buffer.
     pub(crate) drained: Vec<StreamId>,
     pub(crate) settings_count: u32,
 }
 
 impl<H, P: OnWritten> Connection<H, P> {
-    /// A new connection. `read_head` is called once for each head that differs from those before.
-    pub fn new(limits: Limits, read_head: fn(Head) -> H) -> Self {
+    /// Creates a connection. `parse_head` is called for each request head that is not in the cache.
+    pub fn new(limits: Limits, parse_head: fn(Head) -> H) -> Self {
         assert!(
             i64::from(limits.stream_window_bytes) <= WINDOW_BYTES_MAX,
-            "the protocol has a largest window"
+            "the stream window exceeds the protocol's maximum"
         );
         let mut output = Output::new();
-        output.greet(&[
-            (setting::STREAM_COUNT, limits.stream_count_max),
-            (setting::STREAM_WINDOW, limits.stream_window_bytes),
-            (setting::HEADER_BYTES, limits.header_bytes_max as u32),
+        output.write_settings(&[
+            (setting::MAX_CONCURRENT_STREAMS, limits.stream_count_max),
+            (setting::INITIAL_WINDOW_SIZE, limits.stream_window_bytes),
+            (setting::MAX_HEADER_LIST_SIZE, limits.header_bytes_max as u32),
         ]);
         Self {
             limits,
-            read_head,
-            known_heads: KnownBlocks::default(),
+            parse_head,
+            head_cache: BlockCache::default(),
             decoder: Decoder::new(),
             encoder: Encoder::new(limits.repeated_fields),
             streams: Streams::new(),
             output,
-            greeting: Greeting::Preface,
+            handshake: Handshake::Preface,
             closing: Closing::No,
             block: None,
             last_stream: 0,
             send_window: i64::from(WINDOW_BYTES),
             stream_window: i64::from(WINDOW_BYTES),
             payload_bytes_max: PAYLOAD_BYTES_MAX,
-            line: VecDeque::new(),
+            blocked: VecDeque::new(),
             drained: Vec::new(),
             settings_count: 0,
         }
     }
 
-    /// The bytes for the socket.
+    /// The bytes that are waiting to be written to the socket.
     pub fn output(&self) -> &[u8] {
-        self.output.waiting()
+        self.output.pending()
     }
 
-    /// The socket has taken so many bytes of the output.
+    /// Marks `byte_count` bytes of the output as written.
     pub fn sent(&mut self, byte_count: usize) {
         self.output.advance(byte_count);
     }
 
-    /// Requests that are not answered yet.
+    /// The number of open streams.
     pub fn open_count(&self) -> usize {
         self.streams.len()
     }
 
-    /// Asks the client for a sign of life.
+    /// Sends a keepalive PING.
     pub fn ping(&mut self) {
         self.output.frame(kind::PING, 0, 0, b"anybody?");
     }
 
-    /// Tells the client that it should go elsewhere. What is under way is answered.
+    /// Starts a graceful shutdown by sending GOAWAY. Requests in flight are still served.
     pub fn begin_close(&mut self) {
         if self.closing == Closing::No {
-            self.closing = Closing::Told;
+            self.closing = Closing::Announced;
             self.go_away(WINDOW_BYTES_MAX as u32, ErrorCode::NoError);
-            // Requests may be on their way. When this comes back, all that the client sent before it knew have come.
+            // The ACK of this PING arrives after all requests that the client sent before it saw the GOAWAY.
             self.output.frame(kind::PING, 0, 0, CLOSING_PING);
         }
     }
 
-    /// Whether nothing is left to do after [`Self::begin_close`].
+    /// Whether the shutdown that [`Self::begin_close`] started is complete.
     pub fn is_closed(&self) -> bool {
         matches!(self.closing, Closing::Last(_)) && self.streams.len() == 0
     }
 
-    pub(crate) fn pong(&mut self, payload: &[u8]) {
-        if self.closing == Closing::Told && payload == CLOSING_PING {
+    pub(crate) fn recv_ping_ack(&mut self, payload: &[u8]) {
+        if self.closing == Closing::Announced && payload == CLOSING_PING {
             self.closing = Closing::Last(self.last_stream);
             self.go_away(self.last_stream, ErrorCode::NoError);
         }
@@ -201,15 +201,15 @@ impl<H, P: OnWritten> Connection<H, P> {
         let mut payload = [0; 8];
         payload[..4].copy_from_slice(&last_stream.to_be_bytes());
         payload[4..].copy_from_slice(&(code as u32).to_be_bytes());
-        self.output.frame(kind::GO_AWAY, 0, 0, &payload);
+        self.output.frame(kind::GOAWAY, 0, 0, &payload);
     }
 
-    /// Ends the connection because of what the client does.
+    /// Sends GOAWAY for a connection error that the caller has detected.
     pub fn give_up(&mut self, code: ErrorCode, what: &'static str) -> ConnectionError {
         self.fail(ConnectionError { code, what })
     }
 
-    /// Tells the client why the connection ends.
+    /// Sends GOAWAY with the error's code.
     pub(crate) fn fail(&mut self, error: ConnectionError) -> ConnectionError {
         self.go_away(self.last_stream, error.code);
         error

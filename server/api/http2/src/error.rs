@@ -1,40 +1,40 @@
-//! Errors of the protocol.
+//! HTTP/2 error codes and connection errors.
 
 use thiserror::Error;
 
-/// Why a stream or a connection ends, as the protocol numbers it.
+/// The error code of a RST_STREAM or GOAWAY frame (RFC 9113, section 7).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u32)]
 pub enum ErrorCode {
-    /// It is over.
+    /// A graceful shutdown.
     NoError = 0,
-    /// The peer broke a rule.
+    /// The peer violated the protocol.
     ProtocolError = 1,
-    /// We failed.
+    /// An unexpected local error.
     InternalError = 2,
-    /// More data came than was allowed.
+    /// The peer violated flow control.
     FlowControlError = 3,
-    /// A frame for a stream that has ended.
+    /// A frame arrived on a half-closed or closed stream.
     StreamClosed = 5,
-    /// A frame has a size that its kind cannot have.
+    /// A frame has an invalid size.
     FrameSizeError = 6,
-    /// Nothing was done for the request.
+    /// The request was not processed, so it is safe to retry.
     RefusedStream = 7,
-    /// Nobody needs the answer.
+    /// The stream is no longer needed.
     Cancel = 8,
-    /// Headers cannot be decoded.
+    /// A header block cannot be decoded.
     CompressionError = 9,
-    /// The peer does what only attackers do.
+    /// The peer is generating excessive load.
     EnhanceYourCalm = 11,
 }
 
-/// A connection that cannot go on. What tells the peer so is in the output.
+/// An error that ends the connection. On the server side, the GOAWAY frame is already in the output buffer.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[error("{what}")]
 pub struct ConnectionError {
-    /// What the peer is told.
+    /// The error code for the GOAWAY frame.
     pub code: ErrorCode,
-    /// What it did.
+    /// A description of the violation.
     pub what: &'static str,
 }
 

@@ -1,31 +1,29 @@
-//! The head of a request: method, address and headers.
+//! The head of a request, and its validation (RFC 9113, sections 8.2 and 8.3).
 
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
 
 use crate::hpack::{Field, Name};
 
-/// The head of a request.
+/// The method, URI and header fields of a request.
 #[derive(Clone, Debug)]
 pub struct Head {
-    /// What the client wants to do.
+    /// The `:method` pseudo-header.
     pub method: Method,
-    /// With what.
+    /// The URI from `:scheme`, `:authority` and `:path`.
     pub uri: Uri,
-    /// The headers.
+    /// The regular header fields.
     pub headers: HeaderMap,
 }
 
-/// Why a request is not served.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum HeadError {
-    /// A rule of the protocol is broken.
     Malformed,
-    /// There are too many headers, or they are too long.
+    /// The header list exceeds the size limit.
     TooLarge,
 }
 
-/// Collects the fields of a head.
+/// Collects and validates the decoded fields of a header block.
 #[derive(Debug)]
 pub(crate) struct HeadBuilder {
     method: Option<Method>,
@@ -37,10 +35,10 @@ pub(crate) struct HeadBuilder {
     error: Option<HeadError>,
 }
 
-/// Headers that belong to connections of HTTP/1.
-const OF_CONNECTIONS: [HeaderName; 3] =
+/// Connection-specific header fields, which HTTP/2 forbids (RFC 9113, section 8.2.2).
+const CONNECTION_HEADERS: [HeaderName; 3] =
     [http::header::CONNECTION, http::header::TRANSFER_ENCODING, http::header::UPGRADE];
-const OF_OLD_CONNECTIONS: [&str; 2] = ["keep-alive", "proxy-connection"];
+const LEGACY_CONNECTION_HEADERS: [&str; 2] = ["keep-alive", "proxy-connection"];
 
 impl HeadBuilder {
     pub(crate) fn new(bytes_max: usize) -> Self {
@@ -69,16 +67,16 @@ impl HeadBuilder {
         }
     }
 
-    /// `None` if the field must not be there.
+    /// Returns `None` if the field makes the request malformed.
     fn try_add(&mut self, field: &Field) -> Option<()> {
         let value = &field.value;
         let is_first = match &field.name {
             Name::Header(name) => {
-                let is_trailers = name != http::header::TE || value == "trailers";
+                let is_valid_te = name != http::header::TE || value == "trailers";
                 let is_allowed =
-                    !OF_CONNECTIONS.contains(name) && !OF_OLD_CONNECTIONS.contains(&name.as_str());
+                    !CONNECTION_HEADERS.contains(name) && !LEGACY_CONNECTION_HEADERS.contains(&name.as_str());
                 self.headers.append(name, value.clone());
-                return (is_allowed && is_trailers).then_some(());
+                return (is_allowed && is_valid_te).then_some(());
             }
             Name::Invalid | Name::Status => return None,
             Name::Method => self.method.replace(Method::from_bytes(value.as_bytes()).ok()?).is_none(),
@@ -90,7 +88,7 @@ impl HeadBuilder {
                 self.path.replace(path).is_none()
             }
         };
-        // They stand before all others, once each.
+        // Each pseudo-header may appear only once, and must precede all regular fields.
         (is_first && self.headers.is_empty()).then_some(())
     }
 
@@ -105,7 +103,7 @@ impl HeadBuilder {
         };
         let mut parts = http::uri::Parts::default();
         parts.path_and_query = Some(path);
-        // An address without a host is a path alone.
+        // Without an authority, the URI consists of the path only.
         if authority.is_some() {
             (parts.scheme, parts.authority) = (Some(scheme), authority);
         }
@@ -113,16 +111,16 @@ impl HeadBuilder {
         Ok(Head { method, uri, headers })
     }
 
-    /// The end of a request may have headers of its own. Nobody reads them.
+    /// Validates the trailers of a request, and discards them.
     pub(crate) fn finish_trailers(self) -> Result<(), HeadError> {
-        let has_others =
+        let has_pseudo_header =
             self.method.is_some() || self.scheme.is_some() || self.path.is_some() || self.authority.is_some();
-        if has_others { Err(HeadError::Malformed) } else { self.error.map_or(Ok(()), Err) }
+        if has_pseudo_header { Err(HeadError::Malformed) } else { self.error.map_or(Ok(()), Err) }
     }
 }
 
 impl Head {
-    /// The length of the body, if the client says it.
+    /// The value of `content-length`, if present.
     pub(crate) fn content_length(&self) -> Result<Option<u64>, HeadError> {
         let read = |value: &HeaderValue| value.to_str().ok()?.parse().ok();
         let length = self.headers.get(http::header::CONTENT_LENGTH);

@@ -5,7 +5,7 @@
 //! resulting [`Event`]s, and writes the output buffer to the socket.
 //!
 //! ```text
-//!   socket ─▶ Connection::receive ─▶ events ─▶ the work
+//!   socket ─▶ Connection::receive ─▶ events ─▶ handlers
 //!   socket ◀─ Connection::output ◀─ respond, send, finish ◀─┘
 //! ```
 //!

@@ -1,16 +1,16 @@
-//! What a peer may take.
+//! Resource limits that the server imposes on a client.
 
 use http::{HeaderName, HeaderValue};
 
-/// Bounds of one connection.
+/// The limits of one connection.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Requests under way.
+    /// The maximum number of concurrent streams.
     pub stream_count_max: u32,
-    /// Data of one request that was not released yet, bytes.
+    /// The receive window of a stream: the maximum amount of request data that has not been released.
     pub stream_window_bytes: u32,
-    /// Headers of one request: names, values and 32 for each.
+    /// The maximum header list size: names and values, plus 32 bytes per field.
     pub header_bytes_max: usize,
-    /// Header fields that most answers have: they are sent whole once. At most 16.
+    /// Fields that most responses contain, which are added to the HPACK dynamic table. At most 16.
     pub repeated_fields: &'static [(HeaderName, HeaderValue)],
 }

@@ -1,13 +1,13 @@
-//! What waits for the socket.
+//! The output buffer of a connection.
 
 use std::collections::VecDeque;
 
 use crate::connection::{WINDOW_BYTES, WINDOW_BYTES_MAX, WINDOW_STEP_BYTES};
-use crate::frame::{FrameHead, HEAD_BYTES, PAYLOAD_BYTES_MAX, flags, kind};
+use crate::frame::{FrameHeader, HEADER_BYTES, PAYLOAD_BYTES_MAX, flags, kind};
 
-/// Goes along with data, and hears that the socket has taken it. Dropped without that, the data did not arrive.
+/// A write callback. If it is dropped without being called, its data was not delivered.
 pub trait OnWritten {
-    /// The socket has taken the data.
+    /// Called when the socket has accepted all of the data.
     fn arrived(self);
 }
 
@@ -15,54 +15,54 @@ impl OnWritten for () {
     fn arrived(self) {}
 }
 
-/// Room for the answers of a turn.
-const FIRST_BYTES: usize = 4096;
+/// The initial capacity, sized for the responses of one iteration of the event loop.
+const INITIAL_CAPACITY: usize = 4096;
 
 #[derive(Debug)]
 pub(crate) struct Output<P> {
     bytes: Vec<u8>,
-    /// Of these, the socket has taken so many.
-    taken: usize,
-    /// Bytes that the socket has taken since the connection began, without those above.
-    before: u64,
-    /// Where the data of each ends, counted from the beginning of the connection, and the number of its stream.
-    passengers: VecDeque<(u64, u32, P)>,
-    /// Bytes that came since the peer last heard of the connection's window.
+    /// The length of the prefix of `bytes` that has been written to the socket.
+    written: usize,
+    /// The offset of `bytes[0]` in the connection's byte stream.
+    offset: u64,
+    /// Pending callbacks, each with the offset at which its data ends and its stream identifier.
+    callbacks: VecDeque<(u64, u32, P)>,
+    /// DATA bytes received since the last connection-level WINDOW_UPDATE.
     received_bytes: u32,
 }
 
 impl<P: OnWritten> Output<P> {
     pub(crate) fn new() -> Self {
-        Self { bytes: Vec::new(), taken: 0, before: 0, passengers: VecDeque::new(), received_bytes: 0 }
+        Self { bytes: Vec::new(), written: 0, offset: 0, callbacks: VecDeque::new(), received_bytes: 0 }
     }
 
-    /// The buffer, to write behind its end.
+    /// The buffer, for appending.
     pub(crate) fn buffer(&mut self) -> &mut Vec<u8> {
         if self.bytes.capacity() == 0 {
-            self.bytes.reserve(FIRST_BYTES);
+            self.bytes.reserve(INITIAL_CAPACITY);
         }
         &mut self.bytes
     }
 
     pub(crate) fn frame(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
         let buffer = self.buffer();
-        let head = FrameHead { length: payload.len(), kind, flags, stream };
-        buffer.extend_from_slice(&head.to_bytes());
+        let header = FrameHeader { length: payload.len(), kind, flags, stream };
+        buffer.extend_from_slice(&header.to_bytes());
         buffer.extend_from_slice(payload);
     }
 
-    /// Tells the peer what we take, and that all streams together have the largest window.
-    pub(crate) fn greet(&mut self, settings: &[(u16, u32)]) {
+    /// Writes the initial SETTINGS frame, and raises the connection's receive window to the maximum.
+    pub(crate) fn write_settings(&mut self, settings: &[(u16, u32)]) {
         let bytes = settings.iter().flat_map(|(name, value)| {
             let ([a, b], [c, d, e, f]) = (name.to_be_bytes(), value.to_be_bytes());
             [a, b, c, d, e, f]
         });
         self.frame(kind::SETTINGS, 0, 0, &bytes.collect::<Vec<u8>>());
-        let more = WINDOW_BYTES_MAX as u32 - WINDOW_BYTES;
-        self.frame(kind::WINDOW_UPDATE, 0, 0, &more.to_be_bytes());
+        let increment = WINDOW_BYTES_MAX as u32 - WINDOW_BYTES;
+        self.frame(kind::WINDOW_UPDATE, 0, 0, &increment.to_be_bytes());
     }
 
-    /// So much data came, on any stream.
+    /// Counts received DATA bytes against the connection window, and replenishes it when needed.
     pub(crate) fn note_received(&mut self, byte_count: usize) {
         self.received_bytes += byte_count as u32;
         if self.received_bytes >= WINDOW_STEP_BYTES {
@@ -71,21 +71,21 @@ impl<P: OnWritten> Output<P> {
         }
     }
 
-    /// Headers, in as many frames as they need.
+    /// Writes a header block as a HEADERS frame, followed by CONTINUATION frames if necessary.
     pub(crate) fn headers(&mut self, stream: u32, is_end: bool, encode: impl FnOnce(&mut Vec<u8>)) {
         let out = self.buffer();
         let start = out.len();
-        out.extend_from_slice(&[0; HEAD_BYTES]);
+        out.extend_from_slice(&[0; HEADER_BYTES]);
         encode(out);
-        let length = out.len() - start - HEAD_BYTES;
+        let length = out.len() - start - HEADER_BYTES;
         let end_stream = if is_end { flags::END_STREAM } else { 0 };
         if length <= PAYLOAD_BYTES_MAX {
-            let head =
-                FrameHead { length, kind: kind::HEADERS, flags: end_stream | flags::END_HEADERS, stream };
-            out[start..start + HEAD_BYTES].copy_from_slice(&head.to_bytes());
+            let header =
+                FrameHeader { length, kind: kind::HEADERS, flags: end_stream | flags::END_HEADERS, stream };
+            out[start..start + HEADER_BYTES].copy_from_slice(&header.to_bytes());
             return;
         }
-        let block = out.split_off(start + HEAD_BYTES);
+        let block = out.split_off(start + HEADER_BYTES);
         out.truncate(start);
         let (first, rest) = block.split_at(PAYLOAD_BYTES_MAX);
         self.frame(kind::HEADERS, end_stream, stream, first);
@@ -96,36 +96,36 @@ impl<P: OnWritten> Output<P> {
         }
     }
 
-    pub(crate) fn waiting(&self) -> &[u8] {
-        &self.bytes[self.taken..]
+    pub(crate) fn pending(&self) -> &[u8] {
+        &self.bytes[self.written..]
     }
 
-    /// The passenger's data ends here.
-    pub(crate) fn seat(&mut self, stream: u32, passenger: P) {
-        self.passengers.push_back((self.before + self.bytes.len() as u64, stream, passenger));
+    /// Registers a callback that is invoked once everything in the buffer has been written.
+    pub(crate) fn add_callback(&mut self, stream: u32, on_written: P) {
+        self.callbacks.push_back((self.offset + self.bytes.len() as u64, stream, on_written));
     }
 
-    /// The data of a stream is of no use any more.
-    pub(crate) fn forget(&mut self, stream: u32) {
-        self.passengers.retain(|(_, owner, _)| *owner != stream);
+    /// Drops the callbacks of a stream that was reset.
+    pub(crate) fn drop_callbacks(&mut self, stream: u32) {
+        self.callbacks.retain(|(_, owner, _)| *owner != stream);
     }
 
-    /// The socket has taken so many bytes. An empty output holds no memory: most connections are idle.
+    /// Marks `count` bytes as written. An empty buffer is freed, because most connections are idle.
     pub(crate) fn advance(&mut self, count: usize) {
-        self.taken += count;
-        assert!(self.taken <= self.bytes.len(), "a socket takes what there is");
-        let position = self.before + self.taken as u64;
-        while let Some((_, _, passenger)) = self.passengers.pop_front_if(|(end, ..)| *end <= position) {
-            passenger.arrived();
+        self.written += count;
+        assert!(self.written <= self.bytes.len(), "advanced past the end of the buffer");
+        let position = self.offset + self.written as u64;
+        while let Some((_, _, on_written)) = self.callbacks.pop_front_if(|(end, ..)| *end <= position) {
+            on_written.arrived();
         }
-        if self.taken == self.bytes.len() {
-            self.before = position;
-            self.taken = 0;
+        if self.written == self.bytes.len() {
+            self.offset = position;
+            self.written = 0;
             self.bytes = Vec::new();
-        } else if self.taken > self.bytes.len() / 2 {
+        } else if self.written > self.bytes.len() / 2 {
             // On a slow link the output may never become empty.
-            self.bytes.drain(..self.taken);
-            (self.before, self.taken) = (position, 0);
+            self.bytes.drain(..self.written);
+            (self.offset, self.written) = (position, 0);
         }
     }
 }
@@ -149,9 +149,9 @@ mod tests {
         output.buffer().push(0);
         for round in 0..1000 {
             output.buffer().extend([round as u8; 1000]);
-            output.seat(1, &written_count);
+            output.add_callback(1, &written_count);
             output.advance(1000);
-            assert_eq!((output.waiting(), written_count.get()), (&[round as u8][..], round));
+            assert_eq!((output.pending(), written_count.get()), (&[round as u8][..], round));
         }
         assert!(output.bytes.capacity() < 10_000, "{} bytes", output.bytes.capacity());
     }

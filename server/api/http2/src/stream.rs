@@ -1,54 +1,53 @@
-//! Streams: a request and its answer.
+//! The server's per-stream state.
 
 use std::collections::{HashMap, VecDeque};
 
 use bytes::Bytes;
 
-/// A request under way.
+/// A handle to a stream.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct StreamId {
-    /// The client's number.
+    /// The stream identifier on the wire.
     pub(crate) number: u32,
     pub(crate) slot: u32,
 }
 
 impl StreamId {
-    /// A small number that no other open request of the connection has. Later ones may get it again.
+    /// A small index that is unique among the connection's open streams. It is reused after the stream closes.
     pub fn slot(self) -> usize {
         self.slot as usize
     }
 }
 
-/// A part of an answer that waits until the client takes more.
+/// A part of a response that is blocked by flow control.
 #[derive(Debug)]
 pub(crate) enum Queued<P> {
     Data {
         bytes: Bytes,
-        passenger: Option<P>,
+        on_written: Option<P>,
     },
-    /// The last headers, encoded when they are sent: earlier ones may change the client's table.
+    /// Trailers. They are encoded only when sent, because other header blocks may change the dynamic table first.
     End(Box<http::HeaderMap>),
 }
 
 #[derive(Debug)]
 pub(crate) struct Stream<P> {
     pub(crate) number: u32,
-    /// Bytes that the client takes beyond what it takes of each stream at first. Below zero once something was sent.
+    /// The send window minus the client's initial window size. Sending data can make it negative.
     pub(crate) send_credit: i64,
-    /// Bytes that the client may send.
     pub(crate) receive_window: i64,
-    /// Bytes that were released and that the client does not know of.
+    /// Released bytes that have not been announced in a WINDOW_UPDATE frame yet.
     pub(crate) released: u32,
-    /// Bytes that are missing, if the client said how many there are.
+    /// The body bytes that are still expected, if the request has a `content-length`.
     pub(crate) expected: Option<u64>,
-    pub(crate) is_request_whole: bool,
+    pub(crate) is_remote_closed: bool,
     pub(crate) queue: VecDeque<Queued<P>>,
-    /// Whether it is in the line of those that wait for the window of the connection.
-    pub(crate) is_in_line: bool,
+    /// Whether the stream is queued for the connection window.
+    pub(crate) is_queued: bool,
 }
 
-/// Streams that have ended are remembered for a while: frames for them may still be on their way.
-const ENDED_COUNT: usize = 64;
+/// The number of closed streams that are remembered, because frames for them may still be in flight.
+const CLOSED_COUNT: usize = 64;
 
 /// All open streams of a connection.
 #[derive(Debug)]
@@ -56,19 +55,19 @@ pub(crate) struct Streams<P> {
     slots: Vec<Option<Stream<P>>>,
     free: Vec<u32>,
     by_number: HashMap<u32, u32>,
-    /// The numbers of those that ended last, and whether we have ended them before their clients did.
-    ended: [(u32, bool); ENDED_COUNT],
-    ended_count: usize,
+    /// A ring buffer of recently closed streams, and whether we closed each before its request was complete.
+    closed: [(u32, bool); CLOSED_COUNT],
+    closed_count: usize,
 }
 
-/// What is known of a number that no open stream has.
+/// How a stream was closed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Ended {
-    /// Its client knew that it had ended.
+pub(crate) enum Closed {
+    /// The client had already ended or reset the stream.
     ByClient,
-    /// Its client may not have known it.
+    /// We closed it first, so frames from the client may still be in flight.
     ByUs,
-    /// Long ago, or it never was.
+    /// It was closed too long ago, or was never opened.
     Unknown,
 }
 
@@ -78,8 +77,8 @@ impl<P> Streams<P> {
             slots: Vec::new(),
             free: Vec::new(),
             by_number: HashMap::new(),
-            ended: [(0, false); ENDED_COUNT],
-            ended_count: 0,
+            closed: [(0, false); CLOSED_COUNT],
+            closed_count: 0,
         }
     }
 
@@ -93,10 +92,10 @@ impl<P> Streams<P> {
             self.slots.push(None);
             self.slots.len() as u32 - 1
         });
-        assert!(self.slots[slot as usize].is_none(), "the place of a stream is taken");
+        assert!(self.slots[slot as usize].is_none(), "the slot is already in use");
         self.slots[slot as usize] = Some(stream);
-        let before = self.by_number.insert(number, slot);
-        assert!(before.is_none(), "a client uses a number once");
+        let previous = self.by_number.insert(number, slot);
+        assert!(previous.is_none(), "stream ids are never reused");
         StreamId { number, slot }
     }
 
@@ -104,7 +103,7 @@ impl<P> Streams<P> {
         self.by_number.get(&number).map(|slot| StreamId { number, slot: *slot })
     }
 
-    /// The stream, while it is open.
+    /// Returns `None` if the stream is closed.
     pub(crate) fn get(&mut self, id: StreamId) -> Option<&mut Stream<P>> {
         self.slots.get_mut(id.slot())?.as_mut().filter(|stream| stream.number == id.number)
     }
@@ -113,24 +112,23 @@ impl<P> Streams<P> {
         let stream = self.slots.get_mut(id.slot())?.take_if(|stream| stream.number == id.number)?;
         self.by_number.remove(&id.number);
         self.free.push(id.slot);
-        self.ended[self.ended_count % ENDED_COUNT] = (id.number, !stream.is_request_whole);
-        self.ended_count += 1;
+        self.closed[self.closed_count % CLOSED_COUNT] = (id.number, !stream.is_remote_closed);
+        self.closed_count += 1;
         Some(stream)
     }
 
-    /// How a stream ended that is not open.
-    pub(crate) fn ended(&self, number: u32) -> Ended {
-        match self.ended.iter().find(|(ended, _)| *ended == number) {
-            Some((_, true)) => Ended::ByUs,
-            Some((_, false)) => Ended::ByClient,
-            None => Ended::Unknown,
+    pub(crate) fn closed(&self, number: u32) -> Closed {
+        match self.closed.iter().find(|(closed, _)| *closed == number) {
+            Some((_, true)) => Closed::ByUs,
+            Some((_, false)) => Closed::ByClient,
+            None => Closed::Unknown,
         }
     }
 
-    /// Those whose answers wait for their clients.
-    pub(crate) fn waiting(&self) -> Vec<StreamId> {
+    /// The streams that are blocked by flow control.
+    pub(crate) fn blocked(&self) -> Vec<StreamId> {
         let open = (0u32..).zip(&self.slots).filter_map(|(slot, stream)| Some((slot, stream.as_ref()?)));
-        let waiting = open.filter(|(_, stream)| !stream.queue.is_empty());
-        waiting.map(|(slot, stream)| StreamId { number: stream.number, slot }).collect()
+        let blocked = open.filter(|(_, stream)| !stream.queue.is_empty());
+        blocked.map(|(slot, stream)| StreamId { number: stream.number, slot }).collect()
     }
 }

@@ -1,5 +1,5 @@
-//! A server that sends arbitrary frames, and a client with some calls. Nothing may panic, what the client sends are whole
-//! frames, and each call ends once.
+//! Feeds arbitrary frames to a client with open calls. Checks that nothing panics, that the client sends only complete
+//! frames, and that each call ends exactly once.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -10,13 +10,13 @@ const HEAD: [(&str, &str); 2] = [(":method", "POST"), (":path", "/a")];
 fuzz_target!(|bytes: &[u8]| {
     let mut client: ClientConnection<u32> = ClientConnection::default();
     let (mut open, mut sent, mut rest) = (Vec::new(), Vec::new(), bytes);
-    let (mut input, mut begun) = (Vec::new(), 0u32);
-    // Each frame: kind, flags, stream, length, and the size of the call that begins before it.
+    let (mut input, mut started) = (Vec::new(), 0u32);
+    // Each step: frame type, flags, stream, length, and the size of a call to start before the frame.
     while let Some(([kind, flags, stream, length, size], payload)) = rest.split_first_chunk::<5>() {
         if *size > 0 && client.has_room() {
-            begun += 1;
-            open.push(begun);
-            client.begin(HEAD.into_iter(), &vec![*size; usize::from(*size) * 700], begun);
+            started += 1;
+            open.push(started);
+            client.begin(HEAD.into_iter(), &vec![*size; usize::from(*size) * 700], started);
         }
         let payload = &payload[..payload.len().min(usize::from(*length))];
         rest = &rest[5 + payload.len()..];
@@ -26,7 +26,7 @@ fuzz_target!(|bytes: &[u8]| {
             let Ok(received) = client.receive(&input) else { return };
             let ended = match received.event {
                 Some(Answer::Part { call, end, .. }) => {
-                    assert!(open.contains(&call), "an answer came behind its end");
+                    assert!(open.contains(&call), "received a response for a finished call");
                     if end.is_some() { vec![call] } else { Vec::new() }
                 }
                 Some(Answer::Leaving { refused }) => refused,
@@ -47,8 +47,8 @@ fuzz_target!(|bytes: &[u8]| {
     let mut sent = &sent[24.min(sent.len())..];
     while let Some([a, b, c, ..]) = sent.first_chunk::<9>() {
         let length = usize::from(*a) << 16 | usize::from(*b) << 8 | usize::from(*c);
-        assert!(sent.len() >= 9 + length, "a frame is cut off");
+        assert!(sent.len() >= 9 + length, "a frame is truncated");
         sent = &sent[9 + length..];
     }
-    assert!(sent.is_empty(), "a frame is cut off");
+    assert!(sent.is_empty(), "a frame is truncated");
 });

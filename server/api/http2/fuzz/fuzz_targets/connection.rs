@@ -1,5 +1,5 @@
-//! A client that sends arbitrary frames, and a server that answers some requests. Nothing may panic, what the server sends
-//! are whole frames, and each piece of data arrives or is lost, once.
+//! Feeds arbitrary frames to a server that responds to some requests. Checks that nothing panics, that the server sends
+//! only complete frames, and that each write callback is invoked or dropped exactly once.
 #![no_main]
 
 use std::cell::Cell;
@@ -24,7 +24,7 @@ impl Drop for Counted {
     }
 }
 
-fn answer(connection: &mut Connection<(), Counted>, stream: StreamId, choice: u8, open: &Rc<Cell<u32>>) {
+fn respond(connection: &mut Connection<(), Counted>, stream: StreamId, choice: u8, open: &Rc<Cell<u32>>) {
     match choice % 8 {
         0 => connection.reset(stream, ErrorCode::Cancel),
         1 => connection.respond(stream, StatusCode::NOT_FOUND, &HeaderMap::new(), true),
@@ -41,7 +41,7 @@ fn answer(connection: &mut Connection<(), Counted>, stream: StreamId, choice: u8
     }
 }
 
-/// The socket takes whole frames or parts of them.
+/// Simulates a socket write, which may end in the middle of a frame.
 fn drain(connection: &mut Connection<(), Counted>, sent: &mut Vec<u8>, byte_count: usize) {
     let byte_count = byte_count.min(connection.output().len());
     sent.extend_from_slice(&connection.output()[..byte_count]);
@@ -53,7 +53,7 @@ fuzz_target!(|bytes: &[u8]| {
     let mut connection: Connection<(), Counted> = Connection::new(LIMITS, |_| ());
     let (mut sent, mut rest) = (Vec::new(), bytes);
     let mut input = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0".to_vec();
-    // Each frame: kind, flags, stream, length, and what the server does behind it.
+    // Each step: frame type, flags, stream, length, and the server's action after the frame.
     while let Some(([kind, flags, stream, length, choice], payload)) = rest.split_first_chunk::<5>() {
         let payload = &payload[..payload.len().min(usize::from(*length))];
         rest = &rest[5 + payload.len()..];
@@ -68,7 +68,7 @@ fuzz_target!(|bytes: &[u8]| {
             });
             let byte_count = received.byte_count;
             if let Some(stream) = stream {
-                answer(&mut connection, stream, *choice, &open);
+                respond(&mut connection, stream, *choice, &open);
             }
             if byte_count == 0 {
                 break;
@@ -80,10 +80,10 @@ fuzz_target!(|bytes: &[u8]| {
     drain(&mut connection, &mut sent, usize::MAX);
     while let Some([a, b, c, ..]) = sent.first_chunk::<9>() {
         let length = usize::from(*a) << 16 | usize::from(*b) << 8 | usize::from(*c);
-        assert!(sent.len() >= 9 + length, "a frame is cut off");
+        assert!(sent.len() >= 9 + length, "a frame is truncated");
         sent.drain(..9 + length);
     }
-    assert!(sent.is_empty(), "a frame is cut off");
+    assert!(sent.is_empty(), "a frame is truncated");
     drop(connection);
-    assert_eq!(open.get(), 0, "something neither arrived nor was lost");
+    assert_eq!(open.get(), 0, "a write callback was leaked");
 });

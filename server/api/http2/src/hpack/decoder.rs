@@ -1,15 +1,15 @@
-//! Blocks of headers into fields.
+//! Decodes header blocks into fields.
 
 use super::table::{Field, Table};
-use super::{TABLE_BYTES, Undecodable, huffman};
+use super::{DecodeError, TABLE_BYTES, huffman};
 
-/// Numbers are lengths and places in tables; no block is so long.
-const NUMBER_MAX: usize = 1 << 24;
+/// Integers are string lengths, table indices and table sizes, so no valid one is larger.
+const INTEGER_MAX: usize = 1 << 24;
 
 #[derive(Debug)]
 pub(crate) struct Decoder {
     table: Table,
-    /// Texts that are being decoded.
+    /// Scratch buffers for string literals.
     name: Vec<u8>,
     value: Vec<u8>,
 }
@@ -19,66 +19,66 @@ impl Decoder {
         Self { table: Table::new(TABLE_BYTES), name: Vec::new(), value: Vec::new() }
     }
 
-    /// Changes when blocks may mean something else than before.
+    /// Changes whenever the dynamic table does, which invalidates cached blocks.
     pub(crate) fn version(&self) -> u64 {
         self.table.version
     }
 
-    /// Hands each field of a block over.
+    /// Calls `emit` for each field of a block.
     pub(crate) fn decode(
         &mut self,
         mut block: &[u8],
-        mut take: impl FnMut(&Field),
-    ) -> Result<(), Undecodable> {
+        mut emit: impl FnMut(&Field),
+    ) -> Result<(), DecodeError> {
         let mut is_first = true;
         while let Some(first) = block.first().copied() {
             match first {
-                // A field of the tables.
-                0x80.. => take(self.table.get(number(&mut block, 7)?)?),
-                // A field that is added to the table.
+                // An indexed field.
+                0x80.. => emit(self.table.get(decode_integer(&mut block, 7)?)?),
+                // A literal with incremental indexing.
                 0x40.. => {
                     let field = self.literal(&mut block, 6)?;
-                    take(&field);
+                    emit(&field);
                     self.table.add(field);
                 }
-                // Another size of the table.
+                // A dynamic table size update.
                 0x20.. => {
-                    let bytes_max = number(&mut block, 5)?;
+                    let bytes_max = decode_integer(&mut block, 5)?;
                     if !is_first || bytes_max > TABLE_BYTES {
-                        return Err(Undecodable);
+                        return Err(DecodeError);
                     }
                     self.table.resize(bytes_max);
                     continue;
                 }
-                // A field for once.
-                _ => take(&self.literal(&mut block, 4)?),
+                // A literal without indexing, or one that is never indexed.
+                _ => emit(&self.literal(&mut block, 4)?),
             }
             is_first = false;
         }
-        // Most connections are idle.
-        for text in [&mut self.name, &mut self.value] {
-            text.clear();
-            text.shrink_to(64);
+        // Shrink the scratch buffers, because most connections are idle.
+        for buffer in [&mut self.name, &mut self.value] {
+            buffer.clear();
+            buffer.shrink_to(64);
         }
         Ok(())
     }
 
-    fn literal(&mut self, block: &mut &[u8], prefix_bits: u8) -> Result<Field, Undecodable> {
-        let name = number(block, prefix_bits)?;
+    fn literal(&mut self, block: &mut &[u8], prefix_bits: u8) -> Result<Field, DecodeError> {
+        let name = decode_integer(block, prefix_bits)?;
         if name == 0 {
-            text(block, &mut self.name)?;
-            text(block, &mut self.value)?;
+            decode_string(block, &mut self.name)?;
+            decode_string(block, &mut self.value)?;
             return Ok(Field::new(&self.name, &self.value));
         }
-        text(block, &mut self.value)?;
+        decode_string(block, &mut self.value)?;
         Ok(Field::named_as(self.table.get(name)?, &self.value))
     }
 }
 
-/// A number that begins in the last bits of a byte.
-fn number(block: &mut &[u8], prefix_bits: u8) -> Result<usize, Undecodable> {
+/// Decodes an integer with an N-bit prefix (RFC 7541, section 5.1).
+fn decode_integer(block: &mut &[u8], prefix_bits: u8) -> Result<usize, DecodeError> {
     let mut next = || {
-        let (first, rest) = block.split_first().ok_or(Undecodable)?;
+        let (first, rest) = block.split_first().ok_or(DecodeError)?;
         *block = rest;
         Ok(usize::from(*first))
     };
@@ -91,19 +91,19 @@ fn number(block: &mut &[u8], prefix_bits: u8) -> Result<usize, Undecodable> {
         let byte = next()?;
         number += (byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
-            return if number <= NUMBER_MAX { Ok(number) } else { Err(Undecodable) };
+            return if number <= INTEGER_MAX { Ok(number) } else { Err(DecodeError) };
         }
     }
-    Err(Undecodable)
+    Err(DecodeError)
 }
 
-fn text(block: &mut &[u8], out: &mut Vec<u8>) -> Result<(), Undecodable> {
+fn decode_string(block: &mut &[u8], out: &mut Vec<u8>) -> Result<(), DecodeError> {
     out.clear();
-    let is_coded = block.first().ok_or(Undecodable)? & 0x80 != 0;
-    let length = number(block, 7)?;
-    let (text, rest) = block.split_at_checked(length).ok_or(Undecodable)?;
+    let is_huffman = block.first().ok_or(DecodeError)? & 0x80 != 0;
+    let length = decode_integer(block, 7)?;
+    let (text, rest) = block.split_at_checked(length).ok_or(DecodeError)?;
     *block = rest;
-    if is_coded {
+    if is_huffman {
         return huffman::decode(text, out);
     }
     out.extend_from_slice(text);
@@ -123,7 +123,7 @@ mod tests {
             .collect()
     }
 
-    fn decoded(decoder: &mut Decoder, hex: &str) -> Result<Vec<String>, Undecodable> {
+    fn decoded(decoder: &mut Decoder, hex: &str) -> Result<Vec<String>, DecodeError> {
         let mut fields = Vec::new();
         decoder.decode(&bytes(hex), |field| {
             let name = match &field.name {
@@ -135,7 +135,7 @@ mod tests {
         Ok(fields)
     }
 
-    /// The examples of the standard, appendix C.4.
+    /// The examples in RFC 7541, appendix C.4.
     #[test]
     fn later_blocks_refer_to_earlier_ones() {
         let mut decoder = Decoder::new();
@@ -152,27 +152,27 @@ mod tests {
     }
 
     #[test]
-    fn a_table_forgets_the_oldest_and_what_is_too_large() {
+    fn the_table_evicts_old_and_oversized_entries() {
         let mut decoder = Decoder::new();
-        // Room for one field of 2 + 32 bytes.
+        // The table fits one entry of 2 + 32 bytes.
         decoded(&mut decoder, "3f 03 40 01 61 01 62 40 01 63 01 64").unwrap();
         assert_eq!(decoded(&mut decoder, "be").unwrap(), ["c: d"]);
-        assert_eq!(decoded(&mut decoder, "bf"), Err(Undecodable));
+        assert_eq!(decoded(&mut decoder, "bf"), Err(DecodeError));
         decoded(&mut decoder, "40 01 61 02 62 62").unwrap();
-        assert_eq!(decoded(&mut decoder, "be"), Err(Undecodable));
+        assert_eq!(decoded(&mut decoder, "be"), Err(DecodeError));
     }
 
     #[test]
-    fn what_is_cut_off_or_out_of_bounds_is_refused() {
-        // No field 0; a field that was never sent; a text that ends early; numbers without end; a larger table than agreed on,
-        // and one that changes behind a field.
+    fn truncated_and_out_of_range_input_is_rejected() {
+        // Index 0, an index beyond the table, a truncated string, an overlong and a truncated integer, a table size
+        // above the limit, and a size update after a field.
         for hex in ["80", "be", "40 05 61", "ff ff ff ff ff ff", "7f", "3f e2 1f", "82 20"] {
-            assert_eq!(decoded(&mut Decoder::new(), hex), Err(Undecodable), "{hex}");
+            assert_eq!(decoded(&mut Decoder::new(), hex), Err(DecodeError), "{hex}");
         }
     }
 
     #[test]
-    fn names_and_values_that_no_header_has_are_marked() {
+    fn invalid_names_and_values_are_marked() {
         let mut decoder = Decoder::new();
         assert_eq!(decoded(&mut decoder, "40 01 41 01 62").unwrap(), ["Invalid: b"]);
         assert_eq!(decoded(&mut decoder, "40 01 61 01 0a").unwrap(), ["Invalid: "]);

@@ -1,35 +1,35 @@
-//! Headers into blocks. Fields that most answers have are sent whole once and as a number from then on. The others are sent
-//! whole each time, without a place in the client's table.
+//! Encodes response headers. A fixed set of common fields is added to the dynamic table on first use, and indexed from
+//! then on. All other fields are sent as literals without indexing.
 
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 
-use super::table::STANDARD_COUNT;
-use super::{FIELD_BYTES, TABLE_BYTES};
+use super::table::STATIC_COUNT;
+use super::{ENTRY_OVERHEAD, TABLE_BYTES};
 
 #[derive(Debug)]
 pub(crate) struct Encoder {
     repeated: &'static [(HeaderName, HeaderValue)],
-    /// Those that the client's table has, in the order in which they were sent.
+    /// The entries of the dynamic table in insertion order, as indices into `repeated`.
     sent: Vec<usize>,
     table_bytes_max: usize,
-    /// The client has to be told that its table is smaller now.
+    /// Whether the next block must start with a dynamic table size update.
     is_resized: bool,
 }
 
 impl Encoder {
     pub(crate) fn new(repeated: &'static [(HeaderName, HeaderValue)]) -> Self {
         let encoder = Self { repeated, sent: Vec::new(), table_bytes_max: TABLE_BYTES, is_resized: false };
-        assert!(repeated.len() <= 16 && encoder.repeated_bytes() <= TABLE_BYTES, "they fit into a table");
+        assert!(repeated.len() <= 16 && encoder.repeated_bytes() <= TABLE_BYTES, "too many repeated fields");
         encoder
     }
 
     fn repeated_bytes(&self) -> usize {
         let bytes =
-            |(name, value): &(HeaderName, HeaderValue)| FIELD_BYTES + name.as_str().len() + value.len();
+            |(name, value): &(HeaderName, HeaderValue)| ENTRY_OVERHEAD + name.as_str().len() + value.len();
         self.repeated.iter().map(bytes).sum()
     }
 
-    /// The client keeps a table of at most so many bytes. A small one is not used at all.
+    /// Applies the client's SETTINGS_HEADER_TABLE_SIZE. A table that cannot hold all repeated fields is not used.
     pub(crate) fn limit_table(&mut self, bytes_max: usize) {
         if bytes_max < self.table_bytes_max {
             let is_used = bytes_max >= self.repeated_bytes();
@@ -46,48 +46,48 @@ impl Encoder {
         if status == StatusCode::OK {
             out.push(0x88);
         } else {
-            // With the name of field 8.
-            put_number(8, 4, 0, out);
-            put_text(status.as_str().as_bytes(), out);
+            // A literal with the name of static entry 8, `:status`.
+            encode_integer(8, 4, 0, out);
+            encode_string(status.as_str().as_bytes(), out);
         }
     }
 
-    /// Begins a block.
+    /// Starts a block, with the pending table size update if there is one.
     pub(crate) fn begin(&mut self, out: &mut Vec<u8>) {
         if std::mem::take(&mut self.is_resized) {
-            put_number(self.table_bytes_max, 5, 0x20, out);
+            encode_integer(self.table_bytes_max, 5, 0x20, out);
         }
     }
 
     pub(crate) fn headers(&mut self, headers: &HeaderMap, out: &mut Vec<u8>) {
         for (name, value) in headers {
-            let repeated = self.repeated.iter().position(|(other, with)| name == other && value == with);
+            let repeated = self.repeated.iter().position(|field| *name == field.0 && *value == field.1);
             match repeated.filter(|_| self.table_bytes_max > 0) {
                 Some(index) => self.repeated(index, out),
                 None => {
-                    // Not to be put into a table on the way, either, where it may be a secret.
+                    // Sensitive values are marked as never indexed, which also binds intermediaries.
                     out.push(if value.is_sensitive() { 0x10 } else { 0 });
-                    put_text(name.as_str().as_bytes(), out);
-                    put_text(value.as_bytes(), out);
+                    encode_string(name.as_str().as_bytes(), out);
+                    encode_string(value.as_bytes(), out);
                 }
             }
         }
     }
 
     fn repeated(&mut self, index: usize, out: &mut Vec<u8>) {
-        if let Some(place) = self.sent.iter().rev().position(|sent| *sent == index) {
-            put_number(STANDARD_COUNT + 1 + place, 7, 0x80, out);
+        if let Some(position) = self.sent.iter().rev().position(|sent| *sent == index) {
+            encode_integer(STATIC_COUNT + 1 + position, 7, 0x80, out);
             return;
         }
         let (name, value) = &self.repeated[index];
         out.push(0x40);
-        put_text(name.as_str().as_bytes(), out);
-        put_text(value.as_bytes(), out);
+        encode_string(name.as_str().as_bytes(), out);
+        encode_string(value.as_bytes(), out);
         self.sent.push(index);
     }
 }
 
-pub(super) fn put_number(number: usize, prefix_bits: u8, flags: u8, out: &mut Vec<u8>) {
+pub(super) fn encode_integer(number: usize, prefix_bits: u8, flags: u8, out: &mut Vec<u8>) {
     let prefix_max = (1 << prefix_bits) - 1;
     if number < prefix_max {
         out.push(flags | number as u8);
@@ -102,8 +102,8 @@ pub(super) fn put_number(number: usize, prefix_bits: u8, flags: u8, out: &mut Ve
     out.push(rest as u8);
 }
 
-pub(super) fn put_text(text: &[u8], out: &mut Vec<u8>) {
-    put_number(text.len(), 7, 0, out);
+pub(super) fn encode_string(text: &[u8], out: &mut Vec<u8>) {
+    encode_integer(text.len(), 7, 0, out);
     out.extend_from_slice(text);
 }
 
@@ -123,7 +123,7 @@ mod tests {
         fields.iter().map(field).collect()
     }
 
-    fn passed(encoder: &mut Encoder, decoder: &mut Decoder, headers: &HeaderMap) -> (usize, HeaderMap) {
+    fn round_trip(encoder: &mut Encoder, decoder: &mut Decoder, headers: &HeaderMap) -> (usize, HeaderMap) {
         let (mut block, mut read) = (Vec::new(), HeaderMap::new());
         encoder.status(StatusCode::OK, &mut block);
         encoder.headers(headers, &mut block);
@@ -137,11 +137,11 @@ mod tests {
     }
 
     #[test]
-    fn fields_that_are_repeated_take_a_byte() {
+    fn repeated_fields_are_encoded_in_one_byte() {
         let (mut encoder, mut decoder) = (Encoder::new(&REPEATED), Decoder::new());
         let headers = headers(&[("outcome", "0"), ("content-type", "text/plain")]);
         let mut pass = || {
-            let (length, read) = passed(&mut encoder, &mut decoder, &headers);
+            let (length, read) = round_trip(&mut encoder, &mut decoder, &headers);
             assert_eq!(read, headers);
             length
         };
@@ -150,17 +150,17 @@ mod tests {
     }
 
     #[test]
-    fn a_smaller_table_of_the_client_is_respected() {
+    fn the_clients_table_size_limit_is_respected() {
         for (bytes_max, length) in [(200, 3), (50, 37), (0, 37)] {
             let (mut encoder, mut decoder) = (Encoder::new(&REPEATED), Decoder::new());
             let headers = headers(&[("outcome", "0"), ("content-type", "text/plain"), ("other", "xy")]);
-            passed(&mut encoder, &mut decoder, &headers);
+            round_trip(&mut encoder, &mut decoder, &headers);
             encoder.limit_table(bytes_max);
             encoder.limit_table(4096);
             for _ in 0..2 {
-                assert_eq!(passed(&mut encoder, &mut decoder, &headers).1, headers);
+                assert_eq!(round_trip(&mut encoder, &mut decoder, &headers).1, headers);
             }
-            let (long, _) = passed(&mut encoder, &mut decoder, &headers);
+            let (long, _) = round_trip(&mut encoder, &mut decoder, &headers);
             assert_eq!(long - 10, length, "with a table of {bytes_max}");
         }
     }

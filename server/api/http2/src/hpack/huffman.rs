@@ -1,13 +1,13 @@
-//! The code for texts. It is canonical: codes of one length are numbered in the order of their bytes, and those of the next
-//! length go on behind them. So the lengths say everything.
+//! Huffman decoding of string literals (RFC 7541, appendix B). The code is canonical: codes of equal length are
+//! consecutive in symbol order and follow the shorter ones, so the code lengths determine the entire table.
 
-use super::Undecodable;
+use super::DecodeError;
 
 const LENGTH_MAX: usize = 30;
-/// The end of a text. It has a code, but must not occur.
-const END: u16 = 256;
+/// The end-of-string symbol. It has a code, but must not occur in a string.
+const EOS: u16 = 256;
 
-/// The length of the code of each byte, and of [`END`], bits.
+/// The code length in bits of each byte value, and of [`EOS`].
 #[rustfmt::skip]
 const LENGTHS: [u8; 257] = [
     13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28,
@@ -30,11 +30,11 @@ const LENGTHS: [u8; 257] = [
 ];
 
 struct Codes {
-    /// The first code of each length.
+    /// The lowest code of each length.
     first: [u32; LENGTH_MAX + 1],
-    /// How many there are.
+    /// The number of codes of each length.
     count: [u32; LENGTH_MAX + 1],
-    /// The place of their bytes in `symbols`.
+    /// The index in `symbols` of the first symbol of each length.
     start: [u32; LENGTH_MAX + 1],
     symbols: [u16; LENGTHS.len()],
 }
@@ -69,8 +69,7 @@ const fn codes() -> Codes {
     codes
 }
 
-/// Decodes a text.
-pub(super) fn decode(input: &[u8], out: &mut Vec<u8>) -> Result<(), Undecodable> {
+pub(super) fn decode(input: &[u8], out: &mut Vec<u8>) -> Result<(), DecodeError> {
     let (mut bits, mut bit_count) = (0u64, 0);
     let mut input = input.iter();
     loop {
@@ -81,24 +80,24 @@ pub(super) fn decode(input: &[u8], out: &mut Vec<u8>) -> Result<(), Undecodable>
             bit_count += 8;
         }
         let Some((symbol, length)) = first_symbol(bits, bit_count) else { break };
-        if symbol == END {
-            return Err(Undecodable);
+        if symbol == EOS {
+            return Err(DecodeError);
         }
         out.push(symbol as u8);
         bit_count -= length;
     }
-    // The last byte is filled up with the beginning of the code for the end.
+    // The padding must be a prefix of the EOS code, which is all ones, and shorter than a byte.
     let rest = bits & ((1 << bit_count) - 1);
-    if bit_count < 8 && rest == (1 << bit_count) - 1 { Ok(()) } else { Err(Undecodable) }
+    if bit_count < 8 && rest == (1 << bit_count) - 1 { Ok(()) } else { Err(DecodeError) }
 }
 
-/// The symbol that the bits begin with, and the length of its code; `None` if more bits are needed.
+/// Returns the first symbol in `bits` and its code length, or `None` if more bits are needed.
 fn first_symbol(bits: u64, bit_count: usize) -> Option<(u16, usize)> {
     for length in 5..=LENGTH_MAX.min(bit_count) {
         let code = (bits >> (bit_count - length)) as u32 & ((1 << length) - 1);
-        let number = code.wrapping_sub(CODES.first[length]);
-        if number < CODES.count[length] {
-            return Some((CODES.symbols[(CODES.start[length] + number) as usize], length));
+        let offset = code.wrapping_sub(CODES.first[length]);
+        if offset < CODES.count[length] {
+            return Some((CODES.symbols[(CODES.start[length] + offset) as usize], length));
         }
     }
     None
@@ -108,7 +107,7 @@ fn first_symbol(bits: u64, bit_count: usize) -> Option<(u16, usize)> {
 mod tests {
     use super::*;
 
-    fn decoded(hex: &str) -> Result<String, Undecodable> {
+    fn decoded(hex: &str) -> Result<String, DecodeError> {
         let digits = hex.as_bytes().chunks(2);
         let bytes: Vec<u8> =
             digits.map(|pair| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap()).collect();
@@ -117,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_of_the_standard_are_read() {
+    fn the_rfc_examples_are_decoded() {
         for (hex, text) in [
             ("f1e3c2e5f23a6ba0ab90f4ff", "www.example.com"),
             ("a8eb10649cbf", "no-cache"),
@@ -130,10 +129,10 @@ mod tests {
     }
 
     #[test]
-    fn texts_end_with_the_beginning_of_the_end() {
-        // A whole byte of it, zeros, and the end itself.
+    fn invalid_padding_is_rejected() {
+        // A full byte of padding, padding with a zero bit, and the EOS symbol itself.
         for hex in ["a8eb10649cbfff", "f1e3c2e5f23a6ba0ab90f4fe", "ffffffff"] {
-            assert_eq!(decoded(hex), Err(Undecodable), "{hex}");
+            assert_eq!(decoded(hex), Err(DecodeError), "{hex}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! HPACK (RFC 7541): headers that refer to earlier ones.
+//! HPACK header compression (RFC 7541).
 
 mod decoder;
 mod encoder;
@@ -9,15 +9,15 @@ mod table;
 
 pub(crate) use decoder::Decoder;
 pub(crate) use encoder::Encoder;
-pub(crate) use known::KnownBlocks;
+pub(crate) use known::BlockCache;
 pub(crate) use request::RequestEncoder;
 pub(crate) use table::{Field, Name};
 
-/// The size of a table of headers until it is agreed on otherwise, bytes.
+/// The initial maximum size of the dynamic table.
 pub(crate) const TABLE_BYTES: usize = 4096;
-/// What a field takes beside its name and value.
-pub(crate) const FIELD_BYTES: usize = 32;
+/// The overhead of a table entry, in addition to its name and value (RFC 7541, section 4.1).
+pub(crate) const ENTRY_OVERHEAD: usize = 32;
 
-/// A block of headers that cannot be decoded. The tables of both sides differ from then on.
+/// An invalid header block. It is fatal for the connection, because the dynamic tables are then out of sync.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Undecodable;
+pub(crate) struct DecodeError;

@@ -1,13 +1,12 @@
-//! The fields that blocks refer to: those of the standard, and those of earlier blocks.
+//! The static and dynamic tables (RFC 7541, section 2.3).
 
 use std::collections::VecDeque;
 use std::sync::LazyLock;
 
 use http::{HeaderName, HeaderValue};
 
-use super::{FIELD_BYTES, Undecodable};
+use super::{DecodeError, ENTRY_OVERHEAD};
 
-/// The name of a field.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Name {
     Authority,
@@ -16,17 +15,16 @@ pub(crate) enum Name {
     Scheme,
     Status,
     Header(HeaderName),
-    /// None that a request can have. The table needs the field all the same.
+    /// The name or the value is invalid. The field must still occupy its table entry.
     Invalid,
 }
 
-/// A name with its value.
 #[derive(Clone, Debug)]
 pub(crate) struct Field {
     pub(crate) name: Name,
     pub(crate) value: HeaderValue,
     name_bytes: usize,
-    /// Its size in the table.
+    /// The entry size, including the fixed overhead.
     pub(crate) byte_count: usize,
 }
 
@@ -44,18 +42,18 @@ impl Name {
 }
 
 impl Field {
-    /// A field with a new name.
+    /// A field with a literal name.
     pub(super) fn new(name: &[u8], value: &[u8]) -> Self {
         Self::with_name(Name::new(name), name.len(), value)
     }
 
-    /// A field with the name of another one.
+    /// A field with an indexed name.
     pub(super) fn named_as(other: &Self, value: &[u8]) -> Self {
         Self::with_name(other.name.clone(), other.name_bytes, value)
     }
 
     fn with_name(name: Name, name_bytes: usize, value: &[u8]) -> Self {
-        let byte_count = FIELD_BYTES + name_bytes + value.len();
+        let byte_count = ENTRY_OVERHEAD + name_bytes + value.len();
         let (name, value) = match HeaderValue::from_bytes(value) {
             Ok(value) => (name, value),
             Err(_) => (Name::Invalid, HeaderValue::from_static("")),
@@ -64,9 +62,9 @@ impl Field {
     }
 }
 
-/// The fields of the standard, by their numbers from 1.
+/// The static table (RFC 7541, appendix A). Its indices start at 1.
 #[rustfmt::skip]
-const STANDARD: [(&str, &str); 61] = [
+const STATIC_TABLE: [(&str, &str); 61] = [
     (":authority", ""), (":method", "GET"), (":method", "POST"), (":path", "/"), (":path", "/index.html"),
     (":scheme", "http"), (":scheme", "https"), (":status", "200"), (":status", "204"), (":status", "206"),
     (":status", "304"), (":status", "400"), (":status", "404"), (":status", "500"), ("accept-charset", ""),
@@ -81,19 +79,19 @@ const STANDARD: [(&str, &str); 61] = [
     ("server", ""), ("set-cookie", ""), ("strict-transport-security", ""), ("transfer-encoding", ""),
     ("user-agent", ""), ("vary", ""), ("via", ""), ("www-authenticate", ""),
 ];
-pub(super) const STANDARD_COUNT: usize = STANDARD.len();
+pub(super) const STATIC_COUNT: usize = STATIC_TABLE.len();
 
-static STANDARD_FIELDS: LazyLock<Vec<Field>> = LazyLock::new(|| {
-    STANDARD.iter().map(|(name, value)| Field::new(name.as_bytes(), value.as_bytes())).collect()
+static STATIC_FIELDS: LazyLock<Vec<Field>> = LazyLock::new(|| {
+    STATIC_TABLE.iter().map(|(name, value)| Field::new(name.as_bytes(), value.as_bytes())).collect()
 });
 
-/// The fields of earlier blocks, the newest first.
+/// The dynamic table, newest entry first.
 #[derive(Debug)]
 pub(super) struct Table {
     fields: VecDeque<Field>,
     byte_count: usize,
     bytes_max: usize,
-    /// Counts the changes.
+    /// Incremented on every change.
     pub(super) version: u64,
 }
 
@@ -102,19 +100,19 @@ impl Table {
         Self { fields: VecDeque::new(), byte_count: 0, bytes_max, version: 0 }
     }
 
-    /// The field with this number.
-    pub(super) fn get(&self, number: usize) -> Result<&Field, Undecodable> {
-        let index = number.checked_sub(1).ok_or(Undecodable)?;
-        match index.checked_sub(STANDARD_COUNT) {
-            None => Ok(&STANDARD_FIELDS[index]),
-            Some(index) => self.fields.get(index).ok_or(Undecodable),
+    /// Looks up an index in the combined address space of both tables.
+    pub(super) fn get(&self, index: usize) -> Result<&Field, DecodeError> {
+        let index = index.checked_sub(1).ok_or(DecodeError)?;
+        match index.checked_sub(STATIC_COUNT) {
+            None => Ok(&STATIC_FIELDS[index]),
+            Some(index) => self.fields.get(index).ok_or(DecodeError),
         }
     }
 
-    /// Adds a field; older ones leave when there is no room. One that is larger than the table empties it.
+    /// Inserts an entry, evicting the oldest ones as needed. An entry that is larger than the table empties it.
     pub(super) fn add(&mut self, field: Field) {
         self.version += 1;
-        self.shrink(self.bytes_max.saturating_sub(field.byte_count));
+        self.evict_to(self.bytes_max.saturating_sub(field.byte_count));
         if field.byte_count <= self.bytes_max {
             self.byte_count += field.byte_count;
             self.fields.push_front(field);
@@ -124,12 +122,12 @@ impl Table {
     pub(super) fn resize(&mut self, bytes_max: usize) {
         self.version += 1;
         self.bytes_max = bytes_max;
-        self.shrink(bytes_max);
+        self.evict_to(bytes_max);
     }
 
-    fn shrink(&mut self, bytes_max: usize) {
+    fn evict_to(&mut self, bytes_max: usize) {
         while self.byte_count > bytes_max {
-            let field = self.fields.pop_back().expect("fields have the bytes of the table");
+            let field = self.fields.pop_back().expect("a table with a nonzero size has entries");
             self.byte_count -= field.byte_count;
         }
     }
