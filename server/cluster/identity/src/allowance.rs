@@ -1,4 +1,4 @@
-//! What roles allow: permissions, and of some of them for which processes or decisions alone.
+//! Effective permissions, each of which may be limited to certain processes or decisions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use crate::{Permission, Permissions};
 /// Patterns of ids, such as `order-*`.
 pub type IdPatterns = Arc<[String]>;
 
-/// Permissions with their limits. A permission without a limit is for everything.
+/// A set of permissions with their id patterns. A permission without patterns applies to all ids.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Allowance {
     permissions: Permissions,
@@ -25,7 +25,7 @@ impl From<Permissions> for Allowance {
 }
 
 impl Allowance {
-    /// Reads a permission of a role: `process:start`, `process:start@order-*` or `task:read@order-*[assignee]`.
+    /// Parses a permission of a role: `process:start`, `process:start@order-*` or `task:read@order-*[assignee]`.
     ///
     /// # Errors
     /// The permission is unknown, or cannot have this pattern.
@@ -41,9 +41,9 @@ impl Allowance {
         if permission.is_for_tasks() && ids.contains('[') {
             return Err(format!("'{text}' must end with [assignee], [candidateUsers] or [candidateGroups]"));
         }
-        let is_usable = (1..=ID_PATTERN_BYTES_MAX).contains(&ids.len())
+        let is_valid = (1..=ID_PATTERN_BYTES_MAX).contains(&ids.len())
             && !ids.contains(|it: char| it.is_whitespace() || it.is_control() || r"?\[]".contains(it));
-        if !is_usable {
+        if !is_valid {
             return Err(format!(
                 "'{text}' needs a process or decision id after the @, or a pattern such as order-*"
             ));
@@ -51,13 +51,12 @@ impl Allowance {
         Ok(Self { limits: BTreeMap::from([(permission, Arc::from([pattern.to_owned()]))]), ..allowance })
     }
 
-    /// What either allows.
     #[must_use]
-    pub(crate) fn and(self, other: &Self) -> Self {
+    pub(crate) fn union(self, other: &Self) -> Self {
         let mut limits = BTreeMap::new();
         for permission in self.permissions.and(other.permissions).iter() {
             let sides = [&self, other].into_iter().filter(|side| side.permissions.contains(permission));
-            // Who has it for everything once has it for everything.
+            // An unrestricted grant on either side makes the result unrestricted.
             let patterns: Option<Vec<&IdPatterns>> = sides.map(|side| side.limits.get(&permission)).collect();
             if let Some(patterns) = patterns {
                 let all: BTreeSet<&String> =
@@ -76,13 +75,13 @@ impl Allowance {
             let ancestors = std::iter::successors(permission.parent(), |it| it.parent());
             for ancestor in ancestors.filter(|it| self.contains(*it)) {
                 let limits = self.ids(ancestor).map(|ids| (permission, ids.clone())).into_iter().collect();
-                all = all.and(&Self { permissions: Permissions::of(&[permission]), limits });
+                all = all.union(&Self { permissions: Permissions::of(&[permission]), limits });
             }
         }
         all
     }
 
-    /// Whether each permission has few enough patterns.
+    /// Checks that no permission has more than [`ID_PATTERN_COUNT_MAX`] patterns.
     pub(crate) fn check(&self) -> Result<(), String> {
         match self.limits.iter().find(|(_, patterns)| patterns.len() > ID_PATTERN_COUNT_MAX) {
             Some((permission, _)) => {
@@ -92,22 +91,22 @@ impl Allowance {
         }
     }
 
-    /// All permissions, also those for some ids.
+    /// All permissions, including those that are limited to certain ids.
     pub fn permissions(&self) -> Permissions {
         self.permissions
     }
 
-    /// Whether it is allowed, for something at least.
+    /// Whether the permission is granted for at least some ids.
     pub fn contains(&self, permission: Permission) -> bool {
         self.permissions.contains(permission)
     }
 
-    /// The ids that a permission is for; `None`: all.
+    /// The patterns to which a permission is limited; `None` if it has no limit.
     pub fn ids(&self, permission: Permission) -> Option<&IdPatterns> {
         self.limits.get(&permission)
     }
 
-    /// Whether a permission is for all that it was for in another allowance.
+    /// Whether a permission is unrestricted here, or has every pattern that it has in `other`.
     pub(crate) fn covers(&self, other: &Self, permission: Permission) -> bool {
         match (self.ids(permission), other.ids(permission)) {
             (None, _) => self.contains(permission),
@@ -122,16 +121,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn limits_add_up_until_one_role_has_none() {
+    fn patterns_are_merged_unless_one_grant_is_unrestricted() {
         let read = |text: &str| Allowance::parse(text).unwrap();
         let (orders, bills) = (read("process:start@order-*"), read("process:start@bill"));
-        let both = orders.clone().and(&bills).and(&read("process:read"));
+        let both = orders.clone().union(&bills).union(&read("process:read"));
         assert_eq!(both.ids(Permission::ProcessStart).unwrap().as_ref(), ["bill", "order-*"]);
         assert!(both.contains(Permission::ProcessRead) && both.ids(Permission::ProcessRead).is_none());
         assert!(
             both.covers(&bills, Permission::ProcessStart) && !bills.covers(&both, Permission::ProcessStart)
         );
-        let all = both.clone().and(&read("process:start"));
+        let all = both.clone().union(&read("process:start"));
         assert_eq!(all.ids(Permission::ProcessStart), None);
         assert!(all.covers(&both, Permission::ProcessStart) && !both.covers(&all, Permission::ProcessStart));
     }
@@ -139,7 +138,7 @@ mod tests {
     #[test]
     fn process_permissions_include_those_for_tasks() {
         let read = |text: &str| Allowance::parse(text).unwrap();
-        let all = read("process:work@order").and(&read("task:claim@*[assignee]")).with_included();
+        let all = read("process:work@order").union(&read("task:claim@*[assignee]")).with_included();
         assert_eq!(all.ids(Permission::TaskClaim).unwrap().as_ref(), ["*[assignee]", "order"]);
         assert_eq!(all.ids(Permission::TaskComplete).unwrap().as_ref(), ["order"]);
         assert!(!all.contains(Permission::TaskRead));
@@ -147,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_has_ids_is_limited_by_them() {
+    fn invalid_patterns_are_rejected() {
         for (text, expected) in [
             ("system:read@x", "cannot be limited"),
             ("process:deploy@x", "cannot be limited"),

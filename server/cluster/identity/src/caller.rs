@@ -1,11 +1,11 @@
-//! A caller whose login was verified.
+//! An authenticated caller, and the authorization checks on it.
 
 use super::{Allowance, IdPatterns, Permission, Refusal, Requirement, TenantScope};
 
-/// By what a caller is known.
+/// How a caller was authenticated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallerKind {
-    /// A user of the users file, by password or certificate.
+    /// A user in the directory, with a password or a client certificate.
     User,
     /// A person with a token.
     TokenUser,
@@ -13,20 +13,20 @@ pub enum CallerKind {
     TokenClient,
 }
 
-/// Who calls, with everything that follows from it. Made once a login, shared by its requests.
+/// An authenticated caller and its rights. Built once per login and shared by its requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
     /// The name, unique among callers of its kind.
     pub name: String,
-    /// By what it is known.
+    /// How the caller was authenticated.
     pub kind: CallerKind,
-    /// Its roles, by name.
+    /// The names of the caller's roles.
     pub roles: Vec<String>,
-    /// Its groups.
+    /// The names of the caller's groups.
     pub groups: Vec<String>,
-    /// What its roles allow.
+    /// The combined permissions of the roles.
     pub allowance: Allowance,
-    /// For whom it may act.
+    /// The tenants that the caller is assigned to.
     pub tenants: TenantScope,
 }
 
@@ -71,7 +71,7 @@ impl Caller {
         }
     }
 
-    /// The ids of the tenants that it may act for; `None` for all.
+    /// The ids of the tenants that the caller may access; `None` for all.
     pub fn tenant_ids(&self) -> Option<Vec<String>> {
         match &self.tenants {
             TenantScope::Only(ids) if !self.allowance.contains(Permission::TenantAll) => {
@@ -81,7 +81,7 @@ impl Caller {
         }
     }
 
-    /// Whether it may act for a tenant; an empty id is the default tenant.
+    /// Whether the caller may access a tenant. An empty id means the default tenant.
     pub fn may_act_for(&self, tenant: &str) -> bool {
         self.allowance.contains(Permission::TenantAll) || self.tenants.contains(tenant)
     }

@@ -1,4 +1,4 @@
-//! What a client sends to say who it is.
+//! The credentials of a request, and the parser for the `Authorization` header.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -9,18 +9,18 @@ use base64::engine::general_purpose::STANDARD;
 use crate::Refusal;
 use crate::limits::CREDENTIAL_BYTES_MAX;
 
-/// What came with a request.
+/// The unverified credentials of a request.
 #[derive(Clone, Copy, Debug)]
 pub struct Credentials<'a> {
     /// The `Authorization` header, as it was sent.
     pub authorization: Option<&'a [u8]>,
     /// The name in the client's certificate, which was verified when it connected.
     pub certificate: Option<&'a Arc<str>>,
-    /// Where the client is.
+    /// The client's IP address.
     pub address: IpAddr,
 }
 
-/// An `Authorization` header that was read.
+/// A parsed `Authorization` header.
 pub(crate) enum Login {
     Basic { name: String, password: Vec<u8> },
     Bearer(String),
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn headers_are_read_as_clients_write_them() {
+    fn authorization_headers_are_parsed() {
         let Ok(Login::Basic { name, password }) = Login::parse(b"basic YW5uOmE6Yg==") else { panic!() };
         assert_eq!((name.as_str(), password.as_slice()), ("ann", b"a:b".as_slice()));
         assert!(matches!(Login::parse(b"Bearer abc"), Ok(Login::Bearer(token)) if token == "abc"));

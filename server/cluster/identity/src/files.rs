@@ -1,14 +1,14 @@
-//! Files that may change at any time. A change is noticed within a fraction of a second.
+//! Detects changes of files by polling their metadata.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::limits::FILE_LOOK_NS;
+use crate::limits::FILE_POLL_INTERVAL_NS;
 use tidemill_core::task::{Next, Task};
 
-/// What tells one content of some files from another.
+/// The modification time, size and inode of each file in a set. It changes when a file is edited or replaced.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Stamp(Vec<Option<(i64, i64, u64, u64)>>);
 
@@ -25,7 +25,7 @@ impl Stamp {
 /// Calls `reload` periodically, until `owner` is dropped.
 ///
 /// # Errors
-/// The system provides no thread.
+/// The thread cannot be spawned.
 pub(crate) fn watch<T: Send + Sync + 'static>(
     name: &str,
     owner: &Arc<T>,
@@ -33,6 +33,6 @@ pub(crate) fn watch<T: Send + Sync + 'static>(
 ) -> std::io::Result<()> {
     Task::start_for(name, owner, move |owner| {
         reload(owner);
-        Next::After(Duration::from_nanos(FILE_LOOK_NS))
+        Next::After(Duration::from_nanos(FILE_POLL_INTERVAL_NS))
     })
 }

@@ -1,4 +1,4 @@
-//! Logins: verified once, then known for a while.
+//! Authentication. Credentials are verified on dedicated threads and then cached.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -17,28 +17,28 @@ use crate::access::Directory;
 use crate::audit::AuditWriter;
 use crate::credentials::Login;
 use crate::files::watch;
-use crate::guesses::{Guesser, Guesses};
+use crate::guesses::{LoginThrottle, ThrottleKeys};
 use crate::limits::{VERIFIER_THREAD_COUNT, WAITING_LOGIN_COUNT_MAX};
 use crate::oidc::{CodeLogins, OidcError, OidcSettings, Provider, Rejected};
-use crate::password::is_right;
-use crate::recent::{Mark, Marker};
+use crate::password::verify_password;
+use crate::recent::{Mac, MacSigner};
 use crate::replication::{Executor, LocalCopy, Replication, Replicator, Sources, Store, joined};
 use crate::{AccessError, AccessFile, Caller, Credentials, PasswordPolicy, PasswordProof, Refusal};
 
-/// How clients say who they are.
+/// The authentication method of a broker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LoginMethod {
-    /// Not at all: everybody may do everything.
+    /// No authentication: every client has full access.
     #[default]
     None,
-    /// By user name and password.
+    /// HTTP Basic authentication with a user name and password.
     Basic,
-    /// By a token of an OpenID Connect provider.
+    /// Bearer tokens from an OpenID Connect provider.
     Oidc,
 }
 
 impl LoginMethod {
-    /// Its name in settings.
+    /// The name that is used in the configuration.
     pub fn name(self) -> &'static str {
         match self {
             Self::None => "none",
@@ -57,39 +57,39 @@ impl FromStr for LoginMethod {
     }
 }
 
-/// What is asked of clients.
+/// The authentication settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "a broker has one")]
 pub enum IdentitySettings {
-    /// Users of a file, by password or certificate.
+    /// Users authenticate with a password or a client certificate.
     Basic {
-        /// The file.
+        /// The users file.
         users: PathBuf,
     },
-    /// Tokens; the file says what their users, groups and claims may do.
+    /// Clients authenticate with tokens. The users file maps their names, groups and claims to permissions.
     Oidc {
-        /// Whose tokens.
+        /// The identity provider.
         provider: OidcSettings,
         /// The users file.
         users: Option<PathBuf>,
     },
 }
 
-/// Why logins cannot be checked.
+/// An error while setting up authentication.
 #[derive(Debug, Error)]
 pub enum IdentityError {
-    /// The users file.
+    /// The users file is unreadable or invalid.
     #[error("cannot use the users file {0}")]
     Access(#[from] AccessError),
-    /// The provider of tokens.
+    /// The identity provider's settings are invalid.
     #[error(transparent)]
     Oidc(#[from] OidcError),
-    /// The system gives no thread.
+    /// A thread cannot be spawned.
     #[error("cannot start an authentication thread: {0}")]
     Thread(#[from] std::io::Error),
 }
 
-/// Checks logins. Shared by all threads that serve clients.
+/// Authenticates callers. Shared by all threads that serve clients.
 pub struct Identity {
     /// The requirements for passwords that are set through this broker.
     pub password_policy: PasswordPolicy,
@@ -97,33 +97,32 @@ pub struct Identity {
     replicator: Option<Arc<Replicator>>,
     /// Limits unreplicated changes to one blocking thread.
     file_edit: tokio::sync::Mutex<()>,
-    work: SyncSender<Task>,
+    queue: SyncSender<VerifyRequest>,
     audit_writer: OnceLock<Arc<dyn AuditWriter>>,
 }
 
 struct Shared {
     sources: Arc<Sources>,
     provider: Option<Arc<Provider>>,
-    guesses: Mutex<Guesses>,
-    marker: Marker,
+    throttle: Mutex<LoginThrottle>,
+    signer: MacSigner,
     clock: Clock,
 }
 
-/// A login for the threads that verify.
-struct Task {
+/// A request to the verifier threads.
+struct VerifyRequest {
     authorization: Vec<u8>,
     address: IpAddr,
-    answer: oneshot::Sender<Result<Arc<Caller>, Outcome>>,
+    reply: oneshot::Sender<Result<Arc<Caller>, VerifyError>>,
 }
 
-/// Why a login was not verified.
-enum Outcome {
+enum VerifyError {
     Refused(Refusal),
-    /// Its key is not known: worth another look with new ones.
+    /// The token's signing key is unknown. A retry may succeed after the keys have been refreshed.
     UnknownKey,
 }
 
-impl From<Refusal> for Outcome {
+impl From<Refusal> for VerifyError {
     fn from(refusal: Refusal) -> Self {
         Self::Refused(refusal)
     }
@@ -140,10 +139,10 @@ impl std::fmt::Debug for Identity {
 }
 
 impl Identity {
-    /// Reads the users file, and starts what verifies logins and watches the file.
+    /// Reads the users file, and starts the verifier threads and the file watcher.
     ///
     /// # Errors
-    /// The file or the provider's settings cannot be used. A provider that is not there yet is no error.
+    /// The file or the provider's settings are invalid. An unreachable provider is not an error.
     pub fn start(settings: IdentitySettings, clock: Clock) -> Result<Self, IdentityError> {
         Self::start_with(settings, None, clock)
     }
@@ -175,40 +174,40 @@ impl Identity {
         }
         let replicator =
             store.map(|store| Arc::new(Replicator::new(store, sources.clone(), Executor::Tokio)));
-        let guesses = Mutex::new(Guesses::new());
-        let shared = Arc::new(Shared { sources, provider, guesses, marker: Marker::new(), clock });
-        let (work, tasks) = sync_channel(WAITING_LOGIN_COUNT_MAX);
+        let throttle = Mutex::new(LoginThrottle::new());
+        let shared = Arc::new(Shared { sources, provider, throttle, signer: MacSigner::new(), clock });
+        let (queue, tasks) = sync_channel(WAITING_LOGIN_COUNT_MAX);
         let tasks = Arc::new(Mutex::new(tasks));
         for number in 0..VERIFIER_THREAD_COUNT {
             let (shared, tasks) = (shared.clone(), tasks.clone());
-            background::spawn(&format!("identity-{number}"), move || verify_all(&shared, &tasks))?;
+            background::spawn(&format!("identity-{number}"), move || run_verifier(&shared, &tasks))?;
         }
         Ok(Self {
             shared,
             replicator,
             file_edit: Default::default(),
-            work,
+            queue,
             audit_writer: OnceLock::new(),
             password_policy: PasswordPolicy::default(),
         })
     }
 
-    /// From now on changes are kept there, so that they can be searched.
+    /// Sets the writer that stores audit entries for searching. It can be set only once.
     pub fn set_audit_writer(&self, audit_writer: Arc<dyn AuditWriter>) {
         assert!(self.audit_writer.set(audit_writer).is_ok(), "a broker has one audit log");
     }
 
-    /// What keeps changes.
+    /// The writer for audit entries, if one is set.
     pub fn audit_writer(&self) -> Option<&dyn AuditWriter> {
         self.audit_writer.get().map(|audit_writer| &**audit_writer)
     }
 
-    /// How clients say who they are.
+    /// The authentication method in use.
     pub fn method(&self) -> LoginMethod {
         if self.shared.provider.is_some() { LoginMethod::Oidc } else { LoginMethod::Basic }
     }
 
-    /// The provider at which people log in with a browser, where there is one.
+    /// The authorization code flow for browser logins, if the provider supports it.
     pub fn code_logins(&self) -> Option<CodeLogins> {
         self.shared.provider.clone().filter(|provider| provider.has_code_logins()).map(CodeLogins)
     }
@@ -248,8 +247,8 @@ impl Identity {
         self.replicator.as_ref().filter(|it| it.is_available()).map(|it| &*it.store)
     }
 
-    /// Changes users and roles, with immediate effect on this broker. `edit` is called again if another broker commits a
-    /// change first. A standalone broker also updates its users file if it can.
+    /// Changes users and roles, with immediate effect on this broker. `edit` is called again if another broker commits
+    /// a change first. A standalone broker also updates its users file if it can.
     ///
     /// # Errors
     /// The change is invalid or cannot be stored.
@@ -289,12 +288,12 @@ impl Identity {
 
     /// An `Authorization` header that this process accepts while the proof is valid. It must not be sent to clients.
     pub fn authorization_for(&self, proof: &PasswordProof) -> String {
-        proof.header(&self.shared.marker)
+        proof.header(&self.shared.signer)
     }
 
-    /// The outcome of a login if it is known without waiting. Otherwise, call [`Self::verify`].
+    /// Authenticates without waiting, from the cache or the directory. On `None`, call [`Self::verify`].
     pub fn look(&self, credentials: &Credentials<'_>) -> Option<Result<Arc<Caller>, Refusal>> {
-        let found = self.shared.look(credentials)?;
+        let found = self.shared.lookup(credentials)?;
         let may_be_outdated = self.replicator.as_ref().is_some_and(|replicator| match &found {
             Ok(_) => credentials.authorization.is_none() && replicator.is_starting(),
             Err(refusal) => *refusal != Refusal::NoCredentials,
@@ -302,42 +301,42 @@ impl Identity {
         (!may_be_outdated).then_some(found)
     }
 
-    /// Who calls, after all that there is to check. Waits for a thread that hashes, and for new keys of the provider.
+    /// Authenticates a caller. It may wait for a verifier thread and for a refresh of the provider's keys.
     ///
     /// # Errors
-    /// Why these credentials are refused.
+    /// The credentials are missing or invalid, or cannot be verified at the moment.
     pub async fn verify(&self, credentials: &Credentials<'_>) -> Result<Arc<Caller>, Refusal> {
-        if let Some(known) = self.look(credentials) {
-            return known;
+        if let Some(cached) = self.look(credentials) {
+            return cached;
         }
         // The user may have just been created or changed through another broker.
         self.refresh().await;
-        if let Some(known) = self.shared.look(credentials) {
-            return known;
+        if let Some(cached) = self.shared.lookup(credentials) {
+            return cached;
         }
-        let header = credentials.authorization.expect("what is not known yet has a header");
+        let header = credentials.authorization.expect("only an Authorization header can miss the cache");
         let attempt = self.shared.provider.as_ref().map_or(0, |provider| provider.attempt());
-        match self.ask(header, credentials.address).await {
-            Err(Outcome::UnknownKey) => {}
-            Err(Outcome::Refused(refusal)) => return Err(refusal),
+        match self.submit(header, credentials.address).await {
+            Err(VerifyError::UnknownKey) => {}
+            Err(VerifyError::Refused(refusal)) => return Err(refusal),
             Ok(caller) => return Ok(caller),
         }
-        let provider = self.shared.provider.as_ref().expect("tokens have a provider");
-        if provider.renewed(attempt).await {
-            match self.ask(header, credentials.address).await {
-                Err(Outcome::UnknownKey) => {}
-                Err(Outcome::Refused(refusal)) => return Err(refusal),
+        let provider = self.shared.provider.as_ref().expect("only a provider reports unknown keys");
+        if provider.wait_for_new_keys(attempt).await {
+            match self.submit(header, credentials.address).await {
+                Err(VerifyError::UnknownKey) => {}
+                Err(VerifyError::Refused(refusal)) => return Err(refusal),
                 Ok(caller) => return Ok(caller),
             }
         }
         Err(if provider.has_no_keys() { Refusal::Busy } else { Refusal::InvalidToken })
     }
 
-    async fn ask(&self, authorization: &[u8], address: IpAddr) -> Result<Arc<Caller>, Outcome> {
-        let (answer, answered) = oneshot::channel();
-        let task = Task { authorization: authorization.to_vec(), address, answer };
-        self.work.try_send(task).map_err(|_| Refusal::Busy)?;
-        answered.await.unwrap_or(Err(Refusal::Busy.into()))
+    async fn submit(&self, authorization: &[u8], address: IpAddr) -> Result<Arc<Caller>, VerifyError> {
+        let (reply, receiver) = oneshot::channel();
+        let task = VerifyRequest { authorization: authorization.to_vec(), address, reply };
+        self.queue.try_send(task).map_err(|_| Refusal::Busy)?;
+        receiver.await.unwrap_or(Err(Refusal::Busy.into()))
     }
 }
 
@@ -346,19 +345,19 @@ impl Shared {
         self.sources.logins.directory()
     }
 
-    fn mark(&self, header: &[u8]) -> Mark {
-        self.marker.mark(&[b"login", header])
+    fn mac(&self, header: &[u8]) -> Mac {
+        self.signer.sign(&[b"login", header])
     }
 
-    fn known(&self, mark: &Mark) -> Option<Arc<Caller>> {
-        self.sources.logins.get(mark, self.clock.monotonic_ns())
+    fn cached(&self, mac: &Mac) -> Option<Arc<Caller>> {
+        self.sources.logins.get(mac, self.clock.monotonic_ns())
     }
 
-    fn look(&self, credentials: &Credentials<'_>) -> Option<Result<Arc<Caller>, Refusal>> {
+    fn lookup(&self, credentials: &Credentials<'_>) -> Option<Result<Arc<Caller>, Refusal>> {
         match (credentials.authorization, credentials.certificate) {
             (Some(header), _) => match PasswordProof::name_in(header) {
                 Some(name) => Some(self.check_proof(name, header).ok_or(Refusal::WrongPassword)),
-                None => self.known(&self.mark(header)).map(Ok),
+                None => self.cached(&self.mac(header)).map(Ok),
             },
             (None, Some(name)) => {
                 Some(self.directory().named(name).cloned().ok_or(Refusal::UnknownCertificate))
@@ -369,23 +368,23 @@ impl Shared {
 
     fn check_proof(&self, name: &str, header: &[u8]) -> Option<Arc<Caller>> {
         let directory = self.directory();
-        let expected = PasswordProof::current(&directory, name)?.header(&self.marker);
+        let expected = PasswordProof::current(&directory, name)?.header(&self.signer);
         // Comparing keyed hashes reveals nothing about the expected header through timing.
-        let is_valid = self.provider.is_none() && self.mark(expected.as_bytes()) == self.mark(header);
+        let is_valid = self.provider.is_none() && self.mac(expected.as_bytes()) == self.mac(header);
         directory.named(name).filter(|_| is_valid).cloned()
     }
 
-    fn verify(&self, authorization: &[u8], address: IpAddr) -> Result<Arc<Caller>, Outcome> {
-        let mark = self.mark(authorization);
-        // Another request of the same client may have brought it meanwhile.
-        if let Some(caller) = self.known(&mark) {
+    fn verify(&self, authorization: &[u8], address: IpAddr) -> Result<Arc<Caller>, VerifyError> {
+        let mac = self.mac(authorization);
+        // A concurrent request may have cached these credentials in the meantime.
+        if let Some(caller) = self.cached(&mac) {
             return Ok(caller);
         }
         let login = Login::parse(authorization)?;
         let name = if let Login::Basic { name, .. } = &login { name.as_str() } else { "" };
-        let guesser = Guesser::new(&self.marker, address, name);
-        let wait_ns = locked(&self.guesses).wait_ns(guesser, self.clock.monotonic_ns());
-        // A signature cannot be guessed: wrong tokens are counted for the log alone.
+        let keys = ThrottleKeys::new(&self.signer, address, name);
+        let wait_ns = locked(&self.throttle).wait_ns(keys, self.clock.monotonic_ns());
+        // Signatures cannot be brute-forced, so invalid tokens are counted but never throttled.
         if wait_ns > 0 && matches!(login, Login::Basic { .. }) {
             return Err(Refusal::TooManyGuesses { wait_s: wait_ns.div_ceil(1_000_000_000) }.into());
         }
@@ -401,23 +400,23 @@ impl Shared {
             }
         };
         match checked {
-            Ok((caller, lasts_ns)) => {
-                locked(&self.guesses).right(guesser);
-                self.sources.logins.insert(mark, &caller, &directory, lasts_ns, self.clock.monotonic_ns());
+            Ok((caller, ttl_ns)) => {
+                locked(&self.throttle).record_success(keys);
+                self.sources.logins.insert(mac, &caller, &directory, ttl_ns, self.clock.monotonic_ns());
                 Ok(caller)
             }
-            Err(outcome) => {
-                if matches!(&outcome, Outcome::Refused(refusal) if refusal.is_guess()) {
-                    self.note_guess(guesser, name, address);
+            Err(error) => {
+                if matches!(&error, VerifyError::Refused(refusal) if refusal.is_failed_login()) {
+                    self.record_failure(keys, name, address);
                 }
-                Err(outcome)
+                Err(error)
             }
         }
     }
 
-    /// The log tells the first wrong login, the second, the fourth, ...: a client that guesses must not fill it.
-    fn note_guess(&self, guesser: Guesser, name: &str, address: IpAddr) {
-        let count = locked(&self.guesses).wrong(guesser, self.clock.monotonic_ns());
+    /// Counts a failed login. Only the 1st, 2nd, 4th, ... is logged, so that a client cannot flood the log.
+    fn record_failure(&self, keys: ThrottleKeys, name: &str, address: IpAddr) {
+        let count = locked(&self.throttle).record_failure(keys, self.clock.monotonic_ns());
         if count.is_power_of_two() {
             let name: String = name.chars().take(100).collect();
             tracing::warn!(target: "tidemill_audit", ?name, %address, count, "login failed");
@@ -429,9 +428,9 @@ impl Shared {
         directory: &Directory,
         name: &str,
         password: &[u8],
-    ) -> Result<(Arc<Caller>, u64), Outcome> {
-        let is_right = is_right(password, directory.password_of(name));
-        let found = directory.named(name).filter(|_| is_right);
+    ) -> Result<(Arc<Caller>, u64), VerifyError> {
+        let is_valid = verify_password(password, directory.password_of(name));
+        let found = directory.named(name).filter(|_| is_valid);
         found.map(|caller| (caller.clone(), u64::MAX)).ok_or(Refusal::WrongPassword.into())
     }
 
@@ -440,9 +439,9 @@ impl Shared {
         directory: &Directory,
         provider: &Provider,
         token: &str,
-    ) -> Result<(Arc<Caller>, u64), Outcome> {
+    ) -> Result<(Arc<Caller>, u64), VerifyError> {
         let subject = provider.subject(token).map_err(|rejected| match rejected {
-            Rejected::UnknownKey => Outcome::UnknownKey,
+            Rejected::UnknownKey => VerifyError::UnknownKey,
             Rejected::Expired => Refusal::ExpiredToken.into(),
             Rejected::Invalid(reason) => {
                 tracing::debug!(reason, "rejected a token");
@@ -450,20 +449,20 @@ impl Shared {
             }
         })?;
         let now_s = u64::try_from(self.clock.wall().ms() / 1000).unwrap_or(0);
-        let lasts_ns = subject.until_s.saturating_sub(now_s).saturating_mul(1_000_000_000);
+        let ttl_ns = subject.until_s.saturating_sub(now_s).saturating_mul(1_000_000_000);
         let caller = directory.with_token(&subject.name, subject.kind, subject.groups, &subject.claims);
-        Ok((Arc::new(caller), lasts_ns))
+        Ok((Arc::new(caller), ttl_ns))
     }
 }
 
-/// Verifies logins until the identity is dropped.
-fn verify_all(shared: &Shared, tasks: &Mutex<Receiver<Task>>) {
+/// The loop of a verifier thread, which runs until the [`Identity`] is dropped.
+fn run_verifier(shared: &Shared, tasks: &Mutex<Receiver<VerifyRequest>>) {
     loop {
         let Ok(task) = locked(tasks).recv() else { return };
-        // Who does not wait any more costs no hash.
-        if task.answer.is_closed() {
+        // Skip the expensive hash if the request was cancelled.
+        if task.reply.is_closed() {
             continue;
         }
-        let _ = task.answer.send(shared.verify(&task.authorization, task.address));
+        let _ = task.reply.send(shared.verify(&task.authorization, task.address));
     }
 }

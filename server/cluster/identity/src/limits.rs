@@ -1,67 +1,67 @@
-//! The room's bounds, beside those of `core::limits`.
+//! The limits of this crate. Shared limits are in `core::limits`.
 
-/// Verified logins that are remembered; over it the ones that end first make room.
+/// The capacity of the login cache. When it is full, the entries that expire first are evicted.
 pub const VERIFIED_LOGIN_COUNT_MAX: usize = 10_000;
 /// How long a verified login is cached. Changes of its user take effect immediately.
 pub const VERIFIED_LOGIN_NS_MAX: u64 = 300_000_000_000;
-/// The longest `Authorization` header that is looked at.
+/// The maximum length of an `Authorization` header.
 pub const CREDENTIAL_BYTES_MAX: usize = 16 * 1024;
-/// Threads that hash passwords and check signatures. Each hash takes 19 MiB and some tens of milliseconds.
+/// The number of threads that verify passwords and signatures. A hash needs 19 MiB and tens of milliseconds.
 pub const VERIFIER_THREAD_COUNT: usize = 2;
-/// Logins that wait for these threads; more are told to come again.
+/// The capacity of the queue for the verifier threads. Further logins are refused as temporarily unavailable.
 pub const WAITING_LOGIN_COUNT_MAX: usize = 1024;
 
-/// The latest changes that pages show; the broker's log has all of them.
+/// The number of recent changes that are kept in memory for the console. The broker's log has all of them.
 pub const RECENT_CHANGE_COUNT_MAX: usize = 5_000;
-/// Characters of names and keys in an entry of the audit log.
+/// The maximum length of names and keys in an audit entry.
 pub const AUDIT_NAME_CHARS_MAX: usize = 256;
-/// Characters that an entry keeps of a request, and of the reason why it was refused.
+/// The maximum length of the request and of the failure reason in an audit entry.
 pub const AUDIT_REQUEST_CHARS_MAX: usize = 600;
 
-/// Names and addresses whose wrong logins are remembered.
-pub const GUESSER_COUNT_MAX: usize = 20_000;
-/// Wrong logins for one name from one address before it has to wait.
-pub const FREE_GUESS_COUNT_OF_NAME: u32 = 5;
-/// The same for all names together from one address.
-pub const FREE_GUESS_COUNT_OF_ADDRESS: u32 = 50;
-/// The first wait; it doubles with each further wrong login.
-pub const GUESS_WAIT_NS_MIN: u64 = 1_000_000_000;
-/// The longest wait.
-pub const GUESS_WAIT_NS_MAX: u64 = 60_000_000_000;
-/// Wrong logins are forgotten when none came for so long.
-pub const GUESS_MEMORY_NS: u64 = 900_000_000_000;
+/// The maximum number of names and addresses whose failed logins are tracked.
+pub const THROTTLE_ENTRY_COUNT_MAX: usize = 20_000;
+/// The number of failed logins for one name from one address at which throttling starts.
+pub const FAILURE_THRESHOLD_PER_NAME: u32 = 5;
+/// The number of failed logins from one address, across all names, at which throttling starts.
+pub const FAILURE_THRESHOLD_PER_ADDRESS: u32 = 50;
+/// The initial backoff, which doubles with each further failed login.
+pub const BACKOFF_NS_MIN: u64 = 1_000_000_000;
+/// The maximum backoff.
+pub const BACKOFF_NS_MAX: u64 = 60_000_000_000;
+/// How long failed logins are remembered after the last one.
+pub const FAILURE_TTL_NS: u64 = 900_000_000_000;
 
-/// The largest users file.
+/// The maximum size of a users file.
 pub const ACCESS_FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
-/// Users, groups, roles and rules in it, each.
+/// The maximum number of entries of each kind: users, groups, roles, claim rules and tenants.
 pub const ACCESS_ENTRY_COUNT_MAX: usize = 50_000;
-/// Length of names of users, groups and roles.
+/// The maximum length of the name of a user, group or role.
 pub const IDENTITY_NAME_CHARS_MAX: usize = 256;
-/// Length of what people call them, and of what they are for.
+/// The maximum length of a display name, description or other text field.
 pub const IDENTITY_TEXT_CHARS_MAX: usize = 1_000;
-/// Patterns of processes or decisions that one permission of a caller is limited to. They go with its requests.
+/// The maximum number of id patterns for one permission of a caller. They are sent along with its requests.
 pub const ID_PATTERN_COUNT_MAX: usize = 100;
-/// Length of one of them.
+/// The maximum length of an id pattern.
 pub const ID_PATTERN_BYTES_MAX: usize = 256;
 /// Setting a shorter password causes a warning.
 pub const PASSWORD_CHARS_RECOMMENDED: usize = 8;
-/// Length of passwords.
+/// The maximum length of a password.
 pub const PASSWORD_BYTES_MAX: usize = 1024;
 
-/// The largest document that is taken from a provider of tokens.
+/// The maximum size of a response from an identity provider.
 pub const PROVIDER_DOCUMENT_BYTES_MAX: u64 = 1024 * 1024;
-/// Keys of a provider.
+/// The maximum number of keys that are read from a key set.
 pub const PROVIDER_KEY_COUNT_MAX: usize = 100;
-/// Requests to a provider at one time that belong to logins of people.
+/// The maximum number of concurrent requests to the provider for console logins.
 pub const PROVIDER_CALL_COUNT_MAX: usize = 4;
-/// Groups that are read from one token.
+/// The maximum number of groups that are read from a token.
 pub const TOKEN_GROUP_COUNT_MAX: usize = 1_000;
 
-/// Certificates and keys are looked at so often, and so is the users file.
-pub const FILE_LOOK_NS: u64 = 250_000_000;
+/// How often certificates, keys and the users file are checked for changes.
+pub const FILE_POLL_INTERVAL_NS: u64 = 250_000_000;
 
 const _: () = {
-    assert!(GUESS_WAIT_NS_MIN <= GUESS_WAIT_NS_MAX, "waits grow");
-    assert!(GUESS_WAIT_NS_MAX < GUESS_MEMORY_NS, "a wait ends before it is forgotten");
-    assert!(PASSWORD_BYTES_MAX < CREDENTIAL_BYTES_MAX / 2, "any password fits its header");
+    assert!(BACKOFF_NS_MIN <= BACKOFF_NS_MAX, "the initial backoff exceeds the maximum");
+    assert!(BACKOFF_NS_MAX < FAILURE_TTL_NS, "a backoff must end before its entry expires");
+    assert!(PASSWORD_BYTES_MAX < CREDENTIAL_BYTES_MAX / 2, "every password must fit in a header");
 };

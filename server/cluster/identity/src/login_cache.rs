@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use crate::access::Directory;
 use crate::identity::locked;
 use crate::limits::{VERIFIED_LOGIN_COUNT_MAX, VERIFIED_LOGIN_NS_MAX};
-use crate::recent::{Mark, Recent};
+use crate::recent::{ExpiringMap, Mac};
 use crate::{Caller, CallerKind};
 
 pub(crate) struct LoginCache {
     directory: RwLock<Arc<Directory>>,
     /// Locked while the directory is replaced, so that the two always match.
-    verified: Mutex<Recent<Arc<Caller>>>,
+    verified: Mutex<ExpiringMap<Arc<Caller>>>,
 }
 
 /// The caller's entry in `new`, if the password that was verified against `old` is still valid.
@@ -23,7 +23,10 @@ fn carried_over(caller: &Caller, old: &Directory, new: &Directory) -> Option<Arc
 
 impl LoginCache {
     pub(crate) fn new() -> Self {
-        Self { directory: RwLock::default(), verified: Mutex::new(Recent::new(VERIFIED_LOGIN_COUNT_MAX)) }
+        Self {
+            directory: RwLock::default(),
+            verified: Mutex::new(ExpiringMap::new(VERIFIED_LOGIN_COUNT_MAX)),
+        }
     }
 
     pub(crate) fn directory(&self) -> Arc<Directory> {
@@ -39,17 +42,17 @@ impl LoginCache {
         *self.directory.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
     }
 
-    pub(crate) fn get(&self, mark: &Mark, now_ns: u64) -> Option<Arc<Caller>> {
-        locked(&self.verified).get(mark, now_ns).cloned()
+    pub(crate) fn get(&self, mac: &Mac, now_ns: u64) -> Option<Arc<Caller>> {
+        locked(&self.verified).get(mac, now_ns).cloned()
     }
 
     /// Caches a login that was verified against `directory`, unless it has become invalid since.
     pub(crate) fn insert(
         &self,
-        mark: Mark,
+        mac: Mac,
         caller: &Arc<Caller>,
         directory: &Arc<Directory>,
-        lasts_ns: u64,
+        ttl_ns: u64,
         now_ns: u64,
     ) {
         let mut verified = locked(&self.verified);
@@ -58,7 +61,7 @@ impl LoginCache {
         if let Some(caller) =
             if is_current { Some(caller.clone()) } else { carried_over(caller, directory, &current) }
         {
-            verified.insert(mark, caller, now_ns.saturating_add(lasts_ns.min(VERIFIED_LOGIN_NS_MAX)), now_ns);
+            verified.insert(mac, caller, now_ns.saturating_add(ttl_ns.min(VERIFIED_LOGIN_NS_MAX)), now_ns);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Passwords as argon2 hashes in the usual text form.
+//! Password hashing with Argon2, in the PHC string format.
 
 use std::sync::LazyLock;
 
@@ -55,7 +55,7 @@ impl HashedPassword {
     }
 }
 
-/// A hash that was read from its text.
+/// A parsed PHC string.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct PasswordHash(phc::PasswordHash);
 
@@ -65,10 +65,10 @@ impl std::fmt::Debug for PasswordHash {
     }
 }
 
-/// What is compared with where there is no user: a name that is unknown must take as long as one that is known.
-static NOBODY: LazyLock<PasswordHash> = LazyLock::new(|| {
+/// Verified in place of a missing hash, so that the response time does not reveal whether a user exists.
+static DUMMY_HASH: LazyLock<PasswordHash> = LazyLock::new(|| {
     let text = hash("no such user").expect("its length is valid");
-    PasswordHash::parse(&text).expect("it was made here")
+    PasswordHash::parse(&text).expect("a generated hash is valid")
 });
 
 impl PasswordHash {
@@ -81,13 +81,13 @@ impl PasswordHash {
     }
 }
 
-/// Whether a password is the one of a hash; always false without a hash, and as slow.
-pub(crate) fn is_right(password: &[u8], hash: Option<&PasswordHash>) -> bool {
-    let fits = Argon2::default().verify_password(password, &hash.unwrap_or(&NOBODY).0).is_ok();
-    fits && hash.is_some()
+/// Without a hash, this returns false but takes just as long.
+pub(crate) fn verify_password(password: &[u8], hash: Option<&PasswordHash>) -> bool {
+    let is_match = Argon2::default().verify_password(password, &hash.unwrap_or(&DUMMY_HASH).0).is_ok();
+    is_match && hash.is_some()
 }
 
-/// The hash of a password, with a salt of its own.
+/// Hashes a password with a random salt.
 fn hash(password: &str) -> Result<String, String> {
     if password.is_empty() || password.len() > PASSWORD_BYTES_MAX {
         return Err(format!("a password must have between 1 and {PASSWORD_BYTES_MAX} bytes"));
@@ -101,14 +101,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_password_fits_its_hash() {
+    fn only_the_correct_password_matches() {
         let text = hash("a secret").unwrap();
         assert!(text.starts_with("$argon2id$") && !text.contains("a secret"));
-        assert_ne!(text, hash("a secret").unwrap(), "each has its salt");
+        assert_ne!(text, hash("a secret").unwrap(), "each hash has its own salt");
         let parsed = PasswordHash::parse(&text).unwrap();
-        assert!(is_right(b"a secret", Some(&parsed)));
-        assert!(!is_right(b"A secret", Some(&parsed)));
-        assert!(!is_right(b"no such user", None), "nobody has no password");
+        assert!(verify_password(b"a secret", Some(&parsed)));
+        assert!(!verify_password(b"A secret", Some(&parsed)));
+        assert!(!verify_password(b"no such user", None), "the dummy hash never matches");
     }
 
     #[test]

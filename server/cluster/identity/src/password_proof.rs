@@ -6,7 +6,7 @@ use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 use crate::access::Directory;
-use crate::recent::Marker;
+use crate::recent::MacSigner;
 
 /// The scheme of the `Authorization` header that represents a proof inside a broker.
 const SCHEME: &str = "Session ";
@@ -33,8 +33,8 @@ impl PasswordProof {
     }
 
     /// The header is signed with a key that never leaves the process, so clients cannot produce one.
-    pub(crate) fn header(&self, marker: &Marker) -> String {
-        let signature = marker.mark(&[b"session", self.name.as_bytes(), self.fingerprint.as_bytes()]);
+    pub(crate) fn header(&self, signer: &MacSigner) -> String {
+        let signature = signer.sign(&[b"session", self.name.as_bytes(), self.fingerprint.as_bytes()]);
         format!("{SCHEME}{} {}", STANDARD.encode(signature.0), self.name)
     }
 

@@ -1,25 +1,25 @@
-//! What there is to allow: a resource and what is done with it.
+//! Permissions, each of which names a resource and an action.
 
 use std::fmt;
 use std::str::FromStr;
 
 macro_rules! permissions {
     ($($variant:ident = $name:literal, $meaning:literal;)+) => {
-        /// One thing that a caller may do.
+        /// An action that a caller may perform on a resource.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
         #[repr(u8)]
         pub enum Permission { $(#[doc = $meaning] $variant),+ }
 
         impl Permission {
-            /// All of them.
+            /// All permissions.
             pub const ALL: &[Self] = &[$(Self::$variant),+];
 
-            /// `resource:action`, as files have it.
+            /// The name in the users file, in the form `resource:action`.
             pub fn name(self) -> &'static str {
                 match self { $(Self::$variant => $name),+ }
             }
 
-            /// What it allows, in words.
+            /// A human-readable description.
             pub fn meaning(self) -> &'static str {
                 match self { $(Self::$variant => $meaning),+ }
             }
@@ -81,7 +81,7 @@ impl Permission {
         )
     }
 
-    /// Whether a role may have it for some processes or decisions alone.
+    /// Whether a role can limit it to certain processes or decisions.
     pub fn is_by_id(self) -> bool {
         match self {
             Self::ProcessRead | Self::ProcessStart | Self::ProcessWork | Self::ProcessChange => true,
@@ -93,7 +93,7 @@ impl Permission {
         }
     }
 
-    /// Whether it is used all the time: by workers and applications, rather than by people.
+    /// Whether it covers the routine, high-volume requests of workers and applications.
     pub fn is_everyday(self) -> bool {
         matches!(
             self.root(),
@@ -147,13 +147,13 @@ impl Requirement {
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct Permissions(u32);
 
-const _: () = assert!(Permission::ALL.len() <= u32::BITS as usize, "each permission has its bit");
+const _: () = assert!(Permission::ALL.len() <= u32::BITS as usize, "too many permissions for the bit set");
 
 impl Permissions {
-    /// None.
+    /// The empty set.
     pub const NONE: Self = Self(0);
 
-    /// All.
+    /// The set of all permissions.
     pub const fn all() -> Self {
         Self((1 << Permission::ALL.len()) - 1)
     }
@@ -168,7 +168,7 @@ impl Permissions {
         Self(bits)
     }
 
-    /// These.
+    /// The set of the given permissions.
     pub const fn of(permissions: &[Permission]) -> Self {
         let (mut bits, mut index) = (0, 0);
         while index < permissions.len() {
@@ -178,17 +178,17 @@ impl Permissions {
         Self(bits)
     }
 
-    /// Those of either.
+    /// The union of two sets.
     pub const fn and(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 
-    /// Whether it is one of them.
+    /// Whether the set contains the permission.
     pub const fn contains(self, permission: Permission) -> bool {
         self.0 & (1 << permission as u8) != 0
     }
 
-    /// One after the other.
+    /// Iterates over the permissions in declaration order.
     pub fn iter(self) -> impl Iterator<Item = Permission> {
         Permission::ALL.iter().copied().filter(move |permission| self.contains(*permission))
     }
@@ -205,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_back() {
+    fn names_round_trip() {
         for permission in Permission::ALL {
             assert_eq!(permission.name().parse(), Ok(*permission));
         }
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_has_what_was_put_in() {
+    fn a_set_contains_exactly_its_members() {
         let some = Permissions::of(&[Permission::ProcessRead, Permission::SystemChange]);
         let seen: Vec<_> = some.iter().collect();
         assert_eq!(seen, [Permission::ProcessRead, Permission::SystemChange]);

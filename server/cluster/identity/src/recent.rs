@@ -1,79 +1,79 @@
-//! A bounded table of what happened lately, by a keyed hash: what was hashed cannot be found out from it.
+//! A bounded map with expiring entries. Its keys are HMACs, so it does not reveal the secrets that they stand for.
 
 use std::collections::HashMap;
 
 use ring::hmac;
 use ring::rand::SystemRandom;
 
-/// What stands for a secret or a name in tables.
+/// The HMAC-SHA256 of a secret or a name.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct Mark(pub(crate) [u8; 32]);
+pub(crate) struct Mac(pub(crate) [u8; 32]);
 
-/// Makes marks; its key never leaves the process.
-pub(crate) struct Marker(hmac::Key);
+/// Computes [`Mac`]s with a random key that never leaves the process.
+pub(crate) struct MacSigner(hmac::Key);
 
-impl Marker {
+impl MacSigner {
     pub(crate) fn new() -> Self {
         let key = hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new());
-        Self(key.expect("the system gives random numbers"))
+        Self(key.expect("the system's random number generator works"))
     }
 
-    /// The mark of some parts. Their lengths count, so that no two lists of parts give the same bytes.
-    pub(crate) fn mark(&self, parts: &[&[u8]]) -> Mark {
+    /// Each part is length-prefixed, so that different lists never produce the same input.
+    pub(crate) fn sign(&self, parts: &[&[u8]]) -> Mac {
         let mut context = hmac::Context::with_key(&self.0);
         for part in parts {
             context.update(&(part.len() as u64).to_le_bytes());
             context.update(part);
         }
-        Mark(context.sign().as_ref().try_into().expect("SHA-256 gives 32 bytes"))
+        Mac(context.sign().as_ref().try_into().expect("a SHA-256 digest has 32 bytes"))
     }
 }
 
-/// Values that are forgotten at their time.
-pub(crate) struct Recent<V> {
-    entries: HashMap<Mark, (V, u64)>,
+/// Each value is stored with its expiry time.
+pub(crate) struct ExpiringMap<V> {
+    entries: HashMap<Mac, (V, u64)>,
     count_max: usize,
 }
 
-impl<V> Recent<V> {
+impl<V> ExpiringMap<V> {
     pub(crate) fn new(count_max: usize) -> Self {
-        assert!(count_max > 0, "a table has room for something");
+        assert!(count_max > 0, "the capacity must be positive");
         Self { entries: HashMap::new(), count_max }
     }
 
-    pub(crate) fn get(&self, mark: &Mark, now_ns: u64) -> Option<&V> {
-        self.entries.get(mark).filter(|(_, until_ns)| *until_ns > now_ns).map(|(value, _)| value)
+    pub(crate) fn get(&self, mac: &Mac, now_ns: u64) -> Option<&V> {
+        self.entries.get(mac).filter(|(_, until_ns)| *until_ns > now_ns).map(|(value, _)| value)
     }
 
-    /// Keeps a value until its time. Where there is no room, what is over goes first, then the earliest to end.
-    pub(crate) fn insert(&mut self, mark: Mark, value: V, until_ns: u64, now_ns: u64) {
-        if self.entries.len() >= self.count_max && !self.entries.contains_key(&mark) {
-            self.make_room(now_ns);
+    /// Inserts a value that expires at `until_ns`. A full map evicts expired entries, then those that expire first.
+    pub(crate) fn insert(&mut self, mac: Mac, value: V, until_ns: u64, now_ns: u64) {
+        if self.entries.len() >= self.count_max && !self.entries.contains_key(&mac) {
+            self.evict(now_ns);
         }
-        self.entries.insert(mark, (value, until_ns));
+        self.entries.insert(mac, (value, until_ns));
         assert!(self.entries.len() <= self.count_max, "the table is bounded");
     }
 
-    /// Frees an eighth of the table at least, so that it is gone through seldom.
-    fn make_room(&mut self, now_ns: u64) {
+    /// Leaves at least an eighth of the capacity free, to amortize the cost of the scan.
+    fn evict(&mut self, now_ns: u64) {
         self.entries.retain(|_, (_, until_ns)| *until_ns > now_ns);
-        let kept_max = self.count_max - self.count_max.div_ceil(8);
-        if self.entries.len() > kept_max {
-            let mut ends: Vec<u64> = self.entries.values().map(|(_, until_ns)| *until_ns).collect();
-            let surplus = ends.len() - kept_max;
-            let (_, last_to_go, _) = ends.select_nth_unstable(surplus - 1);
-            let last_to_go = *last_to_go;
+        let retained_max = self.count_max - self.count_max.div_ceil(8);
+        if self.entries.len() > retained_max {
+            let mut expiries: Vec<u64> = self.entries.values().map(|(_, until_ns)| *until_ns).collect();
+            let surplus = expiries.len() - retained_max;
+            let (_, cutoff, _) = expiries.select_nth_unstable(surplus - 1);
+            let cutoff = *cutoff;
             let mut left = surplus;
             self.entries.retain(|_, (_, until_ns)| {
-                let goes = left > 0 && *until_ns <= last_to_go;
-                left -= usize::from(goes);
-                !goes
+                let is_evicted = left > 0 && *until_ns <= cutoff;
+                left -= usize::from(is_evicted);
+                !is_evicted
             });
         }
     }
 
-    pub(crate) fn remove(&mut self, mark: &Mark) {
-        self.entries.remove(mark);
+    pub(crate) fn remove(&mut self, mac: &Mac) {
+        self.entries.remove(mac);
     }
 
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&mut V) -> bool) {
@@ -86,24 +86,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_table_forgets_what_ends_first() {
-        let marker = Marker::new();
-        let mark = |number: u64| marker.mark(&[&number.to_le_bytes()]);
-        let mut recent = Recent::new(16);
+    fn a_full_map_evicts_the_entries_that_expire_first() {
+        let signer = MacSigner::new();
+        let mac = |number: u64| signer.sign(&[&number.to_le_bytes()]);
+        let mut map = ExpiringMap::new(16);
         for number in 0..40 {
-            recent.insert(mark(number), number, 100 + number, 0);
-            assert!(recent.entries.len() <= 16);
+            map.insert(mac(number), number, 100 + number, 0);
+            assert!(map.entries.len() <= 16);
         }
-        assert_eq!(recent.get(&mark(39), 0), Some(&39));
-        assert_eq!(recent.get(&mark(0), 0), None, "it made room");
-        assert_eq!(recent.get(&mark(39), 139), None, "its time is over");
+        assert_eq!(map.get(&mac(39), 0), Some(&39));
+        assert_eq!(map.get(&mac(0), 0), None, "it was evicted");
+        assert_eq!(map.get(&mac(39), 139), None, "it has expired");
     }
 
     #[test]
-    fn marks_tell_parts_apart() {
-        let marker = Marker::new();
-        assert!(marker.mark(&[b"ab", b"c"]) != marker.mark(&[b"a", b"bc"]));
-        assert!(marker.mark(&[b"a"]) == marker.mark(&[b"a"]));
-        assert!(marker.mark(&[b"a"]) != Marker::new().mark(&[b"a"]), "each process has its key");
+    fn macs_depend_on_part_boundaries_and_the_key() {
+        let signer = MacSigner::new();
+        assert!(signer.sign(&[b"ab", b"c"]) != signer.sign(&[b"a", b"bc"]));
+        assert!(signer.sign(&[b"a"]) == signer.sign(&[b"a"]));
+        assert!(signer.sign(&[b"a"]) != MacSigner::new().sign(&[b"a"]), "each signer has its own key");
     }
 }

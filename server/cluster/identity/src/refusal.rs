@@ -1,4 +1,4 @@
-//! Why a caller is refused, in words that do not help a client that guesses.
+//! Authentication and authorization failures. Their messages reveal nothing that helps to guess credentials.
 
 use thiserror::Error;
 
@@ -7,40 +7,40 @@ use super::Permission;
 /// Why a request is refused.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Refusal {
-    /// No login came with it.
+    /// The request has no credentials.
     #[error("authentication is required, but the request has no credentials")]
     NoCredentials,
-    /// The header is no login of the kind that is asked for.
+    /// The `Authorization` header is malformed or has the wrong scheme.
     #[error("the Authorization header is invalid: {0}")]
     Unusable(&'static str),
-    /// The user or the password; which of them is not told.
+    /// The user name or the password is wrong. Which one is not revealed, to prevent user enumeration.
     #[error("the user name or password is incorrect")]
     WrongPassword,
-    /// A token whose time is over.
+    /// The token has expired.
     #[error("the token has expired")]
     ExpiredToken,
-    /// A token of another issuer, for another audience, with a wrong signature.
+    /// The token failed validation, for example of its issuer, audience or signature.
     #[error("the token is not valid for this broker")]
     InvalidToken,
     /// The certificate names no known user.
     #[error("the client certificate does not belong to a known user")]
     UnknownCertificate,
-    /// Too many wrong logins.
+    /// The client is throttled after too many failed logins.
     #[error("too many failed logins; try again in {wait_s} s")]
     TooManyGuesses {
-        /// How long.
+        /// The remaining backoff, in seconds.
         wait_s: u64,
     },
-    /// Too many logins wait to be verified, or the keys of the provider are not there.
+    /// The verifier queue is full, or the provider or its keys are unavailable.
     #[error("authentication is temporarily unavailable; try again later")]
     Busy,
-    /// The caller is known and may not do this.
+    /// The caller is authenticated but does not have the permission.
     #[error("the permission {} is required{}", .0.root(), alternative(*.0))]
     Forbidden(Permission),
-    /// The caller may do this for some processes or decisions, and it is about any.
+    /// The caller has the permission for certain ids only, but the request needs it for all.
     #[error("the permission {0} is limited to specific ids, but this request requires it for all ids")]
     Limited(Permission),
-    /// The caller may do less than when the request began.
+    /// The caller has lost tenants or ids since the request started.
     #[error("the caller's permissions have changed; send the request again")]
     Reduced,
 }
@@ -49,7 +49,7 @@ fn alternative(permission: Permission) -> String {
     if permission.parent().is_some() { format!(", or {permission}") } else { String::new() }
 }
 
-/// What kind of answer a refusal is.
+/// The HTTP and gRPC status of a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RefusalKind {
     /// 401, UNAUTHENTICATED.
@@ -61,7 +61,7 @@ pub enum RefusalKind {
 }
 
 impl Refusal {
-    /// What kind of answer it is.
+    /// The status to respond with.
     pub fn kind(&self) -> RefusalKind {
         match self {
             Self::Forbidden(_) | Self::Limited(_) | Self::Reduced => RefusalKind::Forbidden,
@@ -70,13 +70,13 @@ impl Refusal {
         }
     }
 
-    /// Whether it says nothing of the login itself, which may be as good as before.
+    /// Whether the refusal is transient, which means that the credentials may still be valid.
     pub fn is_passing(&self) -> bool {
         matches!(self, Self::Busy | Self::TooManyGuesses { .. })
     }
 
-    /// Whether it counts as a guess.
-    pub(crate) fn is_guess(&self) -> bool {
+    /// Whether the refusal counts as a failed login.
+    pub(crate) fn is_failed_login(&self) -> bool {
         matches!(self, Self::WrongPassword | Self::InvalidToken)
     }
 }

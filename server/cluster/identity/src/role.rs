@@ -2,12 +2,12 @@
 
 use super::{Allowance, Permission, Permissions};
 
-/// A role with a fixed meaning.
+/// A role whose permissions are predefined.
 #[derive(Debug)]
 pub struct BuiltInRole {
-    /// Its name in files and flags.
+    /// The name that is used in files and flags.
     pub name: &'static str,
-    /// Whom it is for.
+    /// A description of the intended users.
     pub meaning: &'static str,
     permissions: Permissions,
     /// Further permissions, in the syntax of a users file.
@@ -21,16 +21,15 @@ impl BuiltInRole {
         names.map(str::to_owned).collect()
     }
 
-    /// What it allows.
+    /// The role's permissions with their patterns.
     pub fn allowance(&self) -> Allowance {
         let limited =
             self.limited.iter().map(|text| Allowance::parse(text).expect("built-in permissions are valid"));
-        limited.fold(self.permissions.into(), |all: Allowance, one| all.and(&one))
+        limited.fold(self.permissions.into(), |all: Allowance, one| all.union(&one))
     }
 }
 
-/// The role for people who work on their own tasks. A custom role of this name takes precedence, because release 0.3 allowed
-/// one.
+/// The role for people who work on their own tasks. A custom role of this name, allowed in release 0.3, overrides it.
 pub(crate) const CLERK: &str = "clerk";
 
 /// All built-in roles.
@@ -100,7 +99,6 @@ pub const ROLES: [BuiltInRole; 5] = [
     },
 ];
 
-/// The built-in role of this name.
 pub(crate) fn built_in(name: &str) -> Option<&'static BuiltInRole> {
     ROLES.iter().find(|role| role.name == name)
 }
@@ -114,7 +112,6 @@ pub(crate) fn is_reserved(name: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// Only administrators change the cluster.
     #[test]
     fn only_admins_change_the_cluster_and_see_all_tenants() {
         for role in &ROLES[1..] {

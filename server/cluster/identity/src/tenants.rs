@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-/// The tenant of everything that names none.
+/// The tenant that applies when none is specified.
 pub const DEFAULT_TENANT: &str = "<default>";
 
-/// For whom a caller may act.
+/// The tenants that a caller may access.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TenantScope {
-    /// For every tenant.
+    /// All tenants.
     All,
-    /// For these.
+    /// Only the listed tenants.
     Only(BTreeSet<String>),
 }
 
@@ -21,13 +21,12 @@ impl Default for TenantScope {
 }
 
 impl TenantScope {
-    /// Reads a list of ids, in which `*` stands for all.
+    /// Converts a list of ids, in which `*` means all tenants.
     pub(crate) fn of(ids: &[String]) -> Self {
         if ids.iter().any(|id| id == "*") { Self::All } else { Self::Only(ids.iter().cloned().collect()) }
     }
 
-    /// Those of either.
-    pub(crate) fn and(self, other: Self) -> Self {
+    pub(crate) fn union(self, other: Self) -> Self {
         match (self, other) {
             (Self::Only(mut one), Self::Only(other)) => {
                 one.extend(other);
@@ -37,7 +36,7 @@ impl TenantScope {
         }
     }
 
-    /// Whether all of the others are among them.
+    /// Whether this scope is a superset of `others`.
     pub(crate) fn covers(&self, others: &Self) -> bool {
         match (self, others) {
             (Self::All, _) => true,
@@ -46,7 +45,7 @@ impl TenantScope {
         }
     }
 
-    /// Whether a tenant is among them; none, or an empty one, is the default tenant.
+    /// Whether the scope includes a tenant. A blank id means the default tenant.
     pub fn contains(&self, tenant: &str) -> bool {
         let tenant = if tenant.trim().is_empty() { DEFAULT_TENANT } else { tenant };
         match self {
@@ -61,15 +60,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nobody_but_the_assigned_ones() {
+    fn a_scope_contains_only_the_assigned_tenants() {
         let scope = TenantScope::of(&["acme".to_owned()]);
         assert!(scope.contains("acme"));
         for other in ["", "<default>", "acm", "ACME"] {
             assert!(!scope.contains(other), "{other:?}");
         }
-        let both = scope.clone().and(TenantScope::default());
+        let both = scope.clone().union(TenantScope::default());
         assert!(both.contains("acme") && both.contains(" ") && !both.contains("other"));
         assert!(both.covers(&scope) && !scope.covers(&both) && !both.covers(&TenantScope::All));
-        assert_eq!(scope.and(TenantScope::of(&["*".to_owned()])), TenantScope::All);
+        assert_eq!(scope.union(TenantScope::of(&["*".to_owned()])), TenantScope::All);
     }
 }

@@ -1,5 +1,5 @@
-//! TLS of the endpoints for clients. Certificate, key and authorities are read anew when their files change;
-//! connections that are open go on with what they began with.
+//! TLS for the client endpoints. The certificate, the key and the CA certificates are reloaded when their files change.
+//! Open connections are not affected.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
@@ -20,40 +20,40 @@ use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 use crate::files::{Stamp, watch};
 
 const DAY_SECONDS: i64 = 86_400;
-/// Who runs a broker hears so long before that its certificate ends.
+/// A warning is logged if a certificate expires within this many days of being loaded.
 const WARNING_DAYS: i64 = 14;
 
-/// Whether clients have to show a certificate.
+/// Whether clients must present a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientCertificates {
-    /// Those that have one are known by it; others log in.
+    /// A client may authenticate with a certificate or with other credentials.
     Optional,
     /// A client without a certificate is refused.
     Required,
 }
 
-/// The files, PEM.
+/// The PEM files of the client endpoints.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndpointTlsFiles {
-    /// What the broker shows, with the certificates between it and the authority.
+    /// The broker's certificate, followed by any intermediate certificates.
     pub certificate: PathBuf,
-    /// Its key.
+    /// The certificate's private key.
     pub key: PathBuf,
-    /// Who signs the certificates of clients, and whether they need one.
+    /// The CA certificates for verifying clients, and whether a client certificate is required.
     pub clients: Option<(PathBuf, ClientCertificates)>,
 }
 
-/// Why the files cannot be used.
+/// A TLS file is unreadable or invalid.
 #[derive(Debug, Error)]
 #[error("{path}: {message}")]
 pub struct EndpointTlsError {
-    /// Which file.
+    /// The path of the file.
     pub path: PathBuf,
-    /// What is wrong with it.
+    /// A description of the problem.
     pub message: String,
 }
 
-/// What the endpoints show and ask for, at any time.
+/// The current TLS configuration of the client endpoints.
 pub struct EndpointTls {
     files: EndpointTlsFiles,
     stamp: Mutex<Stamp>,
@@ -66,7 +66,7 @@ struct Configs {
     http: Arc<ServerConfig>,
 }
 
-/// The machine's clock, for the validity of certificates.
+/// The system clock, for checking the validity period of certificates.
 #[derive(Debug)]
 struct ClockTime;
 
@@ -89,50 +89,50 @@ impl EndpointTlsFiles {
         [Some(&self.certificate), Some(&self.key), authority].into_iter().flatten().map(PathBuf::as_path)
     }
 
-    /// Whether they can be used as they are now.
+    /// Validates the current contents of the files.
     ///
     /// # Errors
-    /// One cannot.
+    /// A file is unreadable or invalid.
     pub fn check(&self) -> Result<(), EndpointTlsError> {
         self.load().map(drop)
     }
 
     fn load(&self) -> Result<Configs, EndpointTlsError> {
-        let unusable = |path: &Path, message: String| EndpointTlsError { path: path.into(), message };
+        let invalid = |path: &Path, message: String| EndpointTlsError { path: path.into(), message };
         let provider = Arc::new(default_provider());
         let chain = certificates(&self.certificate)?;
-        let key = read_private_key(&self.key).map_err(|message| unusable(&self.key, message))?;
+        let key = read_private_key(&self.key).map_err(|message| invalid(&self.key, message))?;
         let builder = ServerConfig::builder_with_details(provider.clone(), Arc::new(ClockTime))
             .with_safe_default_protocol_versions()
-            .map_err(|error| unusable(&self.certificate, error.to_string()))?;
+            .map_err(|error| invalid(&self.certificate, error.to_string()))?;
         let builder = match &self.clients {
             None => builder.with_no_client_auth(),
-            Some((path, asked)) => {
+            Some((path, mode)) => {
                 let mut roots = RootCertStore::empty();
                 for root in certificates(path)? {
-                    roots.add(root).map_err(|error| unusable(path, error.to_string()))?;
+                    roots.add(root).map_err(|error| invalid(path, error.to_string()))?;
                 }
                 let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider);
-                let verifier = match asked {
+                let verifier = match mode {
                     ClientCertificates::Optional => verifier.allow_unauthenticated(),
                     ClientCertificates::Required => verifier,
                 };
-                let built = verifier.build().map_err(|error| unusable(path, error.to_string()))?;
+                let built = verifier.build().map_err(|error| invalid(path, error.to_string()))?;
                 builder.with_client_cert_verifier(built)
             }
         };
         let config = builder.with_single_cert(chain, key);
-        let config = config.map_err(|error| unusable(&self.certificate, error.to_string()))?;
-        let speaking = |protocol: &[u8]| {
+        let config = config.map_err(|error| invalid(&self.certificate, error.to_string()))?;
+        let with_alpn = |protocol: &[u8]| {
             let mut config = config.clone();
             config.alpn_protocols = vec![protocol.to_vec()];
             Arc::new(config)
         };
-        Ok(Configs { grpc: speaking(b"h2"), http: speaking(b"http/1.1") })
+        Ok(Configs { grpc: with_alpn(b"h2"), http: with_alpn(b"http/1.1") })
     }
 
-    /// Until when the certificate is good.
-    fn tell_end(&self) {
+    /// Logs when the certificate expires.
+    fn log_expiry(&self) {
         let chain = certificates(&self.certificate).unwrap_or_default();
         let parsed = chain.first().and_then(|own| X509Certificate::from_der(own).ok());
         let Some((_, parsed)) = parsed else { return };
@@ -147,32 +147,32 @@ impl EndpointTlsFiles {
     }
 }
 
-/// The certificates in a PEM file, one at least.
+/// Reads the certificates in a PEM file, which must contain at least one.
 pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, EndpointTlsError> {
-    let unusable = |message: String| EndpointTlsError { path: path.into(), message };
+    let invalid = |message: String| EndpointTlsError { path: path.into(), message };
     let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let found = read.map_err(|error| unusable(error.to_string()))?;
-    if found.is_empty() { Err(unusable("the file contains no certificate".into())) } else { Ok(found) }
+    let found = read.map_err(|error| invalid(error.to_string()))?;
+    if found.is_empty() { Err(invalid("the file contains no certificate".into())) } else { Ok(found) }
 }
 
 impl EndpointTls {
-    /// Reads the files, and again whenever they change.
+    /// Loads the files, and reloads them whenever they change.
     ///
     /// # Errors
-    /// A file cannot be used, or key and certificate do not fit.
+    /// A file is unreadable or invalid, or the key does not match the certificate.
     pub fn start(files: EndpointTlsFiles) -> Result<Arc<Self>, EndpointTlsError> {
         let stamp = Stamp::of(files.paths());
         let current = files.load()?;
-        files.tell_end();
+        files.log_expiry();
         let tls = Arc::new(Self { files, stamp: Mutex::new(stamp), current: RwLock::new(current) });
-        watch("identity-tls", &tls, Self::look).map_err(|error| EndpointTlsError {
+        watch("identity-tls", &tls, Self::reload).map_err(|error| EndpointTlsError {
             path: tls.files.certificate.clone(),
             message: format!("cannot start a thread to watch the file: {error}"),
         })?;
         Ok(tls)
     }
 
-    fn look(&self) {
+    fn reload(&self) {
         let now = Stamp::of(self.files.paths());
         let mut stamp = self.stamp.lock().unwrap_or_else(PoisonError::into_inner);
         if *stamp == now {
@@ -181,10 +181,10 @@ impl EndpointTls {
         *stamp = now;
         match self.files.load() {
             Ok(configs) => {
-                self.files.tell_end();
+                self.files.log_expiry();
                 *self.current.write().unwrap_or_else(PoisonError::into_inner) = configs;
             }
-            // Certificate and key are seldom replaced at the same moment.
+            // The certificate and the key are rarely replaced at the same instant, so a mismatch may be temporary.
             Err(error) => tracing::warn!(
                 "cannot load the changed TLS files yet, so the previous ones remain in use: {error}"
             ),
@@ -195,19 +195,19 @@ impl EndpointTls {
         self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Takes the next connection for gRPC.
+    /// An acceptor with the current configuration, for a gRPC connection.
     pub fn grpc(&self) -> TlsAcceptor {
         self.configs().grpc.into()
     }
 
-    /// Takes the next connection for HTTP/1.1.
+    /// An acceptor with the current configuration, for an HTTP/1.1 connection.
     pub fn http(&self) -> TlsAcceptor {
         self.configs().http.into()
     }
 }
 
-/// By which name a client is known that showed a certificate: its common name, else the first name that it is for. Empty
-/// for one without any.
+/// The name in the client's certificate: its common name, or else its first DNS or email subject alternative name. It
+/// is empty if the certificate has neither, and `None` if the client presented no certificate.
 pub fn client_name(connection: &ServerConnection) -> Option<Arc<str>> {
     let certificate = connection.peer_certificates()?.first()?;
     Some(name_in(certificate).unwrap_or_default().into())

@@ -1,4 +1,4 @@
-//! TLS of the endpoints: who may connect, and that new files count without a restart.
+//! TLS for the client endpoints: client certificates, and reloading without a restart.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use tidemill_identity::{ClientCertificates, EndpointTls, EndpointTlsFiles};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsConnector;
 
-use crate::common::{Folder, until};
+use crate::common::{TempDir, until};
 
 struct Authority {
     issuer: Issuer<'static, KeyPair>,
@@ -28,7 +28,7 @@ impl Authority {
         Self { issuer: Issuer::new(params, key), pem }
     }
 
-    /// Certificate and key, with a common name or without.
+    /// Issues a certificate, and returns it with its key.
     fn sign(&self, name: &str, common_name: Option<&str>) -> (String, String) {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::new(vec![name.to_owned()]).expect("a name");
@@ -40,18 +40,18 @@ impl Authority {
     }
 }
 
-/// What a client that believes `authority` gets to see, and as whom it is seen.
+/// Connects as a client that trusts `authority`. Returns the server's certificate and the client's verified name.
 async fn connect(
     tls: &EndpointTls,
     authority: &Authority,
-    shows: Option<&(String, String)>,
+    client_cert: Option<&(String, String)>,
 ) -> Result<(CertificateDer<'static>, Option<Arc<str>>), String> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(authority.pem.as_bytes()).unwrap()).unwrap();
     let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
     let config = config.with_root_certificates(roots);
-    let config = match shows {
+    let config = match client_cert {
         None => config.with_no_client_auth(),
         Some((certificate, key)) => {
             let certificate = CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap();
@@ -73,74 +73,74 @@ async fn connect(
     };
     let (client, server) = tokio::join!(client, server);
     let (client, server) = (client?, server?);
-    let shown = client.get_ref().1.peer_certificates().unwrap()[0].clone().into_owned();
-    Ok((shown, client_name(server.get_ref().1)))
+    let served = client.get_ref().1.peer_certificates().unwrap()[0].clone().into_owned();
+    Ok((served, client_name(server.get_ref().1)))
 }
 
-fn files(folder: &Folder, (certificate, key): &(String, String)) -> EndpointTlsFiles {
+fn files(dir: &TempDir, (certificate, key): &(String, String)) -> EndpointTlsFiles {
     EndpointTlsFiles {
-        certificate: folder.write("certificate.pem", certificate),
-        key: folder.write("key.pem", key),
+        certificate: dir.write("certificate.pem", certificate),
+        key: dir.write("key.pem", key),
         clients: None,
     }
 }
 
 #[tokio::test]
-async fn a_new_certificate_counts_without_a_restart() {
-    let folder = Folder::new("renewal");
+async fn a_new_certificate_is_served_without_a_restart() {
+    let dir = TempDir::new("renewal");
     let authority = &Authority::new();
     let (old, new) = (authority.sign("localhost", None), authority.sign("localhost", None));
-    let tls = &EndpointTls::start(files(&folder, &old)).unwrap();
+    let tls = &EndpointTls::start(files(&dir, &old)).unwrap();
     let der = |pem: &str| CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
     assert_eq!(connect(tls, authority, None).await.unwrap(), (der(&old.0), None));
-    // For a moment certificate and key do not fit: the old ones stay.
-    folder.write("certificate.pem", &new.0);
+    // While the certificate and the key do not match, the old pair stays in use.
+    dir.write("certificate.pem", &new.0);
     tokio::time::sleep(std::time::Duration::from_millis(600)).await;
     assert_eq!(connect(tls, authority, None).await.unwrap().0, der(&old.0));
-    folder.write("key.pem", &new.1);
-    until("the new one is shown", || async { connect(tls, authority, None).await.unwrap().0 == der(&new.0) })
+    dir.write("key.pem", &new.1);
+    until("the new one is used", || async { connect(tls, authority, None).await.unwrap().0 == der(&new.0) })
         .await;
 }
 
 #[tokio::test]
-async fn clients_are_known_by_their_certificate() {
-    let folder = Folder::new("clients");
-    let (authority, stranger) = (Authority::new(), Authority::new());
-    let plain = files(&folder, &authority.sign("localhost", None));
+async fn clients_are_identified_by_their_certificate() {
+    let dir = TempDir::new("clients");
+    let (authority, untrusted) = (Authority::new(), Authority::new());
+    let plain = files(&dir, &authority.sign("localhost", None));
     let start = |clients| {
-        let clients = Some((folder.write("authority.pem", &authority.pem), clients));
+        let clients = Some((dir.write("authority.pem", &authority.pem), clients));
         EndpointTls::start(EndpointTlsFiles { clients, ..plain.clone() }).unwrap()
     };
     let ann = authority.sign("a.example", Some("ann"));
     let app = authority.sign("app.example", None);
-    let eve = stranger.sign("a.example", Some("ann"));
-    for asked in [ClientCertificates::Optional, ClientCertificates::Required] {
-        let tls = start(asked);
-        let seen = |shows| connect(&tls, &authority, shows);
-        assert_eq!(seen(Some(&ann)).await.unwrap().1.as_deref(), Some("ann"));
-        assert_eq!(seen(Some(&app)).await.unwrap().1.as_deref(), Some("app.example"));
-        assert!(seen(Some(&eve)).await.is_err(), "of another authority");
-        let without = seen(None).await.map(|(_, name)| name);
-        assert_eq!(without.is_ok(), asked == ClientCertificates::Optional, "{without:?}");
+    let eve = untrusted.sign("a.example", Some("ann"));
+    for mode in [ClientCertificates::Optional, ClientCertificates::Required] {
+        let tls = start(mode);
+        let connect_as = |client_cert| connect(&tls, &authority, client_cert);
+        assert_eq!(connect_as(Some(&ann)).await.unwrap().1.as_deref(), Some("ann"));
+        assert_eq!(connect_as(Some(&app)).await.unwrap().1.as_deref(), Some("app.example"));
+        assert!(connect_as(Some(&eve)).await.is_err(), "another CA issued it");
+        let without = connect_as(None).await.map(|(_, name)| name);
+        assert_eq!(without.is_ok(), mode == ClientCertificates::Optional, "{without:?}");
     }
 }
 
 #[test]
-fn unusable_files_are_named() {
-    let folder = Folder::new("unusable");
+fn errors_name_the_invalid_file() {
+    let dir = TempDir::new("unusable");
     let authority = Authority::new();
     let (one, other) = (authority.sign("localhost", None), authority.sign("localhost", None));
-    let good = files(&folder, &one);
+    let good = files(&dir, &one);
     let check = |files: EndpointTlsFiles, path: &Path| {
         let error = EndpointTls::start(files).expect_err("unusable files");
         assert_eq!(error.path, path, "{error}");
     };
-    let none = folder.path("none.pem");
+    let none = dir.path("none.pem");
     check(EndpointTlsFiles { certificate: none.clone(), ..good.clone() }, &none);
     check(EndpointTlsFiles { key: good.certificate.clone(), ..good.clone() }, &good.certificate);
-    let key = folder.write("other.pem", &other.1);
+    let key = dir.write("other.pem", &other.1);
     check(EndpointTlsFiles { key, ..good.clone() }, &good.certificate);
-    let empty = folder.write("empty.pem", "");
+    let empty = dir.write("empty.pem", "");
     let clients = Some((empty.clone(), ClientCertificates::Required));
     check(EndpointTlsFiles { clients, ..good }, &empty);
 }

@@ -1,5 +1,5 @@
-//! An OpenID Connect provider on loopback, with two documents and keys of its own. What it does with forms is up to each
-//! test.
+//! A mock OpenID Connect provider on loopback. It serves a discovery document and a key set, and passes all other
+//! requests to a handler that the test sets.
 
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tidemill_core::time::Clock;
 use tidemill_identity::oidc::OidcSettings;
 
-/// A key of the provider.
+/// A signing key of the provider.
 pub struct Signer {
     id: String,
     pair: EcdsaKeyPair,
@@ -62,10 +62,9 @@ fn configuration(address: &str) -> Value {
     })
 }
 
-/// Answers a form that was sent to a path: status and body.
+/// Takes the path and the form fields of a request, and returns the status and body of the response.
 pub type Answer = Box<dyn FnMut(&str, HashMap<String, String>) -> (u16, Value) + Send>;
 
-/// A provider with its two documents.
 pub struct Issuer {
     pub address: String,
     pub answer: Arc<Mutex<Answer>>,
@@ -133,7 +132,7 @@ impl Issuer {
         }
     }
 
-    /// Claims that count for a minute from now on.
+    /// Claims that are valid for the next minute.
     pub fn claims(&self) -> Value {
         let now_s = Clock::system().wall().ms() / 1000;
         json!({"iss": self.address, "aud": ["other", "tidemill"], "sub": "ann", "exp": now_s + 60})

@@ -1,8 +1,8 @@
-//! Logins, tokens and certificates, with files, a provider and clients of their own on this machine.
+//! Tests of passwords, tokens and certificates, with temporary files and a mock provider on loopback.
 
 mod certificates;
 mod common;
-#[allow(dead_code, reason = "logins of browsers, in the gateway's tests, need more of it")]
+#[allow(dead_code, reason = "the gateway's tests of browser logins use the rest")]
 mod issuer;
 mod logins;
 mod memory_store;

@@ -1,4 +1,4 @@
-//! A store in memory, which several brokers of a test share.
+//! An in-memory store that several brokers of a test share.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};

@@ -7,13 +7,13 @@ use tidemill_identity::access::{Entry, List, UserChange};
 use tidemill_identity::replication::Replication;
 use tidemill_identity::{AccessError, AccessFile, HashedPassword, Identity, IdentitySettings};
 
-use crate::common::{Folder, basic, login, until};
+use crate::common::{TempDir, basic, login, until};
 use crate::memory_store::MemoryStore;
 
 const FIRST: &str = "users.ann.roles = ['reader']\nusers.bob.roles = ['worker']\n";
 
 struct Cluster {
-    folder: Folder,
+    dir: TempDir,
     store: Arc<MemoryStore>,
     clock: Clock,
     advance_clock: Box<dyn Fn()>,
@@ -28,13 +28,13 @@ impl Cluster {
     fn new(name: &str) -> Self {
         let (clock, time) = Clock::simulated(Timestamp(0));
         let advance_clock = Box::new(move || time.advance_ns(6_000_000_000));
-        Self { folder: Folder::new(name), store: Arc::default(), clock, advance_clock }
+        Self { dir: TempDir::new(name), store: Arc::default(), clock, advance_clock }
     }
 
     /// Starts or restarts a broker with this users file, and waits until the file is merged.
     async fn start(&self, name: &str, file: &str) -> Broker {
-        let settings = IdentitySettings::Basic { users: self.folder.write(name, file) };
-        let local_copy = self.folder.path(&format!("{name}.json"));
+        let settings = IdentitySettings::Basic { users: self.dir.write(name, file) };
+        let local_copy = self.dir.path(&format!("{name}.json"));
         let replication = Some(Replication { store: self.store.clone(), local_copy });
         let identity =
             Arc::new(Identity::start_with(settings, replication, self.clock.clone()).expect("valid"));
@@ -106,10 +106,10 @@ async fn only_a_new_password_restores_a_deleted_user() {
     let cluster = Cluster::new("deleted");
     cluster.start("a", FIRST).await.change(|file| file.remove("ann")).await;
     assert_eq!(cluster.run("a", "users.ann.roles = ['admin']").await, "");
-    let mut file = AccessFile::open(&cluster.folder.path("a")).unwrap();
+    let mut file = AccessFile::open(&cluster.dir.path("a")).unwrap();
     file.set_password("ann", &HashedPassword::new("a secret")).unwrap();
     file.save().unwrap();
-    let text = std::fs::read_to_string(cluster.folder.path("a")).unwrap();
+    let text = std::fs::read_to_string(cluster.dir.path("a")).unwrap();
     assert_eq!(cluster.run("a", &text).await, "ann:admin");
 }
 
@@ -127,10 +127,10 @@ async fn a_file_that_is_empty_for_a_moment_deletes_nothing() {
     let cluster = Cluster::new("rewritten");
     let (edited, other) = (cluster.start("a", FIRST).await, cluster.start("b", "").await);
     other.change(|file| file.give(Entry::User("ann"), List::Roles, "admin")).await;
-    cluster.folder.write("a", "");
+    cluster.dir.write("a", "");
     until("the file is read", || async { edited.users().await.is_empty() }).await;
     edited.users().await;
-    cluster.folder.write("a", "users.ann.roles = ['reader']");
+    cluster.dir.write("a", "users.ann.roles = ['reader']");
     until("the file is read", || async { !edited.users().await.is_empty() }).await;
     (cluster.advance_clock)();
     until("the edit is committed", || async { other.users().await == "ann:admin,reader" }).await;
@@ -155,8 +155,8 @@ async fn a_store_that_has_lost_changes_is_followed() {
 async fn a_corrupt_local_copy_is_rebuilt() {
     let cluster = Cluster::new("corrupt");
     cluster.start("a", FIRST).await.change(|file| file.remove("bob")).await;
-    let copy = std::fs::read_to_string(cluster.folder.path("a.json")).unwrap();
-    cluster.folder.write("a.json", &copy.replace("reader", "admin"));
+    let copy = std::fs::read_to_string(cluster.dir.path("a.json")).unwrap();
+    cluster.dir.write("a.json", &copy.replace("reader", "admin"));
     assert_eq!(cluster.run("a", FIRST).await, "ann:reader");
     cluster.store.state().is_down = true;
     assert_eq!(cluster.run("a", FIRST).await, "ann:reader");
@@ -178,12 +178,12 @@ async fn a_standalone_broker_keeps_a_complete_file_up_to_date() {
     let cluster = Cluster::new("standalone");
     let broker = cluster.start("a", &format!("# A comment\n{FIRST}")).await;
     broker.identity.change(true, |file| file.create(Entry::User("eve"))).await.unwrap();
-    let text = std::fs::read_to_string(cluster.folder.path("a")).unwrap();
+    let text = std::fs::read_to_string(cluster.dir.path("a")).unwrap();
     assert!(text.contains("# A comment") && text.contains("eve"), "{text}");
     // A directory under the name of the temporary file makes the write fail, even for root.
-    std::fs::create_dir(cluster.folder.path(&format!("a.{}.new", std::process::id()))).unwrap();
+    std::fs::create_dir(cluster.dir.path(&format!("a.{}.new", std::process::id()))).unwrap();
     broker.identity.change(true, |file| file.remove("bob")).await.unwrap();
-    assert_eq!(std::fs::read_to_string(cluster.folder.path("a")).unwrap(), text);
+    assert_eq!(std::fs::read_to_string(cluster.dir.path("a")).unwrap(), text);
     assert_eq!(cluster.run("b", "").await, "ann:reader eve:");
 }
 
@@ -200,7 +200,7 @@ async fn a_large_file_is_imported_in_several_writes() {
 }
 
 #[tokio::test]
-async fn a_password_proof_ends_with_its_password() {
+async fn a_password_reset_invalidates_proofs() {
     let cluster = Cluster::new("proof");
     let (a, b) = (cluster.start("a", FIRST).await, cluster.start("b", "").await);
     let reset = |file: &mut AccessFile| {

@@ -1,4 +1,4 @@
-//! Tokens of a provider that the test is itself, on loopback: whose count, and what happens while keys change.
+//! Token validation and key rotation, against a mock provider on loopback.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,7 +9,7 @@ use tidemill_core::time::Clock;
 use tidemill_identity::oidc::OidcSettings;
 use tidemill_identity::{CallerKind, Identity, IdentitySettings, Refusal};
 
-use crate::common::{Folder, login, until};
+use crate::common::{TempDir, login, until};
 use crate::issuer::{Issuer, Signer};
 
 fn with(mut claims: Value, name: &str, value: Value) -> Value {
@@ -17,24 +17,24 @@ fn with(mut claims: Value, name: &str, value: Value) -> Value {
     claims
 }
 
-fn start(issuer: &Issuer, folder: &Folder) -> Identity {
+fn start(issuer: &Issuer, dir: &TempDir) -> Identity {
     let text =
         "[groups.clerks]\nroles = [\"operator\"]\ntenants = [\"acme\"]\n[users.app]\nroles = [\"worker\"]\n";
-    let users = Some(folder.write("users.toml", text));
+    let users = Some(dir.write("users.toml", text));
     let settings = IdentitySettings::Oidc { provider: issuer.settings(), users };
-    Identity::start(settings, Clock::system()).expect("settings that fit")
+    Identity::start(settings, Clock::system()).expect("valid settings")
 }
 
 #[tokio::test]
-async fn only_tokens_for_this_broker_count() {
-    let (signer, stranger) = (Signer::new("one"), Signer::new("one"));
+async fn only_valid_tokens_for_this_broker_are_accepted() {
+    let (signer, untrusted) = (Signer::new("one"), Signer::new("one"));
     let issuer = Issuer::start(vec![signer.public()]);
-    let folder = Folder::new("tokens");
-    let identity = start(&issuer, &folder);
+    let dir = TempDir::new("tokens");
+    let identity = start(&issuer, &dir);
     let good = issuer.claims();
 
     let ann = with(good.clone(), "realm", json!({"groups": ["clerks", "others"]}));
-    let ann = login(&identity, &signer.token(&ann)).await.expect("a good token");
+    let ann = login(&identity, &signer.token(&ann)).await.expect("a valid token");
     assert_eq!(
         (ann.name.as_str(), ann.kind, &ann.roles),
         ("ann", CallerKind::TokenUser, &vec!["operator".into()])
@@ -50,26 +50,26 @@ async fn only_tokens_for_this_broker_count() {
     let expired = signer.token(&with(good.clone(), "exp", json!(now_s - 61)));
     assert_eq!(login(&identity, &expired).await, Err(Refusal::ExpiredToken));
     let tolerated = signer.token(&with(good.clone(), "exp", json!(now_s - 30)));
-    assert!(login(&identity, &tolerated).await.is_ok(), "clocks may differ");
-    let mut unnamed = good.clone();
-    unnamed.as_object_mut().unwrap().remove("sub");
-    let mut endless = good.clone();
-    endless.as_object_mut().unwrap().remove("exp");
-    let mut for_anybody = good.clone();
-    for_anybody.as_object_mut().unwrap().remove("aud");
+    assert!(login(&identity, &tolerated).await.is_ok(), "clock skew is tolerated");
+    let mut no_subject = good.clone();
+    no_subject.as_object_mut().unwrap().remove("sub");
+    let mut no_expiry = good.clone();
+    no_expiry.as_object_mut().unwrap().remove("exp");
+    let mut no_audience = good.clone();
+    no_audience.as_object_mut().unwrap().remove("aud");
     let unsigned = signer.token(&good).rsplit_once('.').map(|(message, _)| format!("{message}.")).unwrap();
     for (case, token) in [
         ("another audience", signer.token(&with(good.clone(), "aud", json!("other")))),
-        ("no audience", signer.token(&for_anybody)),
+        ("no audience", signer.token(&no_audience)),
         ("another issuer", signer.token(&with(good.clone(), "iss", json!("http://127.0.0.1:1")))),
-        ("not yet", signer.token(&with(good.clone(), "nbf", json!(now_s + 120)))),
-        ("nobody's", signer.token(&unnamed)),
-        ("endless", signer.token(&endless)),
-        ("another key of that name", stranger.token(&good)),
+        ("not valid yet", signer.token(&with(good.clone(), "nbf", json!(now_s + 120)))),
+        ("no subject", signer.token(&no_subject)),
+        ("no expiry", signer.token(&no_expiry)),
+        ("another key with the same id", untrusted.token(&good)),
         ("without a signature", unsigned),
-        ("another kind", signer.sign(json!({"alg": "ES256", "typ": "logout+jwt", "kid": "one"}), &good)),
-        ("another method", signer.sign(json!({"alg": "HS256", "typ": "JWT", "kid": "one"}), &good)),
-        ("no method", signer.sign(json!({"alg": "none", "kid": "one"}), &good)),
+        ("another type", signer.sign(json!({"alg": "ES256", "typ": "logout+jwt", "kid": "one"}), &good)),
+        ("another algorithm", signer.sign(json!({"alg": "HS256", "typ": "JWT", "kid": "one"}), &good)),
+        ("no algorithm", signer.sign(json!({"alg": "none", "kid": "one"}), &good)),
         ("no token", "Bearer abc".to_owned()),
     ] {
         assert_eq!(login(&identity, &token).await, Err(Refusal::InvalidToken), "{case}");
@@ -80,15 +80,15 @@ async fn only_tokens_for_this_broker_count() {
 async fn new_keys_are_fetched_when_a_token_names_one() {
     let (old, new) = (Signer::new("old"), Signer::new("new"));
     let issuer = Issuer::start(vec![old.public()]);
-    let folder = Folder::new("rotation");
-    let identity = start(&issuer, &folder);
+    let dir = TempDir::new("rotation");
+    let identity = start(&issuer, &dir);
     assert!(login(&identity, &old.token(&issuer.claims())).await.is_ok());
     *issuer.keys.lock().unwrap() = vec![old.public(), new.public()];
     assert!(
         login(&identity, &new.token(&issuer.claims())).await.is_ok(),
-        "the first request with it is let in"
+        "the first token with the new key is accepted"
     );
-    // Names that nobody has do not make the broker ask each time.
+    // Invented key ids do not trigger a fetch each.
     let before = issuer.fetched.load(Ordering::Relaxed);
     for number in 0..10 {
         let invented = Signer::new(&number.to_string()).token(&issuer.claims());
@@ -98,15 +98,15 @@ async fn new_keys_are_fetched_when_a_token_names_one() {
 }
 
 #[tokio::test]
-async fn a_provider_that_comes_later_is_waited_for() {
+async fn logins_are_unavailable_until_the_provider_has_keys() {
     let signer = Signer::new("one");
     let issuer = Issuer::start(Vec::new());
-    let folder = Folder::new("later");
-    let identity = &start(&issuer, &folder);
+    let dir = TempDir::new("later");
+    let identity = &start(&issuer, &dir);
     let token = &signer.token(&issuer.claims());
     assert_eq!(login(identity, token).await, Err(Refusal::Busy), "that is not the client's fault");
     issuer.keys.lock().unwrap().push(signer.public());
-    until("its keys are there", || async { login(identity, token).await.is_ok() }).await;
+    until("the keys are fetched", || async { login(identity, token).await.is_ok() }).await;
 }
 
 #[tokio::test]
@@ -144,8 +144,8 @@ async fn only_access_tokens_are_accepted() {
 async fn concurrent_tokens_wait_for_one_fetch_of_their_new_key() {
     let (old, new) = (Signer::new("old"), Signer::new("new"));
     let issuer = Issuer::start(vec![old.public()]);
-    let folder = Folder::new("concurrent");
-    let identity = Arc::new(start(&issuer, &folder));
+    let dir = TempDir::new("concurrent");
+    let identity = Arc::new(start(&issuer, &dir));
     assert!(login(&identity, &old.token(&issuer.claims())).await.is_ok());
     let before = issuer.fetched.load(Ordering::Relaxed);
 
@@ -172,8 +172,8 @@ async fn concurrent_tokens_wait_for_one_fetch_of_their_new_key() {
 async fn a_single_unnamed_key_can_be_replaced() {
     let (old, new) = (Signer::new("old"), Signer::new("new"));
     let issuer = Issuer::start(vec![old.public()]);
-    let folder = Folder::new("unnamed");
-    let identity = start(&issuer, &folder);
+    let dir = TempDir::new("unnamed");
+    let identity = start(&issuer, &dir);
     let token = |signer: &Signer| signer.sign(json!({"alg": "ES256"}), &issuer.claims());
     assert!(login(&identity, &token(&old)).await.is_ok());
     *issuer.keys.lock().unwrap() = vec![new.public()];

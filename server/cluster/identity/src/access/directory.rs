@@ -1,4 +1,4 @@
-//! The users file with everything looked up: what a login needs is one step away.
+//! The validated users and roles. Each user's rights are resolved in advance, so a login needs only one lookup.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
@@ -7,14 +7,14 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{AccessError, ClaimRule, Document, UserEntry, text_of};
+use super::{AccessError, ClaimRule, Document, UserEntry, read_users_file};
 use crate::limits::{ACCESS_ENTRY_COUNT_MAX, IDENTITY_NAME_CHARS_MAX};
 use crate::password::PasswordHash;
 use crate::role::{BuiltInRole, CLERK, ROLES, built_in, is_reserved};
 use crate::tenants::DEFAULT_TENANT;
 use crate::{Allowance, Caller, CallerKind, TenantScope};
 
-/// Who there is, and what each may do.
+/// All users, groups, roles, tenants and claim rules, with their resolved permissions.
 #[derive(Debug, Default)]
 pub struct Directory {
     file: Document,
@@ -44,7 +44,7 @@ pub struct UserSummary {
     pub has_password: bool,
 }
 
-/// What an entry gives to a caller.
+/// The roles and tenants that one entry grants to a caller.
 #[derive(Clone, Copy)]
 struct Grants<'a> {
     roles: &'a [String],
@@ -82,9 +82,9 @@ impl Directory {
     /// Reads a users file.
     ///
     /// # Errors
-    /// It cannot be read, or says something that cannot be; which entry is named.
+    /// The file is unreadable or invalid. The message names the invalid entry.
     pub fn read(path: &Path) -> Result<Self, AccessError> {
-        let document = Document::parse(path, &text_of(path)?)?;
+        let document = Document::parse(path, &read_users_file(path)?)?;
         Self::of(document).map_err(|message| AccessError::Content { path: path.into(), message })
     }
 
@@ -96,28 +96,28 @@ impl Directory {
                 "it has more than {ACCESS_ENTRY_COUNT_MAX} users, groups, roles, claims or tenants"
             ));
         }
-        let mut known = Self { file, ..Self::default() };
-        for (name, role) in &known.file.roles {
+        let mut this = Self { file, ..Self::default() };
+        for (name, role) in &this.file.roles {
             if is_reserved(name) {
                 return Err(format!("'{name}' is a built-in role; choose another name"));
             }
             let all = role.permissions.iter().map(|permission| Allowance::parse(permission));
-            let all = all.reduce(|one, other| Ok(one?.and(&other?))).transpose();
+            let all = all.reduce(|one, other| Ok(one?.union(&other?))).transpose();
             let allowance = all.map_err(|error| format!("role '{name}': {error}"))?;
-            known.roles.insert(name.clone(), allowance.unwrap_or_default());
+            this.roles.insert(name.clone(), allowance.unwrap_or_default());
         }
-        for (name, group) in &known.file.groups {
-            known.check_roles(&group.roles).map_err(|error| format!("group '{name}': {error}"))?;
+        for (name, group) in &this.file.groups {
+            this.check_roles(&group.roles).map_err(|error| format!("group '{name}': {error}"))?;
         }
-        for rule in &known.file.claims {
-            known.check_roles(&rule.roles).map_err(|error| format!("claim '{}': {error}", rule.claim))?;
+        for rule in &this.file.claims {
+            this.check_roles(&rule.roles).map_err(|error| format!("claim '{}': {error}", rule.claim))?;
         }
-        let users = known.file.users.iter().map(|(name, entry)| {
-            let user = known.user(name, entry).map_err(|error| format!("user '{name}': {error}"))?;
+        let users = this.file.users.iter().map(|(name, entry)| {
+            let user = this.user(name, entry).map_err(|error| format!("user '{name}': {error}"))?;
             Ok((name.clone(), user))
         });
         let users = users.collect::<Result<_, String>>()?;
-        Ok(Self { users, ..known })
+        Ok(Self { users, ..this })
     }
 
     fn user(&self, name: &str, entry: &UserEntry) -> Result<User, String> {
@@ -141,7 +141,7 @@ impl Directory {
         unknown.map_or(Ok(()), |role| Err(format!("role '{role}' does not exist")))
     }
 
-    /// What a role allows.
+    /// The permissions of a custom or built-in role.
     pub fn allowance_of(&self, role: &str) -> Option<Allowance> {
         self.roles.get(role).cloned().or_else(|| built_in(role).map(BuiltInRole::allowance))
     }
@@ -160,12 +160,12 @@ impl Directory {
             || self.roles.values().any(|role| role.permissions().iter().any(|it| it.parent().is_some()))
     }
 
-    /// The roles that the file defines.
+    /// The custom roles.
     pub fn own_roles(&self) -> impl Iterator<Item = (&str, &Allowance)> {
         self.roles.iter().map(|(name, allowance)| (name.as_str(), allowance))
     }
 
-    /// All tenants that are called something or have somebody assigned to them, and the default one.
+    /// All declared or assigned tenants, and the default tenant.
     pub fn tenants(&self) -> BTreeSet<&str> {
         let Document { users, groups, claims, tenants, .. } = &self.file;
         let of_users = users.values().filter_map(|user| user.tenants.as_ref());
@@ -175,7 +175,7 @@ impl Directory {
         assigned.chain(tenants.keys()).map(String::as_str).chain([DEFAULT_TENANT]).collect()
     }
 
-    /// All users, by name.
+    /// All users, sorted by name.
     pub fn summaries(&self) -> Vec<UserSummary> {
         let users = self.file.users.keys().map(|name| &self.users[name]);
         let summary = |User { password, caller }: &User| UserSummary {
@@ -191,7 +191,7 @@ impl Directory {
         users.map(summary).collect()
     }
 
-    /// A user of the file.
+    /// Looks up a user by name.
     pub fn named(&self, name: &str) -> Option<&Arc<Caller>> {
         self.users.get(name).map(|user| &user.caller)
     }
@@ -200,7 +200,7 @@ impl Directory {
         self.users.get(name)?.password.as_ref()
     }
 
-    /// A caller with a token: what the file says of its name, its groups and its claims.
+    /// Resolves the rights of a token's subject from its name, its groups and the matching claim rules.
     pub(crate) fn with_token(
         &self,
         name: &str,
@@ -208,22 +208,22 @@ impl Directory {
         mut groups: Vec<String>,
         claims: &Value,
     ) -> Caller {
-        let holds = |rule: &&ClaimRule| {
-            crate::oidc::claim(claims, &rule.claim).is_some_and(|found| says(found, &rule.value))
+        let applies = |rule: &&ClaimRule| {
+            crate::oidc::claim(claims, &rule.claim).is_some_and(|found| claim_matches(found, &rule.value))
         };
-        let (of_name, rules) = (self.file.users.get(name), self.file.claims.iter().filter(holds));
+        let (entry, rules) = (self.file.users.get(name), self.file.claims.iter().filter(applies));
         let rules: Vec<&ClaimRule> = rules.collect();
         let of_rules = rules.iter().map(|rule| Grants::new(&rule.roles, &rule.tenants));
-        let own = of_name.map(|user| Grants::new(&user.roles, &user.tenants)).into_iter().chain(of_rules);
+        let own = entry.map(|user| Grants::new(&user.roles, &user.tenants)).into_iter().chain(of_rules);
         let removed = &self.file.removed;
         let has_claim = |(claim, value): &(String, String)| {
-            crate::oidc::claim(claims, claim).is_some_and(|it| says(it, value))
+            crate::oidc::claim(claims, claim).is_some_and(|it| claim_matches(it, value))
         };
         let had_tenants = removed.users.contains(name) || removed.claims.iter().any(has_claim);
         let own = own.chain(had_tenants.then_some(Grants::NO_TENANT));
-        let others = rules.iter().flat_map(|rule| &rule.groups);
-        let others = of_name.iter().flat_map(|user| &user.groups).chain(others);
-        for group in others {
+        let mapped = rules.iter().flat_map(|rule| &rule.groups);
+        let extra_groups = entry.iter().flat_map(|user| &user.groups).chain(mapped);
+        for group in extra_groups {
             if !groups.contains(group) {
                 groups.push(group.clone());
             }
@@ -245,21 +245,21 @@ impl Directory {
         );
         let roles: BTreeSet<&String> = all.iter().flat_map(|grants| grants.roles).collect();
         let allowed = roles.iter().filter_map(|role| self.allowance_of(role));
-        let allowance = allowed.reduce(|one, other| one.and(&other)).unwrap_or_default().with_included();
+        let allowance = allowed.reduce(|one, other| one.union(&other)).unwrap_or_default().with_included();
         let tenants = all.iter().filter_map(|grants| grants.tenants).map(TenantScope::of);
         Caller {
             name: name.to_owned(),
             kind,
             allowance,
-            tenants: tenants.reduce(TenantScope::and).unwrap_or_default(),
+            tenants: tenants.reduce(TenantScope::union).unwrap_or_default(),
             roles: roles.into_iter().cloned().collect(),
             groups,
         }
     }
 }
 
-/// Whether a claim has this value, alone or in a list.
-fn says(found: &Value, value: &str) -> bool {
+/// Whether a claim equals `value`, or is an array that contains it.
+fn claim_matches(found: &Value, value: &str) -> bool {
     match found {
         Value::String(text) => text == value,
         Value::Array(items) => items.iter().any(|item| item.as_str() == Some(value)),
@@ -301,27 +301,27 @@ mod tests {
     "#;
 
     #[test]
-    fn users_have_what_they_and_their_groups_are_given() {
+    fn users_inherit_the_grants_of_their_groups() {
         let directory = read(FILE).unwrap();
         let ann = directory.named("ann").unwrap();
         assert_eq!(ann.roles, ["auditor", "operator"]);
         assert!(ann.allowance.contains(Permission::ProcessDeploy));
-        assert!(ann.may_act_for("acme") && !ann.may_act_for("<default>"), "by the group alone");
+        assert!(ann.may_act_for("acme") && !ann.may_act_for("<default>"), "only the group's tenants apply");
         let bob = directory.named("bob").unwrap();
         assert_eq!(bob.allowance.permissions(), Permissions::of(&[Permission::SystemRead]));
         assert!(directory.named("eve").is_none());
     }
 
     #[test]
-    fn tokens_have_what_their_claims_and_groups_are_given() {
+    fn tokens_get_the_grants_of_their_claims_and_groups() {
         let directory = read(FILE).unwrap();
         let caller = |name: &str, groups: &[&str], claims: Value| {
             let groups = groups.iter().map(|group| (*group).to_owned()).collect();
             directory.with_token(name, CallerKind::TokenUser, groups, &claims)
         };
-        let nobody = caller("eve", &["others"], json!({"realm": {"departments": "sales"}}));
+        let unmatched = caller("eve", &["others"], json!({"realm": {"departments": "sales"}}));
         assert_eq!(
-            (nobody.allowance.permissions(), nobody.tenants),
+            (unmatched.allowance.permissions(), unmatched.tenants),
             (Permissions::NONE, TenantScope::default())
         );
         let clerk = caller("eve", &["clerks"], json!({}));
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_named() {
+    fn errors_name_the_invalid_entry() {
         for (text, expected) in [
             ("[users.ann]\nroles = [\"boss\"]", "user 'ann': role 'boss' does not exist"),
             ("[users.\"a:b\"]\npassword = \"x\"", "user 'a:b': the name must have"),

@@ -1,4 +1,4 @@
-//! Changes of the users file. The new one takes the old one's place at once and whole, with what people wrote into it.
+//! Edits the users file. The file is replaced atomically, and its comments and formatting are preserved.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -10,20 +10,20 @@ use toml_edit::{Array, ArrayOfTables, DocumentMut, Item, Table, TableLike, value
 
 use super::directory::{check_external_name, check_plain_name};
 use super::entry::{Entry, List};
-use super::{AccessError, Directory, Document, id_of_rule, text_of};
+use super::{AccessError, Directory, Document, id_of_rule, read_users_file};
 use crate::limits::{ACCESS_FILE_BYTES_MAX, IDENTITY_TEXT_CHARS_MAX};
 use crate::replication::revocation;
 use crate::role::{built_in, is_reserved};
 use crate::tenants::DEFAULT_TENANT;
 use crate::{HashedPassword, PasswordProof};
 
-/// Who may read a new file: it holds hashes.
+/// Only the owner may read a new file, because it contains password hashes.
 const MODE: u32 = 0o600;
 
-/// What is new about a user; `None` stays as it is.
+/// An update of a user. Fields that are `None` stay unchanged.
 #[derive(Clone, Debug, Default)]
 pub struct UserChange {
-    /// The password, in plain; it is written as a hash.
+    /// The plaintext password. Only its hash is stored.
     pub password: Option<String>,
     /// The roles.
     pub roles: Option<Vec<String>>,
@@ -44,24 +44,24 @@ pub struct AccessFile {
 }
 
 impl AccessFile {
-    /// Opens a file, or begins one where there is none.
+    /// Opens and locks a users file. A missing file is treated as empty.
     ///
     /// # Errors
-    /// It cannot be read, or is no users file.
+    /// The file is unreadable or invalid.
     pub fn open(path: &Path) -> Result<Self, AccessError> {
         let failed = |source| AccessError::File { path: path.into(), source };
-        // A link stays one: what it leads to is changed.
+        // Resolve symbolic links, so that the target is replaced instead of the link.
         let path = std::fs::canonicalize(path).unwrap_or_else(|_| path.to_path_buf());
-        let folder = File::open(folder(&path)).map_err(failed)?;
-        folder.lock().map_err(failed)?;
-        let text = match text_of(&path) {
+        let dir = File::open(parent_dir(&path)).map_err(failed)?;
+        dir.lock().map_err(failed)?;
+        let text = match read_users_file(&path) {
             Err(AccessError::File { source, .. }) if source.kind() == ErrorKind::NotFound => String::new(),
             read => read?,
         };
         check(&path, &text)?;
-        let document = text.parse::<DocumentMut>().map_err(|error| content(&path, error.message()))?;
+        let document = text.parse::<DocumentMut>().map_err(|error| content_error(&path, error.message()))?;
         let before = Document::parse(&path, &text)?;
-        Ok(Self { path, document, before, _lock: Some(folder) })
+        Ok(Self { path, document, before, _lock: Some(dir) })
     }
 
     /// An editor without a file. Its result is read with [`Self::validate`].
@@ -82,7 +82,7 @@ impl AccessFile {
     /// Adds a user.
     ///
     /// # Errors
-    /// There is one of that name, or the name, the password or a role cannot be.
+    /// The user already exists, or the name or the password is invalid.
     pub fn add(&mut self, name: &str, change: &UserChange) -> Result<(), AccessError> {
         self.create(Entry::User(name))?;
         self.change(name, change)
@@ -91,7 +91,7 @@ impl AccessFile {
     /// Changes a user.
     ///
     /// # Errors
-    /// There is none of that name, or the password or a role cannot be.
+    /// The user does not exist, or the password is invalid.
     pub fn change(&mut self, name: &str, change: &UserChange) -> Result<(), AccessError> {
         if let Some(password) = &change.password {
             self.set_password(name, &HashedPassword::new(password))?;
@@ -133,15 +133,15 @@ impl AccessFile {
     /// Removes a user.
     ///
     /// # Errors
-    /// There is none of that name.
+    /// The user does not exist.
     pub fn remove(&mut self, name: &str) -> Result<(), AccessError> {
         self.delete(Entry::User(name))
     }
 
-    /// Makes an entry that says nothing yet.
+    /// Creates an empty entry.
     ///
     /// # Errors
-    /// There is one already, or the name cannot be.
+    /// The entry already exists, or its name is invalid.
     pub fn create(&mut self, entry: Entry<'_>) -> Result<(), AccessError> {
         let name = entry.name();
         let checked = match entry {
@@ -167,10 +167,10 @@ impl AccessFile {
         Ok(())
     }
 
-    /// Whether there is an entry, or a role that is always there.
+    /// Whether the entry exists. Built-in roles always do.
     ///
     /// # Errors
-    /// The file has it in another shape.
+    /// The entry's section has an unsupported TOML structure.
     pub fn has(&mut self, entry: Entry<'_>) -> Result<bool, AccessError> {
         match self.entry(entry) {
             Ok(_) => Ok(true),
@@ -188,7 +188,7 @@ impl AccessFile {
         Ok(self.has(entry)? || matches!(entry, Entry::Tenant(id) if self.validate()?.tenants().contains(id)))
     }
 
-    /// Writes a text of an entry; `None` takes it away.
+    /// Sets a text field of an entry, or removes it if `text` is `None`.
     ///
     /// # Errors
     /// There is no such entry, or the text is too long.
@@ -205,15 +205,15 @@ impl AccessFile {
         Ok(())
     }
 
-    /// What a role allows, as the file has it.
+    /// The permissions of a custom role, as they are written in the file.
     ///
     /// # Errors
     /// There is no such role, or it is a built-in one.
     pub fn permissions(&mut self, role: &str) -> Result<Vec<String>, AccessError> {
-        Ok(texts(self.entry(Entry::Role(role))?.get("permissions")))
+        Ok(strings(self.entry(Entry::Role(role))?.get("permissions")))
     }
 
-    /// Writes what a role allows.
+    /// Replaces the permissions of a custom role.
     ///
     /// # Errors
     /// There is no such role, or it is a built-in one.
@@ -223,12 +223,12 @@ impl AccessFile {
         Ok(())
     }
 
-    /// Puts an id into a list of an entry, such as a role into those of a user; `false`: it was there.
+    /// Assigns a group, role or tenant to an entry. Returns false if it was already assigned.
     ///
     /// # Errors
-    /// There is no such entry, or it has no list of this kind.
+    /// There is no such entry, or the list is not an array.
     pub fn give(&mut self, entry: Entry<'_>, list: List, id: &str) -> Result<bool, AccessError> {
-        // A user who can already work in the default tenant keeps it. A new one gets only the tenants that are assigned.
+        // A user who can already work in the default tenant keeps it. A new user gets only the assigned tenants.
         let keeps_default =
             list == List::Tenants && self.has_default_tenant(entry)? && self.has_roles(entry)?;
         let ids = self.list(entry, list, keeps_default)?;
@@ -239,10 +239,10 @@ impl AccessFile {
         Ok(is_new)
     }
 
-    /// Takes an id out of a list of an entry; `false`: it was not there.
+    /// Unassigns a group, role or tenant from an entry. Returns false if it was not assigned.
     ///
     /// # Errors
-    /// As [`Self::give`].
+    /// As for [`Self::give`]. A single tenant also cannot be removed from `*`.
     pub fn take(&mut self, entry: Entry<'_>, list: List, id: &str) -> Result<bool, AccessError> {
         let has_default = list == List::Tenants && self.has_default_tenant(entry)?;
         let ids = self.list(entry, list, has_default)?;
@@ -259,16 +259,17 @@ impl AccessFile {
         Ok(ids.len() < count)
     }
 
-    /// Removes an entry, and its name wherever it was given.
+    /// Deletes an entry and all assignments of it.
     ///
     /// # Errors
-    /// There is none.
+    /// There is no such entry.
     pub fn delete(&mut self, entry: Entry<'_>) -> Result<(), AccessError> {
         let name = entry.name();
-        // A tenant is there as soon as somebody is assigned to it.
-        let was_given = entry.given_by().map_or(Ok(false), |list| self.forget(list, name))?;
+        // A tenant exists as soon as it is assigned, even without an entry of its own.
+        let was_assigned =
+            entry.assigned_through().map_or(Ok(false), |list| self.unassign_all(list, name))?;
         match self.entry(entry) {
-            Err(AccessError::Unknown(_)) if was_given => return Ok(()),
+            Err(AccessError::Unknown(_)) if was_assigned => return Ok(()),
             found => drop(found?),
         }
         if let Entry::Rule(id) = entry {
@@ -279,22 +280,22 @@ impl AccessFile {
         Ok(())
     }
 
-    /// Takes an id out of all lists; `false`: it was in none.
-    fn forget(&mut self, list: List, id: &str) -> Result<bool, AccessError> {
-        let mut was_given = false;
-        let mut forget = |entry: &mut dyn TableLike| {
+    /// Removes an id from the given list of every entry. Returns whether any list contained it.
+    fn unassign_all(&mut self, list: List, id: &str) -> Result<bool, AccessError> {
+        let mut was_assigned = false;
+        let mut unassign = |entry: &mut dyn TableLike| {
             if let Some(ids) = entry.get_mut(list.name()).and_then(Item::as_array_mut) {
                 let count = ids.len();
                 ids.retain(|item| item.as_str() != Some(id));
-                was_given |= ids.len() < count;
+                was_assigned |= ids.len() < count;
             }
         };
         for section in ["users", "groups"] {
             let entries = self.section(section)?.iter_mut();
-            entries.filter_map(|(_, item)| item.as_table_like_mut()).for_each(&mut forget);
+            entries.filter_map(|(_, item)| item.as_table_like_mut()).for_each(&mut unassign);
         }
-        self.rules()?.iter_mut().for_each(|rule| forget(rule));
-        Ok(was_given)
+        self.rules()?.iter_mut().for_each(|rule| unassign(rule));
+        Ok(was_assigned)
     }
 
     fn section(&mut self, name: &str) -> Result<&mut Table, AccessError> {
@@ -304,7 +305,7 @@ impl AccessFile {
             Item::Table(table)
         });
         all.as_table_mut()
-            .ok_or_else(|| content(&self.path, &format!("'{name}' must be written as [{name}.NAME]")))
+            .ok_or_else(|| content_error(&self.path, &format!("'{name}' must be written as [{name}.NAME]")))
     }
 
     fn rules(&mut self) -> Result<&mut ArrayOfTables, AccessError> {
@@ -314,7 +315,7 @@ impl AccessFile {
             *all = std::mem::take(all).into_array_of_tables().map_or_else(|other| other, Item::ArrayOfTables);
         }
         all.as_array_of_tables_mut()
-            .ok_or_else(|| content(&self.path, "'claims' must be written as [[claims]]"))
+            .ok_or_else(|| content_error(&self.path, "'claims' must be written as [[claims]]"))
     }
 
     fn entry(&mut self, entry: Entry<'_>) -> Result<&mut dyn TableLike, AccessError> {
@@ -340,29 +341,29 @@ impl AccessFile {
         let path = self.path.clone();
         let item = self.entry(entry)?.entry(list.name());
         let ids = item.or_insert_with(|| value(Array::from_iter(has_default.then_some(DEFAULT_TENANT))));
-        ids.as_array_mut().ok_or_else(|| content(&path, &format!("'{}' must be an array", list.name())))
+        ids.as_array_mut().ok_or_else(|| content_error(&path, &format!("'{}' must be an array", list.name())))
     }
 
-    /// Whether a user has the default tenant because nothing says otherwise.
+    /// Whether the entry is a user without a group that lists tenants. Such a user falls back to the default tenant.
     fn has_default_tenant(&mut self, entry: Entry<'_>) -> Result<bool, AccessError> {
         if !matches!(entry, Entry::User(_)) {
             return Ok(false);
         }
-        let groups = texts(self.entry(entry)?.get(List::Groups.name()));
-        let groups_say = |all: &Table| {
+        let groups = strings(self.entry(entry)?.get(List::Groups.name()));
+        let groups_list_tenants = |all: &Table| {
             groups.iter().any(|group| all.get(group).is_some_and(|it| it.get(List::Tenants.name()).is_some()))
         };
-        Ok(!groups_say(self.section("groups")?))
+        Ok(!groups_list_tenants(self.section("groups")?))
     }
 
-    /// Whether a user has a role, itself or through a group.
+    /// Whether a user has a role, directly or through a group.
     fn has_roles(&mut self, user: Entry<'_>) -> Result<bool, AccessError> {
         let user = self.entry(user)?;
-        let (roles, groups) = (texts(user.get(List::Roles.name())), texts(user.get(List::Groups.name())));
+        let (roles, groups) = (strings(user.get(List::Roles.name())), strings(user.get(List::Groups.name())));
         let all = self.section("groups")?;
-        let gives_roles =
-            |group: &String| !texts(all.get(group).and_then(|it| it.get(List::Roles.name()))).is_empty();
-        Ok(!roles.is_empty() || groups.iter().any(gives_roles))
+        let grants_roles =
+            |group: &String| !strings(all.get(group).and_then(|it| it.get(List::Roles.name()))).is_empty();
+        Ok(!roles.is_empty() || groups.iter().any(grants_roles))
     }
 
     /// Writes an empty list of tenants where the changes have removed the last list.
@@ -392,7 +393,7 @@ impl AccessFile {
     /// Replaces the file atomically, if the new one is valid.
     ///
     /// # Errors
-    /// It cannot be written, or says something that cannot be: then the old one stays.
+    /// The new contents are invalid or cannot be written. The old file is then unchanged.
     pub fn save(mut self) -> Result<(), AccessError> {
         self.prevent_default_tenant()?;
         let text = self.document.to_string();
@@ -407,27 +408,27 @@ impl AccessFile {
             let _ = std::fs::remove_file(&new);
             return Err(failed(error));
         }
-        File::open(folder(&self.path)).and_then(|folder| folder.sync_all()).map_err(failed)
+        File::open(parent_dir(&self.path)).and_then(|dir| dir.sync_all()).map_err(failed)
     }
 }
 
-/// The texts of a list; none where there is no list.
-fn texts(list: Option<&Item>) -> Vec<String> {
+/// The strings in an array; empty if the item is not an array.
+fn strings(list: Option<&Item>) -> Vec<String> {
     let items = list.and_then(Item::as_array).into_iter().flatten();
     items.filter_map(|item| item.as_str().map(str::to_owned)).collect()
 }
 
-/// The id of a rule for claims.
+/// The id of a claim rule.
 fn id_of(rule: &Table) -> String {
     let text = |name: &str| rule.get(name).and_then(Item::as_str);
     id_of_rule(text("id"), text("claim").unwrap_or_default(), text("value").unwrap_or_default()).into_owned()
 }
 
-/// Writes a file that is to replace `old`, for the same readers.
+/// Writes and syncs the replacement for `old`, with the same owner and mode.
 fn write(new: &Path, old: &Path, bytes: &[u8]) -> std::io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(MODE).open(new)?;
     if let Ok(old) = std::fs::metadata(old) {
-        // Only an administrator can give files away; a broker that cannot read it tells so.
+        // Changing the owner needs privileges. If the broker then cannot read the file, it logs an error.
         let _ = fchown(&file, Some(old.uid()), Some(old.gid()));
         file.set_permissions(std::fs::Permissions::from_mode(old.mode() & 0o777))?;
     }
@@ -435,18 +436,18 @@ fn write(new: &Path, old: &Path, bytes: &[u8]) -> std::io::Result<()> {
     file.sync_all()
 }
 
-fn folder(path: &Path) -> &Path {
-    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+fn parent_dir(path: &Path) -> &Path {
+    path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 fn check(path: &Path, text: &str) -> Result<Directory, AccessError> {
     if text.len() as u64 > ACCESS_FILE_BYTES_MAX {
-        return Err(content(path, &format!("it would be larger than {ACCESS_FILE_BYTES_MAX} bytes")));
+        return Err(content_error(path, &format!("it would be larger than {ACCESS_FILE_BYTES_MAX} bytes")));
     }
-    Directory::of(Document::parse(path, text)?).map_err(|message| content(path, &message))
+    Directory::of(Document::parse(path, text)?).map_err(|message| content_error(path, &message))
 }
 
-pub(super) fn content(path: &Path, message: &str) -> AccessError {
+pub(super) fn content_error(path: &Path, message: &str) -> AccessError {
     if path.as_os_str().is_empty() {
         return AccessError::Invalid(message.to_owned());
     }

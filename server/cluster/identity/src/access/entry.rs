@@ -1,22 +1,22 @@
-//! What the users file has entries for, and the lists in them.
+//! References to the entries of the users file and to the lists in them.
 
 /// An entry of the users file, by its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Entry<'a> {
     /// A person or an application.
     User(&'a str),
-    /// A group of them.
+    /// A group of users.
     Group(&'a str),
-    /// A role beside the built-in ones.
+    /// A custom role.
     Role(&'a str),
     /// A tenant.
     Tenant(&'a str),
-    /// What tokens with a claim may do.
+    /// A claim mapping rule.
     Rule(&'a str),
 }
 
 impl<'a> Entry<'a> {
-    /// Its name or id.
+    /// The entry's name or id.
     pub fn name(self) -> &'a str {
         match self {
             Self::User(name)
@@ -27,7 +27,7 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// What it is, in words.
+    /// The noun for error messages.
     pub(super) fn kind(self) -> &'static str {
         match self {
             Self::User(_) => "user",
@@ -38,7 +38,7 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// Where it stands.
+    /// The TOML section that contains the entry.
     pub(super) fn section(self) -> &'static str {
         match self {
             Self::User(_) => "users",
@@ -49,8 +49,8 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// The list of other entries that gives it to them.
-    pub(super) fn given_by(self) -> Option<List> {
+    /// The list through which this entry is assigned to other entries.
+    pub(super) fn assigned_through(self) -> Option<List> {
         match self {
             Self::Group(_) => Some(List::Groups),
             Self::Role(_) => Some(List::Roles),
@@ -60,19 +60,19 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// A list of an entry: what it is given.
+/// A list of assignments in an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum List {
-    /// Groups that it belongs to.
+    /// Group memberships.
     Groups,
-    /// Roles.
+    /// Assigned roles.
     Roles,
-    /// Tenants that it may act for.
+    /// Assigned tenants.
     Tenants,
 }
 
 impl List {
-    /// Its name in the file.
+    /// The list's key in the file.
     pub fn name(self) -> &'static str {
         match self {
             Self::Groups => "groups",

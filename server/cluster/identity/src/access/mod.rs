@@ -1,25 +1,25 @@
-//! The users file: TOML that people may write by hand, and that `tidemill user` changes without touching the rest.
+//! The users file. It is TOML that can be edited by hand; `tidemill user` preserves its comments and formatting.
 //!
 //! ```toml
 //! [users.ann]
-//! name = "Ann Smith"                  # for people; so is email
-//! password = "$argon2id$..."          # none: known by certificate or token alone
+//! name = "Ann Smith"                  # for display only, like email
+//! password = "$argon2id$..."          # omitted: certificates and tokens only
 //! roles = ["operator"]
 //! groups = ["clerks"]
-//! tenants = ["<default>", "acme"]     # "*" for all; left out: the default tenant
+//! tenants = ["<default>", "acme"]     # "*" for all; omitted: the default tenant
 //!
-//! [groups.clerks]                     # of users above, and of tokens
+//! [groups.clerks]                     # applies to the users above and to groups in tokens
 //! roles = ["reader"]
 //!
-//! [roles.auditor]                     # beside the built-in ones
+//! [roles.auditor]                     # a custom role
 //! permissions = ["process:read"]
 //!
-//! [[claims]]                          # of tokens
+//! [[claims]]                          # matched against tokens
 //! claim = "department"
 //! value = "finance"
 //! roles = ["auditor"]
 //!
-//! [tenants.acme]                      # those that others name are there as well
+//! [tenants.acme]                      # optional: a tenant also exists once it is assigned
 //! name = "Acme Ltd."
 //! ```
 
@@ -45,29 +45,29 @@ use crate::limits::ACCESS_FILE_BYTES_MAX;
 /// Why users and roles cannot be read or changed.
 #[derive(Debug, Error)]
 pub enum AccessError {
-    /// It cannot be read or written.
+    /// The file cannot be read or written.
     #[error("{path}: {source}")]
     File {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
-        /// Why.
+        /// The I/O error.
         source: std::io::Error,
     },
-    /// It says something that cannot be.
+    /// The file's contents are invalid.
     #[error("{path}: {message}")]
     Content {
-        /// Which file.
+        /// The path of the file.
         path: PathBuf,
-        /// What and where.
+        /// The problem and its location.
         message: String,
     },
     /// There is no such entry.
     #[error("{0}")]
     Unknown(String),
-    /// There is one already.
+    /// The entry already exists.
     #[error("{0}")]
     Exists(String),
-    /// What is asked of it cannot be done.
+    /// The requested change is not allowed.
     #[error("{0}")]
     Refused(String),
     /// The change would make the cluster's directory invalid.
@@ -87,27 +87,27 @@ pub enum AccessError {
     Store(#[from] crate::replication::StoreError),
 }
 
-/// What the file says.
+/// The contents of a users file.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Document {
     /// People and applications.
     pub users: BTreeMap<String, UserEntry>,
-    /// Groups of them.
+    /// Groups of users.
     pub groups: BTreeMap<String, GroupEntry>,
-    /// Roles beside the built-in ones.
+    /// Custom roles.
     pub roles: BTreeMap<String, RoleEntry>,
-    /// What tokens with some claim may do.
+    /// Rules that grant rights based on token claims.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub claims: Vec<ClaimRule>,
-    /// Tenants that are called something.
+    /// Explicitly declared tenants.
     pub tenants: BTreeMap<String, TenantEntry>,
     /// Stored in the cluster's directory, but not in users files.
     #[serde(skip)]
     pub(crate) removed: Removed,
 }
 
-/// Deleted entries that had a list of tenants. Tokens can still match them, and must not fall back to the default tenant.
+/// Deleted entries that had a tenant list. Tokens can still match them, and must not fall back to the default tenant.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Removed {
     pub(crate) users: BTreeSet<String>,
@@ -120,90 +120,89 @@ pub(crate) struct Removed {
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct UserEntry {
-    /// What people call it.
+    /// The display name.
     pub name: Option<String>,
-    /// Where it gets mail.
+    /// The email address.
     pub email: Option<String>,
     pub(crate) password: Option<String>,
-    /// Its groups.
+    /// The groups that the user belongs to.
     pub groups: Vec<String>,
-    /// Its roles.
+    /// The assigned roles.
     pub roles: Vec<String>,
-    /// Its tenants; `None`: those of its groups, else the default one.
+    /// The assigned tenants. If neither the user nor its groups have a list, the default tenant applies.
     pub tenants: Option<Vec<String>>,
 }
 
-/// A group, and what its members have.
+/// A group, whose roles and tenants apply to all its members.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct GroupEntry {
-    /// What people call it.
+    /// The display name.
     pub name: Option<String>,
-    /// What it is for.
+    /// A free-form description.
     pub description: Option<String>,
-    /// Its roles.
+    /// The assigned roles.
     pub roles: Vec<String>,
-    /// Its tenants.
+    /// The assigned tenants.
     pub tenants: Option<Vec<String>>,
 }
 
-/// A role that the file defines.
+/// A custom role.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RoleEntry {
-    /// What people call it.
+    /// The display name.
     pub name: Option<String>,
-    /// What it is for.
+    /// A free-form description.
     pub description: Option<String>,
-    /// Its permissions, such as `process:read@order-*`.
+    /// The granted permissions, such as `process:read@order-*`.
     pub permissions: Vec<String>,
 }
 
-/// What callers have whose token says this.
+/// Grants groups, roles and tenants to callers whose token has a certain claim value.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClaimRule {
     id: Option<String>,
-    /// What people call it.
+    /// The display name.
     pub name: Option<String>,
-    /// The claim; one inside another with a dot between.
+    /// The name of the claim, or a dotted path to a nested claim.
     pub claim: String,
-    /// Its value.
+    /// The value that the claim must equal or, if it is an array, contain.
     pub value: String,
-    /// Groups that they belong to.
+    /// The assigned groups.
     #[serde(default)]
     pub groups: Vec<String>,
-    /// Their roles.
+    /// The assigned roles.
     #[serde(default)]
     pub roles: Vec<String>,
-    /// Their tenants.
+    /// The assigned tenants.
     pub tenants: Option<Vec<String>>,
 }
 
-/// What is known of a tenant.
+/// A declared tenant.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TenantEntry {
-    /// What people call it.
+    /// The display name.
     pub name: Option<String>,
-    /// What it is for.
+    /// A free-form description.
     pub description: Option<String>,
 }
 
 impl ClaimRule {
-    /// What it is known by.
+    /// The explicit id, or `claim=value` if there is none.
     pub fn id(&self) -> Cow<'_, str> {
         id_of_rule(self.id.as_deref(), &self.claim, &self.value)
     }
 }
 
-/// The id of a rule: its own, else what it says.
 fn id_of_rule<'a>(id: Option<&'a str>, claim: &str, value: &str) -> Cow<'a, str> {
     id.map_or_else(|| format!("{claim}={value}").into(), Cow::Borrowed)
 }
 
-/// The text of a file that is not too large for one of its kind.
-pub(crate) fn text_of(path: &Path) -> Result<String, AccessError> {
+/// Reads a users file, and enforces its size limit.
+pub(crate) fn read_users_file(path: &Path) -> Result<String, AccessError> {
     let failed = |source| AccessError::File { path: path.into(), source };
     let file = std::fs::File::open(path).map_err(failed)?;
     let mut text = String::new();
@@ -219,10 +218,10 @@ impl Document {
     pub(crate) fn parse(path: &Path, text: &str) -> Result<Self, AccessError> {
         toml::from_str(text).map_err(|error| {
             let before = &text[..error.span().map_or(0, |span| span.start)];
-            // A line of the file may hold a hash: only what is wrong with it is told.
+            // Report only the problem and the line number, because the line itself may contain a password hash.
             let message = error.message().lines().next().unwrap_or_default();
             let message = format!("line {}: {message}", 1 + before.matches('\n').count());
-            edit::content(path, &message)
+            edit::content_error(path, &message)
         })
     }
 }

@@ -1,4 +1,4 @@
-//! The part of the users file that a caller of some tenants may see.
+//! Filters the directory for a caller who is restricted to certain tenants.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -62,7 +62,7 @@ impl Directory {
         roles.retain(|name, _| assigned.contains(name));
         tenants.retain(|id, _| caller.may_act_for(id));
 
-        // A part of a valid file is valid. Should it not be, the caller sees nothing.
+        // A subset of a valid file is valid. If it is not, fail closed and show nothing.
         Some(
             Self::of(Document { users, groups, roles, claims, tenants, removed: file.removed.clone() })
                 .unwrap_or_default(),

@@ -1,4 +1,4 @@
-//! A change as it is kept: who, what, to which thing, for whom, and what became of it.
+//! The stored form of a change: its actor, operation, target, tenant and outcome.
 
 use serde::Deserialize;
 
@@ -7,13 +7,13 @@ use super::{AuditKind, Change};
 use crate::CallerKind;
 use crate::limits::{AUDIT_NAME_CHARS_MAX, AUDIT_REQUEST_CHARS_MAX};
 
-/// Where a thing is, as its partition says before it is changed. 0 and empty text stand for "none".
+/// The context of an entity, as its partition reports it before the change. Unset fields are 0 or empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Location {
-    /// The process.
+    /// The id of the process.
     pub process_definition_id: String,
-    /// Its version.
+    /// The key of the process definition.
     pub process_definition_key: i64,
     /// The process instance.
     pub process_instance_key: i64,
@@ -23,36 +23,36 @@ pub struct Location {
     pub job_key: i64,
 }
 
-/// A change that was done or refused.
+/// The audit entry of a successful or failed change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// When it was answered, epoch ms.
+    /// The time of the response, in epoch milliseconds.
     pub time_ms: i64,
-    /// Who.
+    /// The caller's name.
     pub actor: String,
-    /// What that is.
+    /// Whether the caller is a user or a client.
     pub actor_type: ActorType,
-    /// What was changed.
+    /// The type of the changed entity.
     pub entity: EntityType,
-    /// Its key, or its name where it has none.
+    /// The entity's key, or its name if it has no key.
     pub entity_key: String,
-    /// How it was changed.
+    /// The operation on the entity.
     pub operation: OperationType,
-    /// For whom it is of interest.
+    /// The category, for filtering.
     pub category: Category,
-    /// Of a batch operation that was created.
+    /// The type of the batch operation, if one was created.
     pub batch: Option<BatchType>,
-    /// What was given to it or taken from it.
+    /// A related entity, such as a member that was assigned or unassigned.
     pub related: Option<(EntityType, String)>,
-    /// Where it is.
+    /// The process, instance and job that the entity belongs to.
     pub location: Location,
-    /// Whose it is; empty for what belongs to no tenant.
+    /// The entity's tenant; empty if it has none.
     pub tenant: String,
-    /// What became of it.
+    /// Whether the change succeeded.
     pub outcome: Outcome,
     /// The request: an RPC, or method and path.
     pub request: String,
-    /// `done`, or why not, as the client heard it.
+    /// `done`, or the status or error that the client received.
     pub reason: String,
 }
 
@@ -62,8 +62,8 @@ impl Entry {
         let AuditKind { entity, operation, category, batch, member } = kind;
         let parameters = parameters(path, request);
         let mut location = change.location.clone();
-        let of_path = parameters.first().filter(|_| batch.is_none());
-        let entity_key = match (of_path, key) {
+        let from_path = parameters.first().filter(|_| batch.is_none());
+        let entity_key = match (from_path, key) {
             // A path can spell a key as `+7` or `007`, which a search for the key must still find.
             (Some(text), 1..) if text.parse() == Ok(key) => key.to_string(),
             (Some(key), _) => key.clone(),
@@ -77,44 +77,45 @@ impl Entry {
                 named.filter(|_| is_instance).and_then(|key| key.parse().ok()).unwrap_or(0);
         }
         let related = member.zip(parameters.get(1)).or(change.related.map(|(kind, id)| (*kind, id)));
-        let related = related.map(|(kind, id)| (kind, cut(id, AUDIT_NAME_CHARS_MAX)));
+        let related = related.map(|(kind, id)| (kind, truncate(id, AUDIT_NAME_CHARS_MAX)));
         let request = name.map_or_else(|| request.to_owned(), |name| format!("{request} {name}"));
         let is_client = caller.kind == CallerKind::TokenClient;
         Self {
             time_ms,
-            actor: cut(&caller.name, AUDIT_NAME_CHARS_MAX),
+            actor: truncate(&caller.name, AUDIT_NAME_CHARS_MAX),
             actor_type: if is_client { ActorType::Client } else { ActorType::User },
             entity,
-            entity_key: cut(&entity_key, AUDIT_NAME_CHARS_MAX),
+            entity_key: truncate(&entity_key, AUDIT_NAME_CHARS_MAX),
             operation,
             category,
             batch,
             related,
             location,
             tenant: tenant.to_owned(),
-            outcome: if is_done(outcome) { Outcome::Success } else { Outcome::Fail },
-            request: cut(&request, AUDIT_REQUEST_CHARS_MAX),
-            reason: cut(outcome, AUDIT_REQUEST_CHARS_MAX),
+            outcome: if is_success(outcome) { Outcome::Success } else { Outcome::Fail },
+            request: truncate(&request, AUDIT_REQUEST_CHARS_MAX),
+            reason: truncate(outcome, AUDIT_REQUEST_CHARS_MAX),
         }
     }
 }
 
-/// Outcomes over HTTP are statuses.
-fn is_done(outcome: &str) -> bool {
+/// The outcome of an HTTP request is its status code.
+fn is_success(outcome: &str) -> bool {
     outcome == "done" || (outcome.len() == 3 && outcome.starts_with('2'))
 }
 
-fn cut(text: &str, characters_max: usize) -> String {
+fn truncate(text: &str, characters_max: usize) -> String {
     text.chars().take(characters_max).collect()
 }
 
 /// The decoded path parameters of a request, which is a method and a URI.
 fn parameters(template: &str, request: &str) -> Vec<String> {
-    let address = request.split_once(' ').map_or("", |(_, address)| address);
-    let path = address.split('?').next().unwrap_or_default();
+    let uri = request.split_once(' ').map_or("", |(_, uri)| uri);
+    let path = uri.split('?').next().unwrap_or_default();
     let parts = template.split('/').zip(path.split('/'));
-    let gaps = parts.filter(|(gap, _)| gap.starts_with('{'));
-    gaps.map(|(_, part)| percent_encoding::percent_decode_str(part).decode_utf8_lossy().into_owned())
+    let values = parts.filter(|(segment, _)| segment.starts_with('{'));
+    values
+        .map(|(_, part)| percent_encoding::percent_decode_str(part).decode_utf8_lossy().into_owned())
         .collect()
 }
 

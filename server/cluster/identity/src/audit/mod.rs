@@ -52,17 +52,17 @@ pub struct Change<'a> {
     pub path: &'a str,
     /// The RPC, or the method and URI.
     pub request: &'a str,
-    /// The name of what was made, where it has no key.
+    /// The name of the created entity, if it has no key.
     pub name: Option<&'a str>,
     /// A related entity that the path does not name.
     pub related: Option<&'a (EntityType, String)>,
-    /// The key of what was changed or made; 0 for none.
+    /// The key of the changed or created entity; 0 for none.
     pub key: i64,
-    /// Whose it is; empty for what belongs to no tenant.
+    /// The entity's tenant; empty if it has none.
     pub tenant: &'a str,
-    /// Where it is.
+    /// The process, instance and job that the entity belongs to.
     pub location: &'a Location,
-    /// `done`, or why not.
+    /// `done`, or the status or error that the client received.
     pub outcome: &'a str,
 }
 
@@ -107,12 +107,12 @@ fn remember(change: &Change<'_>, what: &str) {
     recent.push_back(Recent { tenant: (*tenant).to_owned(), process, json });
 }
 
-/// The latest changes that are not everyday ones, newest first. `is_visible` gets the tenant and the process id of
+/// The latest changes, excluding routine ones, newest first. `is_visible` receives the tenant and the process id of
 /// each; either is empty if the change has none.
 pub fn recent(is_visible: impl Fn(&str, &str) -> bool) -> Vec<Value> {
     let recent = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
-    let seen = recent.iter().rev().filter(|change| is_visible(&change.tenant, &change.process));
-    seen.map(|change| change.json.clone()).collect()
+    let visible = recent.iter().rev().filter(|change| is_visible(&change.tenant, &change.process));
+    visible.map(|change| change.json.clone()).collect()
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ macro_rules! named {
         pub enum $name { $($variant = $number),+ }
 
         impl $name {
-            /// Numbers as they are stored, so that they never change, with the names that clients see. 0 is for none.
+            /// The stored numbers, which must never change, and their names in the API. 0 is reserved for "none".
             pub const NAMES: &[(i64, &str)] = &[$(($number, $text)),+];
 
             /// The number that is stored.
@@ -20,33 +20,33 @@ macro_rules! named {
 }
 
 named! {
-    /// What was changed.
+    /// The type of a changed entity.
     EntityType {
         Authorization = 1 "AUTHORIZATION", Batch = 2 "BATCH", Client = 3 "CLIENT", Decision = 4 "DECISION",
         Group = 5 "GROUP", Incident = 6 "INCIDENT", Job = 7 "JOB", MappingRule = 8 "MAPPING_RULE",
         ProcessInstance = 9 "PROCESS_INSTANCE", Resource = 10 "RESOURCE", Role = 11 "ROLE", Tenant = 12 "TENANT",
         User = 13 "USER", UserTask = 14 "USER_TASK", Variable = 15 "VARIABLE",
     }
-    /// How it was changed.
+    /// The operation on an entity.
     OperationType {
         Assign = 1 "ASSIGN", Cancel = 2 "CANCEL", Complete = 3 "COMPLETE", Create = 4 "CREATE", Delete = 5 "DELETE",
         Evaluate = 6 "EVALUATE", Migrate = 7 "MIGRATE", Modify = 8 "MODIFY", Resolve = 9 "RESOLVE",
         Resume = 10 "RESUME", Suspend = 11 "SUSPEND", Unassign = 12 "UNASSIGN", Unknown = 13 "UNKNOWN",
         Update = 14 "UPDATE",
     }
-    /// For whom it is of interest.
+    /// The category of an entry, for filtering.
     Category {
         Admin = 1 "ADMIN", DeployedResources = 2 "DEPLOYED_RESOURCES", UserTasks = 3 "USER_TASKS",
     }
-    /// What became of it.
+    /// Whether a change succeeded.
     Outcome {
         Fail = 1 "FAIL", Success = 2 "SUCCESS",
     }
-    /// Who has changed it.
+    /// The type of the caller that made a change.
     ActorType {
         Anonymous = 1 "ANONYMOUS", Client = 2 "CLIENT", Unknown = 3 "UNKNOWN", User = 4 "USER",
     }
-    /// What a batch operation does to each of its items.
+    /// The action that a batch operation applies to each item.
     BatchType {
         AddVariable = 1 "ADD_VARIABLE", CancelProcessInstance = 2 "CANCEL_PROCESS_INSTANCE",
         DeleteDecisionDefinition = 3 "DELETE_DECISION_DEFINITION", DeleteDecisionInstance = 4 "DELETE_DECISION_INSTANCE",

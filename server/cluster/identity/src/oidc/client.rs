@@ -1,4 +1,4 @@
-//! The OAuth 2.0 client of the broker, sinks and the CLI: the `oauth2` crate on the shared HTTP client. All requests block.
+//! The blocking OAuth 2.0 client of the broker, sinks and the CLI: the `oauth2` crate on the shared HTTP client.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -179,8 +179,8 @@ impl SyncHttpClient for HttpClient {
 }
 
 impl HttpClient {
-    /// Requests a token with the client credentials grant. Providers differ in where they expect the credentials, so the
-    /// body is tried if the `Authorization` header is refused.
+    /// Requests a token with the client credentials grant. Providers differ in where they expect the credentials, so
+    /// the body is tried if the `Authorization` header is refused.
     pub fn client_credentials(
         &self,
         url: &str,
@@ -190,9 +190,9 @@ impl HttpClient {
         let url = TokenUrl::new(url.to_owned()).map_err(|error| OAuthError::Rejected(error.to_string()))?;
         let client = Client::<EndpointNotSet>::new(ClientId::new(id.to_owned()));
         let client = client.set_client_secret(ClientSecret::new(secret.to_owned())).set_token_uri(url);
-        let request = |place: AuthType| {
+        let request = |method: AuthType| {
             let (client, scope) =
-                (client.clone().set_auth_type(place), scope.map(|it| Scope::new(it.to_owned())));
+                (client.clone().set_auth_type(method), scope.map(|it| Scope::new(it.to_owned())));
             client.exchange_client_credentials().add_scopes(scope).request(self).map_err(OAuthError::from)
         };
         request(AuthType::BasicAuth).or_else(|_| request(AuthType::RequestBody)).map(Tokens::from)

@@ -14,7 +14,7 @@ use ring::hmac;
 use tokio::sync::Semaphore;
 
 use super::client::{OAuthClient, OAuthError, Tokens};
-use super::provider::{LOGIN_WAIT_MAX, Provider, Rejected, read_text};
+use super::provider::{LOGIN_WAIT_MAX, Provider, Rejected, read_secret};
 use crate::Refusal;
 use crate::limits::PROVIDER_CALL_COUNT_MAX;
 
@@ -86,7 +86,7 @@ impl CodeLogins {
             self.0.subject(&tokens.access).map(drop).map_err(|reason| (name, reason))
         };
         let mut result = verify();
-        if matches!(result, Err((_, Rejected::UnknownKey))) && self.0.renewed(attempt).await {
+        if matches!(result, Err((_, Rejected::UnknownKey))) && self.0.wait_for_new_keys(attempt).await {
             result = verify();
         }
         let Err((name, reason)) = result else { return Ok(tokens) };
@@ -148,7 +148,7 @@ impl CodeLogins {
         let provider = self.0.clone();
         let task = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            let secret = provider.settings.console.secret.as_deref().map(read_text).transpose();
+            let secret = provider.settings.console.secret.as_deref().map(read_secret).transpose();
             send(provider.client(secret.map_err(|error| OAuthError::Rejected(error.to_string()))?)?)
         });
         task.await.map_err(|error| OAuthError::Unavailable(error.to_string()))?

@@ -1,4 +1,4 @@
-//! The keys of a provider, and what a token has to say to be believed.
+//! A provider's signing keys (JWKS), and the validation of tokens against them.
 
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::Jwk;
@@ -10,17 +10,17 @@ use super::provider::Rejected;
 use super::token_kind::TokenKind;
 use crate::limits::PROVIDER_KEY_COUNT_MAX;
 
-/// How far the clocks of provider and broker may be apart, s.
-pub(super) const TOLERANCE_S: u64 = 60;
+/// The tolerated clock skew between the provider and the broker, in seconds.
+pub(super) const CLOCK_SKEW_S: u64 = 60;
 
-/// A key that signatures are checked with.
+/// A public key for verifying signatures.
 struct Key {
     id: Option<String>,
     key: DecodingKey,
     algorithms: Vec<Algorithm>,
 }
 
-/// The keys that were fetched last, and who signs with them.
+/// The most recently fetched keys and their issuer.
 #[derive(Default)]
 pub(super) struct Keys {
     /// The `iss` of tokens.
@@ -34,7 +34,7 @@ struct KeySet {
 }
 
 impl Keys {
-    /// Reads a JSON Web Key Set. Keys of other kinds are left out: the provider may have them for others.
+    /// Parses a JSON Web Key Set. Unsupported keys are skipped, because the provider may publish them for other uses.
     pub(super) fn read(issuer: String, document: &[u8]) -> Result<Self, String> {
         let set: KeySet = serde_json::from_slice(document)
             .map_err(|error| format!("it is not a JSON Web Key Set: {error}"))?;
@@ -63,7 +63,7 @@ impl Keys {
         audience: &[String],
     ) -> Result<(TokenKind, Value), Rejected> {
         let header = decode_header(token).map_err(|_| Rejected::Invalid("it is not a signed JWT"))?;
-        // Others of the same issuer say something else: that a login took place, that one is over.
+        // The issuer may sign other types of JWT with the same keys, such as logout tokens.
         let kind = header.typ.as_deref().unwrap_or("JWT");
         let kind = kind.strip_prefix("application/").unwrap_or(kind);
         if !["JWT", "at+jwt"].iter().any(|known| kind.eq_ignore_ascii_case(known)) {
@@ -76,22 +76,22 @@ impl Keys {
             None => return Err(Rejected::Invalid("it has no key id (kid)")),
         };
         let key = key.ok_or(Rejected::UnknownKey)?;
-        let mut wanted = Validation::new_for_family(key.key.family());
-        wanted.algorithms.clone_from(&key.algorithms);
-        wanted.leeway = TOLERANCE_S;
-        wanted.validate_nbf = true;
-        wanted.set_required_spec_claims(&["exp"]);
+        let mut validation = Validation::new_for_family(key.key.family());
+        validation.algorithms.clone_from(&key.algorithms);
+        validation.leeway = CLOCK_SKEW_S;
+        validation.validate_nbf = true;
+        validation.set_required_spec_claims(&["exp"]);
         if let Some(issuer) = issuer {
-            wanted.set_issuer(&[issuer]);
-            wanted.required_spec_claims.insert("iss".to_owned());
+            validation.set_issuer(&[issuer]);
+            validation.required_spec_claims.insert("iss".to_owned());
         }
         if audience.is_empty() {
-            wanted.validate_aud = false;
+            validation.validate_aud = false;
         } else {
-            wanted.set_audience(audience);
-            wanted.required_spec_claims.insert("aud".to_owned());
+            validation.set_audience(audience);
+            validation.required_spec_claims.insert("aud".to_owned());
         }
-        let checked = decode::<Value>(token, &key.key, &wanted);
+        let checked = decode::<Value>(token, &key.key, &validation);
         let checked =
             checked.map(|token| (TokenKind::of(header.typ.as_deref(), &token.claims), token.claims));
         checked.map_err(|error| match error.kind() {
@@ -134,18 +134,18 @@ impl Key {
         if value.get("use").and_then(Value::as_str).is_some_and(|usage| usage != "sig") {
             return None;
         }
-        let said = value.get("alg").and_then(Value::as_str).map(str::to_owned);
+        let declared = value.get("alg").and_then(Value::as_str).map(str::to_owned);
         let key: Jwk = serde_json::from_value(value).ok()?;
         let id = key.common.key_id.clone();
         let key = DecodingKey::from_jwk(&key).ok()?;
-        // A shared secret in a public document signs nothing.
+        // A symmetric key in a public document would let anyone forge tokens.
         if key.family() == AlgorithmFamily::Hmac {
             return None;
         }
         let family = key.family();
         let all = family.algorithms().iter().copied();
-        let algorithms: Vec<_> = match said {
-            Some(said) => all.filter(|algorithm| format!("{algorithm:?}") == said).collect(),
+        let algorithms: Vec<_> = match declared {
+            Some(declared) => all.filter(|algorithm| format!("{algorithm:?}") == declared).collect(),
             None => all.collect(),
         };
         (!algorithms.is_empty()).then_some(Self { id, key, algorithms })

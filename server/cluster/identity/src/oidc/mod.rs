@@ -1,7 +1,7 @@
 //! OpenID Connect: verification of tokens, console logins, and the OAuth client that the CLI shares.
 //!
-//! A background thread fetches the provider's signing keys periodically, and when a token names an unknown key. While the
-//! provider is unreachable, the cached keys stay valid.
+//! A background thread fetches the provider's signing keys periodically, and when a token names an unknown key. While
+//! the provider is unreachable, the cached keys stay valid.
 
 mod client;
 mod code;
@@ -19,7 +19,7 @@ pub(crate) use provider::Provider;
 
 use serde_json::Value;
 
-/// A claim by its name; `a.b` is `b` inside of `a`, where nothing is called `a.b`.
+/// Looks up a claim. If no claim has the exact name, it is treated as a dotted path to a nested claim.
 pub(crate) fn claim<'a>(claims: &'a Value, name: &str) -> Option<&'a Value> {
     if let Some(found) = claims.get(name) {
         return Some(found);

@@ -1,4 +1,4 @@
-//! One provider: where its keys are fetched, and whom its tokens are about.
+//! An OpenID Connect provider: fetches its signing keys, and extracts the subjects of its tokens.
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -15,55 +15,55 @@ use tokio::sync::watch;
 
 use super::client::{Endpoints, HttpClient};
 use super::code::Calls;
-use super::keys::{Keys, TOLERANCE_S};
+use super::keys::{CLOCK_SKEW_S, Keys};
 use super::token_kind::TokenKind;
 use super::{claim, signature};
 use crate::CallerKind;
 use crate::limits::TOKEN_GROUP_COUNT_MAX;
 use crate::tls::{EndpointTlsError, certificates};
 
-/// Keys are fetched again so often, for those that the provider withdraws.
-const REFRESH: Duration = Duration::from_secs(300);
-/// The same while there are none.
-const RETRY: Duration = Duration::from_secs(5);
-/// The shortest time between two requests for an unknown key. Any client can invent one.
-const ASK_AGAIN_NS: u64 = 10_000_000_000;
-/// Time for one document.
-const FETCH_TIME_MAX: Duration = Duration::from_secs(5);
-/// Time that a login waits for new keys.
+/// How often the keys are refetched, so that revoked keys stop being accepted.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(300);
+/// The delay between fetches while there are no keys.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// The minimum time between fetches that unknown key ids trigger, because any client can invent one.
+const REFETCH_GAP_NS: u64 = 10_000_000_000;
+/// The timeout of one request to the provider.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a login waits for new keys.
 pub(super) const LOGIN_WAIT_MAX: Duration = Duration::from_secs(8);
 
-/// Whose tokens are believed, and what they say.
+/// The trusted provider, and how the claims of its tokens are interpreted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OidcSettings {
-    /// The issuer; its `.well-known/openid-configuration` says where the keys are.
+    /// The issuer URL. Its `.well-known/openid-configuration` specifies the location of the keys.
     pub issuer: String,
-    /// Tokens have to be for one of these. If the list is empty, any audience is accepted.
+    /// The accepted audiences. If the list is empty, any audience is accepted.
     pub audience: Vec<String>,
-    /// Where the keys are, when the provider's own document is not to be asked.
+    /// The URL of the key set. Setting it disables discovery.
     pub jwks_url: Option<String>,
     /// The claim with the name of a person.
     pub user_claim: String,
-    /// The claim with the name of an application; it wins over the one above.
+    /// The claim with the name of an application. It takes precedence over `user_claim`.
     pub client_claim: Option<String>,
     /// The claim with a list of groups.
     pub groups_claim: Option<String>,
     /// Whether ID tokens are accepted as access tokens, for providers whose access tokens look the same.
     pub accepts_id_tokens: bool,
-    /// Authorities for the provider's certificate beside those of the system, PEM.
+    /// A PEM file with CA certificates to trust for the provider, in addition to the system's.
     pub authority: Option<PathBuf>,
-    /// How people log in with a browser.
+    /// The OAuth client for browser logins.
     pub console: Box<ConsoleClient>,
 }
 
-/// What the web console is for the provider.
+/// The console's registration as an OAuth client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsoleClient {
-    /// Its id.
+    /// The client id.
     pub id: String,
-    /// The file with its secret, where the provider gave it one.
+    /// The file with the client secret; `None` for a public client.
     pub secret: Option<PathBuf>,
-    /// What a login is asked to be good for.
+    /// The requested scopes.
     pub scope: String,
 }
 
@@ -73,44 +73,44 @@ impl Default for ConsoleClient {
     }
 }
 
-/// Why tokens cannot be checked at all.
+/// An error while setting up the provider.
 #[derive(Debug, Error)]
 pub enum OidcError {
-    /// The address is none.
+    /// The issuer or the JWKS URL is not an HTTP or HTTPS URL.
     #[error("the issuer {0} is not an http:// or https:// URL")]
-    Address(String),
-    /// Its certificates or the console's secret cannot be used.
+    InvalidUrl(String),
+    /// The file with the CA certificates or the client secret is unreadable or invalid.
     #[error("{path}: {message}")]
     File {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// What is wrong.
+        /// A description of the problem.
         message: String,
     },
-    /// The system gives no thread.
+    /// A thread cannot be spawned.
     #[error("cannot start the thread that fetches signing keys: {0}")]
     Thread(#[from] std::io::Error),
 }
 
-/// Why a token does not count.
+/// Why a token was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rejected {
-    /// Its key is unknown: the provider may have a new one.
+    /// The signing key is unknown. The provider may have rotated its keys.
     UnknownKey,
-    /// Its lifetime is over.
+    /// The token has expired.
     Expired,
-    /// For the log.
+    /// Any other failure, with a reason for the log.
     Invalid(&'static str),
 }
 
-/// Whom a token is about.
+/// The identity that a valid token asserts.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Subject {
     pub(crate) name: String,
     pub(crate) kind: CallerKind,
     pub(crate) groups: Vec<String>,
     pub(crate) claims: Value,
-    /// When the token ends, s since 1970, with the tolerance for clocks.
+    /// The expiry in epoch seconds, including the tolerance for clock skew.
     pub(crate) until_s: u64,
 }
 
@@ -123,7 +123,7 @@ pub(crate) struct Provider {
     pub(super) calls: Calls,
     /// Wakes the thread that fetches keys.
     key_requests: SyncSender<()>,
-    /// Counts finished attempts to fetch them.
+    /// The number of finished fetch attempts.
     attempts: watch::Sender<u64>,
     refresh: Mutex<Refresh>,
     clock: Clock,
@@ -144,19 +144,19 @@ impl Provider {
     pub(crate) fn start(settings: OidcSettings, clock: Clock) -> Result<Arc<Self>, OidcError> {
         signature::install();
         let all = [Some(&settings.issuer), settings.jwks_url.as_ref()];
-        for address in all.into_iter().flatten() {
-            let parsed = address.parse::<http::Uri>().ok();
-            let is_web = parsed.is_some_and(|it| {
+        for url in all.into_iter().flatten() {
+            let parsed = url.parse::<http::Uri>().ok();
+            let is_http = parsed.is_some_and(|it| {
                 it.authority().is_some() && matches!(it.scheme_str(), Some("http" | "https"))
             });
-            if !is_web {
-                return Err(OidcError::Address(address.clone()));
+            if !is_http {
+                return Err(OidcError::InvalidUrl(url.clone()));
             }
         }
         if let Some(path) = &settings.console.secret {
-            read_text(path)?;
+            read_secret(path)?;
         }
-        let http = HttpClient::new(tls_config(&settings)?, FETCH_TIME_MAX)?;
+        let http = HttpClient::new(tls_config(&settings)?, FETCH_TIMEOUT)?;
         let for_keys = http.following_redirects();
         let (key_requests, requests) = sync_channel(1);
         let provider = Arc::new(Self {
@@ -187,12 +187,12 @@ impl Provider {
         self.endpoints.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Whether people can log in with a browser: the provider's own document says where.
+    /// Whether browser logins are possible. They need the endpoints from the discovery document.
     pub(crate) fn has_code_logins(&self) -> bool {
         self.settings.jwks_url.is_none()
     }
 
-    /// How often keys were asked for until now.
+    /// The number of finished fetch attempts.
     pub(crate) fn attempt(&self) -> u64 {
         *self.attempts.borrow()
     }
@@ -200,7 +200,7 @@ impl Provider {
     /// Waits for newer keys than those of `attempt`. Returns false if there will be none soon.
     ///
     /// All callers that arrive while a requested fetch is running wait for that fetch.
-    pub(crate) async fn renewed(&self, attempt: u64) -> bool {
+    pub(crate) async fn wait_for_new_keys(&self, attempt: u64) -> bool {
         let mut attempts = self.attempts.subscribe();
         // Until there are keys, they are fetched every few seconds anyway.
         let is_first_fetch = self.has_no_keys() || attempt == 0;
@@ -213,7 +213,7 @@ impl Provider {
     fn request_keys(&self) -> u64 {
         let now_ns = self.clock.monotonic_ns();
         let mut refresh = self.refresh.lock().unwrap_or_else(PoisonError::into_inner);
-        if refresh.requested_ns.is_none_or(|then_ns| now_ns.saturating_sub(then_ns) >= ASK_AGAIN_NS) {
+        if refresh.requested_ns.is_none_or(|then_ns| now_ns.saturating_sub(then_ns) >= REFETCH_GAP_NS) {
             refresh.requested_ns = Some(now_ns);
             refresh.requested_attempt = refresh.started + 1;
             // A full channel already holds a request.
@@ -227,7 +227,7 @@ impl Provider {
         self.keys().is_empty()
     }
 
-    /// Whom a token is about, if it counts.
+    /// Validates an access token and returns its subject.
     pub(crate) fn subject(&self, token: &str) -> Result<Subject, Rejected> {
         let claims = match self.keys().check(token, &self.settings.audience)? {
             (TokenKind::Access, claims) => claims,
@@ -255,9 +255,9 @@ impl Provider {
             }
             _ => Vec::new(),
         };
-        // Checked to be there, and not over.
+        // Validation has ensured that `exp` is present and has not passed.
         let until_s = claims["exp"].as_f64().unwrap_or_default() as u64;
-        let until_s = until_s.saturating_add(TOLERANCE_S);
+        let until_s = until_s.saturating_add(CLOCK_SKEW_S);
         Ok(Subject { name: name.to_owned(), kind, groups, until_s, claims })
     }
 
@@ -278,13 +278,13 @@ impl Provider {
 }
 
 fn tls_config(settings: &OidcSettings) -> Result<ClientTls, OidcError> {
-    let own = settings.authority.as_deref().map(certificates).transpose();
-    let own = own.map_err(|EndpointTlsError { path, message }| OidcError::File { path, message })?;
-    Ok(ClientTls::trusting(Trust::also(own.unwrap_or_default())))
+    let roots = settings.authority.as_deref().map(certificates).transpose();
+    let roots = roots.map_err(|EndpointTlsError { path, message }| OidcError::File { path, message })?;
+    Ok(ClientTls::trusting(Trust::also(roots.unwrap_or_default())))
 }
 
-/// A file with one secret, as people save it.
-pub(super) fn read_text(path: &Path) -> Result<String, OidcError> {
+/// Reads a secret from a file, ignoring a byte order mark and surrounding whitespace.
+pub(super) fn read_secret(path: &Path) -> Result<String, OidcError> {
     let failed = |message: String| OidcError::File { path: path.to_owned(), message };
     let text = std::fs::read_to_string(path).map_err(|error| failed(error.to_string()))?;
     let text = text.trim_start_matches('\u{feff}').trim();
@@ -303,7 +303,7 @@ fn refresh_keys(provider: &Weak<Provider>, http: &HttpClient, requests: &Receive
             }
         }
         current.attempts.send_modify(|attempt| *attempt += 1);
-        let pause = if current.has_no_keys() { RETRY } else { REFRESH };
+        let pause = if current.has_no_keys() { RETRY_INTERVAL } else { REFRESH_INTERVAL };
         drop(current);
         if requests.recv_timeout(pause) == Err(RecvTimeoutError::Disconnected) {
             return;

@@ -1,4 +1,4 @@
-//! Signatures of tokens, checked by the library that TLS uses.
+//! A `jsonwebtoken` crypto provider that verifies signatures with `ring`, which TLS already uses.
 
 use std::sync::Once;
 
@@ -15,30 +15,30 @@ static PROVIDER: CryptoProvider = CryptoProvider {
     key_utils: KeyUtils::new_unimplemented(),
 };
 
-/// Tells the token library how signatures are checked; once is enough.
+/// Installs the provider for the whole process. Repeated calls have no effect.
 pub(super) fn install() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
-        PROVIDER.install_default().expect("nobody else in this process checks tokens");
+        PROVIDER.install_default().expect("no other JWT crypto provider is installed");
     });
 }
 
-/// A broker only checks tokens.
+/// A broker verifies tokens but never signs them.
 fn no_signer(_: &Algorithm, _: &EncodingKey) -> Result<Box<dyn JwtSigner>, Error> {
     Err(ErrorKind::UnsupportedAlgorithm.into())
 }
 
-struct WithKey {
+struct KeyVerifier {
     algorithm: Algorithm,
     key: DecodingKey,
 }
 
 fn verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerifier>, Error> {
-    // A key of one family never checks a signature of another one.
+    // Prevents algorithm confusion: the algorithm must belong to the key's family.
     if algorithm.family() != key.family() || (rsa(*algorithm).is_none() && curve(*algorithm).is_none()) {
         return Err(ErrorKind::InvalidAlgorithm.into());
     }
-    Ok(Box::new(WithKey { algorithm: *algorithm, key: key.clone() }))
+    Ok(Box::new(KeyVerifier { algorithm: *algorithm, key: key.clone() }))
 }
 
 fn rsa(algorithm: Algorithm) -> Option<&'static RsaParameters> {
@@ -62,7 +62,7 @@ fn curve(algorithm: Algorithm) -> Option<&'static dyn VerificationAlgorithm> {
     })
 }
 
-impl signature::Verifier<Vec<u8>> for WithKey {
+impl signature::Verifier<Vec<u8>> for KeyVerifier {
     fn verify(&self, message: &[u8], signature: &Vec<u8>) -> Result<(), signature::Error> {
         let checked = match (self.key.kind(), rsa(self.algorithm), curve(self.algorithm)) {
             (DecodingKeyKind::RsaModulusExponent { n, e }, Some(method), _) => {
@@ -77,7 +77,7 @@ impl signature::Verifier<Vec<u8>> for WithKey {
     }
 }
 
-impl JwtVerifier for WithKey {
+impl JwtVerifier for KeyVerifier {
     fn algorithm(&self) -> Algorithm {
         self.algorithm
     }
@@ -90,7 +90,7 @@ mod tests {
 
     use super::*;
 
-    /// A public key of 2048 bits, and its signature of `a message` by RSASSA-PKCS1-v1_5 with SHA-256, made with openssl.
+    /// A 2048-bit public key and its RSASSA-PKCS1-v1_5 SHA-256 signature of `a message`, generated with OpenSSL.
     const MODULUS: &str = "qGIfrMUPoSkzpZ_1iwIAatszzUivsTistKqiuQf71Y_TWQXkmbkdIIlev1FkYAqQyimX-2W-SI_6xnhzC-4S7ccJwxa_aeMY3PIe\
         lew1wA__i2AQCnm8c_wMpfx9xRvQJwfB3qd3nE2MS4P6KlnbYSvVmIfkTUGi9EF-CBQjEkYDTHF7NPCYvtk6heXS0kg4_rJkZCnO\
         JG8ckr7YLZuJXszOfOnUV077Awq9qdc_k-cWd8NgXOb6MvpMwGR56tMo7bGdzgHq4HflsoI4epp-zrXSecS8gljtLnuejEFMZryF\
@@ -111,7 +111,7 @@ mod tests {
         assert_eq!(check(Algorithm::RS256, b"a massage"), Some(false));
         assert_eq!(check(Algorithm::RS512, b"a message"), Some(false));
         for algorithm in [Algorithm::HS256, Algorithm::ES256, Algorithm::EdDSA] {
-            assert_eq!(check(algorithm, b"a message"), None, "a key of another kind");
+            assert_eq!(check(algorithm, b"a message"), None, "the key belongs to another family");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Distinguishes access tokens from the other tokens that a provider signs with the same keys.
 //!
-//! An ID token proves a login to one client, which may show or log it. It must not give access to an API. RFC 9068 marks
-//! access tokens in the header, but most providers do not use it, so the claims are examined too.
+//! An ID token proves a login to one client, which may show or log it. It must not give access to an API. RFC 9068
+//! marks access tokens in the header, but most providers do not use it, so the claims are examined too.
 
 use serde_json::Value;
 

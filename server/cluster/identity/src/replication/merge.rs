@@ -1,9 +1,9 @@
 //! Merges a users file into the cluster's directory.
 //!
-//! The file contributes *edits*: the differences between its contents and its *base*, the version that this broker merged
-//! last. The same edit usually reaches several brokers, possibly days apart. It is applied only if [`Row::imported`] does
-//! not have it yet, so a late broker does not undo what was changed through the API in the meantime. This also makes a
-//! merge idempotent, so it can be repeated after a crash.
+//! The file contributes *edits*: the differences between its contents and its *base*, the version that this broker
+//! merged last. The same edit usually reaches several brokers, possibly days apart. It is applied only if
+//! [`Row::imported`] does not have it yet, so a late broker does not undo what was changed through the API in the
+//! meantime. This also makes a merge idempotent, so it can be repeated after a crash.
 //!
 //! The functions append a note for the log to `ignored` for each part of the file that has no effect.
 
@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::rows::{Entries, Fields, ROLES, Row, Rows};
 use crate::role::built_in;
 
-/// Merges a broker's first file. It has no base and may be outdated, so only entries that the cluster never had are added.
+/// Merges a broker's first file. It has no base and may be outdated, so it adds only entries the cluster never had.
 pub(super) fn adopt(rows: &mut Rows, file: &Entries, ignored: &mut Vec<String>) {
     for (name, fields) in file {
         let is_new = !rows.contains_key(name);

@@ -6,8 +6,8 @@
 //!   users file ─ edits that are not committed yet ───────────────────┴─▶ the directory in effect
 //! ```
 //!
-//! A change is computed from the latest snapshot and validated against the complete directory. If another broker commits
-//! first, the store rejects the change, and it is computed again.
+//! A change is computed from the latest snapshot and validated against the complete directory. If another broker
+//! commits first, the store rejects the change, and it is computed again.
 
 mod executor;
 mod local_copy;
@@ -94,9 +94,9 @@ fn edited_rows(
     before: Rows,
     edit: &dyn Fn(&mut AccessFile) -> Result<(), AccessError>,
 ) -> Result<Rows, AccessError> {
-    let mut draft = AccessFile::in_memory(&document_of(&before).map_err(AccessError::Invalid)?);
-    edit(&mut draft)?;
-    Ok(revocation::with_entries(&before, draft.validate()?.file()))
+    let mut editor = AccessFile::in_memory(&document_of(&before).map_err(AccessError::Invalid)?);
+    edit(&mut editor)?;
+    Ok(revocation::with_entries(&before, editor.validate()?.file()))
 }
 
 /// Refuses a directory that release 0.3 could not read while a rollback is possible.
@@ -140,7 +140,7 @@ impl Replicator {
         self.status.borrow().poll == 0 && self.store.is_enabled()
     }
 
-    /// Waits for a poll that starts after this call, unless the store is unavailable. Concurrent callers share the poll.
+    /// Waits for a poll that starts after this call, unless the store is unavailable. Concurrent callers share it.
     pub(crate) async fn refresh(&self) {
         if self.is_available() {
             let (before, mut status) = (self.started_polls.load(Ordering::SeqCst), self.status.subscribe());
@@ -324,8 +324,8 @@ impl Replicator {
         Ok(self.commit(self.blocking(plan).await?, None).await?)
     }
 
-    /// Makes the change in the users file if that is writable and complete, so that it stays complete for the commands and
-    /// scripts that read it. Returns false otherwise.
+    /// Makes the change in the users file if that is writable and complete, so that it stays complete for the commands
+    /// and scripts that read it. Returns false otherwise.
     async fn try_change_file(&self, edit: Edit) -> Result<bool, AccessError> {
         let store = self.store.clone();
         let edit = move |file: &mut AccessFile| {

@@ -1,7 +1,7 @@
 //! Keeps removals from granting rights.
 //!
-//! A caller has the default tenant if no list of tenants applies to it. Every change of the rows therefore passes through
-//! [`prevent_default_tenant`], which leaves an empty list in place of the last one that was removed.
+//! A caller has the default tenant if no list of tenants applies to it. Every change of the rows therefore passes
+//! through [`prevent_default_tenant`], which leaves an empty list in place of the last one that was removed.
 
 use serde_json::Value;
 

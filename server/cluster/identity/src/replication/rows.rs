@@ -38,7 +38,7 @@ pub(super) struct Row {
     /// The revision after which it became a tombstone.
     #[serde(skip_serializing_if = "Option::is_none")]
     deleted_at: Option<i64>,
-    /// The versions with a list of tenants that were deleted. For a rule they have its claim and value, and else no field.
+    /// Deleted versions that had a list of tenants. Only the claim and value of a rule are stored, and no other fields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) former: Vec<Fields>,
 }
@@ -162,7 +162,7 @@ impl Snapshot {
     }
 }
 
-/// Dates the new tombstones. If there are too many, removes the oldest ones and returns their names.
+/// Stamps new tombstones with the revision. If there are too many, removes the oldest ones and returns their names.
 fn update_tombstones(rows: &mut Rows, revision: i64) -> Vec<String> {
     let mut tombstones = Vec::new();
     for (name, row) in rows.iter_mut() {

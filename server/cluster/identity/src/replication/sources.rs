@@ -1,4 +1,4 @@
-//! The inputs of a broker's directory: the cluster's rows, and the edits of the users file that they do not include yet.
+//! The inputs of a broker's directory: the cluster's rows, and the users file's edits that they do not include yet.
 //!
 //! Apart from the accessors, the methods block on the disk or take time proportional to the size of the directory.
 
@@ -14,8 +14,8 @@ use crate::files::Stamp;
 use crate::identity::locked;
 use crate::login_cache::LoginCache;
 
-/// How long the users file must stay unchanged before its edits are committed. A file that is rewritten in place is empty
-/// or incomplete for a moment, which must not delete the cluster's users.
+/// How long the users file must stay unchanged before its edits are committed. A file that is rewritten in place is
+/// empty or incomplete for a moment, which must not delete the cluster's users.
 const FILE_SETTLE_NS: u64 = 1_000_000_000;
 
 /// The inputs at one time.

@@ -1,4 +1,4 @@
-//! Files of a test, and what waits for them to be noticed.
+//! Test helpers for temporary files, logins and polling.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
@@ -9,13 +9,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use tidemill_identity::{Caller, Credentials, Identity, Refusal};
 
-/// A folder that is gone with its test.
-pub struct Folder(PathBuf);
+/// A temporary directory that is deleted on drop.
+pub struct TempDir(PathBuf);
 
-impl Folder {
+impl TempDir {
     pub fn new(name: &str) -> Self {
         let path = std::env::temp_dir().join(format!("tidemill-identity-{}-{name}", std::process::id()));
-        std::fs::create_dir_all(&path).expect("a folder");
+        std::fs::create_dir_all(&path).expect("a directory");
         Self(path)
     }
 
@@ -25,7 +25,7 @@ impl Folder {
 
     pub fn write(&self, name: &str, text: &str) -> PathBuf {
         let path = self.path(name);
-        // As whoever replaces a file should: whole, at once.
+        // Replace the file atomically, so that the watcher never reads a partial one.
         let new = self.path("new");
         std::fs::write(&new, text).expect("a file");
         std::fs::rename(&new, &path).expect("a file");
@@ -33,7 +33,7 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.0);
     }
@@ -43,7 +43,7 @@ pub fn basic(name: &str, password: &str) -> String {
     format!("Basic {}", STANDARD.encode(format!("{name}:{password}")))
 }
 
-/// What a request with this header is told.
+/// Authenticates a request from localhost with this `Authorization` header.
 pub async fn login(identity: &Identity, header: &str) -> Result<Arc<Caller>, Refusal> {
     login_from(identity, header, Ipv4Addr::LOCALHOST.into()).await
 }
@@ -53,11 +53,11 @@ pub async fn login_from(identity: &Identity, header: &str, address: IpAddr) -> R
     identity.verify(&credentials).await
 }
 
-/// Waits until something is so; a test that waits too long fails.
-pub async fn until<F: Future<Output = bool>>(what: &str, mut is_so: impl FnMut() -> F) {
-    let begin = Instant::now();
-    while !is_so().await {
-        assert!(begin.elapsed() < Duration::from_secs(20), "{what}");
+/// Polls until the condition holds, and panics after a timeout.
+pub async fn until<F: Future<Output = bool>>(what: &str, mut condition: impl FnMut() -> F) {
+    let start = Instant::now();
+    while !condition().await {
+        assert!(start.elapsed() < Duration::from_secs(20), "{what}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

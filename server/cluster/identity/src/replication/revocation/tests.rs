@@ -41,7 +41,7 @@ fn random_document(random: &mut Random) -> Document {
     Document::parse(Path::new("users.toml"), &text).unwrap()
 }
 
-/// The name, one group and the claim of each token. Nothing is called `d`.
+/// The name, the group and the claim value of each token. No entry is named `d`.
 fn tokens() -> impl Iterator<Item = [&'static str; 3]> {
     (0..64).map(|number: usize| [0, 2, 4].map(|shift| ["a", "b", "c", "d"][number >> shift & 3]))
 }
@@ -101,16 +101,16 @@ fn removals_never_add_a_right() {
         let (mut plain, mut rows) = (first.clone(), Rows::new());
         merge::adopt(&mut rows, &entries_of(&first), &mut Vec::new());
         for _ in 0..10 {
-            let (removal, mut draft) = (random_removal(&mut random), AccessFile::in_memory(&plain));
-            let Ok(edited) = removal(&mut draft).and_then(|()| draft.validate()) else { continue };
+            let (removal, mut editor) = (random_removal(&mut random), AccessFile::in_memory(&plain));
+            let Ok(edited) = removal(&mut editor).and_then(|()| editor.validate()) else { continue };
             // The change comes through the API, or from an edit of the users file.
             rows = match seed % 2 {
                 0 => edited_rows(rows, &removal).unwrap(),
                 _ => merged(&rows, &entries_of(&plain), &entries_of(edited.file())),
             };
             // A file remembers no deletions, but its remaining users and rules keep a list.
-            draft.prevent_default_tenant().unwrap();
-            let saved = draft.validate().unwrap();
+            editor.prevent_default_tenant().unwrap();
+            let saved = editor.validate().unwrap();
             let (users, rules) = (saved.file().users.keys(), saved.file().claims.iter());
             for token in users.map(|name| [name, "d", "d"]).chain(rules.map(|rule| ["d", "d", &rule.value])) {
                 assert_eq!(
