@@ -10,7 +10,7 @@ use crate::compiler::Source;
 use crate::fairness::OVERLOADED;
 use crate::spill::{WaitingCommand, Work};
 
-/// A follower looks so many entries ahead when it has to wait for rows.
+/// The number of entries for which a follower prefetches rows when it has to wait for spilled ones.
 const ENTRIES_AHEAD_MAX: u64 = 64;
 
 /// The reason why work cannot run yet.
@@ -37,13 +37,13 @@ impl Partition {
         }
     }
 
-    /// Whether a command has to wait behind others for the same entity.
-    pub(crate) fn waits_behind(&self, command: &Command<'_>) -> bool {
+    /// Whether earlier work for the same entity is waiting, which this command must not overtake.
+    pub(crate) fn has_earlier_work_for(&self, command: &Command<'_>) -> bool {
         let waiting = &self.spill.waiting;
         !waiting.is_empty() && command.subject().is_some_and(|subject| waiting.has_subject(subject))
     }
 
-    /// Reads the state. `None` if some of it is not in memory, but will be there soon.
+    /// Reads the state. If spilled rows are needed, starts to load them and returns `None`.
     pub fn look<R>(&mut self, read: impl FnOnce(&State) -> R) -> Option<R> {
         let rows = match self.state.engine.look(read) {
             Ok(found) => return Some(found),
@@ -66,7 +66,7 @@ impl Partition {
     ) {
         let is_refused = if self.state.engine.is_large_deployment(command) {
             // Another partition repeats its deployment until it is acknowledged, so a copy may already be waiting.
-            !self.has_capacity_for_compilation() || self.waits_behind(command)
+            !self.has_capacity_for_compilation() || self.has_earlier_work_for(command)
         } else {
             command.request_id >= 0
                 && matches!(missing, Some(Missing::Model(_)))
@@ -82,24 +82,24 @@ impl Partition {
         }
     }
 
-    /// Suspends the work that the partition does without a command.
-    pub(crate) fn postpone_own(&mut self, missing: Missing) {
+    /// Suspends internal work, which is the work that no command triggers.
+    pub(crate) fn postpone_internal(&mut self, missing: Missing) {
         let number = self.spill.waiting.add(Work::Own, None);
         self.wait(number, missing);
     }
 
-    /// Adds what committed entries behind entry `index` are likely to need to the rows that it has missed.
+    /// Extends `missing` with the rows that the committed entries after `index` are likely to need.
     pub(crate) fn rows_ahead(&self, index: u64, missing: Vec<WantedRows>) -> Vec<WantedRows> {
         let last = self.log.committed().min(index + ENTRIES_AHEAD_MAX);
         let entries = (index + 1..=last).map_while(|next| self.log.cached_records(next));
         self.state.engine.rows_ahead(missing, entries)
     }
 
-    /// Queues the queries that have missed rows or a model.
+    /// Queues the queries that need spilled rows or an uncompiled model.
     pub(crate) fn postpone_queries(&mut self) {
-        while let Some((query, missing)) = self.state.take_lacking_query() {
+        while let Some((query, missing)) = self.state.take_blocked_query() {
             if matches!(missing, Missing::Model(_)) && !self.has_capacity_for_compilation() {
-                self.state.refuse_overloaded(query.question().request_id, OVERLOADED, self.log.committed());
+                self.state.refuse_overloaded(query.frame().request_id, OVERLOADED, self.log.committed());
                 continue;
             }
             let number = self.spill.waiting.add(Work::Query(query), None);
@@ -107,7 +107,7 @@ impl Partition {
         }
     }
 
-    /// Repeats the work that is ready.
+    /// Retries the waiting work that is ready.
     pub(crate) fn run_waiting(&mut self, now: Now, scratch: &mut [u8]) {
         while self.can_append()
             && let Some((number, work)) = self.spill.waiting.take_ready()
@@ -121,7 +121,7 @@ impl Partition {
                         partition.state.engine.set_parsed_deployment(None);
                         result.err()
                     }
-                    Work::Query(query) => partition.state.answer(query, partition.log.last_index()),
+                    Work::Query(query) => partition.state.execute_query(query, partition.log.last_index()),
                     Work::Look | Work::Own => None,
                 });
             match missing {
@@ -134,7 +134,7 @@ impl Partition {
         }
     }
 
-    /// This replica does not process any more what waits: nothing of it is in the log, so that clients may try again.
+    /// Refuses all waiting work, because this replica stops processing. None of it is in the log, so clients can retry.
     pub(crate) fn refuse_waiting(&mut self) {
         self.refuse_deferred();
         self.refuse_paced();

@@ -32,7 +32,7 @@ enum Output {
 /// The compilations of one partition, which run one at a time.
 #[derive(Default)]
 pub(crate) struct Compiler {
-    /// The number of each waiting piece of work, and what it needs. It is bounded by the number of waiters.
+    /// The number of each waiting work item, and the compilation that it needs. The limit on waiters bounds it.
     queue: VecDeque<(u64, Source)>,
     running: Option<(Source, Task<Option<Output>>)>,
 }

@@ -1,12 +1,12 @@
-//! Replicas compare their tables. After every so many entries each one sends digests of its tables as of that entry to
-//! the others, once the entry is committed. A replica that finds a majority of voters to agree on other digests than
-//! its own is wrong: it hands leadership over if it leads, and ends. Of two voters that differ the follower ends.
+//! State consistency check. At a fixed interval of entries, each replica computes digests of its tables, and sends them
+//! to its peers once that entry is committed. If a majority of the voters agrees on different digests, the replica has
+//! diverged: it gives up leadership and exits. If a group of two voters disagrees, the follower exits.
 //!
 //! ```text
 //! frame: entry u64 │ version of the digests u32 │ tables u32 │ tables: number u64, rows u64, digest u64
 //! ```
 //!
-//! Bounded: a few entries are remembered, and for each of them one frame of some hundred bytes goes to each replica.
+//! The cost is bounded: only a few checks are retained, and each sends a few hundred bytes to each peer.
 
 use std::collections::VecDeque;
 
@@ -18,16 +18,16 @@ use tidemill_raft::{NodeId, Raft};
 use crate::snapshot::first_difference;
 use crate::{Peers, ReplicaFrame};
 
-/// Entries of which the own digests are remembered.
+/// The number of checks for which the local digests are retained.
 const OWN_COUNT_MAX: usize = 8;
-/// Digests of other replicas that are remembered until they can be compared.
+/// The number of received digests that are retained for comparison.
 const RECEIVED_COUNT_MAX: usize = 64;
-/// Tables of one frame.
+/// The maximum number of tables in a frame.
 const TABLE_COUNT_MAX: usize = 1024;
-const HEAD_BYTES: usize = 16;
+const HEADER_BYTES: usize = 16;
 const TABLE_BYTES: usize = 24;
 
-/// How comparisons went.
+/// Counts comparisons by result.
 #[derive(Clone, Debug)]
 pub struct ComparisonMetrics {
     equal: Counter,
@@ -35,7 +35,7 @@ pub struct ComparisonMetrics {
 }
 
 impl ComparisonMetrics {
-    /// Counters that the registry shows as `tidemill_state_comparisons_total`, with a label for the result.
+    /// Registers `tidemill_state_comparisons_total`, with a label for the result.
     pub fn register(registry: &Registry, labels: Labels<'_>) -> Self {
         let counter = |result: &str| {
             let mut all = labels.to_vec();
@@ -64,27 +64,27 @@ struct ReceivedDigests {
 /// Compares the tables of one replica with those of the others.
 pub(crate) struct ConsistencyCheck {
     partition: u32,
-    /// Entries from one comparison to the next.
+    /// The number of entries between two checks.
     interval: u64,
     metrics: ComparisonMetrics,
     own: VecDeque<OwnDigests>,
     received: VecDeque<ReceivedDigests>,
     equal_count: u64,
-    /// Digests came in or have become comparable since the last comparison.
-    has_news: bool,
-    /// The last entry after which most voters agreed with this replica.
+    /// Whether digests were received or sent since the last comparison.
+    has_new_digests: bool,
+    /// The last index at which a majority of the voters agreed with this replica.
     agreed: u64,
-    /// The first entry after which another replica had other digests, until all voters agree again.
+    /// The first index at which another replica had different digests, until all voters agree again.
     differs_at: Option<u64>,
-    /// Why this replica ends, as soon as another one leads.
+    /// The error with which this replica exits once it has given up leadership.
     overruled: Option<String>,
 }
 
 fn decode(body: &[u8]) -> Option<(u64, Vec<TableDigest>)> {
-    let (head, tables) = body.split_at_checked(HEAD_BYTES)?;
+    let (header, tables) = body.split_at_checked(HEADER_BYTES)?;
     let word =
         |bytes: &[u8], at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"));
-    let (version, count) = (word(head, 8) as u32, (word(head, 8) >> 32) as usize);
+    let (version, count) = (word(header, 8) as u32, (word(header, 8) >> 32) as usize);
     if version != DIGEST_VERSION || count > TABLE_COUNT_MAX || tables.len() != count * TABLE_BYTES {
         return None;
     }
@@ -92,11 +92,11 @@ fn decode(body: &[u8]) -> Option<(u64, Vec<TableDigest>)> {
         let table = u16::try_from(word(bytes, 0)).ok()?;
         Some(TableDigest { table, row_count: word(bytes, 8), total: word(bytes, 16) })
     };
-    Some((word(head, 0), tables.chunks_exact(TABLE_BYTES).map(table).collect::<Option<_>>()?))
+    Some((word(header, 0), tables.chunks_exact(TABLE_BYTES).map(table).collect::<Option<_>>()?))
 }
 
 fn encode(own: &OwnDigests) -> Vec<u8> {
-    let mut body = Vec::with_capacity(HEAD_BYTES + own.digests.len() * TABLE_BYTES);
+    let mut body = Vec::with_capacity(HEADER_BYTES + own.digests.len() * TABLE_BYTES);
     body.extend_from_slice(&own.index.to_le_bytes());
     body.extend_from_slice(&DIGEST_VERSION.to_le_bytes());
     body.extend_from_slice(&(own.digests.len() as u32).to_le_bytes());
@@ -110,7 +110,7 @@ fn encode(own: &OwnDigests) -> Vec<u8> {
 
 impl ConsistencyCheck {
     pub(crate) fn new(partition: u32, interval: u64, metrics: ComparisonMetrics) -> Self {
-        assert!(interval >= 1, "entries between comparisons");
+        assert!(interval >= 1, "the interval must be positive");
         Self {
             partition,
             interval,
@@ -118,19 +118,19 @@ impl ConsistencyCheck {
             own: VecDeque::new(),
             received: VecDeque::new(),
             equal_count: 0,
-            has_news: false,
+            has_new_digests: false,
             agreed: 0,
             differs_at: None,
             overruled: None,
         }
     }
 
-    /// The first entry after which another replica's tables differed from the ones here, until all agree again.
+    /// The first index at which another replica's tables differed from the local ones, until all voters agree again.
     pub(crate) fn differs_at(&self) -> Option<u64> {
         self.differs_at
     }
 
-    /// How often the tables here were found equal to another replica's.
+    /// The number of comparisons in which another replica's tables matched the local ones.
     pub(crate) fn equal_count(&self) -> u64 {
         self.equal_count
     }
@@ -140,9 +140,9 @@ impl ConsistencyCheck {
         index.is_multiple_of(self.interval)
     }
 
-    /// Takes the digests of the tables as of entry `index`.
+    /// Computes the digests of the tables after entry `index`.
     pub(crate) fn note_applied(&mut self, index: u64, engine: &Engine) {
-        assert!(self.compares(index), "digests are taken of entries that are compared");
+        assert!(self.compares(index), "digests are computed only at the interval");
         self.forget_after(index - 1);
         if self.own.len() == OWN_COUNT_MAX {
             self.own.pop_front();
@@ -151,12 +151,12 @@ impl ConsistencyCheck {
         self.own.push_back(OwnDigests { index, digests, is_sent: false, compared: Vec::new() });
     }
 
-    /// The tables went back to the state after entry `index`.
+    /// Drops the local digests after `index`, because the tables were rolled back or replaced.
     pub(crate) fn forget_after(&mut self, index: u64) {
         self.own.retain(|own| own.index <= index);
     }
 
-    /// Digests of another replica came in.
+    /// Stores the digests that another replica has sent.
     pub(crate) fn on_digests(&mut self, from: NodeId, body: &[u8]) {
         let Some((index, digests)) = decode(body) else {
             tracing::debug!(partition = self.partition, "ignoring state checksums in an unknown format");
@@ -167,23 +167,23 @@ impl ConsistencyCheck {
             self.received.pop_front();
         }
         self.received.push_back(ReceivedDigests { index, from, digests });
-        self.has_news = true;
+        self.has_new_digests = true;
     }
 
-    /// Sends digests of committed entries to the others, and compares while there is something new to compare or
-    /// replicas differ.
+    /// Sends the digests of committed entries to the peers. Compares digests if there are new ones, or while replicas
+    /// differ.
     pub(crate) fn exchange(&mut self, raft: &Raft, committed: u64, peers: &mut dyn Peers) {
         for own in self.own.iter_mut().take_while(|own| own.index <= committed) {
             if !std::mem::replace(&mut own.is_sent, true) {
                 let body = encode(own);
                 for member in raft.progress().iter().filter(|member| member.id != raft.id()) {
-                    // What is lost is made up for by the next comparison.
+                    // A lost frame needs no retry, because the next check covers the same state.
                     let _ = peers.send(member.id, self.partition, ReplicaFrame::StateDigests, &[&body]);
                 }
-                self.has_news = true;
+                self.has_new_digests = true;
             }
         }
-        if std::mem::take(&mut self.has_news) || self.differs_at.is_some() {
+        if std::mem::take(&mut self.has_new_digests) || self.differs_at.is_some() {
             let comparable = self.own.iter().take_while(|own| own.index <= committed).count();
             (0..comparable).for_each(|at| self.compare(at, raft));
         }
@@ -234,7 +234,7 @@ impl ConsistencyCheck {
             (is_majority || is_tie) && first_difference(&other.digests, &own.digests).is_some()
         });
         let Some(other) = majority else { return };
-        let table = first_difference(&own.digests, &other.digests).expect("just seen");
+        let table = first_difference(&own.digests, &other.digests).expect("the digests differ");
         let index = own.index;
         overruled.get_or_insert_with(|| {
             format!(
@@ -244,12 +244,12 @@ impl ConsistencyCheck {
         });
     }
 
-    /// Whether a majority has other tables than this replica.
+    /// Whether this replica's tables differ from those of the majority.
     pub(crate) fn is_overruled(&self) -> bool {
         self.overruled.is_some()
     }
 
-    /// Why this replica ends, and the last entry after which most voters agreed with it.
+    /// The error message, and the last index at which a majority of the voters agreed with this replica.
     pub(crate) fn take_overruled(&mut self) -> Option<(String, u64)> {
         Some((self.overruled.take()?, self.agreed))
     }

@@ -43,7 +43,7 @@ pub struct Pause {
 pub(crate) struct Fairness {
     /// The cost of the expensive entries since the last pause, steps.
     spent_steps: u64,
-    /// The end of the pause, monotonic ns. Only [`Self::advance`] ends it, so that new commands cannot overtake the queue.
+    /// The end of the pause, monotonic ns. Only [`Self::advance`] ends it, so new commands cannot overtake the queue.
     paused_until_ns: Option<u64>,
     /// The start of the shard's turn that caused the pause, until its duration is known.
     unmeasured_since_ns: Option<u64>,
@@ -54,7 +54,7 @@ pub(crate) struct Fairness {
     /// Whether throttled leftovers go before deferred commands. It changes with each pause.
     pub(crate) prefers_leftovers: bool,
     levels: [CommandQueue; LEVELS.len()],
-    /// The commands that were taken from the first level since the last one of the second.
+    /// The number of commands taken from the first level since the last one from the second.
     first_level_count: usize,
 }
 
@@ -114,8 +114,8 @@ impl Fairness {
 
     /// Takes the next command and its level. The first level has priority, but does not starve the second.
     fn pop(&mut self) -> Option<(usize, Queued)> {
-        let is_seconds_turn = self.first_level_count >= FIRST_LEVEL_SHARE && !self.levels[1].is_empty();
-        let level = usize::from(is_seconds_turn || self.levels[0].is_empty());
+        let prefers_second_level = self.first_level_count >= FIRST_LEVEL_SHARE && !self.levels[1].is_empty();
+        let level = usize::from(prefers_second_level || self.levels[0].is_empty());
         let deferred = self.levels[level].pop()?;
         self.first_level_count = if level == 0 { self.first_level_count + 1 } else { 0 };
         Some((level, deferred))

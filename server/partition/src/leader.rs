@@ -1,4 +1,4 @@
-//! The leader's work: it turns commands, and work that is due without one, into entries.
+//! The leader's work: turns commands and internal work, such as due timers, into log entries.
 
 use tidemill_core::ids::{Index, Position};
 use tidemill_core::level::Level;
@@ -16,13 +16,13 @@ use crate::Partition;
 use crate::cold_work::Missing;
 use crate::consensus::steps_text;
 use crate::membership::{MemberStep, ReplicaState, changed};
-use crate::state_machine::lacks_room;
+use crate::state_machine::is_out_of_space;
 
-/// Jobs yielded in one turn, before others go on.
+/// The maximum number of undelivered jobs that are yielded per turn.
 const YIELDED_IN_TURN_MAX: usize = 64;
 
-/// A command of the partition's own. No client waits for an answer.
-fn own_command<'a>(
+/// A command that the partition issues itself, so no client waits for a response.
+fn internal_command<'a>(
     value_type: ValueType,
     intent: impl Into<tidemill_record::Intent>,
     key: i64,
@@ -32,12 +32,12 @@ fn own_command<'a>(
 }
 
 impl Partition {
-    /// Processes a command into an entry of its own. `sent_ns` is when the gateway sent it, -1 when unknown.
+    /// Processes a command into one entry. `sent_ns` is when the gateway sent it, or -1 if that is unknown.
     ///
     /// # Panics
-    /// Without room ([`Partition::has_room`]), or while it does not serve ([`Partition::unavailable`]).
+    /// If this replica is not serving. Check [`Partition::unavailable`] and [`Partition::has_room`] first.
     pub fn process(&mut self, command: &Command<'_>, now: Now, sent_ns: i64, scratch: &mut [u8]) {
-        assert!(self.is_serving(), "only a leader that serves processes");
+        assert!(self.is_serving(), "only a serving leader processes commands");
         self.state.note_arrival(sent_ns, now.monotonic_ns);
         if !self.pace(command, now) {
             self.process_admitted(command, now, sent_ns, scratch);
@@ -52,7 +52,7 @@ impl Partition {
         sent_ns: i64,
         scratch: &mut [u8],
     ) {
-        if self.waits_behind(command) {
+        if self.has_earlier_work_for(command) {
             return self.postpone(command, now, sent_ns, None);
         }
         if let Err(missing) = self.process_now(command, now, sent_ns, scratch) {
@@ -94,8 +94,8 @@ impl Partition {
         if written == 0 { self.take_missing().map_or(Ok(()), Err) } else { Ok(()) }
     }
 
-    /// Makes an entry of the partition's own work. Returns `None` if all such work has to wait for rows or a model.
-    fn append_own(
+    /// Appends an entry for internal work. Returns `None` if all such work has to wait for rows or a model.
+    fn append_internal(
         &mut self,
         now: Now,
         scratch: &mut [u8],
@@ -108,15 +108,14 @@ impl Partition {
         if written == 0
             && let Some(missing) = self.take_missing()
         {
-            self.postpone_own(missing);
+            self.postpone_internal(missing);
             return None;
         }
         Some(written)
     }
 
-    /// Does what is to be done without a command. At a leader: leftovers of batches, what has become due, jobs for
-    /// streams that have credit again. At a follower: committed entries that wait to be applied. True when there is
-    /// more at once.
+    /// Runs internal work. A leader processes leftover commands and due timers, and pushes jobs to streams with credit.
+    /// A follower applies committed entries. Returns `true` if more work is ready.
     pub fn work(&mut self, now: Now, scratch: &mut [u8]) -> bool {
         self.finish_compilation();
         let is_behind = self.catch_up() || self.consensus.waits_for_disk();
@@ -126,7 +125,7 @@ impl Partition {
         }
         if self.is_recovering() {
             if self.membership.is_forced() {
-                self.go_on_alone(now, scratch);
+                self.run_forced_recovery(now, scratch);
             }
             return is_behind;
         }
@@ -156,7 +155,7 @@ impl Partition {
         if self.spill.waiting.has_own() {
             return is_behind;
         }
-        // All that there was to do has had its turn.
+        // All internal work has run without waiting for rows.
         self.spill.waiting.note_own_progress();
         let throttle = &self.pacing.sink_throttle;
         let has_more = self.state.is_sweep_due(now) && now.monotonic_ns >= throttle.timers_open_ns()
@@ -170,16 +169,15 @@ impl Partition {
         self.state.next_leftover(self.fairness.is_paused() || waits_for_sink, now.monotonic_ns)
     }
 
-    /// Whether the partition may do its own work.
-    fn can_go_on(&self) -> bool {
+    fn can_run_internal_work(&self) -> bool {
         self.can_append() && !self.spill.waiting.has_own()
     }
 
-    /// Processes a command that an earlier batch has left over.
+    /// Processes the next leftover command.
     fn process_leftover(&mut self, now: Now, scratch: &mut [u8]) {
-        let Some(leftover) = self.next_leftover(now).filter(|_| self.can_go_on()) else { return };
+        let Some(leftover) = self.next_leftover(now).filter(|_| self.can_run_internal_work()) else { return };
         let bytes_before = self.state.entry_bytes;
-        let written = self.append_own(now, scratch, |engine, index, now_ms, out, effects| {
+        let written = self.append_internal(now, scratch, |engine, index, now_ms, out, effects| {
             engine.process_pending(index, leftover, now_ms, out, effects)
         });
         if let Some(written) = written.filter(|_| leftover.is_throttled) {
@@ -187,19 +185,19 @@ impl Partition {
         }
     }
 
-    /// Processes what has become due.
+    /// Processes the timers, job timeouts and message expirations that are due.
     fn sweep(&mut self, now: Now, scratch: &mut [u8]) {
         let is_due = self.state.is_sweep_due(now);
         if !is_due && !self.state.engine.has_unprocessed_due() {
             self.pacing.note_caught_up(now.wall.ms());
         }
-        if !is_due || !self.can_go_on() {
+        if !is_due || !self.can_run_internal_work() {
             return;
         }
         self.pacing.note_sweep(self.state.engine.next_due_ms().unwrap_or(0), now.wall.ms());
-        let holds_starts = lacks_room(&self.pressure(now));
+        let holds_starts = is_out_of_space(&self.pressure(now));
         self.state.engine.postpone_starts(holds_starts);
-        let written = self.append_own(now, scratch, |engine, index, now_ms, out, effects| {
+        let written = self.append_internal(now, scratch, |engine, index, now_ms, out, effects| {
             engine.process_due(index, now_ms, out, effects)
         });
         if let Some(written) = written {
@@ -209,8 +207,8 @@ impl Partition {
 
     /// Pushes waiting jobs to streams that have credit.
     fn push_jobs(&mut self, now: Now, scratch: &mut [u8]) {
-        if self.state.engine.has_jobs_to_push() && self.can_go_on() {
-            self.append_own(now, scratch, |engine, index, now_ms, out, effects| {
+        if self.state.engine.has_jobs_to_push() && self.can_run_internal_work() {
+            self.append_internal(now, scratch, |engine, index, now_ms, out, effects| {
                 engine.push_jobs(index, now_ms, out, effects)
             });
         }
@@ -224,7 +222,7 @@ impl Partition {
             }
             let Some(key) = self.state.take_undelivered() else { continue };
             let value = encoded(&JobValue::default());
-            self.process(&own_command(ValueType::Job, JobIntent::Yield, key, &value), now, -1, scratch);
+            self.process(&internal_command(ValueType::Job, JobIntent::Yield, key, &value), now, -1, scratch);
         }
     }
 
@@ -244,7 +242,7 @@ impl Partition {
         self.fairness.charge(self.state.engine.entry_steps(), out.bytes().len(), now.monotonic_ns);
         let Some(processed) = processed else { return 0 };
         let (term, record_count) = (self.consensus.term(), processed.record_count);
-        let first = Position::new(processed.first_position).expect("positions count from 1");
+        let first = Position::new(processed.first_position).expect("positions start at 1");
         if let Some(records) = &mut self.records {
             records.note(out.bytes());
         }
@@ -256,15 +254,15 @@ impl Partition {
         let stored_count = count_with_jump(record_count, processed.skipped_positions());
         let meta = self.log.append(term, first, payload, stored_count, EntryKind::Normal);
         assert_eq!(meta.index.get(), index, "the entry has the index that it was processed for");
-        self.consensus.raft.propose(&meta).expect("it was asked before the entry was appended");
+        self.consensus.raft.propose(&meta).expect("the proposal was checked before the append");
         self.cache_last(meta.index);
         self.note_applied(index);
-        self.state.keep_effects(index, sent_ns, now.monotonic_ns);
+        self.state.hold_effects(index, sent_ns, now.monotonic_ns);
         record_count
     }
 
-    /// Appends an entry without records, which consensus writes for itself; `None` while there is no room.
-    pub(crate) fn append_bare(&mut self, payload: &[u8], kind: EntryKind) -> Option<EntryMeta> {
+    /// Appends an entry without records, such as a configuration change. Returns `None` if the buffers are full.
+    pub(crate) fn append_without_records(&mut self, payload: &[u8], kind: EntryKind) -> Option<EntryMeta> {
         if !self.log.journal().can_begin_entry() {
             return None;
         }
@@ -277,35 +275,35 @@ impl Partition {
         Some(meta)
     }
 
-    /// Appends an empty entry that marks where a backup cuts the log, and gives the log's end with it; `None` while this
-    /// replica takes no commands, or has no room.
+    /// Appends an empty entry that marks the cut of a backup, and returns the new end of the log. Returns `None` if the
+    /// partition is unavailable or cannot append.
     pub fn mark_log(&mut self) -> Option<LogPosition> {
         if self.unavailable().is_some() || !self.can_append() {
             return None;
         }
-        let meta = self.append_bare(&[], EntryKind::Normal)?;
-        self.consensus.raft.propose(&meta).expect("it was asked before the entry was appended");
+        let meta = self.append_without_records(&[], EntryKind::Normal)?;
+        self.consensus.raft.propose(&meta).expect("the proposal was checked before the append");
         Some(self.log.journal().log_end())
     }
 
-    /// Keeps the entry that was just appended in memory, for the other replicas.
+    /// Caches the entry that was just appended, for replication.
     fn cache_last(&mut self, index: Index) {
         if !self.consensus.is_alone() {
-            self.log.cache_last(index, self.wanted_from());
+            self.log.cache_last(index, self.retain_from());
         }
     }
 }
 
-/// Changes of the group.
+/// Membership changes.
 impl Partition {
-    /// Appends a change of the group. It takes effect when it is committed and applied. When more than one voter
-    /// changes, the group goes through a joint configuration, which is left by itself.
+    /// Proposes a configuration change, which takes effect when it is committed and applied. A change of more than one
+    /// voter goes through a joint configuration, which the leader exits automatically.
     ///
     /// # Errors
-    /// This replica does not lead, or another change is under way, or the journal has no room.
+    /// This replica is not the leader, another change is in progress, or the journal's buffers are full.
     pub fn propose_change(&mut self, changes: &[Change]) -> Result<(), ProposeError> {
         let change = ConfigurationChange::new(Transition::Auto, changes);
-        let mut change = change.expect("as many steps as members at most");
+        let mut change = change.expect("a change has at most one step per member");
         // After a simple change, the previous voters may have committed entries that half of the new ones do not have,
         // and a failover would lose them. All such entries precede the entry that ends a joint configuration.
         let (before, after) = (self.configuration().voters, changed(*self.configuration(), &change).voters);
@@ -319,24 +317,24 @@ impl Partition {
         let mut payload = Vec::new();
         change.encode(&mut payload);
         self.consensus.raft.check_change(change, payload.len() as u32)?;
-        let Some(meta) = self.append_bare(&payload, EntryKind::Configuration) else {
+        let Some(meta) = self.append_without_records(&payload, EntryKind::Configuration) else {
             return Err(ProposeError::WindowFull { entries: self.log.uncommitted_count(), bytes: 0 });
         };
         self.membership.push_change(meta.index.get(), *change);
         self.membership.note_failover_entry(&mut self.consensus.raft);
-        self.consensus.raft.propose_change(&meta, change).expect("it was checked just now");
+        self.consensus.raft.propose_change(&meta, change).expect("checked above");
         Ok(())
     }
 
-    /// What the leader does about its members, once a tick.
-    pub(crate) fn keep_members(&mut self, now_ns: u64) {
+    /// Moves the group one step toward its desired members, if this replica is the leader. Called once per tick.
+    pub(crate) fn reconcile_members(&mut self, now_ns: u64) {
         let is_joint = self.consensus.raft.configuration().is_joint();
         let is_seed = self.is_member() && self.membership.join.is_seed();
         if is_seed && self.membership.has_voting_majority(&self.consensus.raft) {
             tracing::info!(partition = self.id, "a majority of the replicas has the restored data");
             self.membership.join.enter(ReplicaState::Member, &mut self.hard_state);
         }
-        // While the disk holds the order, a restart would carry it out again. So no other replica may get entries yet.
+        // While the disk says `Forced`, a restart would repeat the recovery, so no other replica may get entries yet.
         let is_forced = self.hard_state.status().state == ReplicaState::Forced;
         if !self.is_serving() || is_forced || is_joint {
             return;
@@ -367,10 +365,10 @@ impl Partition {
         }
     }
 
-    /// Carries out an operator's order to go on alone (see `recovery/mod.rs`): this replica writes into the log that
-    /// it is the group, and from which key on it goes on. When both are committed, it serves.
-    fn go_on_alone(&mut self, now: Now, scratch: &mut [u8]) {
-        assert!(self.is_serving() && self.membership.is_forced(), "a leader with an order");
+    /// Performs a forced recovery (see `recovery/mod.rs`). One entry makes this replica the only member, and another
+    /// advances the key counter. The partition accepts commands once both are committed.
+    fn run_forced_recovery(&mut self, now: Now, scratch: &mut [u8]) {
+        assert!(self.is_serving() && self.membership.is_forced(), "only a forced leader recovers");
         if self.forced_at > self.consensus.term_start {
             if self.log.committed().min(self.state.applied()) >= self.forced_at {
                 if self.settings.engine.is_restored {
@@ -408,6 +406,7 @@ impl Partition {
     #[cold]
     fn append_recovery(&mut self, now: Now, scratch: &mut [u8]) {
         let value = encoded(&ClusterValue::default());
-        self.process(&own_command(ValueType::Cluster, ClusterIntent::Recover, -1, &value), now, -1, scratch);
+        let command = internal_command(ValueType::Cluster, ClusterIntent::Recover, -1, &value);
+        self.process(&command, now, -1, scratch);
     }
 }

@@ -1,4 +1,4 @@
-//! [`Partition`]: one replica with all its parts, and the steps of a shard's turn.
+//! [`Partition`]: one replica with all its components, and the steps of a turn (one iteration of the shard's loop).
 //!
 //! ```text
 //! work ─▶ completions ─▶ submit ─▶ release ─▶ send ─▶ write
@@ -36,31 +36,31 @@ use crate::{LaggingReplica, PartitionSettings, Peers, RecordMetrics, ReplicaFram
 /// gRPC's RESOURCE_EXHAUSTED.
 pub const RESOURCE_EXHAUSTED: i32 = 8;
 
-/// A shard's turn holds partitions by value in some of its rarer branches, and each turn touches every page of its
-/// stack frame, whichever branch it takes. So a partition has to be small.
+/// The shard's loop holds partitions by value in some rare branches, and every turn touches each page of its stack
+/// frame, whichever branch it takes. A partition must therefore be small.
 const _: () = assert!(size_of::<Partition>() <= 12 << 10);
 
-/// Why a partition takes no commands at the moment: answered UNAVAILABLE, for another replica may.
+/// Why a partition currently accepts no commands. Clients get UNAVAILABLE, because another replica may accept them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unavailable {
-    /// Which partition.
+    /// The partition's ID.
     pub partition: u32,
-    /// Why.
+    /// The reason.
     pub cause: UnavailableCause,
 }
 
-/// What keeps a partition from taking commands.
+/// The reason for [`Unavailable`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UnavailableCause {
-    /// Another replica leads.
+    /// Another replica is the leader.
     LedBy(NodeId),
-    /// This replica knows no leader.
+    /// This replica does not know of a leader.
     NoLeader,
-    /// This replica leads since a moment ago and is not ready yet.
+    /// This replica is the leader, but has not finished catching up or recovering.
     NotReady,
-    /// This replica is handing its leadership over.
+    /// This replica is transferring its leadership.
     Transferring,
-    /// This replica leads, and its broker is stopping.
+    /// This replica is the leader, and its broker is shutting down.
     Stopping,
 }
 
@@ -68,7 +68,7 @@ impl fmt::Display for Unavailable {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let partition = self.partition;
         match self.cause {
-            // Brokers count from 0, replicas from 1.
+            // Broker IDs start at 0, Raft node IDs at 1.
             UnavailableCause::LedBy(leader) => {
                 write!(formatter, "partition {partition} is led by broker {}", leader.get() - 1)
             }
@@ -89,16 +89,16 @@ impl fmt::Display for Unavailable {
     }
 }
 
-/// What a partition has in memory, bytes.
+/// The memory usage of a partition, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PartitionMemory {
-    /// Its tables.
+    /// The engine's tables.
     pub tables: MemoryUse,
     /// Compiled processes and decisions.
     pub models: usize,
-    /// Recent entries of the log.
+    /// The cache of recent log entries.
     pub log: usize,
-    /// The file of rows that are not in memory; on the disk.
+    /// The size of the spill files on disk.
     pub cold_file: u64,
 }
 
@@ -118,94 +118,92 @@ pub struct Partition {
     pub(crate) pacing: Box<Pacing>,
     pub(crate) compiler: Box<Compiler>,
     pub(crate) compactor: tidemill_record::compact::Compactor,
-    /// Counts what it writes; boxed, because a partition has to be small.
+    /// Metrics of the records that this replica writes as the leader.
     pub(crate) records: Option<Box<RecordMetrics>>,
     pub(crate) disk_full: bool,
     /// Other brokers that report a nearly full disk.
     pub(crate) full_peers: Vec<NodeId>,
-    /// Since when this replica gives its leadership away before a stop, monotonic ns. It takes no commands any more.
+    /// When it started to transfer leadership in order to stop, monotonic ns. It accepts no commands afterward.
     pub(crate) leaving_since_ns: Option<u64>,
-    /// The last entry that makes a forced replica a member; 0 before it is appended.
+    /// The index of the last entry of a forced recovery; 0 until it is appended.
     pub(crate) forced_at: u64,
-    /// When a forced replica may append that entry, monotonic ns; 0 before it leads.
+    /// The earliest time at which that entry may be appended, monotonic ns; 0 until this replica is the leader.
     pub(crate) recovery_due_ns: u64,
-    /// For when the replica has to start again within the process.
+    /// Retained for reopening the replica within the process.
     pub(crate) settings: Box<PartitionSettings>,
     pub(crate) restart_count: u64,
     pub(crate) lacks_streams: bool,
 }
 
-/// What others may know of it.
+/// Accessors and status.
 impl Partition {
-    /// Which partition this is.
+    /// The partition's ID.
     pub fn id(&self) -> u32 {
         self.id
     }
 
-    /// Its engine, for streams and their credits.
+    /// The engine, for managing job streams and their credits.
     pub fn engine_mut(&mut self) -> &mut Engine {
         &mut self.state.engine
     }
 
-    /// Its engine, for reading.
+    /// The engine.
     pub fn engine(&self) -> &Engine {
         &self.state.engine
     }
 
-    /// Its journal, for readers and metrics.
+    /// The journal, for readers and metrics.
     pub fn journal(&self) -> &Journal {
         self.log.journal()
     }
 
-    /// Its snapshots, to ask for one and for metrics.
+    /// The snapshots, for requesting one and for metrics.
     pub fn snapshots_mut(&mut self) -> &mut Snapshots {
         &mut self.snapshots.snapshots
     }
 
-    /// Counters and facts about its snapshots.
+    /// Snapshot statistics.
     pub fn snapshot_status(&self) -> &SnapshotStatus {
         self.snapshots.snapshots.status()
     }
 
-    /// Up to where its log is committed.
+    /// The commit index.
     pub fn committed_index(&self) -> u64 {
         self.log.committed()
     }
 
-    /// The last entry that the tables hold: behind the commit index at a replica that catches up, ahead of it at a
-    /// leader.
+    /// The applied index. It trails the commit index while a replica catches up, and runs ahead of it on a leader.
     pub fn applied_index(&self) -> u64 {
         self.state.applied()
     }
 
-    /// A recent entry as it stands, or will stand, in the journal: for observers, since commit may be ahead of the own
-    /// disk. `None` when memory no longer holds it.
+    /// A recent entry in the journal's format, or `None` if it is not cached. Observers need this because an entry can
+    /// be committed before it is on the local disk.
     pub fn recent_entry(&self, index: u64) -> Option<&[u8]> {
         self.log.cached(index)
     }
 
-    /// Entries that are not committed: what waits here.
+    /// The number of uncommitted entries.
     pub fn waiting_entries(&self) -> u32 {
         u32::try_from(self.log.uncommitted_count()).unwrap_or(u32::MAX)
     }
 
-    /// Who leads, as far as this replica knows.
+    /// The term, the role and the leader, as known to this replica.
     pub fn leadership(&self) -> Leadership {
         self.consensus.raft.leadership()
     }
 
-    /// Who belongs to the group, as of what is applied here.
+    /// The Raft configuration as of the last entry that is applied and committed.
     pub fn configuration(&self) -> &Configuration {
         self.consensus.raft.configuration()
     }
 
-    /// Whether commands are processed here: this replica leads, its tables hold its whole log, and its first own entry
-    /// is committed.
+    /// Whether this replica is the leader, has applied its entire log, and has committed the first entry of its term.
     pub fn is_serving(&self) -> bool {
         self.consensus.is_serving(self.log.committed(), self.state.applied())
     }
 
-    /// Why commands are to be refused before anything is appended, if they are.
+    /// Why commands must be refused, or `None` if the partition accepts them.
     pub fn unavailable(&self) -> Option<Unavailable> {
         let raft = &self.consensus.raft;
         let accepts = !self.is_recovering()
@@ -225,7 +223,7 @@ impl Partition {
         Some(Unavailable { partition: self.id, cause })
     }
 
-    /// Whether what this replica writes waits for long, or did a moment ago.
+    /// Whether this replica's writes are stalled, or were recently.
     pub fn is_disk_slow(&self) -> bool {
         self.consensus.is_disk_slow()
     }
@@ -240,7 +238,7 @@ impl Partition {
         self.membership.join.state() == ReplicaState::Member
     }
 
-    /// Whether it has an empty disk and does not know yet whether its group was founded before.
+    /// Whether the disk is empty and the replica does not know yet whether its group has been bootstrapped.
     pub fn is_fresh(&self) -> bool {
         self.membership.is_fresh()
     }
@@ -250,69 +248,69 @@ impl Partition {
         self.membership.is_recovering() || self.consensus.raft.survivors().is_some()
     }
 
-    /// Whether it has founded its group since the process started. Nothing was in the group's log before.
+    /// Whether it has bootstrapped its group since the process started, which implies that the log was empty.
     pub fn has_founded(&self) -> bool {
         self.membership.join.has_founded
     }
 
-    /// Damaged ranges of the log that other replicas have not repaired yet.
+    /// The number of corrupt log ranges that have not been repaired from other replicas yet.
     pub fn damage_count(&self) -> usize {
         self.consensus.raft.damages().len()
     }
 
-    /// Entries that the log may have lost at its end, until other replicas have told.
+    /// The entries that may have been lost from the end of the log, until the other replicas have resolved this.
     pub fn suspect_tail(&self) -> Option<SuspectTail> {
         self.consensus.raft.suspect_tail()
     }
 
-    /// Whether this replica counts and its disk knows that, all who should vote do, and nothing of the log is missing.
+    /// Whether this replica is durably a member, its log is intact, and all desired members are voters.
     pub fn is_whole(&self) -> bool {
         let counts = self.is_member() && self.hard_state.status().state == ReplicaState::Member;
-        let has_whole_log = self.damage_count() == 0 && self.suspect_tail().is_none();
-        counts && has_whole_log && self.membership.is_complete(&self.consensus.raft)
+        let has_intact_log = self.damage_count() == 0 && self.suspect_tail().is_none();
+        counts && has_intact_log && self.membership.is_complete(&self.consensus.raft)
     }
 
-    /// Whether this replica does its part: it votes if it should, its log is complete, and it follows its leader. For a
-    /// leader, whether it can commit.
+    /// Whether this replica is healthy: it is a voter if it should be, its log is intact, and it keeps up with the
+    /// leader. A leader must be able to commit.
     pub fn is_in_sync(&self) -> bool {
-        let has_whole_log = self.damage_count() == 0 && self.suspect_tail().is_none();
+        let has_intact_log = self.damage_count() == 0 && self.suspect_tail().is_none();
         let raft = &self.consensus.raft;
         // Until a learner is promoted, its group tolerates one failure less.
         let awaits_promotion =
             self.membership.target().contains(raft.id()) && !raft.configuration().voters.contains(raft.id());
-        self.is_member() && !awaits_promotion && has_whole_log && !self.consensus.is_stalled()
+        self.is_member() && !awaits_promotion && has_intact_log && !self.consensus.is_stalled()
     }
 
-    /// Replicas that do not follow this one, which leads.
+    /// The lagging followers, if this replica is the leader.
     pub fn lagging_replicas(&self) -> impl Iterator<Item = LaggingReplica> {
         self.consensus.lagging_replicas()
     }
 
-    /// The same, if others lag than at the last call.
+    /// The lagging followers, if that set has changed since the last call.
     pub fn take_lag_change(&mut self) -> Option<Vec<LaggingReplica>> {
         self.consensus.take_lag_change().then(|| self.lagging_replicas().collect())
     }
 
-    /// Whether this replica leads, and the group has become what the catalog wants, which the disk knows as well:
-    /// replicas that left the group are no longer needed.
+    /// Whether this replica is the leader and the group has durably reached the configuration in the catalog, so that
+    /// the removed replicas are no longer needed.
     pub fn has_arrived(&self) -> bool {
-        // Otherwise a crash could bring back a group that needs the vote of a replica that is gone since.
+        // Otherwise, a crash could restore a configuration that needs the vote of a deleted replica.
         let is_durable = self.hard_state.durable_committed().get() >= self.membership.configured_at();
         let is_alone = self.consensus.is_alone();
         self.is_serving() && is_durable && self.membership.has_settled(&self.consensus.raft, is_alone)
     }
 
-    /// The first entry after which another replica's tables differed from the ones here, until all agree again.
+    /// The first index at which another replica's tables differed from the local ones, until all voters agree again.
     pub fn differs_at(&self) -> Option<u64> {
         self.consistency.differs_at()
     }
 
-    /// How often the tables here were found equal to another replica's.
+    /// The number of comparisons in which another replica's tables matched the local ones.
     pub fn comparison_count(&self) -> u64 {
         self.consistency.equal_count()
     }
 
-    /// What it has in memory.
+    /// The current memory usage.
     pub fn memory(&self) -> PartitionMemory {
         PartitionMemory {
             tables: self.engine().state().memory(),
@@ -327,25 +325,25 @@ impl Partition {
         self.state.entry_bytes
     }
 
-    /// How many rows have come back into memory because something needed them.
+    /// The number of spilled rows that were loaded back into memory on demand.
     pub fn thawed_row_count(&self) -> u64 {
         self.spill.thawed_row_count()
     }
 
-    /// How often it has started again since its process started, because its group went on without it.
+    /// How often the replica was reopened within this process because it was superseded.
     pub fn restart_count(&self) -> u64 {
         self.restart_count
     }
 
-    /// Whether it has started again and knows no streams; asked once.
+    /// Returns `true` once after the replica was reopened, which drops its job streams.
     pub fn take_lack_of_streams(&mut self) -> bool {
         std::mem::take(&mut self.lacks_streams)
     }
 }
 
-/// Settings that change while it runs.
+/// Runtime settings.
 impl Partition {
-    /// How much memory is left for it from now on.
+    /// Sets the memory that is available to this partition.
     pub fn set_memory_room(&mut self, room: MemoryRoom) {
         self.state.set_memory_room(room);
         self.spill.set_hot_bytes_max(room.hot_rows);
@@ -356,7 +354,7 @@ impl Partition {
         self.state.release_unused_memory();
     }
 
-    /// Tells whether the disk of the data directory is nearly full.
+    /// Sets whether the disk of the data directory is nearly full.
     pub fn set_disk_full(&mut self, full: bool) {
         self.disk_full = full;
         self.snapshots.snapshots.set_disk_full(full);
@@ -368,10 +366,10 @@ impl Partition {
         peers.clone_into(&mut self.full_peers);
     }
 
-    /// Says who should vote from now on, as the catalog has decided and this broker's disk knows.
+    /// Sets the desired voters. The broker must have stored this decision of the catalog durably.
     pub fn set_target(&mut self, members: &[NodeId]) {
         self.membership.set_target(members);
-        // If this replica is reopened in this process, it must not take itself for the only founder again.
+        // If this replica is reopened in this process, it must not act as the only initial member again.
         self.settings.consensus.has_moved |=
             *self.membership.target() != self.settings.consensus.founders.voters;
     }
@@ -388,16 +386,16 @@ impl Partition {
         self.state.engine.mark_restored();
     }
 
-    /// Hands leadership over.
+    /// Starts a leadership transfer to `to`.
     pub fn transfer_leadership(&mut self, to: NodeId, now_ns: u64) {
         self.consensus.raft.transfer_leadership(to);
         self.pump(now_ns);
     }
 }
 
-/// Admission.
+/// Admission control.
 impl Partition {
-    /// What it holds at the moment, for admission.
+    /// The current load, as the input of admission control.
     pub fn pressure(&self, now: Now) -> Pressure {
         Pressure {
             uncommitted_entries: self.log.uncommitted_count(),
@@ -407,15 +405,15 @@ impl Partition {
         }
     }
 
-    /// Why a command is refused now, if it is.
+    /// Why admission control refuses a command, or `None` if it is admitted.
     pub fn refusal(&self, command: &Command<'_>, now: Now) -> Option<Refusal> {
         refusal(command.value_type, command.intent, command.value.len(), &self.pressure(now))
     }
 
-    /// Whether the shard may read frames for this partition. They wait while a leader's window is full, and until a
-    /// single replica serves. A follower, or a leader during a transfer, reads them in order to refuse them.
+    /// Whether the shard may read frames for this partition. Backpressure applies while a leader's window is full, and
+    /// until a sole replica serves. A follower, or a leader during a transfer, reads frames in order to refuse them.
     pub fn has_room(&self) -> bool {
-        // After a disk loss, the founder of a group that has grown seems to be alone. It must not block its shard.
+        // After a disk loss, the sole initial member of a grown group seems to be alone. It must not block its shard.
         let is_rejoining = self.consensus.raft.is_amnesiac() || self.membership.is_fresh();
         let will_serve = self.consensus.is_alone() && !is_rejoining;
         let is_leaving = self.leaving_since_ns.is_some() || self.consensus.raft.is_transferring();
@@ -429,7 +427,7 @@ impl Partition {
         }
     }
 
-    /// Whether there is room for one more entry of any kind, and it may be appended.
+    /// Whether this replica is serving and has capacity for one more entry of any size.
     pub(crate) fn can_append(&self) -> bool {
         self.is_serving()
             && self.leaving_since_ns.is_none()
@@ -443,15 +441,15 @@ impl Partition {
         self.state.pending.byte_count() < limits::HELD_OUTPUT_BYTES_MAX
     }
 
-    /// Answers a query; the answer waits with the effects of the last entry.
+    /// Starts a query. Its response is held back until the last entry of the log is committed.
     ///
     /// # Errors
-    /// Another replica leads, or none.
-    pub fn query(&mut self, question: &QueryFrame<'_>, now_ns: u64) -> Result<(), Unavailable> {
+    /// The partition is unavailable on this replica.
+    pub fn query(&mut self, frame: &QueryFrame<'_>, now_ns: u64) -> Result<(), Unavailable> {
         if let Some(unavailable) = self.unavailable() {
             return Err(unavailable);
         }
-        self.state.query(question, &mut self.consensus.raft);
+        self.state.query(frame, &mut self.consensus.raft);
         self.pump(now_ns);
         Ok(())
     }
@@ -459,11 +457,11 @@ impl Partition {
 
 /// The steps of a turn.
 impl Partition {
-    /// Hands votes to the disk, and does everything else that has to happen before messages leave. Gathered entries
-    /// wait for [`Partition::write`].
+    /// Submits the hard state to the disk and does all other work that must precede sending. Buffered entries are
+    /// written later, by [`Partition::write`].
     ///
     /// # Errors
-    /// The disk failed: the process ends.
+    /// The disk failed. The process must exit.
     pub fn submit(&mut self, io: &mut dyn Io, now: Now) -> Result<(), Fatal> {
         let now_ns = now.monotonic_ns;
         if self.consensus.has_failed() {
@@ -483,32 +481,32 @@ impl Partition {
         self.spill.drive(io, &mut self.state.engine, now_ns);
         self.log.drive_rebuild(&*io);
         self.start_compilation(&*io);
-        self.end_if_overruled(&*io, now_ns);
+        self.exit_if_overruled(&*io, now_ns);
         self.drive_transfers(now_ns);
         self.consensus.send_deferred(self.state.oldest_uncommitted_ns(), now_ns);
         Ok(())
     }
 
-    /// Hands effects of committed entries to `take`, which says whether it could send one. What it could not send is
-    /// offered again. True when something has to wait.
+    /// Passes the effects of committed entries to `take`, which returns whether it sent the effect. An unsent effect is
+    /// offered again in the next call. Returns `true` if there is one.
     pub fn release(&mut self, now_ns: u64, take: impl FnMut(EffectKind, &[u8]) -> bool) -> bool {
         let committed = self.log.committed();
-        assert!(committed <= self.consensus.raft.log().commit().get(), "released before it was committed");
+        assert!(committed <= self.consensus.raft.log().commit().get(), "effects wait for Raft's commit");
         self.state.release(committed, now_ns, take)
     }
 
-    /// A pushed job did not reach its client: it is yielded when this replica leads.
+    /// Records that a pushed job did not reach its client. The job is yielded when this replica is the leader.
     pub fn give_back(&mut self, job_key: i64) {
         self.state.undelivered.add(job_key);
     }
 
-    /// Sends what is new to the other replicas, after [`Partition::release`]: effects of entries that the others
-    /// learn to be committed have left already.
+    /// Sends the pending messages to the other replicas. Call it after [`Partition::release`], because followers assume
+    /// that the effects up to the leader's commit index have been released.
     ///
     /// # Errors
-    /// The disk failed before, and the others have been asked to take over now: the process ends.
+    /// An earlier fatal error, such as a disk failure, now that the last messages are sent. The process must exit.
     pub fn send(&mut self, peers: &mut dyn Peers) -> Result<(), Fatal> {
-        if !self.consensus.has_failed() && (self.may_forget_group() || self.may_forget_joining()) {
+        if !self.consensus.has_failed() && (self.has_undurable_configuration() || self.has_undurable_join()) {
             return Ok(());
         }
         self.consensus.raft.replicate();
@@ -520,10 +518,10 @@ impl Partition {
         self.consensus.take_failure().map_or(Ok(()), Err)
     }
 
-    /// Hands gathered entries to the disk, after [`Partition::send`]: the other replicas take longer.
+    /// Submits the buffered entries to the disk. Call it after [`Partition::send`], because replication takes longer.
     ///
     /// # Errors
-    /// The disk failed: the process ends.
+    /// The disk failed. The process must exit.
     pub fn write(&mut self, io: &mut dyn Io, now: Now) -> Result<(), Fatal> {
         if self.consensus.has_failed() || self.membership.is_superseded() {
             return Ok(());
@@ -531,23 +529,23 @@ impl Partition {
         self.log.journal_mut().submit(io, now.monotonic_ns).map_err(|error| fatal(&error))
     }
 
-    /// Starts a write when a large batch has gathered, before the turn is over.
+    /// Starts a write before the end of the turn if a large batch has accumulated.
     ///
     /// # Errors
-    /// The disk failed: the process ends.
+    /// The disk failed. The process must exit.
     pub fn submit_ahead(&mut self, io: &mut dyn Io, now: Now) -> Result<(), Fatal> {
         self.log.journal_mut().submit_ahead(io, now.monotonic_ns).map_err(|error| fatal(&error))
     }
 
-    /// Whether a completion belongs to it.
+    /// Whether an I/O completion belongs to this partition.
     pub fn owns(&self, completion: &Completion) -> bool {
         let token = completion.token;
         let is_of_rows = self.snapshots.snapshots.owns(token) || self.spill.owns(token);
         self.log.journal().owns(token) || self.hard_state.owns(token) || is_of_rows
     }
 
-    /// Takes a completion that it [`Partition::owns`]. A failure of the disk comes back from the next
-    /// [`Partition::send`], when the other replicas have been asked to take over.
+    /// Handles a completion that this partition [owns](Partition::owns). A disk failure is returned by the next
+    /// [`Partition::send`], after another replica has been asked to take over.
     pub fn on_completion(&mut self, io: &mut dyn Io, completion: Completion, now_ns: u64) {
         if self.snapshots.snapshots.owns(completion.token) {
             return self.snapshots.snapshots.on_completion(&mut self.state.engine, completion, now_ns);
@@ -582,7 +580,7 @@ impl Partition {
         self.pump(now_ns);
     }
 
-    /// A frame came from another replica. What is damaged, foreign or has no room is dropped, as if it were lost.
+    /// Handles a frame from another replica. It is dropped if it is corrupt, misaddressed or exceeds a buffer limit.
     pub fn on_peer(&mut self, from: NodeId, kind: ReplicaFrame, body: &[u8], now: Now) {
         if !self.consensus.can_receive() {
             return;
@@ -606,12 +604,12 @@ impl Partition {
                 return tracing::debug!(partition = self.id, "ignoring a consensus message without a header");
             }
         }
-        let (head, payload) = body.split_at(FRAME_HEADER_BYTES);
-        let Some(message) = self.consensus.decode(from, head) else { return };
+        let (header, payload) = body.split_at(FRAME_HEADER_BYTES);
+        let Some(message) = self.consensus.decode(from, header) else { return };
         let is_from_leader = matches!(message.body, Body::Append(_) | Body::Heartbeat { .. });
         if self.membership.ignores_consensus() {
             if is_from_leader || matches!(message.body, Body::Snapshot(_)) {
-                self.membership.join.hear_leader(&mut self.hard_state);
+                self.membership.join.note_leader_contact(&mut self.hard_state);
             }
             return;
         }
@@ -619,31 +617,31 @@ impl Partition {
             return;
         }
         if is_from_leader {
-            self.state.undelivered.hear();
+            self.state.undelivered.note_leader_contact();
         }
         self.snapshots.note_piece(&message);
         self.consensus.step(&message);
         self.pump_with(payload, now.monotonic_ns);
     }
 
-    /// A heartbeat, or an answer to one, that came together with those of other partitions.
+    /// Handles a heartbeat or heartbeat reply that was batched with those of other partitions.
     pub fn on_heartbeat(&mut self, from: NodeId, message: &Message, now: Now) {
         let is_from_leader = matches!(message.body, Body::Heartbeat { .. });
         assert!(
             is_from_leader || matches!(message.body, Body::HeartbeatReply { .. }),
-            "batches hold heartbeats only"
+            "a batch contains only heartbeats and their replies"
         );
         if !self.consensus.can_receive() || message.from != from {
             return;
         }
         if self.membership.ignores_consensus() {
             if is_from_leader {
-                self.membership.join.hear_leader(&mut self.hard_state);
+                self.membership.join.note_leader_contact(&mut self.hard_state);
             }
             return;
         }
         if is_from_leader {
-            self.state.undelivered.hear();
+            self.state.undelivered.note_leader_contact();
         }
         self.consensus.step_without_entries(message);
         self.pump(now.monotonic_ns);
@@ -654,21 +652,20 @@ impl Partition {
         self.consensus.raft.note_congestion(peer);
     }
 
-    /// When [`Partition::on_tick`] wants to be called, monotonic nanoseconds; never in a group of one that leads itself
-    /// and stays one.
+    /// When [`Partition::on_tick`] is due, monotonic ns. The leader of a group of one needs no ticks unless it grows.
     pub fn next_tick_ns(&self) -> Option<u64> {
         let stays_alone = self.membership.target().as_slice() == [self.consensus.raft.id()];
-        let rests = self.consensus.is_alone() && self.consensus.is_leader() && stays_alone;
-        (!rests).then_some(self.consensus.next_tick_ns())
+        let is_quiescent = self.consensus.is_alone() && self.consensus.is_leader() && stays_alone;
+        (!is_quiescent).then_some(self.consensus.next_tick_ns())
     }
 
-    /// A tick of consensus's clock.
+    /// Advances Raft's logical clock and runs the periodic checks.
     pub fn on_tick(&mut self, now: Now) {
         self.consensus.schedule_tick(now.monotonic_ns);
         let journal = self.log.journal();
         let log = (journal.last_index().get(), journal.durable_index().get());
         self.consensus.watch_disk_space(self.is_disk_full(), &self.full_peers);
-        self.consensus.watch_disk(log, self.hard_state.wanted_and_written());
+        self.consensus.watch_disk(log, self.hard_state.requested_and_written());
         self.consensus.watch_replicas(self.log.committed(), now.monotonic_ns);
         if !self.consensus.is_leader() {
             self.state.undelivered.tick(self.log.committed());
@@ -680,21 +677,21 @@ impl Partition {
             self.consensus.raft.tick();
         }
         self.pump(now.monotonic_ns);
-        self.keep_members(now.monotonic_ns);
+        self.reconcile_members(now.monotonic_ns);
     }
 
-    /// When something becomes due that `work` processes, monotonic ns.
+    /// When [`Partition::work`] has to run the next sweep, monotonic ns.
     pub fn next_due_ns(&self, clock: &Clock) -> Option<u64> {
         let due_ns = self.state.next_sweep_ns(clock).filter(|_| self.is_serving())?;
         Some(due_ns.max(self.pacing.sink_throttle.timers_open_ns()))
     }
 
-    /// When there is something to do without a command or a completion, monotonic ns.
+    /// The next deadline for work that no command or completion triggers, monotonic ns.
     pub fn next_work_ns(&self, context: &Context<'_>) -> Option<u64> {
-        // Its own work may wait for rows.
-        let goes_on = self.is_serving() && !self.is_recovering() && !self.spill.waiting.has_own();
-        let due = self.next_due_ns(context.clock).filter(|_| goes_on);
-        let throttled = self.state.next_throttled_ns(context.now.monotonic_ns).filter(|_| goes_on);
+        // Internal work may be waiting for spilled rows.
+        let can_work = self.is_serving() && !self.is_recovering() && !self.spill.waiting.has_own();
+        let due = self.next_due_ns(context.clock).filter(|_| can_work);
+        let throttled = self.state.next_throttled_ns(context.now.monotonic_ns).filter(|_| can_work);
         let spill = self.spill.next_deadline_ns(&self.state.engine);
         let flush = self.log.journal().next_flush_ns();
         let snapshots = self.snapshots.snapshots.next_deadline_ns();
@@ -709,50 +706,49 @@ impl Partition {
     }
 }
 
-/// What the next start is told.
+/// Recovery hints and fatal errors.
 impl Partition {
-    /// Up to where the log is committed, and up to where all effects have left: what the next start may take for
-    /// granted.
+    /// The hints for the next startup: the durable commit index, and the index up to which effects were released.
     pub(crate) fn commit_hints(&self) -> CommitHints {
         let committed = self.log.stored_commit();
         let settled = self.state.settled(self.log.committed(), self.is_serving());
         CommitHints { committed: Index::new(committed), settled: Index::new(settled.min(committed)) }
     }
 
-    /// Whether the next start could take the group for what it was before its latest change. Nothing is sent to others
-    /// meanwhile: they would go by the new group, in which no other replica may be able to vote for this one.
-    fn may_forget_group(&self) -> bool {
+    /// Whether a crash could restore the previous configuration. No messages are sent meanwhile, because the peers
+    /// would adopt the new configuration, in which none of them may be able to vote for this replica.
+    fn has_undurable_configuration(&self) -> bool {
         let configured_at = self.membership.configured_at();
         let is_known = self.hard_state.durable_committed().get() >= configured_at;
         !is_known && configured_at <= self.log.stored_commit()
     }
 
-    /// Whether this replica has joined its group, but would have to join again after a crash. It sends nothing meanwhile, so
-    /// that the leader does not make it a voter that the group cannot do without.
-    fn may_forget_joining(&self) -> bool {
+    /// Whether this replica has joined its group, but would have to join again after a crash. It sends nothing
+    /// meanwhile, so that the leader does not promote it to a voter that the quorum depends on.
+    fn has_undurable_join(&self) -> bool {
         self.hard_state.status().state == ReplicaState::Amnesiac && !self.consensus.raft.is_amnesiac()
     }
 
-    /// Writes the hints down now and then; at once, and for good, where they cover the entry that changed the group.
+    /// Writes the hints periodically, or immediately and durably if they cover a new configuration change.
     fn store_hints(&mut self, now_ns: u64) {
         self.consensus.note_suspect_tail(&mut self.hard_state);
-        let is_urgent = self.may_forget_group() && self.hard_state.is_idle();
+        let is_urgent = self.has_undurable_configuration() && self.hard_state.is_idle();
         let hints = self.commit_hints();
         self.hard_state.refresh_hints(hints, is_urgent, now_ns);
     }
 
-    /// Ends the process when a majority of the group has other tables than this replica, once another replica leads.
-    fn end_if_overruled(&mut self, io: &dyn Io, now_ns: u64) {
+    /// Transfers leadership and exits if this replica's tables differ from those of the majority.
+    fn exit_if_overruled(&mut self, io: &dyn Io, now_ns: u64) {
         if !self.consistency.is_overruled() || self.consensus.has_failed() || !self.hand_over(now_ns) {
             return;
         }
-        let (mut reason, agreed) = self.consistency.take_overruled().expect("just seen");
-        let log_is_whole = self.log.journal().first_index().get() == 1;
-        let discarded = self.snapshots.snapshots.discard_taken_behind(&*io.files(), agreed, log_is_whole);
+        let (mut reason, agreed) = self.consistency.take_overruled().expect("checked above");
+        let is_log_complete = self.log.journal().first_index().get() == 1;
+        let discarded = self.snapshots.snapshots.discard_taken_behind(&*io.files(), agreed, is_log_complete);
         if let Err(why) = discarded {
             reason.push_str("; ");
             reason.push_str(&why);
         }
-        self.consensus.end_process(Fatal::new(ExitCode::Divergence, reason));
+        self.consensus.schedule_exit(Fatal::new(ExitCode::Divergence, reason));
     }
 }

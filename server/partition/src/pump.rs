@@ -1,5 +1,5 @@
-//! Does what consensus asks for, in its order: writes the hard state, changes the log, applies what is committed,
-//! answers reads, moves snapshots, and appends entries that consensus needs for itself.
+//! Drains Raft's output in order, like etcd's `Ready` loop: writes the hard state, updates the log, applies committed
+//! entries, serves reads, transfers snapshots, and appends the entries that Raft itself requests.
 
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::Index;
@@ -15,18 +15,18 @@ use crate::log::entry_id;
 use crate::membership::{ReplicaState, take_configuration};
 use crate::snapshot::Installed;
 
-/// Bytes of entries applied before other partitions of the shard go on.
+/// The bytes of entries that are applied before yielding to the shard's other partitions.
 const APPLIED_BYTES_PER_CALL: usize = 1 << 20;
-/// Entries applied before other partitions of the shard go on.
+/// The number of entries that are applied before yielding to the shard's other partitions.
 const APPLIED_ENTRIES_PER_CALL: usize = 512;
 
 impl Partition {
-    /// Goes on until consensus asks for nothing more. Messages wait for [`Partition::send`].
+    /// Handles Raft's output until there is none left. Messages stay queued until [`Partition::send`].
     pub(crate) fn pump(&mut self, now_ns: u64) {
         self.pump_with(&[], now_ns);
     }
 
-    /// The same, with the entries that came with the message that consensus was given.
+    /// Like [`Self::pump`], with the payload of the message that Raft has just stepped.
     pub(crate) fn pump_with(&mut self, payload: &[u8], now_ns: u64) {
         loop {
             let output = self.consensus.raft.output();
@@ -49,21 +49,21 @@ impl Partition {
             self.report_alarms();
             let is_leader = self.consensus.is_leader();
             self.snapshots.on_events(&mut self.consensus.raft, is_leader, payload);
-            // A member that restarts without the entry that admitted it would go by an earlier configuration, in which it
+            // A member that restarts without the entry that added it would use an earlier configuration, in which it
             // may be the only voter.
             if self.consensus.raft.is_amnesiac()
                 || self.membership.configured_at() <= self.log.stored_commit()
             {
                 self.membership.join.note_amnesia(&mut self.hard_state, &self.consensus.raft);
             }
-            let appended = self.append_wanted();
+            let appended = self.append_requested_entry();
             if self.consensus.raft.output().needs_no_action() && !appended {
                 return;
             }
         }
     }
 
-    /// Leadership is lost. The tables go back to what is committed; the log keeps its end, which may be committed yet.
+    /// Rolls the tables back to the commit index. The log keeps its uncommitted entries, which may still be committed.
     fn step_down(&mut self) {
         let committed = self.log.committed();
         self.state.lose_leadership(committed);
@@ -73,7 +73,7 @@ impl Partition {
         self.snapshots.snapshots.stop_all_sending();
     }
 
-    /// Does to the log what consensus wants, with the entries that arrived.
+    /// Executes Raft's log operations, using the received entries in `payload`.
     fn change_log(&mut self, payload: &[u8]) {
         let mut at = 0;
         while let Some(operation) = self.consensus.raft.output().log.get(at).copied() {
@@ -89,10 +89,10 @@ impl Partition {
     }
 
     fn truncate_after(&mut self, last: u64) {
-        assert!(self.state.applied() <= last, "what is applied stays");
+        assert!(self.state.applied() <= last, "applied entries are never truncated");
         match self.log.truncate_after(last) {
             Ok(()) => self.membership.truncate_after(last),
-            Err(fatal) => self.consensus.end_process(fatal),
+            Err(fatal) => self.consensus.schedule_exit(fatal),
         }
     }
 
@@ -100,9 +100,9 @@ impl Partition {
         if self.consensus.has_failed() {
             return;
         }
-        let wanted_from = self.wanted_from();
+        let retain_from = self.retain_from();
         for (header, body) in self.consensus.received.range(range, payload) {
-            self.log.append_received(header, body, wanted_from);
+            self.log.append_received(header, body, retain_from);
             if header.record_count == 0
                 && let Some(change) = ConfigurationChange::decode(body)
             {
@@ -111,7 +111,7 @@ impl Partition {
         }
     }
 
-    /// An entry that was damaged here came with the message.
+    /// Replaces a corrupt entry with the received copy in `payload`.
     fn repair(&mut self, index: Index, payload: &[u8]) {
         let (header, entry) = self.consensus.received.entry(index, payload);
         self.log.repair(entry);
@@ -126,12 +126,12 @@ impl Partition {
         }
     }
 
-    /// Entries from here on should stay in memory: they are not applied yet, or other replicas may need them.
-    pub(crate) fn wanted_from(&self) -> u64 {
+    /// The first entry that the cache should retain, because it is unapplied or other replicas may need it.
+    pub(crate) fn retain_from(&self) -> u64 {
         self.state.applied().min(self.log.committed()) + 1
     }
 
-    /// The tables are the state after entry `index` now.
+    /// Advances the applied index, and computes the table checksums if a consistency check is due.
     pub(crate) fn note_applied(&mut self, index: u64) {
         self.state.set_applied(index);
         if self.consistency.compares(index) && !self.consensus.is_alone() {
@@ -140,7 +140,7 @@ impl Partition {
     }
 
     fn on_commit(&mut self, index: u64, now_ns: u64) {
-        // After a failure of the disk the log may not be the one that consensus speaks of.
+        // After a disk failure, the journal may no longer match Raft's view of the log.
         if index <= self.log.committed() || self.consensus.has_failed() {
             return;
         }
@@ -150,7 +150,7 @@ impl Partition {
         self.settle_applied();
     }
 
-    /// Applies committed entries that the tables do not hold; `true` when more can be applied at once.
+    /// Applies a batch of committed entries. Returns `true` if more can be applied immediately.
     pub(crate) fn catch_up(&mut self) -> bool {
         if !self.apply_some() {
             return false;
@@ -159,7 +159,7 @@ impl Partition {
         self.state.applied() < self.log.committed() && !self.consensus.has_failed()
     }
 
-    /// Applies as many of them as one call may take; `false` when it was none.
+    /// Applies committed entries up to the limits of one call. Returns `false` if it applied none.
     fn apply_some(&mut self) -> bool {
         let (mut bytes_left, before) = (APPLIED_BYTES_PER_CALL, self.state.applied());
         let start = Reading::now();
@@ -176,14 +176,14 @@ impl Partition {
                 Err((code, reason)) => {
                     let index = self.state.applied() + 1;
                     let reason = format!("partition {}: entry {index}: {reason}", self.id);
-                    self.consensus.end_process(Fatal::new(code, reason));
+                    self.consensus.schedule_exit(Fatal::new(code, reason));
                 }
             }
         }
         self.state.applied() > before
     }
 
-    /// Gives the entry's length; `None` when it is neither in memory nor durable yet, or has to be repaired first.
+    /// Returns the entry's length, or `None` if it must wait for a write, a repair, spilled rows or a compilation.
     fn apply_next(&mut self) -> Result<Option<usize>, (ExitCode, String)> {
         let index = self.state.applied() + 1;
         let is_damaged = self.consensus.is_damaged_at(index);
@@ -195,11 +195,11 @@ impl Partition {
             Ok(()) => self.spill.waiting.note_own_progress(),
             Err(ApplyError::Missing(rows)) => {
                 let rows = self.rows_ahead(index, rows);
-                self.postpone_own(Missing::Rows(rows));
+                self.postpone_internal(Missing::Rows(rows));
                 return Ok(None);
             }
             Err(ApplyError::MissingModel(key)) => {
-                self.postpone_own(Missing::Model(key));
+                self.postpone_internal(Missing::Model(key));
                 return Ok(None);
             }
             Err(error) => return Err((ExitCode::Replay, error.to_string())),
@@ -208,23 +208,23 @@ impl Partition {
         Ok(Some(length))
     }
 
-    /// What is applied and committed is final: for the tables, for consensus, and for the group's configuration.
+    /// Finalizes the applied and committed entries: frees their undo records and applies their configuration changes.
     fn settle_applied(&mut self) {
         let settled = self.state.applied().min(self.log.committed());
         self.state.engine.release(settled);
         if self.membership.apply_up_to(settled, &mut self.consensus.raft) {
-            // Otherwise a start could bring back a group that needs the vote of a replica that is gone since.
+            // Otherwise, a restart could restore a configuration that needs the vote of a deleted replica.
             let hints = self.commit_hints();
             self.hard_state.write_hints(hints, true);
         }
     }
 
     fn report_alarms(&mut self) {
-        let (partition, mut is_given_up) = (self.id, false);
+        let (partition, mut is_superseded) = (self.id, false);
         for alarm in self.consensus.raft.output().alarms.drain(..) {
             match alarm {
                 Alarm::Superseded { .. } | Alarm::Outvoted { .. } => {
-                    is_given_up = true;
+                    is_superseded = true;
                     let kept = self.settings.directory.join("superseded-journal");
                     tracing::error!(
                         partition,
@@ -237,34 +237,36 @@ impl Partition {
                 other => tracing::error!(partition, "{}", alarm_text(&other)),
             }
         }
-        if is_given_up {
+        if is_superseded {
             self.membership.join.enter(ReplicaState::Superseded, &mut self.hard_state);
         }
     }
 
-    /// Appends an entry that consensus needs for itself; `false` when it needs none, or there is no room.
-    fn append_wanted(&mut self) -> bool {
+    /// Appends the entry that Raft requests. Returns `false` if there is none, or if the journal's buffers are full.
+    fn append_requested_entry(&mut self) -> bool {
         match self.consensus.raft.wanted() {
             None => false,
             Some(Wanted::TermStart) => {
-                let Some(meta) = self.append_bare(&[], EntryKind::Normal) else { return false };
+                let Some(meta) = self.append_without_records(&[], EntryKind::Normal) else { return false };
                 self.consensus.term_start = meta.index.get();
-                self.consensus.raft.propose(&meta).expect("consensus wanted it");
+                self.consensus.raft.propose(&meta).expect("Raft requested this entry");
                 true
             }
             Some(Wanted::LeaveJoint) => {
                 let change = ConfigurationChange::LEAVE;
                 let mut payload = Vec::new();
                 change.encode(&mut payload);
-                let Some(meta) = self.append_bare(&payload, EntryKind::Configuration) else { return false };
+                let Some(meta) = self.append_without_records(&payload, EntryKind::Configuration) else {
+                    return false;
+                };
                 self.membership.push_change(meta.index.get(), change);
-                self.consensus.raft.propose_change(&meta, &change).expect("consensus wanted it");
+                self.consensus.raft.propose_change(&meta, &change).expect("Raft requested this entry");
                 true
             }
         }
     }
 
-    /// Goes on with snapshots on their way to and from other replicas.
+    /// Advances the incoming and outgoing snapshot transfers.
     pub(crate) fn drive_transfers(&mut self, now_ns: u64) {
         if self.snapshots.take_offers(&mut self.consensus.raft) {
             self.pump(now_ns);
@@ -272,7 +274,7 @@ impl Partition {
         let (raft, is_leader) = (&self.consensus.raft, self.consensus.is_leader());
         match self.snapshots.poll_installed(raft, is_leader, &self.log, now_ns) {
             None => return,
-            Some(Ok(installed)) => self.adopt(installed),
+            Some(Ok(installed)) => self.install_snapshot(installed),
             Some(Err(reason)) => {
                 tracing::error!(partition = self.id, "rejected a snapshot from another broker: {reason}");
                 self.consensus.raft.snapshot_refused();
@@ -281,12 +283,12 @@ impl Partition {
         self.pump(now_ns);
     }
 
-    /// A received snapshot replaces the tables, and the log up to its last entry.
-    fn adopt(&mut self, Installed { meta, state, spill_files }: Installed) {
+    /// Replaces the tables, and the log up to the snapshot's index, with a received snapshot.
+    fn install_snapshot(&mut self, Installed { meta, state, spill_files }: Installed) {
         let applied = self.state.applied();
         assert!(!self.consensus.is_leader(), "only a follower is sent a snapshot");
-        assert!(applied <= self.log.committed(), "a follower's tables hold what is committed");
-        let configuration = take_configuration(&meta.configuration).expect("it was read before");
+        assert!(applied <= self.log.committed(), "a follower applies only committed entries");
+        let configuration = take_configuration(&meta.configuration).expect("validated on receipt");
         let (position, index) = (meta.log_position(), meta.index);
         self.state.adopt(state, index);
         self.spill.adopt(spill_files);

@@ -1,7 +1,7 @@
-//! Counts what a leader writes: elements, jobs and incidents, under the names that dashboards for Zeebe read.
+//! Counts the element, job and incident records that a leader writes, under the metric names that Zeebe dashboards use.
 //!
-//! An entry is counted when it is appended, while its bytes are in the cache of the processor. The rare one that is lost
-//! with its leader has been counted nevertheless. Only leaders count, so that sums over brokers are right.
+//! An entry is counted when it is appended, while its bytes are in the CPU cache, so the rare entry that is lost
+//! with its leader is counted too. Only leaders count, so that sums over all brokers are correct.
 
 use std::collections::HashMap;
 
@@ -14,10 +14,10 @@ use tidemill_record::{
 const JOB_ACTIONS: [&str; 7] =
     ["created", "activated", "completed", "failed", "timed out", "canceled", "error thrown"];
 const ELEMENT_ACTIONS: [&str; 3] = ["activated", "completed", "terminated"];
-/// More than there are types of events.
+/// An upper bound on the number of BPMN event types.
 const EVENT_SLOTS: usize = 16;
 
-/// The counters of one partition. They are registered when something is counted for the first time.
+/// The counters of one partition. Those for elements and jobs are registered on first use.
 #[derive(Clone, Debug)]
 pub struct RecordMetrics {
     registry: Registry,
@@ -25,11 +25,11 @@ pub struct RecordMetrics {
     job_types: SeriesLimit,
     written: Counter,
     processed: Counter,
-    /// By type of the element, type of the event and action; as long as the largest one that was counted.
+    /// Indexed by element type, event type and action. It grows on demand.
     elements: Vec<Option<Counter>>,
     instances: [Counter; 3],
     incidents: [Counter; 2],
-    /// By job type. Most partitions have few types, and the next job is often of the last one.
+    /// Maps a job type to its index in `job_counters`. Consecutive jobs often have the same type, hence `last_job`.
     jobs: HashMap<Box<str>, usize>,
     job_counters: Vec<JobCounters>,
     last_job: usize,
@@ -43,7 +43,7 @@ struct JobCounters {
 }
 
 impl RecordMetrics {
-    /// The counters of a partition.
+    /// Registers the counters of a partition.
     pub fn register(registry: &Registry, partition: u32, job_types: &SeriesLimit) -> Self {
         let number = partition.to_string();
         let counter = |name: &str, help: &str, labels: Labels<'_>| {
@@ -81,8 +81,8 @@ impl RecordMetrics {
     pub(crate) fn note(&mut self, entry_records: &[u8]) {
         let (mut written, mut processed) = (0, 0);
         let mut rest = entry_records;
-        while let Some((record, behind)) = RawRecord::split_first(rest) {
-            rest = behind;
+        while let Some((record, tail)) = RawRecord::split_first(rest) {
+            rest = tail;
             written += 1;
             processed += u64::from(record.is_processed());
             if record.is_event() {
@@ -141,7 +141,7 @@ impl RecordMetrics {
             self.instances[action].increment();
         }
         let event = kind.event_type as usize;
-        assert!(event < EVENT_SLOTS, "each type of event has a slot");
+        assert!(event < EVENT_SLOTS, "every event type has a slot");
         let slot = (kind.element_type as usize * EVENT_SLOTS + event) * ELEMENT_ACTIONS.len() + action;
         if let Some(Some(counter)) = self.elements.get(slot) {
             return counter.increment();
@@ -167,7 +167,7 @@ impl RecordMetrics {
         if let Some(last) = last {
             return last.actions[action].add(count);
         }
-        // What has no series of its own is not remembered either.
+        // Job types beyond the series limit are not stored either, which bounds the map.
         let label = match self.jobs.contains_key(job_type) {
             true => job_type,
             false => self.job_types.label(self.partition, job_type),
@@ -179,7 +179,7 @@ impl RecordMetrics {
         self.job_counters[self.last_job].actions[action].add(count);
     }
 
-    /// Registers the counters of all actions at once: Prometheus misses the first step of a series that begins with it.
+    /// Registers the counters of all actions at once, because Prometheus misses an increment that creates a series.
     fn register_job_type(&mut self, label: &str) -> usize {
         let partition = self.partition.to_string();
         let actions = JOB_ACTIONS.map(|action| {
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn records_are_counted_under_the_names_of_zeebe() {
+    fn records_are_counted_under_zeebe_metric_names() {
         let registry = Registry::new();
         let mut metrics = RecordMetrics::register(&registry, 3, &SeriesLimit::default());
         let mut entry = Vec::new();
@@ -255,7 +255,7 @@ mod tests {
         }
     }
 
-    /// Users choose job types, and some make one for each order.
+    /// Users choose job types, and some create one per order.
     #[test]
     fn job_types_beyond_the_bound_share_a_series() {
         let registry = Registry::new();

@@ -1,26 +1,26 @@
-//! Faults planted to see whether the simulator finds them. Not in a broker: the module exists only with the feature
-//! `sabotage`, and `tidemill --version` then says so.
+//! Fault injection, to check that the simulator detects bugs. The module exists only with the feature `sabotage`, which
+//! `tidemill --version` reports. Release builds do not have it.
 
 use std::cell::Cell;
 
-/// A planted fault.
+/// An injected fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Planted {
-    /// Votes leave before they are durable.
+    /// Votes are sent before they are durable.
     SkipDurableVote,
-    /// The leader commits what it alone has.
+    /// The leader commits entries without a quorum.
     AcknowledgeBeforeQuorum,
     /// Chain values of appended entries are not checked.
     DropChainCheck,
     /// A replica that loses leadership keeps uncommitted changes in its tables.
     SkipUndo,
-    /// A command that was handed over and got lost is reported as refused, so that gateways try again.
+    /// A forwarded command with an unknown outcome is reported as refused, so that gateways retry it.
     RetryAfterHandOver,
     /// A command of another partition that arrives twice is processed twice.
     ApplyTwice,
 }
 
-/// Their names.
+/// All faults with their names.
 pub const ALL: [(&str, Planted); 6] = [
     ("skip-durable-vote", Planted::SkipDurableVote),
     ("acknowledge-before-quorum", Planted::AcknowledgeBeforeQuorum),
@@ -31,21 +31,21 @@ pub const ALL: [(&str, Planted); 6] = [
 ];
 
 thread_local! {
-    // A run of the simulator is wholly on one thread.
+    // A simulator run uses only one thread.
     static PLANTED: Cell<Option<Planted>> = const { Cell::new(None) };
 }
 
-/// Plants a fault on this thread, or none.
+/// Injects a fault on this thread. `None` removes it.
 pub fn plant(fault: Option<Planted>) {
     PLANTED.set(fault);
 }
 
-/// Whether it is planted.
+/// Whether this fault is injected on this thread.
 pub fn is_planted(fault: Planted) -> bool {
     PLANTED.get() == Some(fault)
 }
 
-/// What consensus has to do wrong.
+/// The fault to inject into Raft.
 pub fn of_consensus() -> tidemill_raft::Sabotage {
     match PLANTED.get() {
         Some(Planted::SkipDurableVote) => tidemill_raft::Sabotage::SkipDurableVote,

@@ -18,59 +18,59 @@ pub enum EmptyReplica {
     Founds,
     /// It waits until a leader adds it as a learner.
     Joins,
-    /// It asks the other founders (`membership/bootstrap.rs`), as the brokers of releases up to 0.3 expect.
+    /// It queries the other initial members (`membership/bootstrap.rs`), as brokers up to release 0.3 expect.
     Asks,
 }
 
-/// A replica's place in its group, and the group's clock.
+/// A replica's identity, its group's members and the Raft timing.
 #[derive(Clone, Debug)]
 pub struct ConsensusSettings {
     /// This broker.
     pub node: NodeId,
-    /// The founders of the group: its configuration before the first entry of the log.
+    /// The initial members: the configuration before the first log entry.
     pub founders: Configuration,
-    /// The voters that the catalog wants.
+    /// The desired voters, according to the catalog.
     pub target: MemberSet,
-    /// Whether the group has been moved, or may have been. Then its founders no longer matter, and a replica with an
-    /// empty disk joins as a learner.
+    /// Whether the group has been moved, or may have been. The initial members then no longer matter, and a replica
+    /// with an empty disk joins as a learner.
     pub has_moved: bool,
-    /// What the replica does without files, if it is a founder and the group has not moved.
+    /// What the replica does without files, if it is an initial member and the group has not moved.
     pub if_empty: EmptyReplica,
     /// The zone of each broker, as a number. Empty if the cluster has no zones.
     pub zones: Vec<(NodeId, u32)>,
-    /// 0 for the replica that should lead, 1 for the next one, and so on.
+    /// 0 for the preferred leader, 1 for the next choice, and so on.
     pub rank: u32,
     /// Length of a tick, nanoseconds.
     pub tick_ns: u64,
-    /// Ticks without a leader after which an election starts (up to twice as many, by chance).
+    /// The election timeout in ticks. It is randomized up to twice this value.
     pub election_ticks: u32,
-    /// Ticks between two heartbeats of a leader.
+    /// The heartbeat interval in ticks.
     pub heartbeat_ticks: u32,
-    /// The random seed of election timeouts and disk numbers; another one at each start.
+    /// The random seed for election timeouts and disk incarnations. It must differ at each startup.
     pub seed: u64,
-    /// Snapshots go to others in pieces of so many bytes.
+    /// The chunk size of snapshot transfers, in bytes.
     pub snapshot_piece_bytes: u64,
-    /// The replicas compare their tables after so many entries.
+    /// The number of entries between two state consistency checks.
     pub compare_every: u64,
 }
 
 /// Length of a tick, nanoseconds.
 pub const TICK_NS_DEFAULT: u64 = 25_000_000;
-/// The digests of all tables are some hundred bytes, and take some microseconds.
+/// A check is cheap: the table checksums are a few hundred bytes and take microseconds to compute.
 pub const COMPARE_EVERY_DEFAULT: u64 = 1024;
-/// With the tick above: 250 to 500 ms without a leader.
+/// With the default tick, the election timeout is 250 to 500 ms.
 pub const ELECTION_TICKS_DEFAULT: u32 = 10;
 
 impl ConsensusSettings {
-    /// One of several founders, which are in the order of their ranks. Or another replica, which joins as a learner.
+    /// Default settings. `founders` is ordered by rank. A node that is not among them joins as a learner.
     ///
     /// # Panics
-    /// When `founders` are too many, or one is named twice.
+    /// If there are too many `founders`, or duplicates.
     pub fn new(node: NodeId, founders: &[NodeId], seed: u64) -> Self {
         let rank = founders.iter().position(|founder| *founder == node).unwrap_or(founders.len());
         let mut members = MemberSet::default();
         for founder in founders {
-            assert!(members.insert(*founder), "too many founders, or one twice");
+            assert!(members.insert(*founder), "too many or duplicate founders");
         }
         Self {
             node,
@@ -89,27 +89,27 @@ impl ConsensusSettings {
         }
     }
 
-    /// The same for a group that has moved, and should have these members now, in the order of their ranks.
+    /// Marks the group as moved to `members`, which is ordered by rank.
     ///
     /// # Panics
-    /// When `members` are too many, or one is named twice.
+    /// If there are too many `members`, or duplicates.
     #[must_use]
     pub fn moved_to(mut self, members: &[NodeId]) -> Self {
         self.target = MemberSet::default();
         for member in members {
-            assert!(self.target.insert(*member), "too many members, or one twice");
+            assert!(self.target.insert(*member), "too many or duplicate members");
         }
         let rank = members.iter().position(|member| *member == self.node).unwrap_or(members.len());
         (self.rank, self.has_moved) = (rank as u32, true);
         self
     }
 
-    /// Whether this replica founded a group of one, which has stayed one: it needs no other vote.
+    /// Whether this replica is the only initial member and the group has not moved, so it needs no other vote.
     pub fn is_alone(&self) -> bool {
         !self.has_moved && self.founders.voters.as_slice() == [self.node]
     }
 
-    /// A cluster of one.
+    /// The settings of a standalone broker.
     pub fn alone() -> Self {
         let node = NodeId::new(1);
         Self::new(node, &[node], 1)
@@ -119,30 +119,29 @@ impl ConsensusSettings {
 /// The settings of one partition.
 #[derive(Clone)]
 pub struct PartitionSettings {
-    /// Which one, of how many.
+    /// The engine's configuration, including the partition's ID.
     pub engine: EngineConfig,
-    /// Where its files lie.
+    /// The partition's directory.
     pub directory: PathBuf,
-    /// How its journal writes. Of the tokens that share its tenant's byte, the journal has those below
-    /// 2^16, the vote file has 2^16, the snapshots have those from 2 * 2^16 on, and the rows that are not in memory those
-    /// from 3 * 2^16 on.
+    /// The journal's options. Relative to its token base, the I/O tokens below 2^16 belong to the journal, 2^16 to the
+    /// hard state file, those from 2 * 2^16 to the snapshots, and those from 3 * 2^16 to the spill files.
     pub journal: Options,
-    /// Its group.
+    /// The Raft group.
     pub consensus: ConsensusSettings,
-    /// Where its commands' times are counted.
+    /// The latency histograms of commands.
     pub stages: StageHistograms,
-    /// Where comparisons with other replicas are counted.
+    /// The counters of state consistency checks.
     pub comparisons: ComparisonMetrics,
-    /// Where what it writes as a leader is counted; `None`: nowhere.
+    /// The counters of the records that it writes as the leader, if enabled.
     pub records: Option<RecordMetrics>,
-    /// Where failed queries are counted.
+    /// The counter of failed queries.
     pub queries: QueryMetrics,
-    /// Where a leader shows how many entries the other replicas lack.
+    /// The gauges of the followers' replication lag.
     pub lag: LagMetrics,
-    /// Memory that its state may take, bytes.
+    /// The memory budget of the state, in bytes.
     pub state_bytes_max: usize,
-    /// How it takes snapshots.
+    /// The snapshot settings.
     pub snapshots: SnapshotSettings,
-    /// Where blocking work goes.
+    /// The helper threads for blocking work.
     pub helper: Helper,
 }

@@ -20,8 +20,8 @@ const DRAIN_NS_MAX: u64 = 500_000_000;
 const SEED_STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 
 impl Partition {
-    /// Takes the next step of handing over; call it every turn until it is `true`: another replica leads, no other
-    /// could, or it takes too long.
+    /// Advances the leadership transfer before a shutdown. Call it every turn until it returns `true`, which means that
+    /// another replica is the leader, that none can be, or that the transfer has timed out.
     pub fn hand_over(&mut self, now_ns: u64) -> bool {
         if self.consensus.is_alone() || self.consensus.has_failed() {
             return true;
@@ -54,7 +54,7 @@ impl Partition {
         false
     }
 
-    /// Before the end: stores which effects have left, so that the next start does not repeat them.
+    /// Prepares for shutdown. Stores which effects were released, so that the next startup does not repeat them.
     pub fn prepare_stop(&mut self) {
         self.refuse_waiting();
         let has_left = self.state.pending.is_empty();
@@ -65,7 +65,7 @@ impl Partition {
         }
     }
 
-    /// Whether nothing is under way. Leftovers of batches are in the log and go on after the next start.
+    /// Whether no writes or effects are pending. Leftover commands are in the log and continue after a restart.
     pub fn is_idle(&self) -> bool {
         let is_written = self.log.journal().is_idle() || self.membership.is_superseded();
         is_written && self.state.pending.is_empty() && self.hard_state.is_idle()
@@ -82,12 +82,15 @@ impl Partition {
         self.log.into_journal().close(io);
     }
 
-    /// The group has gone on without this replica (see `recovery/mod.rs`). Once the disk knows that, and nothing is
-    /// under way any more, the replica starts again in the same process, as one that lost its disk.
+    /// Reopens a superseded replica (see `recovery/mod.rs`) within the process, as if it had lost its disk. Waits until
+    /// that state is durable and no operations are in flight.
     #[cold]
     #[inline(never)]
     pub(crate) fn restart(&mut self, io: &mut dyn Io) -> Result<(), Fatal> {
-        assert!(self.membership.is_superseded() && !self.consensus.is_leader(), "the group gave it up");
+        assert!(
+            self.membership.is_superseded() && !self.consensus.is_leader(),
+            "only a superseded replica restarts"
+        );
         self.hard_state.submit(io);
         if self.log.is_rebuilding() {
             self.log.drive_rebuild(io);

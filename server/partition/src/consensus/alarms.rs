@@ -1,15 +1,15 @@
-//! Alarms and changes of consensus as text for people. Brokers count from 0 there, as in all verbs, and from 1 in
-//! consensus.
+//! Formats Raft's alarms and configuration changes for the broker log. Broker IDs start at 0 there, as in the CLI,
+//! whereas Raft's node IDs start at 1.
 
 use tidemill_raft::{Alarm, Change, NodeId};
 
-/// The broker's number for people.
+/// The broker ID of a Raft node.
 fn broker(id: NodeId) -> u64 {
-    assert!(id.is_some(), "a broker has a number");
+    assert!(id.is_some(), "a broker has a node ID");
     id.get() - 1
 }
 
-/// An alarm as a line of the log.
+/// Formats an alarm as a log message.
 pub(crate) fn alarm_text(alarm: &Alarm) -> String {
     match *alarm {
         Alarm::BrokenAppend { from } => {
@@ -42,24 +42,24 @@ pub(crate) fn alarm_text(alarm: &Alarm) -> String {
     }
 }
 
-/// The steps of a change of the group as a part of a line.
+/// Formats the steps of a configuration change for a log message.
 pub(crate) fn steps_text(steps: &[Change]) -> String {
-    let told = steps.iter().map(|step| match *step {
+    let texts = steps.iter().map(|step| match *step {
         Change::Voter(id) => format!("broker {} becomes a voter", broker(id)),
         Change::Learner(id) => format!("broker {} becomes a learner", broker(id)),
         Change::Remove(id) => format!("broker {} is removed", broker(id)),
         Change::Update(id) => format!("broker {} is updated", broker(id)),
     });
-    told.collect::<Vec<_>>().join(", ")
+    texts.collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Replica 3 of consensus is on the broker that all verbs call 2.
+    /// Raft node 3 is broker 2 in the CLI.
     #[test]
-    fn brokers_have_the_numbers_of_the_verbs() {
+    fn broker_ids_match_the_cli() {
         let text = alarm_text(&Alarm::PeerLostDisk { peer: NodeId::new(3) });
         assert_eq!(text, "broker 2 lost its disk; it will vote again once it has caught up");
         let steps = [Change::Voter(NodeId::new(4)), Change::Remove(NodeId::new(1))];

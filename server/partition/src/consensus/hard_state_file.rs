@@ -2,19 +2,19 @@
 //!
 //! ```text
 //! vote       ┌ side 0 ────────────────┐┌ side 1 ────────────────┐
-//! 16 KiB     │ copy 4 KiB │ copy 4 KiB ││ copy 4 KiB │ copy 4 KiB │      version n lies on side n mod 2
+//! 16 KiB     │ copy 4 KiB │ copy 4 KiB ││ copy 4 KiB │ copy 4 KiB │      version n is on side n mod 2
 //! copy       0 magic u64   8 checksum u64 (XXH3 of 16..368)   16 version u64   24 term u64   32 vote u64
 //!            40 committed u64   48 settled u64   56 cluster u64   64 partition u64   72 status (280 bytes)
 //!            352 and 360 term and index of the last entry that the log may have lost, u64, or zeros
-//!            all little-endian; one with the magic TMVOTE02 ends at 352; with TMVOTE01 at 72, and is that of a member
+//!            all little-endian; TMVOTE02 ends at 352; TMVOTE01 ends at 72 and implies a member
 //! ```
 //!
 //! Fault model:
 //!
-//! - A copy lies within one sector. After a crash it is the old or the new one, and the other side is untouched.
-//! - A killed process leaves its last write in the page cache. So a start flushes what it finds before it relies on it.
-//! - A copy that is neither whole nor empty was damaged later. When both copies of a side are damaged, the newest vote
-//!   may have been there, and counts as lost.
+//! - A copy's content fits in one sector. A crash leaves the old or the new one, and the other side is untouched.
+//! - A killed process leaves its last write in the page cache, so startup flushes the file before relying on it.
+//! - A copy that is neither valid nor empty was corrupted after it was written. If both copies of a side are corrupt,
+//!   the newest vote may have been there, and it counts as lost.
 //! - A lost or misdirected write of a whole side is not detected.
 
 use std::path::Path;
@@ -31,46 +31,46 @@ use tidemill_raft::{HardState, HardStateWrite, NodeId, SuspectTail};
 use crate::membership::replica_state::{REPLICA_STATUS_BYTES, ReplicaState, ReplicaStatus};
 
 const MAGIC: u64 = u64::from_le_bytes(*b"TMVOTE03");
-const MAGIC_SECOND: u64 = u64::from_le_bytes(*b"TMVOTE02");
-const MAGIC_FIRST: u64 = u64::from_le_bytes(*b"TMVOTE01");
+const MAGIC_V2: u64 = u64::from_le_bytes(*b"TMVOTE02");
+const MAGIC_V1: u64 = u64::from_le_bytes(*b"TMVOTE01");
 const COPY_BYTES: usize = 4096;
 const SIDE_BYTES: usize = 2 * COPY_BYTES;
 const FILE_BYTES: usize = 2 * SIDE_BYTES;
-const USED_BYTES_FIRST: usize = 72;
-const USED_BYTES_SECOND: usize = USED_BYTES_FIRST + REPLICA_STATUS_BYTES;
-const USED_BYTES: usize = USED_BYTES_SECOND + 16;
+const USED_BYTES_V1: usize = 72;
+const USED_BYTES_V2: usize = USED_BYTES_V1 + REPLICA_STATUS_BYTES;
+const USED_BYTES: usize = USED_BYTES_V2 + 16;
 
-/// Time between two writes of the hints.
+/// The minimum interval between two routine writes of the hints.
 const HINTS_INTERVAL_NS: u64 = 500_000_000;
 
 /// The content of the file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StoredState {
-    /// Counts the writes.
+    /// Increases with each write.
     pub version: u64,
     /// Term and vote.
     pub state: HardState,
-    /// What was known to be committed at the time of the write.
+    /// The commit index at the time of the write.
     pub committed: Index,
-    /// All effects of entries up to here had left, or were taken care of.
+    /// The index up to which all effects had been released or otherwise handled.
     pub settled: Index,
-    /// What the replica is to its group.
+    /// The replica's membership status.
     pub status: ReplicaStatus,
-    /// What the log may have lost at its end. Once other entries take the place, the log itself no longer shows it.
+    /// The entries that the log may have lost at its end. The log no longer shows this once they are overwritten.
     pub suspect_tail: Option<SuspectTail>,
 }
 
-/// What the next start may rely on.
+/// The progress that the next startup may rely on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CommitHints {
     /// Entries up to here are committed and durable on this disk.
     pub committed: Index,
-    /// Effects of entries up to here have left.
+    /// The effects of entries up to here have been released.
     pub settled: Index,
 }
 
-/// What a start finds.
-#[expect(clippy::large_enum_variant, reason = "one exists, at the start")]
+/// The result of reading the file.
+#[expect(clippy::large_enum_variant, reason = "only one exists, at startup")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
     /// There is no file, or a crash interrupted its creation.
@@ -79,19 +79,19 @@ pub enum Found {
     Nothing,
     /// The newest vote.
     State(StoredState),
-    /// The newest vote may be damaged.
+    /// The newest vote may be corrupt.
     Lost,
 }
 
-#[expect(clippy::large_enum_variant, reason = "four exist, at the start")]
+#[expect(clippy::large_enum_variant, reason = "only four exist, at startup")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Copy {
     Empty,
-    Whole(StoredState),
-    Damaged,
+    Valid(StoredState),
+    Corrupt,
 }
 
-/// The file of one replica. One write is under way at a time. A later state replaces one that waits.
+/// The hard state file of one replica. One write is in flight at a time, and a newer state replaces a queued one.
 pub struct HardStateFile {
     file: File,
     identity: Identity,
@@ -99,15 +99,15 @@ pub struct HardStateFile {
     token: Token,
     buffer: WriteBuffer,
     written: StoredState,
-    /// What is to be written next, with consensus's number for it.
-    wanted: Option<StoredState>,
-    wanted_number: u64,
-    /// Only hints have changed: a power loss may take them, but not the vote.
-    wants_hints_only: bool,
+    /// The state to write next, and the version of Raft's hard state in it.
+    queued: Option<StoredState>,
+    raft_version: u64,
+    /// Whether only the hints have changed. Unlike the vote, they may be lost in a power failure.
+    is_hints_only: bool,
     /// Hints are not refreshed before this, monotonic ns.
     next_hints_ns: u64,
-    under_way: Option<(StoredState, u64)>,
-    /// Whether the write under way survives a power loss once it is done.
+    in_flight: Option<(StoredState, u64)>,
+    /// Whether the write in flight survives a power loss once it has completed.
     is_durable: bool,
     durable_committed: Index,
 }
@@ -134,10 +134,10 @@ fn encode(vote: &StoredState, identity: Identity, copy: &mut [u8]) {
     put(copy, 48, vote.settled.get());
     put(copy, 56, identity.cluster);
     put(copy, 64, u64::from(identity.partition));
-    vote.status.encode(&mut copy[USED_BYTES_FIRST..USED_BYTES_SECOND]);
+    vote.status.encode(&mut copy[USED_BYTES_V1..USED_BYTES_V2]);
     if let Some(suspect_tail) = vote.suspect_tail {
-        put(copy, USED_BYTES_SECOND, suspect_tail.last_term.get());
-        put(copy, USED_BYTES_SECOND + 8, suspect_tail.last_index.get());
+        put(copy, USED_BYTES_V2, suspect_tail.last_term.get());
+        put(copy, USED_BYTES_V2 + 8, suspect_tail.last_index.get());
     }
     let sum = checksum(&copy[16..USED_BYTES]);
     put(copy, 8, sum);
@@ -150,40 +150,40 @@ fn decode(copy: &[u8], identity: Identity) -> Copy {
     let own = get(copy, 56) == identity.cluster && get(copy, 64) == u64::from(identity.partition);
     let used = match get(copy, 0) {
         MAGIC => USED_BYTES,
-        MAGIC_SECOND => USED_BYTES_SECOND,
-        MAGIC_FIRST => USED_BYTES_FIRST,
-        _ => return Copy::Damaged,
+        MAGIC_V2 => USED_BYTES_V2,
+        MAGIC_V1 => USED_BYTES_V1,
+        _ => return Copy::Corrupt,
     };
     if get(copy, 8) != checksum(&copy[16..used]) || !own {
-        return Copy::Damaged;
+        return Copy::Corrupt;
     }
     let status = match used {
-        USED_BYTES_FIRST => Some(ReplicaStatus::new(ReplicaState::Member, 0)),
-        _ => ReplicaStatus::decode(&copy[USED_BYTES_FIRST..USED_BYTES_SECOND]),
+        USED_BYTES_V1 => Some(ReplicaStatus::new(ReplicaState::Member, 0)),
+        _ => ReplicaStatus::decode(&copy[USED_BYTES_V1..USED_BYTES_V2]),
     };
-    let Some(status) = status else { return Copy::Damaged };
-    Copy::Whole(StoredState {
+    let Some(status) = status else { return Copy::Corrupt };
+    Copy::Valid(StoredState {
         version: get(copy, 16),
         state: HardState { term: Term::new(get(copy, 24)), vote: NodeId::new(get(copy, 32)) },
         committed: Index::new(get(copy, 40)),
         settled: Index::new(get(copy, 48)),
         status,
-        suspect_tail: (used == USED_BYTES && get(copy, USED_BYTES_SECOND + 8) > 0).then(|| SuspectTail {
-            last_term: Term::new(get(copy, USED_BYTES_SECOND)),
-            last_index: Index::new(get(copy, USED_BYTES_SECOND + 8)),
+        suspect_tail: (used == USED_BYTES && get(copy, USED_BYTES_V2 + 8) > 0).then(|| SuspectTail {
+            last_term: Term::new(get(copy, USED_BYTES_V2)),
+            last_index: Index::new(get(copy, USED_BYTES_V2 + 8)),
         }),
     })
 }
 
-/// The newest vote in four copies.
-fn judge(copies: &[Copy; 4]) -> Found {
-    let is_lost = |side: usize| copies[2 * side..][..2].iter().all(|copy| *copy == Copy::Damaged);
-    let whole = |copy: &Copy| if let Copy::Whole(vote) = copy { Some(*vote) } else { None };
-    let newest = copies.iter().filter_map(whole).max_by_key(|vote| vote.version);
+/// Selects the newest valid state from the four copies.
+fn select_newest(copies: &[Copy; 4]) -> Found {
+    let is_lost = |side: usize| copies[2 * side..][..2].iter().all(|copy| *copy == Copy::Corrupt);
+    let valid = |copy: &Copy| if let Copy::Valid(vote) = copy { Some(*vote) } else { None };
+    let newest = copies.iter().filter_map(valid).max_by_key(|vote| vote.version);
     match newest {
         _ if is_lost(0) || is_lost(1) => Found::Lost,
         Some(vote) => Found::State(vote),
-        None if copies.contains(&Copy::Damaged) => Found::Lost,
+        None if copies.contains(&Copy::Corrupt) => Found::Lost,
         None => Found::Nothing,
     }
 }
@@ -196,14 +196,14 @@ fn read_copies(
     let mut bytes = vec![0; FILE_BYTES];
     let length = files.read_at(file, 0, &mut bytes)?;
     let copies = [0, 1, 2, 3].map(|at| decode(&bytes[at * COPY_BYTES..][..COPY_BYTES], identity));
-    let found = match judge(&copies) {
+    let found = match select_newest(&copies) {
         Found::Nothing if length < FILE_BYTES => Found::Absent,
         found => found,
     };
     Ok((length, copies, found))
 }
 
-/// The content of the file in a partition's directory, if there is one. Changes nothing.
+/// Reads the file in a partition's directory without modifying or creating it.
 ///
 /// # Errors
 /// The disk failed.
@@ -215,7 +215,7 @@ pub fn read_vote(files: &dyn Files, directory: &Path, identity: Identity) -> Res
 }
 
 impl HardStateFile {
-    /// Opens the file in a partition's directory, makes it when absent, and reads it. Blocking: for the start.
+    /// Opens or creates the file in a partition's directory, and reads it. Blocks, so it is for startup only.
     ///
     /// # Errors
     /// The disk failed.
@@ -240,10 +240,10 @@ impl HardStateFile {
         if !matches!(found, Found::State(_)) {
             files.sync_directory(directory)?;
         }
-        let whole =
-            copies.iter().filter_map(|copy| if let Copy::Whole(vote) = copy { Some(*vote) } else { None });
-        // A version above all that the file has ever held, even in damaged copies.
-        let version = whole.map(|vote| vote.version).max().unwrap_or(0);
+        let valid =
+            copies.iter().filter_map(|copy| if let Copy::Valid(vote) = copy { Some(*vote) } else { None });
+        // Later writes must have a higher version than every valid copy.
+        let version = valid.map(|vote| vote.version).max().unwrap_or(0);
         let written = if let Found::State(vote) = found {
             vote
         } else {
@@ -257,19 +257,19 @@ impl HardStateFile {
             token,
             buffer,
             written,
-            wanted: None,
-            wanted_number: 0,
-            wants_hints_only: false,
+            queued: None,
+            raft_version: 0,
+            is_hints_only: false,
             next_hints_ns: 0,
-            under_way: None,
+            in_flight: None,
             durable_committed: written.committed,
             is_durable: false,
         };
         Ok((vote_file, found))
     }
 
-    /// Writes the status of the replica at its start, on both sides, so that no earlier state counts any more.
-    /// Blocking: for the start.
+    /// Writes the replica's status to both sides, which invalidates all earlier states. Blocks, so it is for startup
+    /// only.
     ///
     /// # Errors
     /// The disk failed.
@@ -277,15 +277,15 @@ impl HardStateFile {
         self.replace(files, StoredState { status, ..self.written })
     }
 
-    /// The same for the whole content.
+    /// Like [`Self::establish`], but replaces the entire content.
     ///
     /// # Errors
     /// The disk failed.
     pub fn replace(&mut self, files: &dyn Files, vote: StoredState) -> Result<(), IoError> {
-        assert!(self.is_idle(), "before anything else is written");
+        assert!(self.is_idle(), "no other write may be pending");
         self.durable_committed = vote.committed;
         for _ in 0..2 {
-            // One version is skipped: it may be that of a damaged copy.
+            // Skip one version, because a corrupt copy may have it.
             let version = self.written.version + 2;
             let vote = StoredState { version, ..vote };
             let mut side = vec![0; SIDE_BYTES];
@@ -298,13 +298,13 @@ impl HardStateFile {
         Ok(())
     }
 
-    /// Has the status of the replica written. The rest stays as it is.
+    /// Queues a write of the replica's status.
     pub fn write_status(&mut self, status: ReplicaStatus) {
-        self.wanted = Some(StoredState { status, ..self.latest() });
-        self.wants_hints_only = false;
+        self.queued = Some(StoredState { status, ..self.latest() });
+        self.is_hints_only = false;
     }
 
-    /// Stores what the log may have lost. Blocking: for the start, before other entries come.
+    /// Stores the suspect tail. Blocks, so it is for startup only, before any entries are appended.
     ///
     /// # Errors
     /// The disk failed.
@@ -316,50 +316,50 @@ impl HardStateFile {
         self.replace(files, StoredState { suspect_tail: Some(suspect_tail), ..self.written })
     }
 
-    /// The same while the replica runs, unless that much is known already.
+    /// Queues a write of the suspect tail, unless the latest state already covers it.
     pub fn note_suspect_tail(&mut self, suspect_tail: SuspectTail) {
         if !covers(&self.latest(), suspect_tail) {
-            self.wanted = Some(StoredState { suspect_tail: Some(suspect_tail), ..self.latest() });
-            self.wants_hints_only = false;
+            self.queued = Some(StoredState { suspect_tail: Some(suspect_tail), ..self.latest() });
+            self.is_hints_only = false;
         }
     }
 
     /// Whether the disk holds a suspect tail that covers this one.
-    pub fn has_noted(&self, suspect_tail: SuspectTail) -> bool {
+    pub fn has_stored_suspect_tail(&self, suspect_tail: SuspectTail) -> bool {
         covers(&self.written, suspect_tail)
     }
 
-    /// The lost entries are back, or no replica has them. The next write removes the suspect tail.
+    /// Queues the removal of the suspect tail, once the lost entries are recovered or no replica has them.
     pub fn clear_suspect_tail(&mut self) {
-        self.wants_hints_only |= self.wanted.is_none();
-        self.wanted = Some(StoredState { suspect_tail: None, ..self.latest() });
+        self.is_hints_only |= self.queued.is_none();
+        self.queued = Some(StoredState { suspect_tail: None, ..self.latest() });
     }
 
-    /// The status of the replica as the disk has it.
+    /// The replica's status on disk.
     pub fn status(&self) -> ReplicaStatus {
         self.written.status
     }
 
-    /// The term that the disk has.
+    /// The term on disk.
     pub fn term(&self) -> Term {
         self.written.state.term
     }
 
-    /// The state that the disk has, or will have after the writes that are requested.
+    /// The state that the disk will have after all pending writes.
     pub fn latest(&self) -> StoredState {
-        let under_way = self.under_way.map(|(vote, _)| vote);
-        self.wanted.or(under_way).unwrap_or(self.written)
+        let in_flight = self.in_flight.map(|(vote, _)| vote);
+        self.queued.or(in_flight).unwrap_or(self.written)
     }
 
-    /// The version that the file will have after the writes that are requested, and the one that it has.
-    pub fn wanted_and_written(&self) -> (u64, u64) {
-        let coming = u64::from(self.wanted.is_some()) + u64::from(self.under_way.is_some());
+    /// The file's version after all pending writes, and its current version.
+    pub fn requested_and_written(&self) -> (u64, u64) {
+        let coming = u64::from(self.queued.is_some()) + u64::from(self.in_flight.is_some());
         (self.written.version + coming, self.written.version)
     }
 
-    /// Whether nothing waits or is under way.
+    /// Whether no write is queued or in flight.
     pub fn is_idle(&self) -> bool {
-        self.wanted.is_none() && self.under_way.is_none()
+        self.queued.is_none() && self.in_flight.is_none()
     }
 
     /// Whether a completion belongs to this file.
@@ -367,45 +367,45 @@ impl HardStateFile {
         token == self.token
     }
 
-    /// Has a hard state written, with the current hints.
+    /// Queues a write of Raft's hard state and the current hints.
     pub fn write(&mut self, write: HardStateWrite, hints: CommitHints) {
         let CommitHints { committed, settled } = hints;
-        assert!(write.version >= self.wanted_number, "states come in order");
-        self.wanted = Some(StoredState { state: write.state, committed, settled, ..self.latest() });
-        self.wanted_number = write.version;
-        self.wants_hints_only = false;
+        assert!(write.version >= self.raft_version, "hard state versions never decrease");
+        self.queued = Some(StoredState { state: write.state, committed, settled, ..self.latest() });
+        self.raft_version = write.version;
+        self.is_hints_only = false;
     }
 
-    /// Has the hints written at intervals when they have changed. Urgent ones are written at once and durably.
+    /// Queues a write of changed hints at a limited rate. Urgent hints are written immediately and durably.
     pub fn refresh_hints(&mut self, hints: CommitHints, is_urgent: bool, now_ns: u64) {
         let known = self.latest();
-        let is_news = hints.committed > known.committed || hints.settled > known.settled;
-        if is_urgent || is_news && now_ns >= self.next_hints_ns {
+        let has_advanced = hints.committed > known.committed || hints.settled > known.settled;
+        if is_urgent || has_advanced && now_ns >= self.next_hints_ns {
             self.next_hints_ns = now_ns + HINTS_INTERVAL_NS;
             self.write_hints(hints, is_urgent);
         }
     }
 
-    /// Has the hints written, with the hard state as it is. If they are not `durable`, a power loss may take them.
+    /// Queues a write of the hints. Unless `durable` is set, they may be lost in a power failure.
     pub fn write_hints(&mut self, hints: CommitHints, durable: bool) {
         let CommitHints { committed, settled } = hints;
-        self.wants_hints_only = !durable && (self.wanted.is_none() || self.wants_hints_only);
-        self.wanted = Some(StoredState { committed, settled, ..self.latest() });
+        self.is_hints_only = !durable && (self.queued.is_none() || self.is_hints_only);
+        self.queued = Some(StoredState { committed, settled, ..self.latest() });
     }
 
-    /// Starts the write that is wanted.
+    /// Submits the queued write, unless another one is in flight.
     pub fn submit(&mut self, io: &mut dyn Io) {
-        if self.under_way.is_some() || io.in_flight() >= io.depth_max() {
+        if self.in_flight.is_some() || io.in_flight() >= io.depth_max() {
             return;
         }
-        let Some(wanted) = self.wanted.take() else { return };
-        let vote = StoredState { version: self.written.version + 1, ..wanted };
+        let Some(queued) = self.queued.take() else { return };
+        let vote = StoredState { version: self.written.version + 1, ..queued };
         if Arc::get_mut(&mut self.buffer).is_none() {
             self.buffer = Arc::new(AlignedBuffer::new(SIDE_BYTES));
         }
-        let memory = Arc::get_mut(&mut self.buffer).expect("just made sure");
+        let memory = Arc::get_mut(&mut self.buffer).expect("the buffer is not shared");
         memory.chunks_exact_mut(COPY_BYTES).for_each(|copy| encode(&vote, self.identity, copy));
-        let hints_only = std::mem::take(&mut self.wants_hints_only);
+        let hints_only = std::mem::take(&mut self.is_hints_only);
         self.is_durable = !hints_only;
         let durability = if hints_only { Durability::Volatile } else { Durability::Durable(self.method) };
         let operation = Operation::Write {
@@ -415,14 +415,14 @@ impl HardStateFile {
             range: 0..SIDE_BYTES,
             durability,
         };
-        assert!(io.submit(self.token, operation).is_ok(), "room was checked above");
-        self.under_way = Some((vote, self.wanted_number));
+        assert!(io.submit(self.token, operation).is_ok(), "the queue depth was checked above");
+        self.in_flight = Some((vote, self.raft_version));
     }
 
-    /// The write under way has succeeded: gives consensus's number of the state that is durable now.
+    /// Handles a successful write. Returns the version of Raft's hard state that is now durable.
     pub fn on_written(&mut self) -> u64 {
-        let (vote, number) = self.under_way.take().expect("a write was under way");
-        assert!(vote.version == self.written.version + 1, "one write after the other");
+        let (vote, number) = self.in_flight.take().expect("a write was in flight");
+        assert!(vote.version == self.written.version + 1, "writes are sequential");
         self.written = vote;
         if self.is_durable {
             self.durable_committed = vote.committed;

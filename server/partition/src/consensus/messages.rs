@@ -1,4 +1,4 @@
-//! Consensus messages as peer frames: a header and, for appends and repairs, the entries as they are replicated.
+//! Raft messages as peer frames: a header, followed by the entries of an append or a repair.
 
 use std::collections::VecDeque;
 
@@ -13,18 +13,18 @@ use super::{Consensus, Peers, ReplicaFrame};
 use crate::log::{ReplicaLog, meta_of};
 use crate::snapshot::SnapshotDriver;
 
-/// Bytes read from the disk in one turn for replicas that lag; the last message may go over it.
+/// The bytes read from the disk per turn for lagging followers. The last message may exceed this.
 const READ_BYTES_PER_TURN: usize = 256 * 1024;
-/// Messages that wait for bytes from the disk.
+/// The maximum number of messages that wait for a disk read.
 const WAITING_FOR_DISK_COUNT_MAX: usize = 1024;
-/// Messages that wait for the end of the turn. Beyond that, messages of other replicas are dropped.
+/// The maximum number of unsent messages. Beyond it, incoming messages are dropped.
 const UNSENT_COUNT_MAX: usize = 16_384;
 
-/// The entries of the message that is being processed. They stay in its payload.
+/// An index of the entries in the payload of the message that is being processed.
 #[derive(Default)]
 pub(crate) struct ReceivedEntries {
     metas: Vec<EntryMeta>,
-    /// Their headers, and where in the payload each begins.
+    /// Each entry's header and its offset in the payload.
     headers: Vec<(EntryHeader, usize)>,
 }
 
@@ -34,7 +34,7 @@ impl ReceivedEntries {
         self.headers.clear();
     }
 
-    /// Reads and checks the entries of a message; `false` when its payload is not what it should be.
+    /// Parses and validates the entries of a message. Returns `false` if the payload is invalid.
     fn read(&mut self, message: &Message, payload: &[u8], identity: Identity) -> bool {
         let partition = identity.partition;
         self.clear();
@@ -72,20 +72,20 @@ impl ReceivedEntries {
         (first, last): (Index, Index),
         payload: &'a [u8],
     ) -> impl Iterator<Item = (&'a EntryHeader, &'a [u8])> {
-        let wanted =
+        let in_range =
             self.headers.iter().filter(move |(header, _)| (first.get()..=last.get()).contains(&header.index));
-        wanted.map(|(header, at)| (header, &payload[at + ENTRY_HEADER_BYTES..at + header.length as usize]))
+        in_range.map(|(header, at)| (header, &payload[at + ENTRY_HEADER_BYTES..at + header.length as usize]))
     }
 
-    /// The whole entry at `index`, header included.
+    /// The entry at `index`, including its header.
     pub(crate) fn entry<'a>(&'a self, index: Index, payload: &'a [u8]) -> (&'a EntryHeader, &'a [u8]) {
         let found = self.headers.iter().find(|(header, _)| header.index == index.get());
-        let (header, at) = found.expect("consensus was given this entry");
+        let (header, at) = found.expect("Raft refers only to received entries");
         (header, &payload[*at..at + header.length as usize])
     }
 }
 
-/// Messages that are not sent yet.
+/// Buffers for outgoing messages.
 #[derive(Default)]
 pub(super) struct Outgoing {
     /// Appends whose entries have to be read from the disk, in a later turn.
@@ -95,14 +95,14 @@ pub(super) struct Outgoing {
 }
 
 impl Consensus {
-    /// Whether more messages can be taken in before those that wait have left.
+    /// Whether incoming messages can be handled: the replica has not failed, and its outbox is not full.
     pub(crate) fn can_receive(&mut self) -> bool {
         self.failed.is_none() && self.raft.output().messages.len() < UNSENT_COUNT_MAX
     }
 
-    /// Reads the header of a peer frame. `None` for what is damaged or not meant for this replica.
-    pub(crate) fn decode(&self, from: NodeId, head: &[u8]) -> Option<Message> {
-        match codec::decode(head) {
+    /// Decodes the header of a peer frame. Returns `None` if it is corrupt, or has the wrong partition or sender.
+    pub(crate) fn decode(&self, from: NodeId, header: &[u8]) -> Option<Message> {
+        match codec::decode(header) {
             Ok(frame) if frame.partition.get() == self.partition && frame.message.from == from => {
                 Some(frame.message)
             }
@@ -118,25 +118,25 @@ impl Consensus {
         }
     }
 
-    /// Checks the entries that came with a message; `false` when it has to be dropped.
+    /// Validates the payload of a message. Returns `false` if it is invalid or the journal has no capacity for it.
     pub(crate) fn receive(&mut self, message: &Message, payload: &[u8], log: &ReplicaLog) -> bool {
         let has_entries = matches!(message.body, Body::Append(append) if append.count > 0);
         self.received.read(message, payload, log.journal().identity())
             && (!has_entries || log.journal().can_append_raw(payload.len()))
     }
 
-    /// Gives a message to the state machine, with the entries that [`Self::receive`] has read.
+    /// Steps Raft with a message and the entries that [`Self::receive`] has parsed.
     pub(crate) fn step(&mut self, message: &Message) {
         self.raft.step(message, &self.received.metas);
     }
 
-    /// The same for a message that never has entries.
+    /// Steps Raft with a message that has no payload.
     pub(crate) fn step_without_entries(&mut self, message: &Message) {
         self.received.clear();
         self.step(message);
     }
 
-    /// Sends what waits. What the transport refuses, consensus repeats.
+    /// Sends the queued messages. Raft retransmits those that the transport drops.
     pub(crate) fn send_messages(
         &mut self,
         log: &mut ReplicaLog,
@@ -154,8 +154,9 @@ impl Consensus {
             if peers.gather(self.partition, &message) {
                 continue;
             }
-            let is_behind = |other: &Message| other.to == message.to;
-            if matches!(message.body, Body::Append(_)) && self.outgoing.waiting_for_disk.iter().any(is_behind)
+            let has_same_recipient = |other: &Message| other.to == message.to;
+            if matches!(message.body, Body::Append(_))
+                && self.outgoing.waiting_for_disk.iter().any(has_same_recipient)
             {
                 self.wait_for_disk(message);
             } else {
@@ -165,12 +166,12 @@ impl Consensus {
         self.raft.output().messages.clear();
     }
 
-    /// Whether messages wait for bytes from the disk.
+    /// Whether any messages are waiting for a disk read.
     pub(crate) fn waits_for_disk(&self) -> bool {
         !self.outgoing.waiting_for_disk.is_empty()
     }
 
-    /// A replica that no longer leads has nothing to append elsewhere.
+    /// Drops the appends that wait for a disk read, after a loss of leadership.
     pub(crate) fn drop_waiting_messages(&mut self) {
         self.outgoing.waiting_for_disk.clear();
     }
@@ -199,7 +200,7 @@ impl Consensus {
                 Some((append.previous_index.get() + 1, append.last_index().get()))
             }
             Body::RepairReply { index, .. } => Some((index.get(), index.get())),
-            // Its piece has to be read first, and an answer may have to wait for the disk.
+            // A snapshot chunk has to be read first, and a reply may be delayed as backpressure from the disk.
             Body::Snapshot(_) | Body::SnapshotReply { .. } if snapshots.takes(message) => return,
             _ => None,
         };
@@ -224,18 +225,18 @@ impl Consensus {
                 }
             }
         }
-        let mut head = [0; FRAME_HEADER_BYTES];
+        let mut header = [0; FRAME_HEADER_BYTES];
         let partition = PartitionId::new(self.partition).expect("partitions are numbered from 1");
-        codec::encode(partition, message, &mut head);
-        let parts = [&head[..], &self.outgoing.from_disk, cached.0, cached.1];
+        codec::encode(partition, message, &mut header);
+        let parts = [&header[..], &self.outgoing.from_disk, cached.0, cached.1];
         let sent = peers.send(message.to, self.partition, ReplicaFrame::Consensus, &parts);
         if !sent && matches!(message.body, Body::Append(_)) {
             self.raft.unreachable(message.to);
         }
     }
 
-    /// Reads entries from `first` on, up to `last` or to where memory goes on. Gives the last one, or nothing when one
-    /// cannot be read.
+    /// Reads entries from `first` on, stopping at `last` or where the cache starts. Returns the last index that was
+    /// read, or `None` if an entry is unreadable.
     fn read_from_disk(
         &mut self,
         first: u64,
@@ -250,7 +251,7 @@ impl Consensus {
         let partition = self.partition;
         tracing::warn!(partition, index, "cannot read an entry to send to another replica: {error}");
         if index > log.committed() {
-            // No snapshot can stand for it: the next start has it repaired.
+            // No snapshot can replace an uncommitted entry. It is repaired after the restart.
             let reason = format!("partition {partition}: entry {index}: {error}");
             self.fail(Fatal::new(error.exit_code(), reason));
         } else {

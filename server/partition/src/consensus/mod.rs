@@ -1,6 +1,5 @@
-//! The replica's part in its Raft group. [`Consensus`] owns the state machine of `tidemill_raft` with everything that
-//! drives it: the clock, the messages, and the watch over the own disk and the other replicas. What it asks of other
-//! parts of the partition is done in `pump.rs`.
+//! The Raft driver. [`Consensus`] owns the state machine of `tidemill_raft`, its clock and its messages, and monitors
+//! the local disk and the other replicas. `pump.rs` handles the output that concerns other components.
 
 mod alarms;
 mod disk_stall;
@@ -23,20 +22,19 @@ use hard_state_file::HardStateFile;
 use messages::Outgoing;
 use replica_lag::ReplicaLag;
 
-/// A leader defers messages that its followers do not need at once: news of a commit, and entries that the commit does
-/// not need to have there. They are sent this much later at the latest. Several of them share a message and a write,
-/// which saves work for disks and cores.
+/// The longest time for which a leader defers messages that are not urgent: commit index updates, and entries for
+/// followers that the quorum does not need. Batching them into one message and one write saves CPU time and disk I/O.
 const DEFER_NS_MAX: u64 = 10_000_000;
-/// The same while an entry has waited this long for its commit: the followers that were to make it are slow.
+/// The limit while an entry has been uncommitted for this long, because the followers in the quorum are slow.
 const DEFER_NS_MAX_WHEN_SLOW: u64 = 1_000_000;
 
 /// Drives consensus for one replica.
 pub(crate) struct Consensus {
     partition: u32,
     pub(crate) raft: Raft,
-    /// Whether this replica leads, as far as the other parts have been told.
+    /// Whether this replica is the leader, as of the last output of Raft that was handled.
     is_leader: bool,
-    /// The first entry of this leader's term; 0 before it is appended, and at a follower.
+    /// The index of the first entry of this leader's term; 0 until it is appended, and on a follower.
     pub(crate) term_start: u64,
     tick_ns: u64,
     next_tick_ns: u64,
@@ -46,7 +44,7 @@ pub(crate) struct Consensus {
     lag: ReplicaLag,
     pub(crate) received: ReceivedEntries,
     outgoing: Outgoing,
-    /// Why the process has to end, once the other replicas have been told.
+    /// The error with which the process exits once the last messages are sent.
     failed: Option<Fatal>,
 }
 
@@ -72,8 +70,7 @@ impl Consensus {
         self.is_leader
     }
 
-    /// Whether commands are processed here: this replica leads, its tables hold its whole log, and its first own entry
-    /// is committed.
+    /// Whether this replica is the leader, has applied its entire log, and has committed the first entry of its term.
     pub(crate) fn is_serving(&self, committed: u64, applied: u64) -> bool {
         let start = self.term_start;
         self.is_leader && start != 0 && committed >= start && applied >= start
@@ -90,13 +87,13 @@ impl Consensus {
         self.raft.hard_state().term
     }
 
-    /// Whether the entry is damaged here and another replica has not given it back.
+    /// Whether the entry is corrupt and has not been repaired yet.
     pub(crate) fn is_damaged_at(&self, index: u64) -> bool {
         let index = Index::new(index);
         self.raft.damages().iter().any(|damage| damage.first <= index && index <= damage.last)
     }
 
-    /// Takes note of who leads. `true` when this replica has just lost leadership.
+    /// Records a leadership change. Returns `true` if this replica has just lost leadership.
     pub(crate) fn note_leadership(&mut self, leadership: Leadership) -> bool {
         let leads = leadership.role == Role::Leader;
         let has_lost = self.is_leader && !leads;
@@ -111,14 +108,14 @@ impl Consensus {
         has_lost
     }
 
-    /// The own disk failed: consensus asks another replica to take over and falls silent, and the process ends.
+    /// Handles a local disk failure: Raft asks another replica to take over and stops, and then the process exits.
     pub(crate) fn fail(&mut self, fatal: Fatal) {
         self.raft.disk_failed();
         self.failed.get_or_insert(fatal);
     }
 
-    /// The process ends after the next messages.
-    pub(crate) fn end_process(&mut self, fatal: Fatal) {
+    /// Makes the process exit after the next messages are sent.
+    pub(crate) fn schedule_exit(&mut self, fatal: Fatal) {
         self.failed = Some(fatal);
     }
 
@@ -130,8 +127,8 @@ impl Consensus {
         self.failed.take()
     }
 
-    /// Keeps what the log may have lost where the next start finds it. That includes damaged entries that this
-    /// replica is about to give up because no other replica has them: they are given up once the file says so.
+    /// Persists the suspect tail for the next startup. It includes corrupt entries that no other replica can repair,
+    /// which are discarded once the file records them.
     pub(crate) fn note_suspect_tail(&mut self, hard_state: &mut HardStateFile) {
         let irreparable = self.raft.irreparable_tail();
         match irreparable.or(self.raft.suspect_tail()) {
@@ -139,7 +136,7 @@ impl Consensus {
             None if hard_state.latest().suspect_tail.is_some() => hard_state.clear_suspect_tail(),
             None => {}
         }
-        if irreparable.is_some_and(|tail| hard_state.has_noted(tail)) {
+        if irreparable.is_some_and(|tail| hard_state.has_stored_suspect_tail(tail)) {
             let (partition, entries) = (self.partition, self.raft.damages());
             tracing::warn!(
                 partition,
@@ -154,12 +151,12 @@ impl Consensus {
     }
 
     /// Schedules the next tick. All partitions of a shard tick together, so that their heartbeats leave in one frame.
-    /// Ticks that were missed are not made up for.
+    /// Missed ticks are skipped.
     pub(crate) fn schedule_tick(&mut self, now_ns: u64) {
         self.next_tick_ns = (now_ns / self.tick_ns + 1) * self.tick_ns;
     }
 
-    /// Sends deferred messages when it is time. `oldest_entry_ns` is when the oldest uncommitted entry was appended.
+    /// Sends deferred messages that are due. `oldest_entry_ns` is when the oldest uncommitted entry was appended.
     pub(crate) fn send_deferred(&mut self, oldest_entry_ns: Option<u64>, now_ns: u64) {
         if !self.raft.has_deferred_messages() {
             self.deferred_since_ns = None;

@@ -1,13 +1,13 @@
-//! Finds replicas that do not follow their leader, so that operators know before the next failure stops the partition.
+//! Detects lagging replicas, so that operators find out before the next failure stops the partition.
 //!
 //! ```text
-//! leader     each tick: does a follower lack entries and store none, or is it silent?
+//! leader     each tick: is a follower unresponsive, or missing entries without storing any?
 //!              for 10 s ─▶ it lags: log, /health, and a notice to that follower every second
-//! follower   a notice comes ─▶ unhealthy in the topology ─▶ no notice for 5 s ─▶ healthy
+//! follower   gets a notice ─▶ unhealthy in the topology ─▶ no notice for 5 s ─▶ healthy
 //! ```
 //!
-//! The leader looks at what has arrived, not at causes, so a follower that stands still for an unknown reason is found
-//! as well. Time is counted in ticks: while the process stands still, the clock goes on and the ticks do not.
+//! The leader monitors progress, not causes, so it also detects a follower that is stuck for an unknown reason. Time is
+//! measured in ticks, so that a suspended leader does not blame its followers.
 
 use std::collections::BTreeMap;
 
@@ -18,16 +18,16 @@ use tidemill_raft::{NodeId, Progress};
 use super::Consensus;
 use crate::{Peers, ReplicaFrame};
 
-/// A follower lags that has stored nothing new for so long.
+/// A follower is lagging once it has made no progress for this long.
 const STALLED_NS: u64 = 10_000_000_000;
-/// Time between two notices to it.
+/// The interval between two notices to a lagging follower.
 const NOTICE_INTERVAL_NS: u64 = 1_000_000_000;
-/// A follower without a notice for so long no longer lags.
+/// A follower considers itself healthy again after this long without a notice.
 const NOTICE_VALID_NS: u64 = 5_000_000_000;
 const METRIC: &str = "tidemill_partition_replication_lag";
 
-/// Shows how many entries each follower lacks, as its leader knows: `tidemill_partition_replication_lag`, with a label
-/// for the follower's broker.
+/// The gauge `tidemill_partition_replication_lag`: the number of entries that each follower is missing, as known to its
+/// leader, labeled with the follower's broker.
 #[derive(Clone, Debug)]
 pub struct LagMetrics {
     registry: Registry,
@@ -35,7 +35,7 @@ pub struct LagMetrics {
 }
 
 impl LagMetrics {
-    /// The gauges have these labels as well. They come and go with leadership.
+    /// Each gauge also gets `labels`. The gauges are registered only while this replica is the leader.
     pub fn new(registry: &Registry, labels: &[(&'static str, String)]) -> Self {
         Self { registry: registry.clone(), labels: labels.to_vec() }
     }
@@ -58,27 +58,27 @@ impl LagMetrics {
     }
 }
 
-/// A follower that lags, as its leader knows it.
+/// A lagging follower, as known to its leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LaggingReplica {
-    /// Which one.
+    /// Its node ID.
     pub node: NodeId,
-    /// How many entries it lacks.
+    /// The number of entries that it is missing.
     pub missing_entries: u64,
-    /// Whether it answers.
+    /// Whether it responds to messages.
     pub is_reachable: bool,
 }
 
-/// What a leader has seen of one follower.
+/// The leader's record of one follower's progress.
 #[derive(Debug)]
 struct Follower {
     gauge: Gauge,
     matched: Index,
-    /// Bytes of a snapshot that have arrived there.
+    /// The bytes of a snapshot that it has received.
     snapshot_bytes: u64,
-    /// Ticks since it stored something new, or lacked nothing.
+    /// Ticks since it last made progress or was up to date.
     stalled_ticks: u64,
-    /// Ticks since it answered.
+    /// Ticks since it last responded.
     silent_ticks: u64,
     is_reachable: bool,
     lags: bool,
@@ -101,7 +101,7 @@ impl Follower {
         last.distance_from(self.matched.min(last))
     }
 
-    /// Another tick has passed. `true` when the follower begins to lag, or no longer does.
+    /// Counts a tick. Returns `true` if the follower has started or stopped lagging.
     fn tick(&mut self, member: &Progress, last: Index, ticks_max: u64) -> bool {
         let stored = (member.matched, member.snapshot_bytes_received());
         let has_moved = stored != (self.matched, self.snapshot_bytes);
@@ -110,28 +110,28 @@ impl Follower {
         self.gauge.set(i64::try_from(missing_entries).unwrap_or(i64::MAX));
         self.stalled_ticks = if missing_entries == 0 || has_moved { 0 } else { self.stalled_ticks + 1 };
         self.silent_ticks = if member.recently_active { 0 } else { self.silent_ticks + 1 };
-        // Consensus takes its mark of an active member back several times a second.
+        // Raft clears `recently_active` several times per second, so a short silence is normal.
         self.is_reachable = self.silent_ticks * 4 < ticks_max;
         let lags = self.stalled_ticks.max(self.silent_ticks) >= ticks_max;
         std::mem::replace(&mut self.lags, lags) != lags
     }
 }
 
-/// What one replica knows about lagging replicas of its group.
+/// The state of lag detection on one replica.
 #[derive(Debug)]
 pub(super) struct ReplicaLag {
     metrics: LagMetrics,
-    /// At a leader: the other replicas.
+    /// On a leader: the other replicas.
     followers: BTreeMap<NodeId, Follower>,
-    /// Which followers lag has changed since [`Consensus::take_lag_change`].
+    /// Whether the set of lagging followers has changed since [`Consensus::take_lag_change`].
     has_changed: bool,
     is_notice_due: bool,
     next_notice_ns: u64,
-    /// At a leader: the commit index, and for how many ticks it has not grown while there are more entries.
+    /// On a leader: the commit index, and the ticks for which it has not advanced despite uncommitted entries.
     committed: u64,
     stalled_ticks: u64,
     is_commit_stalled: bool,
-    /// At a follower: when the last notice came that it lags, monotonic ns.
+    /// On a follower: when the last lag notice arrived, monotonic ns.
     noticed_ns: Option<u64>,
 }
 
@@ -158,7 +158,7 @@ impl ReplicaLag {
     }
 }
 
-/// The end of a line of the leader's log.
+/// The advice for operators at the end of the leader's log message.
 fn remedy(partition: u32, replica: LaggingReplica) -> String {
     if replica.is_reachable {
         format!(
@@ -173,7 +173,7 @@ fn remedy(partition: u32, replica: LaggingReplica) -> String {
 }
 
 impl Consensus {
-    /// Followers that lag, at a leader.
+    /// The lagging followers, if this replica is the leader.
     pub(crate) fn lagging_replicas(&self) -> impl Iterator<Item = LaggingReplica> {
         let last = self.raft.log().last();
         let lagging = self.lag.followers.iter().filter(|(_, follower)| follower.lags);
@@ -184,17 +184,17 @@ impl Consensus {
         })
     }
 
-    /// Whether the lagging followers are others than at the last call.
+    /// Whether the set of lagging followers has changed since the last call.
     pub(crate) fn take_lag_change(&mut self) -> bool {
         std::mem::take(&mut self.lag.has_changed)
     }
 
-    /// Whether this replica is known to lag, or leads and cannot commit anything.
+    /// Whether this replica is a lagging follower, or a leader that cannot commit.
     pub(crate) fn is_stalled(&self) -> bool {
         self.lag.noticed_ns.is_some() || self.lag.is_commit_stalled
     }
 
-    /// Looks at the other replicas, once a tick.
+    /// Checks the progress of the group. Called once per tick.
     pub(crate) fn watch_replicas(&mut self, committed: u64, now_ns: u64) {
         let ticks_max = (STALLED_NS / self.tick_ns).max(1);
         self.watch_commit(committed, ticks_max);
@@ -221,7 +221,7 @@ impl Consensus {
         }
     }
 
-    /// A leader serves nobody when no majority stores its entries, even if all followers answer.
+    /// Detects a leader that cannot commit because no majority stores its entries, even if all followers respond.
     fn watch_commit(&mut self, committed: u64, ticks_max: u64) {
         let waits = self.is_leader && self.raft.log().last().get() > committed;
         let lag = &mut self.lag;
@@ -238,7 +238,7 @@ impl Consensus {
         lag.is_commit_stalled = is_stalled;
     }
 
-    /// Tells followers that they lag.
+    /// Notifies the lagging followers.
     pub(crate) fn send_lag_notices(&mut self, peers: &mut dyn Peers) {
         if !std::mem::take(&mut self.lag.is_notice_due) {
             return;
@@ -250,7 +250,7 @@ impl Consensus {
         }
     }
 
-    /// The leader says that this replica lags.
+    /// Handles the leader's notice that this replica is lagging.
     pub(crate) fn on_lag_notice(&mut self, from: NodeId, body: &[u8], lacks_space: bool, now_ns: u64) {
         let (partition, broker) = (self.partition, from.get() - 1);
         let Ok(missing_entries) = body.try_into().map(u64::from_le_bytes) else {
@@ -270,7 +270,7 @@ impl Consensus {
         }
     }
 
-    /// Why this replica lags, as far as it knows: the end of a line.
+    /// The cause of this replica's lag, if it is known, as the suffix of a log message.
     fn lag_reason(&self, lacks_space: bool) -> String {
         match self.raft.diverged_at() {
             Some(index) => format!(

@@ -1,38 +1,38 @@
-//! How a partition reaches its other replicas. The transport may lose, repeat, delay and reorder.
+//! The transport between the replicas of a partition. It may lose, duplicate, delay and reorder frames.
 
 use tidemill_raft::NodeId;
 use tidemill_raft::message::Message;
 
-/// What replicas of a partition send each other.
+/// The kinds of frames that the replicas of a partition exchange.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplicaFrame {
-    /// A consensus message: its header as `tidemill_raft::message::codec` writes it, and the bytes that travel with it.
-    /// These are entries as they stand in the journal, each padded to eight bytes, or a piece of a snapshot.
+    /// A Raft message: a header in the format of `tidemill_raft::message::codec`, and a payload. That is either entries
+    /// in the journal's format, each padded to eight bytes, or a snapshot chunk.
     Consensus,
-    /// Digests of the tables, to compare them.
+    /// Table digests for the state consistency check.
     StateDigests,
-    /// Whether the group was founded.
+    /// A query or reply about whether the group has been bootstrapped.
     Bootstrap,
-    /// From a leader to a replica that lags: the number of entries that it lacks, u64.
+    /// From a leader to a lagging follower: the number of missing entries, as a u64.
     LagNotice,
 }
 
 /// The other brokers, as a partition sees them.
 pub trait Peers {
-    /// Sends the concatenation of `parts` to the replica of `partition` on `to`. `false`: it was dropped; consensus
-    /// repeats what matters.
+    /// Sends the concatenation of `parts` to the replica of `partition` on `to`. Returns `false` if the frame was
+    /// dropped. Raft retransmits as needed.
     fn send(&mut self, to: NodeId, partition: u32, kind: ReplicaFrame, parts: &[&[u8]]) -> bool;
 
-    /// Takes a heartbeat or an answer to one, to go out with those of other partitions. `false`: not taken.
+    /// Batches a heartbeat or its reply with those of other partitions. Returns `false` if it must be sent separately.
     fn gather(&mut self, _partition: u32, _message: &Message) -> bool {
         false
     }
 
-    /// Sends what was gathered; the end of a turn.
+    /// Sends the batched messages. Called at the end of a turn.
     fn send_gathered(&mut self) {}
 }
 
-/// No other brokers: a cluster of one.
+/// The transport of a standalone broker, which drops all frames.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoPeers;
 

@@ -1,5 +1,5 @@
-//! The latest entries of the log as they are replicated: for the other replicas, and for applying what
-//! is committed. One ring of bytes; nothing is allocated once it has grown to what is usual.
+//! A ring buffer of the most recent log entries in their wire format, for replicating and applying them without disk
+//! reads. It does not allocate once it has reached its working size.
 //!
 //! ```text
 //! bytes   ┌──────────┬───────┬───────┬───────┬ ─ ─ ┐     an entry never wraps: a range is one slice, or two
@@ -12,58 +12,58 @@ use std::collections::VecDeque;
 use tidemill_core::limits::JOURNAL_WRITE_BYTES_MAX;
 use tidemill_journal::EntryHeader;
 
-/// Entries begin at multiples of this, as in messages.
+/// Entries have the same alignment as in messages.
 const ALIGNMENT: usize = 8;
 const BYTES_MIN: usize = 256 * 1024;
-/// Any entry fits.
+/// Large enough for any entry.
 const BYTES_MAX: usize = JOURNAL_WRITE_BYTES_MAX;
 
-/// The ring.
+/// A contiguous range of recent entries.
 #[derive(Debug, Default)]
 pub struct EntryCache {
     bytes: Vec<u8>,
-    /// Where each entry starts and ends, padding included; the oldest first.
+    /// The start and end offset of each entry, including padding, oldest first.
     slots: VecDeque<(usize, usize)>,
     first_index: u64,
 }
 
 impl EntryCache {
-    /// The memory of the ring, bytes.
+    /// The size of the buffer, in bytes.
     pub fn memory_bytes(&self) -> usize {
         self.bytes.len()
     }
 
-    /// Keeps the entry behind the last one that was kept; any other one starts the ring anew. Older ones go to make
-    /// room, while those from `wanted_from` on let the ring grow instead, up to its bound.
-    pub fn push(&mut self, header: &EntryHeader, payload: &[u8], wanted_from: u64) {
-        self.put(header.index, &header.encoded(), payload, wanted_from);
+    /// Adds an entry. If it does not follow the last one, the cache is cleared first. The oldest entries are evicted to
+    /// make space, but the buffer grows up to its limit instead of evicting those from `retain_from` on.
+    pub fn push(&mut self, header: &EntryHeader, payload: &[u8], retain_from: u64) {
+        self.put(header.index, &header.encoded(), payload, retain_from);
     }
 
-    fn put(&mut self, index: u64, head: &[u8], payload: &[u8], wanted_from: u64) {
+    fn put(&mut self, index: u64, header_bytes: &[u8], payload: &[u8], retain_from: u64) {
         if index != self.next_index() {
             self.slots.clear();
         }
-        let length = (head.len() + payload.len()).next_multiple_of(ALIGNMENT);
+        let length = (header_bytes.len() + payload.len()).next_multiple_of(ALIGNMENT);
         if length > BYTES_MAX {
             return self.slots.clear();
         }
         let start = loop {
-            match self.room_for(length) {
+            match self.free_offset(length) {
                 Some(start) => break start,
                 None if self.bytes.len() < BYTES_MAX
-                    && (self.slots.is_empty() || self.first_index >= wanted_from) =>
+                    && (self.slots.is_empty() || self.first_index >= retain_from) =>
                 {
                     self.grow(length);
                 }
                 None => {
-                    assert!(self.slots.pop_front().is_some(), "an empty ring has room");
+                    assert!(self.slots.pop_front().is_some(), "an empty ring has enough space");
                     self.first_index += 1;
                 }
             }
         };
-        let (to_head, rest) = self.bytes[start..start + length].split_at_mut(head.len());
+        let (to_header, rest) = self.bytes[start..start + length].split_at_mut(header_bytes.len());
         let (to_payload, padding) = rest.split_at_mut(payload.len());
-        to_head.copy_from_slice(head);
+        to_header.copy_from_slice(header_bytes);
         to_payload.copy_from_slice(payload);
         padding.fill(0);
         if self.slots.is_empty() {
@@ -72,7 +72,7 @@ impl EntryCache {
         self.slots.push_back((start, start + length));
     }
 
-    fn room_for(&self, length: usize) -> Option<usize> {
+    fn free_offset(&self, length: usize) -> Option<usize> {
         let capacity = self.bytes.len();
         let (Some(oldest), Some(newest)) = (self.slots.front(), self.slots.back()) else {
             return (length <= capacity).then_some(0);
@@ -98,31 +98,31 @@ impl EntryCache {
         }
     }
 
-    /// The entry that would be kept next without a gap.
+    /// The index that follows the last cached entry.
     fn next_index(&self) -> u64 {
         self.first_index + self.slots.len() as u64
     }
 
-    /// Forgets entries behind `index`.
+    /// Removes the entries after `index`.
     pub fn truncate_after(&mut self, index: u64) {
         while !self.slots.is_empty() && self.next_index() > index + 1 {
             self.slots.pop_back();
         }
     }
 
-    /// Whether the entry is there.
+    /// Whether the entry is cached.
     pub fn holds(&self, index: u64) -> bool {
         !self.slots.is_empty() && index >= self.first_index && index < self.next_index()
     }
 
-    /// The entry, padded.
+    /// The entry at `index`, including padding.
     pub fn entry(&self, index: u64) -> Option<&[u8]> {
         let at = self.holds(index).then(|| (index - self.first_index) as usize)?;
         let (start, end) = self.slots[at];
         Some(&self.bytes[start..end])
     }
 
-    /// Entries `first..=last`, each padded, as two slices that follow each other.
+    /// The padded entries `first..=last`. The second slice is empty unless the range wraps around.
     pub fn range(&self, first: u64, last: u64) -> Option<(&[u8], &[u8])> {
         if first > last || !self.holds(first) || !self.holds(last) {
             return None;
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_are_what_was_pushed() {
+    fn ranges_match_the_pushed_entries() {
         for seed in 0..12 {
             let mut random = SimRandom::new(seed);
             let (mut recent, mut model) = (EntryCache::default(), Vec::new());
@@ -159,10 +159,10 @@ mod tests {
                 }
                 let index = model.len() as u64 + 1;
                 let bytes = entry(index + seed, 64 + random.below(6000) as usize);
-                let (head, payload) = bytes.split_at(64);
+                let (header_bytes, payload) = bytes.split_at(64);
                 recent.put(
                     index,
-                    head,
+                    header_bytes,
                     payload,
                     if seed % 2 == 0 { index } else { index.saturating_sub(90) },
                 );

@@ -1,4 +1,4 @@
-//! The same entry as the journal and as consensus describe it.
+//! Conversions between the journal's and Raft's descriptions of an entry.
 
 use tidemill_core::ids::{Index, Term};
 use tidemill_journal::{ENTRY_HEADER_BYTES, EntryHeader, LogPosition};
@@ -10,7 +10,7 @@ pub(crate) fn entry_id(position: LogPosition) -> EntryId {
     EntryId { index: Index::new(position.index), term: Term::new(position.term), chain: Chain::new(chain) }
 }
 
-/// What consensus has to know of an entry.
+/// Raft's metadata for an entry.
 pub(crate) fn meta_of(header: &EntryHeader) -> EntryMeta {
     let bare = header.record_count == 0 && header.length as usize > ENTRY_HEADER_BYTES;
     EntryMeta {
@@ -23,12 +23,12 @@ pub(crate) fn meta_of(header: &EntryHeader) -> EntryMeta {
     }
 }
 
-/// The end of a log whose last entry is this one.
+/// The end position of a log whose last entry has this header.
 pub(crate) fn log_position_after(header: &EntryHeader) -> LogPosition {
     LogPosition {
         index: header.index,
         chain: Some(header.checksum),
         term: header.term,
-        next_position: header.next_position().expect("it was checked when it came into the log"),
+        next_position: header.next_position().expect("validated when the entry was appended"),
     }
 }

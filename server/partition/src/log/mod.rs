@@ -1,4 +1,4 @@
-//! The log of a replica: the journal on its disk, the latest entries in memory, and up to where all of it is committed.
+//! The log of a replica: the journal, a cache of recent entries, and the commit index.
 //!
 //! ```text
 //!   base            first in memory           committed     durable   last
@@ -6,7 +6,7 @@
 //!    ──── disk only ─────████████ disk and memory ████████████▓▓▓▓▓▓▓▓▓▓
 //! ```
 //!
-//! The log knows nothing of what entries mean. Consensus decides what is stored, cut off and committed.
+//! The log does not interpret entries. Raft decides which ones are stored, truncated and committed.
 
 mod entry_cache;
 mod entry_id;
@@ -34,15 +34,15 @@ pub(crate) struct ReplicaLog {
     partition: u32,
     journal: Journal,
     committed: u64,
-    /// Where the log begins: before its first entry, or behind the snapshot that it continues.
+    /// The start of the log: the position before entry 1, or that of the snapshot that was loaded or installed.
     base: LogPosition,
     cache: EntryCache,
     expander: Expander,
-    /// Reads entries for replicas that lag.
+    /// Reads entries for lagging followers.
     follower_reads: LogReads,
-    /// Reads entries that are to be applied and have left the cache.
+    /// Reads unapplied entries that are not cached.
     apply_reads: LogReads,
-    /// A damaged segment that is being written anew.
+    /// The task that rewrites a corrupt segment.
     rebuild: Option<Task<Result<Rebuilt, IoError>>>,
     helper: Helper,
 }
@@ -88,7 +88,7 @@ impl ReplicaLog {
         &self.journal
     }
 
-    /// The journal, for its writes and for compaction. Entries are appended and cut off by methods of this log.
+    /// The journal, for I/O and compaction. Use the methods of this log to append and truncate.
     pub(crate) fn journal_mut(&mut self) -> &mut Journal {
         &mut self.journal
     }
@@ -109,20 +109,20 @@ impl ReplicaLog {
         self.last_index() - self.committed
     }
 
-    /// What is committed and on the own disk: the most that the next start may rely on. The log of a follower whose
-    /// disk lags may still hold entries behind it that were replaced since.
+    /// The highest index that is both committed and durable locally, which is all that the next startup may rely on.
+    /// Beyond it, a slow disk may still hold entries that have since been replaced.
     pub(crate) fn stored_commit(&self) -> u64 {
         self.committed.min(self.journal.durable_index().get())
     }
 
-    /// Consensus has committed everything up to `index`.
+    /// Advances the commit index.
     pub(crate) fn commit(&mut self, index: u64) {
         assert!(self.committed < index && index <= self.last_index(), "committed entries are in the log");
         self.committed = index;
         self.journal.set_committed(Index::new(index));
     }
 
-    /// Appends an entry of this replica's own; there has to be room.
+    /// Appends an entry as the leader. The caller must have checked that the journal has capacity.
     pub(crate) fn append(
         &mut self,
         term: Term,
@@ -134,7 +134,7 @@ impl ReplicaLog {
         let chain_before = Chain::new(self.journal.last_chain());
         let index = match self.journal.append(term, first, content, record_count) {
             Ok(index) => index,
-            Err(error) => panic!("there was room, and a batch is smaller than an entry may be: {error}"),
+            Err(error) => panic!("capacity was checked, and a batch is within the entry size limit: {error}"),
         };
         self.journal.count_saved_bytes(saved_bytes(content, record_count));
         let chain = Chain::new(self.journal.last_chain());
@@ -142,27 +142,26 @@ impl ReplicaLog {
         EntryMeta { index, term, chain_before, chain, length, kind }
     }
 
-    /// Keeps the entry that was appended last in memory, for the other replicas. Entries from `wanted_from` on do not
-    /// make way for it.
-    pub(crate) fn cache_last(&mut self, index: Index, wanted_from: u64) {
+    /// Caches the last entry for replication. The cache grows instead of evicting entries from `retain_from` on.
+    pub(crate) fn cache_last(&mut self, index: Index, retain_from: u64) {
         let entry = self.journal.last_entry();
         assert!(entry.header.index == index.get(), "the last entry is the one that was just appended");
-        self.cache.push(&entry.header, entry.payload(), wanted_from);
+        self.cache.push(&entry.header, entry.payload(), retain_from);
     }
 
-    /// Appends an entry of the leader's, which consensus has checked.
-    pub(crate) fn append_received(&mut self, header: &EntryHeader, body: &[u8], wanted_from: u64) {
-        self.journal.append_raw(header, body).expect("consensus checked it, and there is room");
+    /// Appends an entry from the leader that Raft has accepted.
+    pub(crate) fn append_received(&mut self, header: &EntryHeader, body: &[u8], retain_from: u64) {
+        self.journal.append_raw(header, body).expect("Raft accepted it, and capacity was checked");
         self.journal.count_saved_bytes(saved_bytes(body, header.record_count));
-        self.cache.push(header, body, wanted_from);
+        self.cache.push(header, body, retain_from);
     }
 
-    /// Cuts off all entries behind `last`.
+    /// Removes all entries after `last`.
     ///
     /// # Errors
-    /// The entry `last` cannot be read: the process ends.
+    /// The entry at `last` cannot be read. The process must exit.
     pub(crate) fn truncate_after(&mut self, last: u64) -> Result<(), Fatal> {
-        assert!(self.committed <= last, "what is committed stays");
+        assert!(self.committed <= last, "committed entries are never truncated");
         let cached = self.cache.entry(last).map(|bytes| log_position_after(&EntryHeader::read(bytes)));
         let position = match cached.or_else(|| self.journal.position_in_memory(last)) {
             Some(position) => position,
@@ -182,7 +181,7 @@ impl ReplicaLog {
         Ok(())
     }
 
-    /// A snapshot now stands for everything up to `position`. Without `keeps_log` the log begins anew behind it.
+    /// Makes an installed snapshot the base of the log. Unless `keeps_log` is set, all entries are discarded.
     pub(crate) fn continue_snapshot(&mut self, position: LogPosition, keeps_log: bool) {
         if keeps_log {
             self.journal.ignore_damage(position.index);
@@ -196,12 +195,12 @@ impl ReplicaLog {
         self.close_readers();
     }
 
-    /// An entry as it stands, or will stand, in the journal; `None` when memory no longer holds it.
+    /// An entry in the journal's format, or `None` if it is not cached.
     pub(crate) fn cached(&self, index: u64) -> Option<&[u8]> {
         self.cache.entry(index)
     }
 
-    /// The memory of recent entries, bytes.
+    /// The size of the cache, in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.cache.memory_bytes()
     }
@@ -210,7 +209,7 @@ impl ReplicaLog {
         self.cache.holds(index)
     }
 
-    /// Entries `first..=last` from memory, each padded, as two slices that follow each other.
+    /// The cached, padded entries `first..=last`, as two consecutive slices.
     pub(crate) fn cached_range(&self, first: u64, last: u64) -> Option<(&[u8], &[u8])> {
         self.cache.range(first, last)
     }
@@ -220,7 +219,7 @@ impl ReplicaLog {
         self.cache.entry(index).map(|bytes| compact::expand(stored_records(bytes)))
     }
 
-    /// The plain records of an entry, from memory or from the disk. `None` when it is not durable yet, or damaged.
+    /// The plain records of an entry, from the cache or the disk. `None` if it is uncached and corrupt or not durable.
     ///
     /// # Errors
     /// The disk cannot be read.
@@ -239,11 +238,11 @@ impl ReplicaLog {
         Ok(entry.map(|entry| self.expander.expand(entry.records())))
     }
 
-    /// Appends entries from `first` on to `bytes`, up to `last` or to where memory goes on. Gives the last one; `None`
-    /// when one is not durable yet.
+    /// Copies entries from `first` on into `bytes`, stopping at `last` or where the cache starts. Returns the last
+    /// index that was read, or `None` if an entry is not durable yet.
     ///
     /// # Errors
-    /// The entry that cannot be read.
+    /// The index of the unreadable entry, and the cause.
     pub(crate) fn read_for_follower(
         &mut self,
         first: u64,
@@ -262,34 +261,34 @@ impl ReplicaLog {
         }
     }
 
-    /// Closes readers that nobody has used since the last call.
+    /// Closes the readers that have not been used since the last call.
     pub(crate) fn close_idle_readers(&mut self) {
-        self.follower_reads.forget(false);
-        self.apply_reads.forget(false);
+        self.follower_reads.close_if_idle(false);
+        self.apply_reads.close_if_idle(false);
     }
 
     fn close_readers(&mut self) {
-        self.follower_reads.forget(true);
-        self.apply_reads.forget(true);
+        self.follower_reads.close_if_idle(true);
+        self.apply_reads.close_if_idle(true);
     }
 
-    /// Another replica has sent an entry that is damaged here.
+    /// Replaces a corrupt entry with a copy from another replica.
     pub(crate) fn repair(&mut self, entry: &[u8]) {
         self.journal.repair(entry);
     }
 
-    /// Whether a damaged segment is being written anew by the helper thread.
+    /// Whether the helper thread is rewriting a corrupt segment.
     pub(crate) fn is_rebuilding(&self) -> bool {
         self.rebuild.is_some()
     }
 
-    /// Has the helper thread write repaired entries back into their segment.
+    /// Starts or polls the task that writes repaired entries back into their segment.
     pub(crate) fn drive_rebuild(&mut self, io: &dyn Io) {
         if self.rebuild.is_none() {
             let Some(work) = self.journal.take_rebuild() else { return };
             self.rebuild = Some(self.helper.run(io.waker(), move || work.run()));
         }
-        let Some(done) = self.rebuild.as_ref().expect("just begun").poll() else { return };
+        let Some(done) = self.rebuild.as_ref().expect("started above").poll() else { return };
         self.rebuild = None;
         if let Err(error) = &done {
             tracing::error!(

@@ -1,9 +1,9 @@
-//! Entries' bytes from the disk, for what memory no longer holds: replicas that lag, and replay behind a start. Reads
-//! block, so callers bound them by turn.
+//! Reads uncached entries from the disk, for lagging followers and for catching up after startup. Reads block, so
+//! callers limit them per turn.
 
 use tidemill_journal::{Entry, Journal, ReadError, Reader};
 
-/// A reader that is kept while it is used.
+/// A journal reader that is opened on demand and closed when idle.
 #[derive(Default)]
 pub struct LogReads {
     reader: Option<Reader>,
@@ -11,7 +11,7 @@ pub struct LogReads {
 }
 
 impl LogReads {
-    /// The entry at `index`, also when it was damaged and has come back; `None` while it is not durable here.
+    /// The entry at `index`, or its repaired copy. `None` if it is not durable yet.
     ///
     /// # Errors
     /// It cannot be read, or was compacted.
@@ -27,9 +27,9 @@ impl LogReads {
         reader.next()
     }
 
-    /// Lets go of the segment: it was truncated, or nobody has read since the last call.
-    pub fn forget(&mut self, truncated: bool) {
-        if truncated || !std::mem::take(&mut self.is_used) {
+    /// Closes the reader, which releases its segment, if `force` is set or it was not used since the last call.
+    pub fn close_if_idle(&mut self, force: bool) {
+        if force || !std::mem::take(&mut self.is_used) {
             self.reader = None;
         }
     }

@@ -1,13 +1,12 @@
-//! The configuration of a group as it stands in a snapshot: four sets of members, each a count and its numbers
-//! (little-endian), and a byte for the rest.
+//! The encoding of a Raft configuration in a snapshot: four member sets, each as a count and little-endian node IDs,
+//! followed by one byte for `auto_leave`.
 
 use tidemill_core::ids::Index;
 use tidemill_raft::{
     Changer, Configuration, ConfigurationChange, Inflights, MemberSet, NodeId, fresh_progress,
 };
 
-/// The configuration that consensus makes of `configuration` when it applies `change`. A change that is refused changes
-/// nothing.
+/// The configuration that results when Raft applies `change`. An invalid change has no effect.
 pub(crate) fn changed(configuration: Configuration, change: &ConfigurationChange) -> Configuration {
     let inflights = Inflights::new(1, 1);
     let progress = fresh_progress(&configuration, Index::ZERO, &inflights);
@@ -15,7 +14,7 @@ pub(crate) fn changed(configuration: Configuration, change: &ConfigurationChange
     changer.change(change).map_or(configuration, |changed| changed.configuration)
 }
 
-/// Appends a configuration.
+/// Appends the encoded configuration to `out`.
 pub fn put_configuration(configuration: &Configuration, out: &mut Vec<u8>) {
     let Configuration { voters, outgoing, learners, learners_next, auto_leave } = configuration;
     for set in [voters, outgoing, learners, learners_next] {
@@ -26,20 +25,20 @@ pub fn put_configuration(configuration: &Configuration, out: &mut Vec<u8>) {
     out.push(u8::from(*auto_leave));
 }
 
-/// Reads what [`put_configuration`] wrote; `None` for anything else.
+/// The inverse of [`put_configuration`]. Returns `None` for invalid input.
 pub fn take_configuration(bytes: &[u8]) -> Option<Configuration> {
     let mut rest = bytes;
     let mut sets = [MemberSet::default(); 4];
     for set in &mut sets {
-        let (count, behind) = rest.split_first()?;
-        let (members, behind) = behind.split_at_checked(usize::from(*count) * 8)?;
+        let (count, tail) = rest.split_first()?;
+        let (members, tail) = tail.split_at_checked(usize::from(*count) * 8)?;
         for member in members.chunks_exact(8) {
             let member = NodeId::new(u64::from_le_bytes(member.try_into().expect("eight bytes")));
             if !set.insert(member) {
                 return None;
             }
         }
-        rest = behind;
+        rest = tail;
     }
     let [voters, outgoing, learners, learners_next] = sets;
     let auto_leave = match rest {
@@ -55,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn configurations_come_back() {
+    fn configurations_round_trip() {
         let set = |members: &[u64]| {
             let mut set = MemberSet::default();
             members.iter().for_each(|member| assert!(set.insert(NodeId::new(*member))));

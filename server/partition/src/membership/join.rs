@@ -1,6 +1,5 @@
-//! How a replica becomes a member of its group: it founds the group, or the leader takes it in. [`super::bootstrap`]
-//! says why the replicas have to ask each other for that. `tidemill_raft`'s recovery says how a replica with amnesia
-//! rejoins.
+//! How a replica becomes a member: it bootstraps the group, or the leader adds it. [`super::bootstrap`] explains why
+//! the replicas have to query each other, and `raft/src/recovery.rs` explains how a replica with amnesia rejoins.
 
 use tidemill_core::ids::{Index, Term};
 use tidemill_raft::{NodeId, Raft};
@@ -11,10 +10,10 @@ use super::seed::SeedCheck;
 use crate::consensus::hard_state_file::{Found, HardStateFile};
 use crate::{ConsensusSettings, EmptyReplica, Peers, ReplicaFrame};
 
-/// Messages that wait for the end of the turn. Beyond that they are dropped, and asked for again.
+/// The maximum number of unsent messages. Further ones are dropped, and the queries are retried.
 const MESSAGE_COUNT_MAX: usize = 64;
 
-/// What this replica is to its group, and how that changes.
+/// This replica's membership status and its transitions.
 #[derive(Debug)]
 pub(crate) struct JoinState {
     partition: u32,
@@ -23,10 +22,10 @@ pub(crate) struct JoinState {
     bootstrap: Option<Bootstrap>,
     /// While the replica is a seed that has not heard from all other members.
     seed_check: Option<SeedCheck>,
-    /// What the replica will be once that is durable.
+    /// The status that takes effect once it is durable.
     undurable: Option<ReplicaStatus>,
     messages: Vec<(NodeId, BootstrapMessage)>,
-    /// Whether the replica has founded its group since this start.
+    /// Whether the replica has bootstrapped its group since startup.
     pub(crate) has_founded: bool,
 }
 
@@ -65,13 +64,13 @@ impl JoinState {
 
     /// A forced replica becomes a member. A seed remains a seed.
     pub(crate) fn finish_forced(&mut self, hard_state: &mut HardStateFile) {
-        assert!(self.state() == ReplicaState::Forced && self.seed_check.is_none(), "it leads by an order");
+        assert!(self.state() == ReplicaState::Forced && self.seed_check.is_none(), "not a forced leader");
         self.status.state = ReplicaState::Member;
         hard_state.write_status(self.status);
     }
 
-    /// The group of a seed has been started before: the restored data is outdated.
-    fn give_up_seed(&mut self, hard_state: &mut HardStateFile) {
+    /// Discards the restored data, which is outdated because the seed's group has already run.
+    fn discard_seed(&mut self, hard_state: &mut HardStateFile) {
         tracing::warn!(
             partition = self.partition,
             "the restored cluster has already run; this replica discards its restored data and copies the current data \
@@ -80,14 +79,14 @@ impl JoinState {
         self.enter(ReplicaState::Superseded, hard_state);
     }
 
-    /// The replica is in another state from now on. The disks of the founders no longer matter.
+    /// Changes the state, drops the list of founders, and queues the write.
     pub(crate) fn enter(&mut self, state: ReplicaState, hard_state: &mut HardStateFile) {
         self.status = ReplicaStatus::new(state, self.status.incarnation);
         (self.bootstrap, self.seed_check, self.undurable) = (None, None, None);
         hard_state.write_status(self.status);
     }
 
-    /// A tick of consensus's clock.
+    /// Advances the bootstrap protocol or the seed check by one tick.
     pub(crate) fn tick(&mut self, hard_state: &mut HardStateFile, raft: &mut Raft) {
         if self.seed_check.take_if(|check| check.has_passed()).is_some() {
             raft.campaign();
@@ -116,7 +115,7 @@ impl JoinState {
         let incarnation = self.status.incarnation;
         let decided = match step {
             BootstrapStep::Wait => return,
-            BootstrapStep::Ask => {
+            BootstrapStep::SendQueries => {
                 let (asked, query) = bootstrap.queries();
                 asked.into_iter().for_each(|to| self.send(to, query));
                 return;
@@ -136,10 +135,10 @@ impl JoinState {
         hard_state.write_status(decided);
     }
 
-    /// The hard state file was written: what was decided may be durable now.
+    /// Called after each write of the hard state file. Adopts the result of the bootstrap once it is durable.
     pub(crate) fn on_written(&mut self, hard_state: &HardStateFile, raft: &mut Raft) {
         let Some(decided) = self.undurable.filter(|decided| *decided == hard_state.status()) else { return };
-        assert!(self.state() == ReplicaState::Fresh, "only a fresh replica decides what it is");
+        assert!(self.state() == ReplicaState::Fresh, "only a fresh replica bootstraps");
         (self.status, self.undurable, self.bootstrap) = (decided, None, None);
         if decided.state == ReplicaState::Member {
             tracing::info!(partition = self.partition, "founded");
@@ -148,8 +147,8 @@ impl JoinState {
         }
     }
 
-    /// Consensus says when a member turns out to have amnesia, and when it has rejoined. After a crash before that is
-    /// durable it finds out, or rejoins, again.
+    /// Persists the changes of Raft's amnesia flag. If a crash precedes the write, the replica detects the amnesia
+    /// again, or rejoins again.
     pub(crate) fn note_amnesia(&mut self, hard_state: &mut HardStateFile, raft: &Raft) {
         match (self.state(), raft.is_amnesiac()) {
             (ReplicaState::Member, true) => self.enter(ReplicaState::Amnesiac, hard_state),
@@ -161,13 +160,13 @@ impl JoinState {
         }
     }
 
-    /// Another replica acts as leader towards this one, which takes no part yet.
-    pub(crate) fn hear_leader(&mut self, hard_state: &mut HardStateFile) {
+    /// Handles a leader's message that arrives before this replica takes part in Raft.
+    pub(crate) fn note_leader_contact(&mut self, hard_state: &mut HardStateFile) {
         if self.is_checking_seed() {
-            self.give_up_seed(hard_state);
+            self.discard_seed(hard_state);
         }
         if let Some(bootstrap) = &mut self.bootstrap {
-            bootstrap.hear_leader();
+            bootstrap.note_leader_contact();
         }
     }
 
@@ -183,7 +182,7 @@ impl JoinState {
                 let broker = from.get() - 1;
                 tracing::warn!(partition = self.partition, broker, "cannot decode a bootstrap message");
             }
-            // A status that is not durable yet is not told.
+            // Do not reply while the status is being written.
             Some(_) if self.undurable.is_some() => {}
             Some(BootstrapMessage::Query { round, of }) => {
                 self.send(from, BootstrapMessage::Reply { round, of, status: hard_state.status() });
@@ -199,7 +198,7 @@ impl JoinState {
             }
             Some(BootstrapMessage::SeedReply { round, is_unused }) => {
                 if self.seed_check.as_mut().is_some_and(|check| check.on_reply(from, round, is_unused)) {
-                    self.give_up_seed(hard_state);
+                    self.discard_seed(hard_state);
                 }
             }
         }
@@ -216,7 +215,7 @@ impl JoinState {
         for (to, message) in self.messages.drain(..) {
             bytes.clear();
             message.encode(&mut bytes);
-            // Questions that get lost are asked again.
+            // Lost queries are retried.
             let _ = peers.send(to, self.partition, ReplicaFrame::Bootstrap, &[&bytes]);
         }
     }
@@ -231,13 +230,13 @@ fn mixed(seed: u64) -> u64 {
 }
 
 impl ConsensusSettings {
-    /// The number of a disk that is found empty or damaged at this start.
+    /// The incarnation number for a disk that is found empty or corrupt at this startup.
     pub(crate) fn disk_number(&self) -> u64 {
         mixed(mixed(self.seed)).max(1)
     }
 }
 
-/// The status of a replica whose log or snapshot ends at `last`, according to its files.
+/// The status at startup of a replica whose log or snapshot ends at `last`.
 pub(crate) fn status_at_start(found: &Found, last: Index, consensus: &ConsensusSettings) -> ReplicaStatus {
     let disk = consensus.disk_number();
     let amnesiac = ReplicaStatus::new(ReplicaState::Amnesiac, disk);
@@ -256,15 +255,15 @@ pub(crate) fn status_at_start(found: &Found, last: Index, consensus: &ConsensusS
             EmptyReplica::Joins => amnesiac,
             EmptyReplica::Asks => ReplicaStatus::new(ReplicaState::Fresh, disk),
         },
-        // There was a log when this was written.
+        // The log is empty, but it had committed entries when the hard state was written.
         Found::State(vote) if last == Index::ZERO && vote.committed > Index::ZERO => amnesiac,
         Found::State(vote) => {
             let took_part = last > Index::ZERO || vote.state.term > Term::ZERO;
             let state = vote.status.state;
-            // A fresh replica takes no part: amnesia was decided, and a crash came before that was durable.
+            // A fresh replica has no term or log. If it does, it crashed before its amnesia became durable.
             let forgot =
                 state == ReplicaState::Fresh && (took_part || consensus.if_empty == EmptyReplica::Joins);
-            // The leader may know that it has rejoined, which did not become durable here. A new disk number tells the
+            // The leader may consider it rejoined although that never became durable here. A new incarnation tells the
             // leader that it has to rejoin again.
             let forgets = forgot || state == ReplicaState::Amnesiac;
             if forgets { amnesiac } else { vote.status }

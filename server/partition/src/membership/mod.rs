@@ -1,4 +1,4 @@
-//! Who belongs to the group of a partition: how it is founded, how a replica joins it, and how its leader changes it.
+//! The membership of a partition's Raft group: bootstrap, joining and reconfiguration.
 
 pub(crate) mod bootstrap;
 mod configuration;
@@ -18,20 +18,20 @@ pub(crate) use join::{JoinState, status_at_start};
 pub(crate) use reconfigure::MemberStep;
 pub use replica_state::ReplicaState;
 
-/// The group as one replica knows it.
+/// One replica's view of its group.
 pub(crate) struct Membership {
     partition: u32,
-    /// What this replica is to the group.
+    /// This replica's own status.
     pub(crate) join: JoinState,
-    /// Who should vote, as the catalog has decided.
+    /// The desired voters, according to the catalog.
     target: MemberSet,
-    /// Who belongs to the group, as of the last entry that is applied and committed.
+    /// The configuration as of the last entry that is applied and committed.
     configuration: Configuration,
-    /// The entry that made it so, or a later one that this replica began with.
+    /// The index of that configuration's entry, or a later index at which the replica started or installed a snapshot.
     configured_at: u64,
     /// Changes in the log that are not applied or not committed, with their indices.
     changes: VecDeque<(u64, ConfigurationChange)>,
-    /// For how many ticks the group has been what it should be, with a majority that knows it.
+    /// Ticks for which the group has had its desired configuration, and a majority has stored it.
     settled_ticks: u32,
 }
 
@@ -46,22 +46,22 @@ impl Membership {
         Self { partition, join, target, configuration, configured_at, changes, settled_ticks: 0 }
     }
 
-    /// Whether this replica has an empty disk and does not know yet whether its group was founded before.
+    /// Whether the disk is empty and the replica does not know yet whether its group has been bootstrapped.
     pub(crate) fn is_fresh(&self) -> bool {
         self.join.state() == ReplicaState::Fresh
     }
 
-    /// Whether messages of consensus must not reach this replica.
+    /// Whether incoming Raft messages must be dropped.
     pub(crate) fn ignores_consensus(&self) -> bool {
         self.is_fresh() || self.join.is_checking_seed() || self.is_superseded()
     }
 
-    /// Whether an operator's order to go on alone is not carried out yet.
+    /// Whether a forced recovery is in progress.
     pub(crate) fn is_forced(&self) -> bool {
         self.join.state() == ReplicaState::Forced
     }
 
-    /// Whether an operator's order or a restore keeps this replica from processing commands.
+    /// Whether a forced recovery or a restore keeps this replica from processing commands.
     pub(crate) fn is_recovering(&self) -> bool {
         self.is_forced() || self.join.is_seed()
     }
@@ -73,7 +73,7 @@ impl Membership {
         !configuration.is_joint() && 2 * voters.count() > self.target.len()
     }
 
-    /// Whether the group has gone on without this replica, which sends nothing any more.
+    /// Whether the group has continued without this replica, which no longer sends Raft messages.
     pub(crate) fn is_superseded(&self) -> bool {
         self.join.state() == ReplicaState::Superseded
     }
@@ -86,11 +86,11 @@ impl Membership {
         self.configured_at
     }
 
-    /// Sets who should vote from now on.
+    /// Sets the desired voters.
     pub(crate) fn set_target(&mut self, members: &[NodeId]) {
         let mut target = MemberSet::default();
         for member in members {
-            assert!(target.insert(*member), "the catalog bounds the members, and names none twice");
+            assert!(target.insert(*member), "the catalog has too many or duplicate members");
         }
         if target != self.target {
             (self.target, self.settled_ticks) = (target, 0);
@@ -114,24 +114,24 @@ impl Membership {
         );
     }
 
-    /// The entry at `index`, which came into the log last, changes the group.
+    /// Records the configuration change in the newest entry.
     pub(crate) fn push_change(&mut self, index: u64, change: ConfigurationChange) {
-        assert!(self.changes.back().is_none_or(|(last, _)| *last < index), "changes come in order");
+        assert!(self.changes.back().is_none_or(|(last, _)| *last < index), "changes are added in log order");
         self.changes.push_back((index, change));
     }
 
-    /// The same for an entry that was damaged and has been repaired.
+    /// Records the configuration change in a repaired entry.
     pub(crate) fn restore_change(&mut self, index: u64, change: ConfigurationChange) {
         let at = self.changes.partition_point(|(known, _)| *known < index);
         self.changes.insert(at, (index, change));
     }
 
-    /// Entries behind `last` have been cut off the log.
+    /// Drops the changes in the truncated entries after `last`.
     pub(crate) fn truncate_after(&mut self, last: u64) {
         self.changes.retain(|(index, _)| *index <= last);
     }
 
-    /// Everything up to `settled` is applied and committed: changes there take effect. `true` when there was one.
+    /// Applies the changes up to `settled`, which is applied and committed. Returns whether there were any.
     pub(crate) fn apply_up_to(&mut self, settled: u64, raft: &mut Raft) -> bool {
         let count = self.changes.len();
         while let Some((index, change)) = self.changes.pop_front_if(|(index, _)| *index <= settled) {
@@ -156,7 +156,7 @@ impl Membership {
         self.changes.len() < count
     }
 
-    /// A snapshot up to entry `index` was installed, with this configuration.
+    /// Switches to the configuration of a snapshot that was installed at `index`.
     pub(crate) fn adopt(&mut self, configuration: Configuration, index: u64, keeps_log: bool) {
         if keeps_log {
             self.changes.retain(|(changed_at, _)| *changed_at > index);

@@ -1,16 +1,16 @@
-//! The status of a replica: whether it counts in its group, and with which disk.
+//! The membership status of a replica: whether its votes count, and the identity of its disk.
 //!
 //! ```text
-//!            all of the core is fresh, or its members name this disk
+//!            the entire core is fresh, or its members list this disk
 //!   fresh ───────────────────────────────────────────────────────────▶ member
 //!     │                                                                  ▲
-//!     └─ one of the core is no longer fresh and does not name it ─▶ amnesiac ─ rejoined as a learner
+//!     └─ a core replica is no longer fresh and does not list it ──▶ amnesiac ─ rejoined as a learner
 //!                                               (also: the disk was lost)
-//!   any ─ by an operator's order ─▶ forced ─ its log says so ─▶ member
-//!   any ─ hears of a later generation, or is outvoted ─▶ superseded ─ its files are set aside ─▶ amnesiac
+//!   any ─ an operator forces it ─▶ forced ─ its recovery entries are committed ─▶ member
+//!   any ─ learns of a later generation, or is outvoted ─▶ superseded ─ its files are quarantined ─▶ amnesiac
 //!
 //!   0 state u64 (1 fresh, 2 member, 3 amnesiac, 4 forced, 5 superseded)    8 incarnation u64   16 count u64
-//!  24 founders: sixteen times node u64, incarnation u64, those behind the count zero          all little-endian
+//!  24 founders: sixteen pairs of node u64, incarnation u64, zero beyond the count             all little-endian
 //! ```
 
 use serde::{Deserialize, Serialize};
@@ -26,18 +26,18 @@ pub enum ReplicaState {
     /// Its disk is empty: the replica was never started, or it lost its disk. It neither votes nor acknowledges.
     #[default]
     Fresh,
-    /// It votes and acknowledges. Its disk has all that it has promised.
+    /// It votes and acknowledges. Its disk has all of its votes and acknowledged entries.
     Member,
-    /// Its disk may lack what it has promised. It does not count before it has rejoined as a learner.
+    /// Its disk may have lost votes or acknowledged entries. It does not count until it has rejoined as a learner.
     #[serde(rename = "forgetful")]
     Amnesiac,
-    /// An operator has ordered it to go on alone with its log: see `recovery/mod.rs`.
+    /// An operator has forced it to continue alone with its log (see `recovery/mod.rs`).
     Forced,
-    /// Its group has gone on without it. Its log no longer counts.
+    /// Its group has continued without it. Its log is obsolete.
     Superseded,
 }
 
-/// The disks with which a group was founded.
+/// The disks with which a group was bootstrapped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Founders {
     disks: [(NodeId, u64); MEMBER_COUNT_MAX],
@@ -53,7 +53,7 @@ impl Founders {
         }
     }
 
-    /// Whether the group was founded with this disk.
+    /// Whether the group was bootstrapped with this disk.
     pub fn contains(&self, node: NodeId, incarnation: u64) -> bool {
         self.disks[..self.count].contains(&(node, incarnation))
     }
@@ -62,10 +62,10 @@ impl Founders {
 /// The status of a replica, stored with its vote.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReplicaStatus {
-    /// Whether it counts.
+    /// Whether it may vote and acknowledge.
     pub state: ReplicaState,
-    /// Identifies its disk: a random number, drawn whenever the disk is found empty or damaged. 0 on a disk from before
-    /// there were such numbers.
+    /// Identifies its disk. It is a random number that is drawn whenever the disk is found empty or corrupt, or 0 if
+    /// the disk predates this field.
     pub incarnation: u64,
     /// The disks of all founders, for a member that is a founder.
     pub founders: Founders,
@@ -87,7 +87,7 @@ impl ReplicaStatus {
         self.founders.count == 1
     }
 
-    /// Writes it to the start of `bytes`.
+    /// Encodes the status at the start of `bytes`.
     pub fn encode(&self, bytes: &mut [u8]) {
         let state = match self.state {
             ReplicaState::Fresh => 1,
@@ -96,14 +96,14 @@ impl ReplicaStatus {
             ReplicaState::Forced => 4,
             ReplicaState::Superseded => 5,
         };
-        let head = [state, self.incarnation, self.founders.count as u64];
+        let header = [state, self.incarnation, self.founders.count as u64];
         let disks = self.founders.disks.iter().flat_map(|(node, incarnation)| [node.get(), *incarnation]);
-        for (place, number) in head.into_iter().chain(disks).enumerate() {
-            bytes[8 * place..][..8].copy_from_slice(&number.to_le_bytes());
+        for (slot, number) in header.into_iter().chain(disks).enumerate() {
+            bytes[8 * slot..][..8].copy_from_slice(&number.to_le_bytes());
         }
     }
 
-    /// Reads what [`ReplicaStatus::encode`] wrote; `None` for anything else.
+    /// The inverse of [`ReplicaStatus::encode`]. Returns `None` for invalid input.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         if bytes.len() < REPLICA_STATUS_BYTES {
             return None;
@@ -118,8 +118,8 @@ impl ReplicaStatus {
         };
         let count = usize::try_from(get(bytes, 16)).ok().filter(|count| *count <= MEMBER_COUNT_MAX)?;
         let mut status = Self::new(state, get(bytes, 8));
-        for place in 0..count {
-            let at = 24 + 16 * place;
+        for slot in 0..count {
+            let at = 24 + 16 * slot;
             status.founders.insert(NodeId::new(get(bytes, at)), get(bytes, at + 8));
         }
         Some(status)
@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn standings_survive_their_encoding() {
+    fn statuses_round_trip() {
         let states = [
             ReplicaState::Fresh,
             ReplicaState::Member,

@@ -29,7 +29,7 @@ const WARNING_INTERVAL_TICKS: u32 = 400;
 pub(super) struct SeedCheck {
     /// Members that have not confirmed that they are unused.
     missing: Vec<NodeId>,
-    /// A random number of this start, which responses repeat.
+    /// A random nonce for this run, which the replies echo.
     round: u64,
     ticks: u32,
 }

@@ -4,7 +4,7 @@
 //! cause waves. Instead, a proportional-integral controller moves the rate until the *delay* of running work is
 //! [`TARGET_DELAY_S`]. A small backlog remains, which keeps the partition busy.
 //!
-//! The rate falls only while the broker itself is the bottleneck. Jobs that wait for slow or absent workers do not limit it.
+//! The rate falls only while the broker is the bottleneck. Jobs that wait for slow or absent workers do not limit it.
 
 /// The delay of running work that the controller maintains, seconds.
 const TARGET_DELAY_S: f64 = 1.0;
@@ -14,8 +14,8 @@ const OVERLOAD_DELAY_S: f64 = 0.25;
 const CALM_DELAY_S: f64 = 0.1;
 /// A longer delay counts as this much, seconds.
 const DELAY_MAX_S: f64 = 10.0;
-/// The reaction to a change is halved at this delay, seconds. A long delay comes from instances that have already started,
-/// so a deeper cut would only cause the next wave.
+/// The reaction to a change is halved at this delay, seconds. A long delay comes from instances that have already
+/// started, so a deeper cut would only cause the next wave.
 const DAMPING_DELAY_S: f64 = 1.8;
 /// The rate falls by this fraction when a short delay grows by a second ...
 const PROPORTIONAL_GAIN: f64 = 1.0;
@@ -145,7 +145,7 @@ mod tests {
     const CAPACITY: f64 = 10_000.0;
     const RECORDS_PER_JOB: f64 = 16.0;
 
-    /// A fluid model of a partition: an instance costs one command to start and one for each job, and jobs are served in order.
+    /// A fluid model of a partition: an instance costs one command to start and one per job. Jobs are served in order.
     #[derive(Default)]
     struct Model {
         job_count: usize,

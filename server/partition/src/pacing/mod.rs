@@ -1,8 +1,8 @@
 //! Paces the creation of process instances under overload, so that running instances go first.
 //!
-//! While the [`Controller`] sets a limit, creations wait in a queue and are processed at that rate. A client with a bounded
-//! number of requests in flight only sees a higher latency. A creation that would wait too long is refused. Only the leader
-//! paces, and the limit is not replicated.
+//! While the [`Controller`] sets a limit, creations wait in a queue and are processed at that rate. A client with a
+//! bounded number of requests in flight only sees a higher latency. A creation that would wait too long is refused.
+//! Only the leader paces, and the limit is not replicated.
 //!
 //! While a sink lags, the [`SinkThrottle`] also limits the rate of timers and job activations.
 
@@ -126,8 +126,8 @@ impl Pacing {
         self.caught_up_ms = now_ms;
     }
 
-    /// Accounts for a sweep. Work without a deadline is due at 0, and a timer with a date in the past is late only since it
-    /// exists.
+    /// Accounts for a sweep. Work without a deadline is due at 0, and a timer with a date in the past is late only
+    /// since its creation.
     pub(crate) fn note_sweep(&mut self, due_ms: i64, now_ms: i64) {
         if due_ms > 0 {
             let delay_ms = now_ms.saturating_sub(due_ms.max(self.caught_up_ms));
@@ -207,7 +207,7 @@ impl Partition {
             std::mem::replace(&mut pacing.interval, Interval { since_ns: now_ns, ..Interval::default() });
         let sink_lag = self.log.journal().consumer_lag();
         pacing.sink_throttle.update(sink_lag, seconds);
-        // Expensive work has its own queue (`fairness.rs`). Limiting all new instances because of it would punish the others.
+        // Expensive work has its own queue (`fairness.rs`). It must not lower the limit for all other instances.
         let queued_ns =
             Some(self.state.take_queued_ns()).filter(|_| !interval.has_expensive_work).unwrap_or(0);
         pacing.controller.update(Sample {

@@ -1,7 +1,7 @@
 //! Slows timers and jobs down to the speed of a lagging sink.
 //!
-//! Otherwise the sink's lag would be the only queue, and running work would follow every change of the start rate. With the
-//! throttle, the backlog consists of due timers and waiting jobs, as it does when the shard is the bottleneck.
+//! Otherwise the sink's lag would be the only queue, and running work would follow every change of the start rate. With
+//! the throttle, the backlog consists of due timers and waiting jobs, as it does when the shard is the bottleneck.
 //!
 //! Jobs go before timers, because a job that has to wait costs more: its rows are written twice.
 
@@ -75,7 +75,7 @@ impl SinkThrottle {
 mod tests {
     use super::*;
 
-    /// The records per second of jobs that are always waiting, and the turns that timers get beside them.
+    /// The records per second of jobs that are always waiting, and the sweeps per second that timers get meanwhile.
     fn rates(lag: f64) -> (u64, usize) {
         let (mut throttle, mut record_count, mut turn_count) = (SinkThrottle::default(), 0, 0);
         throttle.update(lag, SMOOTHING_S);

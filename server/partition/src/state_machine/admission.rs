@@ -1,5 +1,5 @@
-//! Admission control: when the disk or the clients do not keep up, new work is refused before memory or latency suffer.
-//! Commands that end work are always taken.
+//! Admission control. When the disk or the clients fall behind, new work is refused before memory usage or latency
+//! grows. Commands that finish work are admitted, unless they are large and the memory is exhausted.
 
 use tidemill_core::limits;
 use tidemill_engine::limits::PENDING_COMMANDS_MAX;
@@ -7,32 +7,32 @@ use tidemill_record::{
     Intent, JobBatchIntent, MessageCorrelationIntent, MessageIntent, ProcessInstanceCreationIntent, ValueType,
 };
 
-/// New work is refused when entries have waited this long and none was committed, nanoseconds. A disk that is merely
-/// busy is no reason.
+/// New work is refused if entries have been pending this long without any commit, ns. A busy disk that makes progress
+/// does not trigger this.
 pub const STALL_NS_MAX: u64 = 1_000_000_000;
 /// The largest command that is admitted while the memory is exhausted, bytes.
 const COMMAND_BYTES_WITHOUT_MEMORY: usize = 32 << 10;
 /// The copies of a deployment that must fit: the resources, and the command until it is distributed.
 const DEPLOYMENT_COPY_COUNT: usize = 2;
 
-/// What the pipeline holds at the moment.
+/// The current load of a partition.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Pressure {
-    /// Entries appended and not committed.
+    /// The number of uncommitted entries.
     pub uncommitted_entries: u64,
-    /// Bytes of effects that wait.
+    /// The size of the effects that are held back, in bytes.
     pub held_bytes: usize,
     /// How long entries have waited without any of them being committed, nanoseconds.
     pub stalled_ns: u64,
-    /// Whether the oldest of them is durable here.
+    /// Whether the oldest uncommitted entry is durable locally, so that it is waiting for the followers.
     pub waits_for_others: bool,
-    /// Commands that batches have left over and that wait for their turn.
+    /// The number of pending leftover commands.
     pub leftover_commands: usize,
-    /// Memory of the state, bytes, and its budget.
+    /// The memory usage of the state, in bytes.
     pub state_bytes: usize,
-    /// The most that the state may take when a new instance is admitted.
+    /// The state size at which new instances are refused.
     pub state_bytes_max: usize,
-    /// What messages may take beyond that: an instance may wait for one to end.
+    /// The additional headroom for messages, which instances may need in order to finish.
     pub state_bytes_beyond: usize,
     /// The size of the state at which the memory is exhausted, and running instances wait.
     pub state_bytes_exhausted: usize,
@@ -42,18 +42,18 @@ pub struct Pressure {
     pub sinks_behind: bool,
 }
 
-/// Memory that is left for a partition, bytes.
+/// The memory that is still available to a partition, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryRoom {
     /// For new instances.
     pub for_new: usize,
-    /// Beyond that, for what goes on.
+    /// Additional headroom for the commands that running instances need, such as messages.
     pub beyond: usize,
     /// Until the memory is exhausted and running instances wait. It includes the other two.
     pub for_running: usize,
-    /// The most that one instance may take without waiting.
+    /// The most that one instance may use without waiting.
     pub for_instance: usize,
-    /// What running instances may take before those that wait leave memory. It is part of the rest.
+    /// The size of the hot rows above which waiting instances are evicted. It is part of the other amounts.
     pub hot_rows: usize,
 }
 
@@ -72,25 +72,25 @@ pub fn is_new_work(value_type: ValueType, intent: Intent) -> bool {
     }
 }
 
-/// Whether there is no room for more instances, however slowly they come.
-pub fn lacks_room(pressure: &Pressure) -> bool {
+/// Whether the disk or the memory is too full for new instances, at any rate.
+pub fn is_out_of_space(pressure: &Pressure) -> bool {
     pressure.disk_full || pressure.state_bytes >= pressure.state_bytes_max
 }
 
-/// Why a partition does not take a command. Clients get RESOURCE_EXHAUSTED.
+/// Why admission control refuses a command. Clients get RESOURCE_EXHAUSTED.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// What the client reads.
+    /// The error message for the client.
     pub message: &'static str,
-    /// Whether the cause may be over in a moment. The gateway then keeps the command for a while and tries again.
+    /// Whether the cause is short-lived. If so, the gateway retries the command for a while.
     pub transient: bool,
 }
 
 impl Refusal {
-    /// A command came from another broker, and the leader has no room for it.
+    /// The leader has no capacity for a command that another broker has forwarded.
     pub const LEADER_BUSY: Self =
         Self::transient("the partition's leader is overloaded; slow down and try again");
-    /// A command cannot be sent to the leader, because too many frames wait for that broker.
+    /// A command cannot be forwarded, because the send queue to the leader's broker is full.
     pub const LINK_BUSY: Self =
         Self::transient("the send queue to the partition's leader is full; slow down and try again");
 
@@ -103,13 +103,13 @@ impl Refusal {
     }
 }
 
-/// Why a command with a value of `bytes` bytes is refused now, if it is.
+/// Why a command with a value of `bytes` bytes is refused, or `None` if it is admitted.
 pub fn refusal(value_type: ValueType, intent: Intent, bytes: usize, pressure: &Pressure) -> Option<Refusal> {
-    if pressure.disk_full && intent_writes_much(value_type) {
+    if pressure.disk_full && needs_disk_space(value_type) {
         let message = "the disk of the broker's data directory is nearly full; free some space";
         return Some(Refusal::lasting(message));
     }
-    if lacks_memory(value_type, bytes, pressure) {
+    if exceeds_memory_budget(value_type, bytes, pressure) {
         return Some(Refusal::lasting(match value_type {
             ValueType::Deployment => {
                 "the memory for deployments is exhausted; delete unused versions, or raise --memory"
@@ -124,7 +124,7 @@ pub fn refusal(value_type: ValueType, intent: Intent, bytes: usize, pressure: &P
         let message = "the history or another sink is too far behind; slow down, and see `tidemill sinks`";
         return Some(Refusal::lasting(message));
     }
-    // The cause is named before its consequences.
+    // A stall causes the conditions below, so it is reported first.
     if pressure.stalled_ns >= STALL_NS_MAX {
         return Some(Refusal::transient(match pressure.waits_for_others {
             true => "the partition's other replicas are lagging, or too few of them are reachable; try again",
@@ -148,8 +148,8 @@ pub fn refusal(value_type: ValueType, intent: Intent, bytes: usize, pressure: &P
     None
 }
 
-/// Whether there is no memory for what a command stores. Workers get their jobs, because instances that end free memory.
-fn lacks_memory(value_type: ValueType, bytes: usize, pressure: &Pressure) -> bool {
+/// Whether the memory is too full for this command. Job activations are admitted: finished instances free memory.
+fn exceeds_memory_budget(value_type: ValueType, bytes: usize, pressure: &Pressure) -> bool {
     let most = match value_type {
         ValueType::ProcessInstanceCreation | ValueType::ConditionalEvaluation => pressure.state_bytes_max,
         ValueType::Deployment => pressure.state_bytes_max.saturating_sub(DEPLOYMENT_COPY_COUNT * bytes),
@@ -166,8 +166,8 @@ fn lacks_memory(value_type: ValueType, bytes: usize, pressure: &Pressure) -> boo
     pressure.state_bytes >= most
 }
 
-/// While the disk is nearly full only what ends work is taken.
-fn intent_writes_much(value_type: ValueType) -> bool {
+/// Whether a command is refused while the disk is nearly full. Commands that finish work are still admitted.
+fn needs_disk_space(value_type: ValueType) -> bool {
     matches!(
         value_type,
         ValueType::ProcessInstanceCreation
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn without_memory_workers_get_jobs_and_messages_come_for_longer() {
+    fn low_memory_refuses_instances_before_messages_and_never_activations() {
         let create = (ValueType::ProcessInstanceCreation, ProcessInstanceCreationIntent::Create.into());
         let publish = (ValueType::Message, MessageIntent::Publish.into());
         let activate = (ValueType::JobBatch, JobBatchIntent::Activate.into());
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn new_work_is_refused_under_pressure_with_the_cause_and_endings_never() {
+    fn pressure_refuses_new_work_with_its_cause_but_admits_completions() {
         let (none, stalled_ns) = (Pressure::default(), STALL_NS_MAX);
         check(none, None);
         check(Pressure { uncommitted_entries: 2048, ..none }, Some(("waiting to be committed", true)));

@@ -1,8 +1,8 @@
-//! The engine of a partition with everything that depends on what it has processed: the effects that wait for their
-//! commit, queries, jobs that may not have reached a client, and the pace of work that goes on by itself.
+//! The engine of a partition and the state that depends on its progress: effects that wait for their commit, queries,
+//! undelivered jobs, and the pacing of sweeps and throttled instances.
 //!
-//! The state machine knows nothing of journals and replicas. It is told which entry it processes or applies, and what
-//! is committed.
+//! The state machine does not access the journal or other replicas. The caller passes in the index of each entry and
+//! the commit index.
 
 mod admission;
 mod pending_effects;
@@ -18,7 +18,7 @@ use tidemill_record::frame::{FrameKind, RefusalFrame, encoded};
 use tidemill_record::{Input, SliceOut};
 
 pub use admission::{MemoryRoom, Pressure, Refusal};
-pub(crate) use admission::{lacks_room, refusal};
+pub(crate) use admission::{is_out_of_space, refusal};
 pub use pending_effects::EffectKind;
 pub(crate) use pending_effects::PendingEffects;
 pub(crate) use query::PendingQuery;
@@ -28,41 +28,41 @@ pub(crate) use undelivered_jobs::UndeliveredJobs;
 use query::Queries;
 use stage_times::StageTimes;
 
-/// Time to rest after a sweep that found nothing although something was due, ns.
-const EMPTY_SWEEP_REST_NS: u64 = 10_000_000;
-/// Time to rest after a small sweep, ns. What becomes due meanwhile shares the next entry, and a timer that sets itself
-/// again at once does not keep the shard from sleeping.
-const SMALL_SWEEP_REST_NS: u64 = 1_000_000;
-/// A sweep with fewer records is small; after a larger one the next sweep follows at once.
+/// The pause after a sweep that wrote nothing although something was due, ns.
+const EMPTY_SWEEP_PAUSE_NS: u64 = 10_000_000;
+/// The pause after a small sweep, ns. It batches the work that becomes due meanwhile into one entry, and keeps a timer
+/// that reschedules itself immediately from making the shard spin.
+const SMALL_SWEEP_PAUSE_NS: u64 = 1_000_000;
+/// A sweep with at least this many records is followed by the next one without a pause.
 const LARGE_SWEEP_RECORD_COUNT: u32 = 200;
-/// Time that a throttled instance rests for each record that it has just written, ns. A record costs 1.5 us, so all
-/// such instances together take about an eighth of a core, and as little of the disk.
-const THROTTLED_REST_NS_PER_RECORD: u64 = 10_000;
+/// The pause of throttled instances for each record that they write, ns. A record costs 1.5 us, so together they use
+/// about an eighth of a core, and a similar share of the disk.
+const THROTTLED_PAUSE_NS_PER_RECORD: u64 = 10_000;
 /// The pause is also at least this long for each byte of the records, ns: 20 MB per second.
-const THROTTLED_REST_NS_PER_BYTE: u64 = 50;
-/// Shorter pauses add up first, so that small entries share their writes, ns.
-const THROTTLED_REST_NS_MIN: u64 = 5_000_000;
+const THROTTLED_PAUSE_NS_PER_BYTE: u64 = 50;
+/// Shorter pauses are accumulated first, so that small entries share a write, ns.
+const THROTTLED_PAUSE_NS_MIN: u64 = 5_000_000;
 /// The pause is this many times as long while a sink lags, so that other instances are not refused.
-const SINK_LAG_REST_FACTOR: u64 = 30;
+const SINK_LAG_PAUSE_FACTOR: u64 = 30;
 /// The interval at which the lag is checked during such a pause, ns.
 const SINK_LAG_CHECK_NS: u64 = 20_000_000;
-/// Entries between two looks at the tables' memory: each look adds up all tables.
-const MEMORY_LOOK_ENTRY_COUNT: u64 = 16;
+/// The number of entries between two measurements of the memory usage, each of which visits all tables.
+const MEMORY_CHECK_ENTRY_COUNT: u64 = 16;
 /// After an entry of this size the memory is measured at once, bytes.
 const LARGE_ENTRY_BYTES: usize = 32 << 10;
 
-/// gRPC's ABORTED: gateways do not try the command again, because its outcome is not known.
+/// gRPC's ABORTED. Gateways do not retry the command, because its outcome is unknown.
 const ABORTED: i32 = 10;
 const OUTCOME_UNKNOWN: &str =
     "The partition's leader changed before the command was committed, so its outcome is unknown";
 
-/// The status code for a command that was handed over and whose outcome is unknown.
+/// The status code for a command that was passed to the leader and whose outcome is unknown.
 #[cfg(not(feature = "sabotage"))]
 pub fn aborted() -> i32 {
     ABORTED
 }
 
-/// The same, or a code with which gateways try again.
+/// The status code for an unknown outcome, or a retryable code if that fault is injected.
 #[cfg(feature = "sabotage")]
 pub fn aborted() -> i32 {
     let planted = crate::sabotage::is_planted(crate::sabotage::Planted::RetryAfterHandOver);
@@ -76,30 +76,30 @@ pub(crate) struct StateMachine {
     /// Effects of the entry that is being processed.
     effects: Effects,
     pub(crate) pending: PendingEffects,
-    /// The last entry that the tables hold; ahead of the commit index at a leader only.
+    /// The applied index. It exceeds the commit index only on a leader.
     applied: u64,
     pub(crate) undelivered: UndeliveredJobs,
     queries: Queries,
     stage_times: StageTimes,
     stages: StageHistograms,
-    /// Memory of the tables as of the last look, bytes.
+    /// The memory usage of the tables at the last measurement, in bytes.
     memory_bytes: usize,
-    /// The most that they may take when new instances are admitted, and what other work may take beyond that.
+    /// The size at which new instances are refused, and the additional headroom for other work.
     pub(crate) memory_bytes_max: usize,
     memory_bytes_beyond: usize,
-    /// The size at which the memory is exhausted, and what one instance may take without waiting.
+    /// The size at which the memory is exhausted, and the most that one instance may use without waiting.
     memory_bytes_exhausted: usize,
     instance_bytes_max: usize,
     /// The size of all entries that were processed or applied.
     pub(crate) entry_bytes: u64,
-    /// No sweep before this, monotonic ns.
+    /// The earliest time of the next sweep, monotonic ns.
     next_sweep_ns: u64,
-    /// Throttled instances do not go on before this, monotonic ns.
+    /// Throttled instances are paused until this time, monotonic ns.
     throttled_until_ns: u64,
     /// The accumulated pause that has not been applied yet, ns.
-    owed_rest_ns: u64,
+    owed_pause_ns: u64,
     /// Until this time, they also wait while a sink lags.
-    sink_rest_until_ns: u64,
+    sink_pause_until_ns: u64,
 }
 
 impl StateMachine {
@@ -129,8 +129,8 @@ impl StateMachine {
             entry_bytes: 0,
             next_sweep_ns: 0,
             throttled_until_ns: 0,
-            owed_rest_ns: 0,
-            sink_rest_until_ns: 0,
+            owed_pause_ns: 0,
+            sink_pause_until_ns: 0,
         }
     }
 
@@ -138,12 +138,11 @@ impl StateMachine {
         self.applied
     }
 
-    /// The tables are the state after entry `index` now.
     pub(crate) fn set_applied(&mut self, index: u64) {
         self.applied = index;
     }
 
-    /// So much memory is left for its tables.
+    /// Recomputes the memory limits from the current usage and the memory that is still available.
     pub(crate) fn set_memory_room(&mut self, room: MemoryRoom) {
         self.memory_bytes = self.engine.memory_bytes();
         self.memory_bytes_max = self.memory_bytes.saturating_add(room.for_new);
@@ -169,7 +168,7 @@ impl StateMachine {
         });
     }
 
-    /// What weighs on this state machine. The log adds what weighs on it.
+    /// The state machine's part of the load. The caller adds that of the log.
     pub(crate) fn pressure(&self, now_ns: u64) -> Pressure {
         Pressure {
             held_bytes: self.pending.byte_count(),
@@ -184,8 +183,8 @@ impl StateMachine {
         }
     }
 
-    /// Lets the engine write entry `index` into `out`. `None` when nothing came of it; otherwise the effects wait for
-    /// [`Self::keep_effects`].
+    /// Lets the engine write entry `index` into `out`. Returns `None` if it wrote no records. Otherwise, the caller
+    /// appends the entry and calls [`Self::hold_effects`].
     pub(crate) fn process(
         &mut self,
         index: u64,
@@ -199,27 +198,27 @@ impl StateMachine {
         assert!(!out.overflowed(), "the engine bounds its batch");
         if processed.record_count == 0 {
             // Commands that are sent to other partitions again depend on entries that were appended before.
-            self.pending.keep(index - 1, &self.effects);
+            self.pending.hold(index - 1, &self.effects);
             self.engine.undo_after(index - 1);
             return None;
         }
         assert_eq!(processed.first_position, first_position, "positions have no gaps");
         self.entry_bytes += out.bytes().len() as u64;
-        if index.is_multiple_of(MEMORY_LOOK_ENTRY_COUNT) || out.bytes().len() >= LARGE_ENTRY_BYTES {
+        if index.is_multiple_of(MEMORY_CHECK_ENTRY_COUNT) || out.bytes().len() >= LARGE_ENTRY_BYTES {
             self.memory_bytes = self.engine.memory_bytes();
             self.update_memory_limits();
         }
         Some(processed)
     }
 
-    /// The entry that was processed last is in the log: its effects leave once it is committed. `sent_ns` is when its
-    /// command left the gateway, -1 when that is unknown.
-    pub(crate) fn keep_effects(&mut self, index: u64, sent_ns: i64, turn_ns: u64) {
-        self.pending.keep(index, &self.effects);
+    /// Holds the effects of the entry that was just appended until it is committed. `sent_ns` is when the gateway sent
+    /// its command, or -1 if that is unknown.
+    pub(crate) fn hold_effects(&mut self, index: u64, sent_ns: i64, turn_ns: u64) {
+        self.pending.hold(index, &self.effects);
         self.stage_times.appended(index, sent_ns, turn_ns, &self.stages);
     }
 
-    /// Applies an entry of another leader, or of before the start.
+    /// Applies an entry that another leader wrote, or that was written before the last startup.
     pub(crate) fn apply(&mut self, index: u64, records: &[u8]) -> Result<(), ApplyError> {
         self.engine.apply(index, records)?;
         self.entry_bytes += records.len() as u64;
@@ -227,12 +226,12 @@ impl StateMachine {
         Ok(())
     }
 
-    /// Everything up to `index` is durable here.
+    /// Records the latency of the entries that are now durable locally.
     pub(crate) fn note_durable(&mut self, index: u64, now_ns: u64) {
         self.stage_times.durable(index, now_ns, &self.stages);
     }
 
-    /// Everything up to `index` is committed.
+    /// Records the latency of the entries that are now committed.
     pub(crate) fn note_committed(&mut self, index: u64, now_ns: u64) {
         self.stage_times.committed(index, now_ns, &self.stages);
     }
@@ -242,7 +241,7 @@ impl StateMachine {
         self.stage_times.oldest_reached_ns()
     }
 
-    /// Hands effects of committed entries to `take`, which says whether it could send one. True when something waits.
+    /// Passes the effects of committed entries to `take` until it returns `false`. Returns whether any remain.
     pub(crate) fn release(
         &mut self,
         committed: u64,
@@ -251,10 +250,10 @@ impl StateMachine {
     ) -> bool {
         self.pending.release(committed, take);
         self.stage_times.answered(committed, now_ns, &self.stages);
-        self.pending.has_released_part(committed)
+        self.pending.has_releasable(committed)
     }
 
-    /// Up to where all effects have left, as far as the next start may rely on it.
+    /// The index up to which all effects were released, so that the next startup need not repeat them.
     pub(crate) fn settled(&self, committed: u64, is_serving: bool) -> u64 {
         if is_serving && self.undelivered.is_empty() {
             self.pending.first_index().map_or(committed, |first| committed.min(first - 1))
@@ -263,14 +262,14 @@ impl StateMachine {
         }
     }
 
-    /// Leadership is lost: the tables go back to what is committed. Clients of later entries hear that the outcome of
-    /// their commands is unknown, because the log keeps these entries and they may be committed yet.
+    /// Rolls the tables back to the commit index. The clients of later entries are told that the outcome is unknown,
+    /// because these entries stay in the log and may still be committed.
     pub(crate) fn lose_leadership(&mut self, committed: u64) {
         let (pending, engine) = (&mut self.pending, &mut self.engine);
         let mut refused = Vec::new();
         pending.drop_after(committed, |kind, bytes| {
             let EffectKind::Frame(tag) = kind else { return };
-            let id = Input::new(bytes).take_signed().expect("frames for gateways begin with an id");
+            let id = Input::new(bytes).take_signed().expect("gateway frames start with an ID");
             match FrameKind::from_tag(tag) {
                 Some(FrameKind::Answer | FrameKind::QueryAnswer | FrameKind::Refusal) => refused.push(id),
                 Some(FrameKind::Push) => engine.add_credit(id, 1),
@@ -300,9 +299,9 @@ impl StateMachine {
         self.undelivered = UndeliveredJobs::new(committed);
     }
 
-    /// The state of a snapshot up to entry `index` takes the place of this one.
+    /// Replaces the state with that of a snapshot at `index`.
     pub(crate) fn adopt(&mut self, state: Box<State>, index: u64) {
-        assert!(index > self.applied, "a snapshot never goes back");
+        assert!(index > self.applied, "a snapshot is newer than the applied index");
         self.engine.adopt(state, index);
         self.applied = index;
         self.undelivered = UndeliveredJobs::new(index);
@@ -316,19 +315,19 @@ impl StateMachine {
 
     /// Makes throttled instances wait, because one of them has written this many records and bytes.
     pub(crate) fn throttle(&mut self, record_count: u32, bytes: u64, now_ns: u64) {
-        self.owed_rest_ns +=
-            (u64::from(record_count) * THROTTLED_REST_NS_PER_RECORD).max(bytes * THROTTLED_REST_NS_PER_BYTE);
-        if self.owed_rest_ns < THROTTLED_REST_NS_MIN {
+        self.owed_pause_ns += (u64::from(record_count) * THROTTLED_PAUSE_NS_PER_RECORD)
+            .max(bytes * THROTTLED_PAUSE_NS_PER_BYTE);
+        if self.owed_pause_ns < THROTTLED_PAUSE_NS_MIN {
             return;
         }
-        let rest_ns = std::mem::take(&mut self.owed_rest_ns);
-        self.throttled_until_ns = now_ns + rest_ns;
-        self.sink_rest_until_ns = now_ns + rest_ns * SINK_LAG_REST_FACTOR;
+        let pause_ns = std::mem::take(&mut self.owed_pause_ns);
+        self.throttled_until_ns = now_ns + pause_ns;
+        self.sink_pause_until_ns = now_ns + pause_ns * SINK_LAG_PAUSE_FACTOR;
     }
 
     /// Whether throttled instances have to wait if a sink lags. They do not while timers would wait behind them.
     pub(crate) fn may_wait_for_sink(&self, now_ns: u64) -> bool {
-        now_ns < self.sink_rest_until_ns && !self.engine.has_unprocessed_due()
+        now_ns < self.sink_pause_until_ns && !self.engine.has_unprocessed_due()
     }
 
     /// Accounts for the time that a client's command has waited for the shard.
@@ -341,33 +340,33 @@ impl StateMachine {
         std::mem::take(&mut self.stage_times.queued_ns)
     }
 
-    /// When throttled instances may go on; `None` while there are none.
+    /// When throttled instances may continue, or `None` if none are paused.
     pub(crate) fn next_throttled_ns(&self, now_ns: u64) -> Option<u64> {
         let next_ns = if now_ns < self.throttled_until_ns {
             self.throttled_until_ns
         } else {
-            self.sink_rest_until_ns.min(now_ns + SINK_LAG_CHECK_NS)
+            self.sink_pause_until_ns.min(now_ns + SINK_LAG_CHECK_NS)
         };
         (now_ns < next_ns && self.engine.has_pending()).then_some(next_ns)
     }
 
-    /// Whether something has become due and may be processed.
+    /// Whether work is due and the pause after the last sweep is over.
     pub(crate) fn is_sweep_due(&self, now: Now) -> bool {
         let is_due = self.engine.next_due_ms().is_some_and(|due| due <= now.wall.ms());
         is_due && self.next_sweep_ns <= now.monotonic_ns
     }
 
-    /// A sweep has written so many records.
+    /// Schedules the pause after a sweep that wrote `record_count` records.
     pub(crate) fn note_sweep(&mut self, record_count: u32, now_ns: u64) {
-        let rest_ns = match record_count {
-            0 => EMPTY_SWEEP_REST_NS,
+        let pause_ns = match record_count {
+            0 => EMPTY_SWEEP_PAUSE_NS,
             LARGE_SWEEP_RECORD_COUNT.. => 0,
-            _ => SMALL_SWEEP_REST_NS,
+            _ => SMALL_SWEEP_PAUSE_NS,
         };
-        self.next_sweep_ns = now_ns + rest_ns;
+        self.next_sweep_ns = now_ns + pause_ns;
     }
 
-    /// When the next sweep has something to do, monotonic ns.
+    /// When the next sweep is due, monotonic ns.
     pub(crate) fn next_sweep_ns(&self, clock: &Clock) -> Option<u64> {
         let due = self.engine.next_due_ms()?;
         Some(clock.monotonic_ns_at(Timestamp(due)).max(self.next_sweep_ns))
@@ -375,13 +374,13 @@ impl StateMachine {
 
     /// The next job whose activation may not have reached its client, if it is still activated.
     pub(crate) fn take_undelivered(&mut self) -> Option<i64> {
-        let (key, delivery) = self.undelivered.take().expect("there is one");
+        let (key, delivery) = self.undelivered.take().expect("the queue is not empty");
         if delivery == undelivered_jobs::Delivery::Unknown && self.engine.state().holds_permit(key) {
             return None;
         }
         let is_activated =
             |state: &State| state.job(key).is_some_and(|job| job.job_state() == JobState::Activated);
-        // If it is not in memory, the command finds out.
+        // If the job is spilled, processing the command checks its state.
         self.engine.look(is_activated).unwrap_or(true).then_some(key)
     }
 

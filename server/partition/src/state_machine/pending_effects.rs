@@ -1,18 +1,18 @@
-//! Effects that wait for their entry to be committed: answers, pushes, notices, commands for other partitions.
+//! Effects that are held until their entry is committed: responses, pushes, notices and commands for other partitions.
 //!
-//! One buffer in the order of entries; nothing is allocated once it has grown to what is usual. Bounded by the
-//! pipeline's window, which asks [`PendingEffects::byte_count`] before it takes more work.
+//! They share one buffer, in log order, which does not allocate once it has reached its working size. The partition
+//! bounds it by checking [`PendingEffects::byte_count`] before it accepts more work.
 
 use std::collections::VecDeque;
 
 use tidemill_engine::{Effect, Effects};
 
-/// What one effect is, beside its bytes.
+/// The kind and destination of an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EffectKind {
     /// A frame for a gateway thread, with the tag of its kind.
     Frame(u32),
-    /// A record for a partition.
+    /// A record for the partition with this ID.
     Send(u32),
 }
 
@@ -32,8 +32,8 @@ pub struct PendingEffects {
 }
 
 impl PendingEffects {
-    /// Keeps the effects of the entry at `index`.
-    pub fn keep(&mut self, index: u64, effects: &Effects) {
+    /// Adds the effects of the entry at `index`.
+    pub fn hold(&mut self, index: u64, effects: &Effects) {
         for effect in effects.iter() {
             match effect {
                 Effect::Frame(kind, bytes) => self.push(index, EffectKind::Frame(kind as u32), bytes),
@@ -44,15 +44,15 @@ impl PendingEffects {
         }
     }
 
-    /// Keeps one frame.
+    /// Adds one effect.
     pub fn push(&mut self, index: u64, kind: EffectKind, bytes: &[u8]) {
-        assert!(self.items.back().is_none_or(|last| last.index <= index), "entries come in order");
+        assert!(self.items.back().is_none_or(|last| last.index <= index), "effects are added in log order");
         self.bytes.extend_from_slice(bytes);
         self.items.push_back(Item { index, kind, length: bytes.len() });
     }
 
-    /// Hands out the next effect of an entry at or below `committed`. `take` says whether it could be sent; if not, it
-    /// stays and the call ends.
+    /// Passes the effects of the entries up to `committed` to `take`. If it returns `false`, that effect and all later
+    /// ones stay queued.
     pub fn release(&mut self, committed: u64, mut take: impl FnMut(EffectKind, &[u8]) -> bool) {
         while let Some(item) = self.items.front().copied().filter(|item| item.index <= committed) {
             let end = self.released + item.length;
@@ -73,12 +73,12 @@ impl PendingEffects {
         }
     }
 
-    /// Whether something waits that could leave: rings were full.
-    pub fn has_released_part(&self, committed: u64) -> bool {
+    /// Whether an effect of a committed entry is queued. After a release, this means that a ring was full.
+    pub fn has_releasable(&self, committed: u64) -> bool {
         self.items.front().is_some_and(|item| item.index <= committed)
     }
 
-    /// Takes back the effects of entries behind `index`, the last one first.
+    /// Removes the effects of the entries after `index`, newest first.
     pub fn drop_after(&mut self, index: u64, mut dropped: impl FnMut(EffectKind, &[u8])) {
         while let Some(item) = self.items.pop_back_if(|item| item.index > index) {
             let start = self.bytes.len() - item.length;
@@ -87,22 +87,21 @@ impl PendingEffects {
         }
     }
 
-    /// The entry of the last effect that waits.
+    /// The log index of the last queued effect.
     pub fn last_index(&self) -> Option<u64> {
         self.items.back().map(|item| item.index)
     }
 
-    /// The entry of the first effect that waits.
+    /// The log index of the first queued effect.
     pub fn first_index(&self) -> Option<u64> {
         self.items.front().map(|item| item.index)
     }
 
-    /// Bytes that wait.
+    /// The total size of the queued effects.
     pub fn byte_count(&self) -> usize {
         self.bytes.len() - self.released
     }
 
-    /// Whether nothing waits.
     pub fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
@@ -112,10 +111,10 @@ impl PendingEffects {
 mod tests {
     use super::*;
 
-    fn released(held: &mut PendingEffects, committed: u64, room: usize) -> Vec<(EffectKind, Vec<u8>)> {
+    fn released(held: &mut PendingEffects, committed: u64, capacity: usize) -> Vec<(EffectKind, Vec<u8>)> {
         let mut taken = Vec::new();
         held.release(committed, |kind, bytes| {
-            let fits = taken.len() < room;
+            let fits = taken.len() < capacity;
             if fits {
                 taken.push((kind, bytes.to_vec()));
             }
@@ -125,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_leaves_before_its_entry_is_committed() {
+    fn effects_are_held_until_their_entry_is_committed() {
         let mut held = PendingEffects::default();
         held.push(1, EffectKind::Frame(65), b"one");
         held.push(2, EffectKind::Send(3), b"two");
@@ -137,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_taken_back_never_leaves() {
+    fn dropped_effects_are_never_released() {
         let mut held = PendingEffects::default();
         for (index, bytes) in [(1, b"one"), (2, b"two"), (3, b"thr")] {
             held.push(index, EffectKind::Frame(1), bytes);
@@ -151,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_sent_stays_in_order() {
+    fn unsent_effects_keep_their_order() {
         let mut held = PendingEffects::default();
         for number in 0..100u8 {
             held.push(u64::from(number), EffectKind::Frame(1), &[number; 7]);

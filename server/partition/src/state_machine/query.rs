@@ -1,5 +1,5 @@
-//! Queries of the state. A leader first confirms that it still leads, then answers from the tables as they are. The
-//! answer leaves when everything that it shows is committed.
+//! Linearizable queries. The leader confirms its leadership with Raft's ReadIndex protocol and then reads the current
+//! tables. The response is released when all entries that it reflects are committed.
 
 use std::collections::VecDeque;
 
@@ -12,26 +12,26 @@ use tidemill_record::value::Value;
 use super::{EffectKind, StateMachine};
 use crate::cold_work::Missing;
 
-/// gRPC's UNAVAILABLE: a query may be sent again.
+/// gRPC's UNAVAILABLE: the query can be retried.
 const UNAVAILABLE: i32 = 14;
-/// gRPC's INTERNAL: sent again, it would fail again.
+/// gRPC's INTERNAL: a retry would fail too.
 const INTERNAL: i32 = 13;
 
-/// How often the state could not be read.
+/// Counts failed queries.
 #[derive(Clone, Debug)]
 pub struct QueryMetrics {
     failed: Counter,
 }
 
 impl QueryMetrics {
-    /// A counter that the registry shows as `tidemill_queries_failed_total`.
+    /// Registers `tidemill_queries_failed_total`.
     pub fn register(registry: &Registry, labels: Labels<'_>) -> Self {
         let help = "Queries of a partition's state that failed with an internal error. The broker's log has the cause.";
         Self { failed: registry.counter("tidemill_queries_failed_total", help, labels) }
     }
 }
 
-/// A query that waits until consensus has confirmed the leader.
+/// A query that waits for Raft to confirm the leadership, or for spilled rows.
 #[derive(Debug)]
 pub(crate) struct PendingQuery {
     number: RequestId,
@@ -40,36 +40,36 @@ pub(crate) struct PendingQuery {
 }
 
 impl PendingQuery {
-    pub(crate) fn question(&self) -> QueryFrame<'_> {
-        QueryFrame::take(&self.frame).expect("encoded when it came")
+    pub(crate) fn frame(&self) -> QueryFrame<'_> {
+        QueryFrame::take(&self.frame).expect("encoded on arrival")
     }
 }
 
 /// The queries of one partition.
 pub(super) struct Queries {
     pending: VecDeque<PendingQuery>,
-    /// Queries that need rows which are not in memory.
-    lacking: Vec<(PendingQuery, Missing)>,
+    /// Queries that need spilled rows or an uncompiled model.
+    blocked: Vec<(PendingQuery, Missing)>,
     count: u64,
     metrics: QueryMetrics,
 }
 
 impl Queries {
     pub(super) fn new(metrics: QueryMetrics) -> Self {
-        Self { pending: VecDeque::new(), lacking: Vec::new(), count: 0, metrics }
+        Self { pending: VecDeque::new(), blocked: Vec::new(), count: 0, metrics }
     }
 }
 
 impl StateMachine {
-    /// Takes a query in and asks consensus whether this replica still leads.
-    pub(crate) fn query(&mut self, question: &QueryFrame<'_>, raft: &mut Raft) {
+    /// Queues a query and asks Raft to confirm that this replica is still the leader.
+    pub(crate) fn query(&mut self, frame: &QueryFrame<'_>, raft: &mut Raft) {
         self.queries.count += 1;
         let number = RequestId::new(self.queries.count);
-        self.queries.pending.push_back(PendingQuery { number, frame: encoded(question) });
+        self.queries.pending.push_back(PendingQuery { number, frame: encoded(frame) });
         raft.read(number);
     }
 
-    /// Answers the queries that consensus has decided about. `last_index` is the end of the log.
+    /// Executes the queries that Raft has confirmed, and refuses those that it has not.
     pub(crate) fn answer_queries(
         &mut self,
         raft: &mut Raft,
@@ -82,25 +82,25 @@ impl StateMachine {
             let query = pending.remove(at).expect("just found");
             if index.is_none() || !is_serving {
                 self.refuse_query(&query, committed);
-            } else if let Some(missing) = self.answer(&query, last_index) {
-                self.queries.lacking.push((query, missing));
+            } else if let Some(missing) = self.execute_query(&query, last_index) {
+                self.queries.blocked.push((query, missing));
             }
         }
     }
 
-    /// A query that has to wait, and the reason.
-    pub(crate) fn take_lacking_query(&mut self) -> Option<(PendingQuery, Missing)> {
-        self.queries.lacking.pop()
+    /// Removes a query that has to wait, and returns it with the reason.
+    pub(crate) fn take_blocked_query(&mut self) -> Option<(PendingQuery, Missing)> {
+        self.queries.blocked.pop()
     }
 
-    /// This replica does not lead any more.
+    /// Refuses a query because this replica is no longer the leader.
     pub(crate) fn refuse_query(&mut self, query: &PendingQuery, committed: u64) {
         let message = "the leader of the partition changed before the query completed";
         let index = self.pending.last_index().unwrap_or(0).max(committed);
         self.refuse(query, index, UNAVAILABLE, message);
     }
 
-    /// Nothing of a command is in the log: its client may try again.
+    /// Refuses a command that was never appended, so that its client can retry.
     pub(crate) fn refuse_request(&mut self, request_id: i64, committed: u64) {
         let message = "the leader of the partition changed before the command was processed";
         self.push_refusal(
@@ -125,19 +125,19 @@ impl StateMachine {
         }
     }
 
-    /// Answers a query, or returns why it has to wait.
-    pub(crate) fn answer(&mut self, query: &PendingQuery, index: u64) -> Option<Missing> {
-        let question = query.question();
-        match self.engine.query(&question) {
-            Ok(told) => {
-                let bytes = encoded(&told.frame(question.request_id));
+    /// Executes a query, or returns why it has to wait.
+    pub(crate) fn execute_query(&mut self, query: &PendingQuery, index: u64) -> Option<Missing> {
+        let frame = query.frame();
+        match self.engine.query(&frame) {
+            Ok(response) => {
+                let bytes = encoded(&response.frame(frame.request_id));
                 self.pending.push(index, EffectKind::Frame(FrameKind::QueryAnswer as u32), &bytes);
             }
             Err(QueryError::Missing(rows)) => return Some(Missing::Rows(rows)),
             Err(QueryError::MissingModel(key)) => return Some(Missing::Model(key)),
             Err(error) => {
                 self.queries.metrics.failed.increment();
-                let (partition, name, key) = (self.partition(), question.question, question.key);
+                let (partition, name, key) = (self.partition(), frame.question, frame.key);
                 tracing::error!(partition, question = name, key, "{error}");
                 self.refuse(query, index, INTERNAL, &error.to_string());
             }
@@ -147,7 +147,7 @@ impl StateMachine {
 
     fn refuse(&mut self, query: &PendingQuery, index: u64, code: i32, message: &str) {
         let refusal = RefusalFrame {
-            request_id: query.question().request_id,
+            request_id: query.frame().request_id,
             code,
             message,
             transient: false,

@@ -7,23 +7,22 @@ use tidemill_core::stages::{Stage, StageHistograms};
 #[derive(Clone, Copy, Debug)]
 struct Entry {
     index: u64,
-    /// -1 when no gateway sent it.
+    /// -1 if it did not come from a gateway.
     sent_ns: i64,
-    /// When it reached the write buffer, later when it was committed; monotonic.
+    /// When it was appended or, once committed, when it was committed; monotonic ns.
     reached_ns: u64,
     is_durable: bool,
 }
 
-/// Entries that are not answered yet, in order; bounded by the pipeline's window.
+/// The entries whose responses have not been sent, in log order. The limit on uncommitted entries bounds them.
 #[derive(Debug, Default)]
 pub struct StageTimes {
-    /// The first of them may be durable here, and wait for other replicas.
+    /// The first `durable_count` of them are durable locally and wait for other replicas.
     uncommitted: VecDeque<Entry>,
-    /// How many of them are durable here.
     durable_count: usize,
-    /// When the last command was processed: the next one of the same turn began then.
+    /// When the last command finished processing, which is when the next one of the same turn started.
     processed_ns: u64,
-    /// When something was committed last.
+    /// The time of the last commit.
     committed_ns: u64,
     unanswered: VecDeque<Entry>,
     /// The sum of the times that commands have waited for the shard.
@@ -31,7 +30,7 @@ pub struct StageTimes {
 }
 
 impl StageTimes {
-    /// The shard has taken a command in the turn that began at `turn_ns`. Later waits, such as for the disk, do not count.
+    /// Records a command's queueing time up to the turn that started at `turn_ns`. Later waits do not count.
     pub fn arrived(&mut self, sent_ns: i64, turn_ns: u64) {
         if let Ok(sent) = u64::try_from(sent_ns) {
             self.queued_ns =
@@ -39,7 +38,7 @@ impl StageTimes {
         }
     }
 
-    /// An entry went into the write buffer; its shard's turn began at `turn_ns`.
+    /// Records that an entry was appended in the turn that started at `turn_ns`.
     pub fn appended(&mut self, index: u64, sent_ns: i64, turn_ns: u64, stages: &StageHistograms) {
         let (begun_ns, now_ns) = (turn_ns.max(self.processed_ns), stages.now_ns(turn_ns));
         self.processed_ns = now_ns;
@@ -50,7 +49,7 @@ impl StageTimes {
         self.uncommitted.push_back(Entry { index, sent_ns, reached_ns: now_ns, is_durable: false });
     }
 
-    /// Everything up to an index is durable here.
+    /// Records that the entries up to `index` are durable locally.
     pub fn durable(&mut self, index: u64, now_ns: u64, stages: &StageHistograms) {
         let waiting = self.uncommitted.iter_mut().skip(self.durable_count);
         for entry in waiting.take_while(|entry| entry.index <= index) {
@@ -62,7 +61,7 @@ impl StageTimes {
         }
     }
 
-    /// Everything up to an index is durable on a majority.
+    /// Records that the entries up to `index` are committed.
     pub fn committed(&mut self, index: u64, now_ns: u64, stages: &StageHistograms) {
         while let Some(mut entry) = self.uncommitted.pop_front_if(|entry| entry.index <= index) {
             self.committed_ns = now_ns;
@@ -75,7 +74,7 @@ impl StageTimes {
         }
     }
 
-    /// The effects of everything up to an index have left.
+    /// Records that the effects of the entries up to `index` were released.
     pub fn answered(&mut self, index: u64, now_ns: u64, stages: &StageHistograms) {
         while let Some(entry) = self.unanswered.pop_front_if(|entry| entry.index <= index) {
             stages.reached(Stage::Answered, entry.reached_ns, now_ns);
@@ -83,7 +82,7 @@ impl StageTimes {
         }
     }
 
-    /// Leadership is lost: no client waits here for uncommitted entries any more.
+    /// Drops the uncommitted entries after a loss of leadership.
     pub fn forget_uncommitted(&mut self) {
         self.uncommitted.clear();
         self.durable_count = 0;
@@ -94,12 +93,12 @@ impl StageTimes {
         self.oldest_reached_ns().map_or(0, |reached| now_ns.saturating_sub(reached.max(self.committed_ns)))
     }
 
-    /// Whether the oldest uncommitted entry is durable here, and waits for other replicas.
+    /// Whether the oldest uncommitted entry is durable locally, and waits for other replicas.
     pub fn waits_for_others(&self) -> bool {
         self.uncommitted.front().is_some_and(|entry| entry.is_durable)
     }
 
-    /// When the oldest entry that is not committed went into the write buffer, monotonic ns.
+    /// When the oldest uncommitted entry was appended, monotonic ns.
     pub fn oldest_reached_ns(&self) -> Option<u64> {
         self.uncommitted.front().map(|entry| entry.reached_ns)
     }

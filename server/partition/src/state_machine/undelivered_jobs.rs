@@ -1,19 +1,19 @@
-//! Jobs that were activated in entries whose effects may never have left, because the leader is gone or the process has
-//! stopped. The next leader yields those that are still activated, so that they need not wait for their timeout.
+//! Jobs whose activation may not have reached a worker, because the leader failed or the process stopped before
+//! releasing it. The next leader yields those that are still activated, so that they need not wait for their timeout.
 //!
-//! A leader releases the effects of committed entries before it tells others its commit index. So a follower knows that
-//! effects have left up to the commit index of a tick before its leader's last message. A start knows it up to the last
-//! watermark of the log, or up to the hint in the hard state file.
+//! An entry is *settled* once its effects are released. A leader releases effects before it sends its commit index, so
+//! a follower can settle the commit index that it had one tick before the leader's last message. At startup, entries
+//! are settled up to the log's last watermark or the hint in the hard state file.
 //!
-//! A job that did reach its client may be yielded as well. Another worker then does it again, and it is completed once. A job
-//! under a concurrency limit therefore waits for its timeout instead, unless it is known not to have left.
+//! A job that did reach its worker may be yielded too. Another worker then repeats it, and it is completed only once. A
+//! job under a concurrency limit therefore waits for its timeout instead, unless its delivery is known to have failed.
 
 use std::collections::VecDeque;
 
 use tidemill_record::value::{JobBatchValue, Value};
 use tidemill_record::{JobBatchIntent, RecordType, ValueType, records};
 
-/// Jobs that are remembered. Beyond that the oldest ones wait for their timeout.
+/// The maximum number of tracked jobs. Any others wait for their timeout.
 const JOB_COUNT_MAX: usize = 65_536;
 
 /// What is known about the delivery of a job.
@@ -25,23 +25,23 @@ pub enum Delivery {
     Unknown,
 }
 
-/// Jobs in the order of their entries.
+/// Possibly undelivered jobs, in log order.
 #[derive(Debug, Default)]
 pub struct UndeliveredJobs {
     jobs: VecDeque<(u64, i64, Delivery)>,
     settled: u64,
-    /// The commit index at the last tick. It is settled at the next tick with a message of the leader before it.
+    /// The commit index at the last tick. The next tick that follows a message from the leader settles it.
     at_last_tick: u64,
-    heard: bool,
+    has_leader_contact: bool,
 }
 
 impl UndeliveredJobs {
-    /// Effects of entries up to `settled` have left.
+    /// Starts with the entries up to `settled` already settled.
     pub fn new(settled: u64) -> Self {
         Self { settled, at_last_tick: settled, ..Self::default() }
     }
 
-    /// An entry of another leader, or from before the start, was applied.
+    /// Tracks the jobs that an applied entry has activated.
     pub fn note(&mut self, index: u64, entry_records: &[u8]) {
         if index <= self.settled {
             return;
@@ -71,27 +71,27 @@ impl UndeliveredJobs {
         }
     }
 
-    /// A message with the leader's commit index came.
-    pub fn hear(&mut self) {
-        self.heard = true;
+    /// Notes that a message with the leader's commit index has arrived.
+    pub fn note_leader_contact(&mut self) {
+        self.has_leader_contact = true;
     }
 
-    /// A follower's tick.
+    /// Advances the settled index. Called once per tick on a follower.
     pub fn tick(&mut self, committed: u64) {
-        if std::mem::take(&mut self.heard) {
+        if std::mem::take(&mut self.has_leader_contact) {
             self.settle(self.at_last_tick);
             self.at_last_tick = committed;
         }
     }
 
-    /// Effects of entries up to `index` have left.
+    /// Marks the entries up to `index` as settled, and drops their jobs.
     pub fn settle(&mut self, index: u64) {
         self.settled = self.settled.max(index);
         self.at_last_tick = self.at_last_tick.max(index);
         while self.jobs.pop_front_if(|(at, ..)| *at <= index).is_some() {}
     }
 
-    /// Effects of entries up to here have left.
+    /// The index up to which all effects were released.
     pub fn settled(&self) -> u64 {
         self.settled
     }
@@ -101,7 +101,6 @@ impl UndeliveredJobs {
         self.jobs.pop_front().map(|(_, key, delivery)| (key, delivery))
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.jobs.is_empty()
     }
@@ -135,18 +134,18 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_leader_may_not_have_sent_is_left() {
+    fn only_jobs_of_unsettled_entries_are_tracked() {
         let mut unsettled = UndeliveredJobs::new(5);
         unsettled.note(5, &activated(&[1]));
-        assert!(unsettled.is_empty(), "settled before the start");
+        assert!(unsettled.is_empty(), "settled before startup");
         unsettled.note(6, &activated(&[2, 3]));
-        unsettled.hear();
+        unsettled.note_leader_contact();
         unsettled.tick(6);
         unsettled.tick(6);
         unsettled.tick(6);
-        assert_eq!(unsettled.settled(), 5, "nobody was heard of since");
+        assert_eq!(unsettled.settled(), 5, "no message from the leader since");
         unsettled.note(7, &activated(&[4]));
-        unsettled.hear();
+        unsettled.note_leader_contact();
         unsettled.tick(7);
         assert_eq!(unsettled.settled(), 6);
         assert_eq!((unsettled.take(), unsettled.take()), (Some((4, Delivery::Unknown)), None));

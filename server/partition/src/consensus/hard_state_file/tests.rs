@@ -1,4 +1,4 @@
-//! What is found after crashes and damage.
+//! Recovery of the hard state after crashes and corruption.
 
 use super::*;
 use tidemill_core::io::sim::SimDisk;
@@ -6,7 +6,7 @@ use tidemill_core::io::sim::SimDisk;
 const IDENTITY: Identity = Identity { cluster: 7, partition: 3 };
 
 #[test]
-fn a_standing_outlives_what_was_damaged() {
+fn establishing_a_status_overwrites_corrupt_copies() {
     let path = Path::new("p/vote");
     for side in [0, 1] {
         let disk = SimDisk::new(1);
@@ -27,37 +27,37 @@ fn a_standing_outlives_what_was_damaged() {
     }
 }
 
-/// While other entries take the place of what was lost, nothing else remembers it.
+/// Once other entries have replaced the lost ones, this file is the only record of the loss.
 #[test]
-fn a_doubt_stays_until_it_is_settled() {
+fn a_suspect_tail_persists_until_it_is_cleared() {
     let disk = SimDisk::new(1);
     let suspect_tail = SuspectTail { last_term: Term::new(4), last_index: Index::new(77) };
-    let doubt_now = || match open(&disk).1 {
+    let stored_tail = || match open(&disk).1 {
         Found::State(vote) => vote.suspect_tail,
         found => panic!("{found:?}"),
     };
     let (mut file, _) = open(&disk);
     file.store_suspect_tail(&*disk.files(), suspect_tail).unwrap();
-    assert_eq!(doubt_now(), Some(suspect_tail));
+    assert_eq!(stored_tail(), Some(suspect_tail));
     write(&mut file, &mut disk.io(8), 1, 5, 2);
-    assert_eq!(doubt_now(), Some(suspect_tail), "votes change nothing about it");
+    assert_eq!(stored_tail(), Some(suspect_tail), "a vote preserves the suspect tail");
     file.clear_suspect_tail();
     write(&mut file, &mut disk.io(8), 2, 5, 2);
-    assert_eq!(doubt_now(), None);
+    assert_eq!(stored_tail(), None);
 }
 
-/// As written before there were standings: those who wrote it were members.
+/// The first format has no status, because only members wrote it.
 #[test]
-fn a_vote_of_before_is_read() {
+fn the_first_format_is_readable() {
     let disk = SimDisk::new(1);
     let (mut file, _) = open(&disk);
     write(&mut file, &mut disk.io(8), 1, 4, 2);
     let mut copy = disk.content(Path::new("p/vote")).unwrap()[SIDE_BYTES..][..COPY_BYTES].to_vec();
-    put(&mut copy, 0, MAGIC_FIRST);
-    copy[USED_BYTES_FIRST..].fill(0);
-    let sum = checksum(&copy[16..USED_BYTES_FIRST]);
+    put(&mut copy, 0, MAGIC_V1);
+    copy[USED_BYTES_V1..].fill(0);
+    let sum = checksum(&copy[16..USED_BYTES_V1]);
     put(&mut copy, 8, sum);
-    let Copy::Whole(vote) = decode(&copy, IDENTITY) else { panic!("it is whole") };
+    let Copy::Valid(vote) = decode(&copy, IDENTITY) else { panic!("the copy is valid") };
     assert_eq!((vote.state.term.get(), vote.status), (4, ReplicaStatus::new(ReplicaState::Member, 0)));
 }
 
@@ -91,7 +91,7 @@ fn term_of(found: Found) -> u64 {
 }
 
 #[test]
-fn the_newest_vote_comes_back() {
+fn the_newest_vote_is_recovered() {
     let disk = SimDisk::new(1);
     let (mut file, found) = open(&disk);
     assert_eq!(found, Found::Absent);
@@ -104,7 +104,7 @@ fn the_newest_vote_comes_back() {
 }
 
 #[test]
-fn one_damaged_copy_is_no_loss_and_two_of_a_side_are() {
+fn the_vote_is_lost_only_if_both_copies_of_a_side_are_corrupt() {
     let path = Path::new("p/vote");
     for side in 0..2 {
         let disk = SimDisk::new(1);
@@ -118,7 +118,7 @@ fn one_damaged_copy_is_no_loss_and_two_of_a_side_are() {
     }
 }
 
-/// Whatever a crash leaves of a write, the vote before it or that one is found.
+/// After a crash during a write, either the previous vote or the new one is recovered.
 #[test]
 fn a_crash_leaves_one_vote_or_the_other() {
     for seed in 0..200 {
@@ -137,10 +137,10 @@ fn a_crash_leaves_one_vote_or_the_other() {
     }
 }
 
-/// A process is killed while it writes, the next one finds the vote in the page cache and stands by it, and then the
-/// power fails: the vote was forgotten, and could be given a second time in its term.
+/// A process is killed during a write, its successor relies on the vote in the page cache, and then the power fails. If
+/// the vote were lost, the replica could vote twice in one term.
 #[test]
-fn what_a_start_finds_outlives_a_power_loss() {
+fn a_recovered_vote_survives_a_power_loss() {
     let mut found_new = 0;
     for seed in 0..200 {
         let disk = SimDisk::new(seed);

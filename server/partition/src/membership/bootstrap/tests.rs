@@ -1,5 +1,5 @@
-//! Founding among replicas whose messages are lost, late and out of order, and whose disks get lost: when a replica
-//! takes itself for a founder, no disk that its place had before can have been part of a majority.
+//! Randomized tests of the bootstrap, with lost, delayed and reordered messages and lost disks. The safety property: if
+//! a replica becomes a founder, none of its earlier disks was ever part of a majority.
 
 use super::*;
 use tidemill_core::io::sim::SimRandom;
@@ -7,16 +7,16 @@ use tidemill_core::io::sim::SimRandom;
 struct Replica {
     status: ReplicaStatus,
     bootstrap: Option<Bootstrap>,
-    runs: bool,
+    is_running: bool,
 }
 
 struct World {
-    chance: SimRandom,
+    rng: SimRandom,
     replicas: Vec<Replica>,
-    /// From, to, what.
-    bag: Vec<(usize, usize, BootstrapMessage)>,
+    /// The messages in flight, each with its sender and recipient.
+    network: Vec<(usize, usize, BootstrapMessage)>,
     next_disk: u64,
-    /// The disks with which a majority was complete at some moment.
+    /// The disks that were part of a majority at some time.
     in_majorities: Vec<(usize, u64)>,
 }
 
@@ -27,14 +27,18 @@ fn id(at: usize) -> NodeId {
 impl World {
     fn new(seed: u64, count: usize) -> Self {
         let mut world = Self {
-            chance: SimRandom::new(seed),
+            rng: SimRandom::new(seed),
             replicas: Vec::new(),
-            bag: Vec::new(),
+            network: Vec::new(),
             next_disk: 1,
             in_majorities: Vec::new(),
         };
         for _ in 0..count {
-            world.replicas.push(Replica { status: ReplicaStatus::default(), bootstrap: None, runs: false });
+            world.replicas.push(Replica {
+                status: ReplicaStatus::default(),
+                bootstrap: None,
+                is_running: false,
+            });
         }
         (0..count).for_each(|at| world.replace_disk(at));
         world
@@ -50,17 +54,17 @@ impl World {
         self.start(at);
     }
 
-    /// With what is durable.
+    /// Restarts a replica from its durable status.
     fn start(&mut self, at: usize) {
         let ids: Vec<u64> = (1..=self.replicas.len() as u64).collect();
         let founders = MemberSet::of(&ids).expect("a few");
-        let chance = self.chance.below(u64::MAX);
+        let nonce = self.rng.below(u64::MAX);
         let replica = &mut self.replicas[at];
         let fresh = replica.status.state == ReplicaState::Fresh;
         replica.bootstrap =
-            fresh.then(|| Bootstrap::new(id(at), replica.status.incarnation, &founders, chance));
+            fresh.then(|| Bootstrap::new(id(at), replica.status.incarnation, &founders, nonce));
         if let Some(bootstrap) = &mut replica.bootstrap {
-            // Few ticks are left, so that the core goes on without the others now and then.
+            // Shorten the grace period, so that the core sometimes continues without the others.
             bootstrap.ticks = GRACE_TICKS - 10;
         }
     }
@@ -71,14 +75,14 @@ impl World {
         let incarnation = replica.status.incarnation;
         match outcome {
             BootstrapStep::Wait => return,
-            BootstrapStep::Ask => {
-                let (asked, word) = bootstrap.queries();
-                self.bag.extend(asked.into_iter().map(|to| (at, to.get() as usize - 1, word)));
+            BootstrapStep::SendQueries => {
+                let (asked, message) = bootstrap.queries();
+                self.network.extend(asked.into_iter().map(|to| (at, to.get() as usize - 1, message)));
                 return;
             }
             BootstrapStep::Founder(founders) => {
                 let earlier =
-                    self.in_majorities.iter().find(|(place, disk)| *place == at && *disk != incarnation);
+                    self.in_majorities.iter().find(|(slot, disk)| *slot == at && *disk != incarnation);
                 assert_eq!(earlier, None, "replica {at} was part of a majority with another disk");
                 replica.status = ReplicaStatus { state: ReplicaState::Member, incarnation, founders };
             }
@@ -95,14 +99,14 @@ impl World {
     }
 
     fn deliver(&mut self, at: usize, again: bool) {
-        let (from, to, word) = if again { self.bag[at] } else { self.bag.swap_remove(at) };
-        if !self.replicas[to].runs {
+        let (from, to, message) = if again { self.network[at] } else { self.network.swap_remove(at) };
+        if !self.replicas[to].is_running {
             return;
         }
-        match word {
+        match message {
             BootstrapMessage::Query { round, of } => {
                 let status = self.replicas[to].status;
-                self.bag.push((to, from, BootstrapMessage::Reply { round, of, status }));
+                self.network.push((to, from, BootstrapMessage::Reply { round, of, status }));
             }
             BootstrapMessage::Reply { round, of, status } => {
                 let Some(bootstrap) = &mut self.replicas[to].bootstrap else { return };
@@ -116,7 +120,7 @@ impl World {
     }
 
     fn tick(&mut self, at: usize) {
-        if !self.replicas[at].runs {
+        if !self.replicas[at].is_running {
             return;
         }
         let Some(bootstrap) = &mut self.replicas[at].bootstrap else { return };
@@ -124,20 +128,20 @@ impl World {
         self.on_outcome(at, outcome);
     }
 
-    /// Whether a disk may be lost: never all of the core are empty once a majority was there.
+    /// Whether a disk may be lost. Once a majority has existed, the core's disks must never all be empty.
     fn may_lose(&self, at: usize) -> bool {
         let kept =
-            |(place, replica): (usize, &Replica)| place != at && replica.status.state != ReplicaState::Fresh;
+            |(slot, replica): (usize, &Replica)| slot != at && replica.status.state != ReplicaState::Fresh;
         self.in_majorities.is_empty() || self.replicas.iter().enumerate().take(self.core()).any(kept)
     }
 
     fn step(&mut self) {
-        let at = self.chance.below(self.replicas.len() as u64) as usize;
-        match self.chance.below(100) {
-            0..=2 => self.replicas[at].runs ^= true,
+        let at = self.rng.below(self.replicas.len() as u64) as usize;
+        match self.rng.below(100) {
+            0..=2 => self.replicas[at].is_running ^= true,
             3 => self.start(at),
             4 if self.may_lose(at) => self.replace_disk(at),
-            // It has rejoined, as the leader of a majority may make it.
+            // The leader of a majority lets it rejoin.
             5 if self.replicas[at].status.state == ReplicaState::Amnesiac
                 && !self.in_majorities.is_empty() =>
             {
@@ -145,21 +149,21 @@ impl World {
                 self.replicas[at].status = ReplicaStatus::new(ReplicaState::Member, incarnation);
             }
             6..=29 => self.tick(at),
-            _ if !self.bag.is_empty() => {
-                let word = self.chance.below(self.bag.len() as u64) as usize;
-                let again = self.chance.below(10) == 0;
-                self.deliver(word, again);
+            _ if !self.network.is_empty() => {
+                let message = self.rng.below(self.network.len() as u64) as usize;
+                let again = self.rng.below(10) == 0;
+                self.deliver(message, again);
             }
             _ => {}
         }
-        if self.bag.len() > 60 {
-            self.bag.remove(0);
+        if self.network.len() > 60 {
+            self.network.remove(0);
         }
     }
 }
 
 #[test]
-fn whoever_founds_has_lost_nothing() {
+fn a_founder_never_replaces_a_disk_that_was_in_a_majority() {
     let mut founded = 0;
     for seed in 0..4_000 {
         let mut world = World::new(seed, [3, 3, 4, 5][seed as usize % 4]);
@@ -169,12 +173,12 @@ fn whoever_founds_has_lost_nothing() {
     assert!(founded > 1_000, "{founded} groups were founded");
 }
 
-/// All that run, calmly; gives the ticks after which those of `expected` are members.
-fn calm(world: &mut World, running: &[usize], expected: &[usize]) -> Option<u32> {
-    running.iter().for_each(|at| world.replicas[*at].runs = true);
+/// Runs without faults, and returns the ticks until the replicas in `expected` are members.
+fn run_without_faults(world: &mut World, running: &[usize], expected: &[usize]) -> Option<u32> {
+    running.iter().for_each(|at| world.replicas[*at].is_running = true);
     for tick in 1..=100 {
         running.iter().for_each(|at| world.tick(*at));
-        while !world.bag.is_empty() {
+        while !world.network.is_empty() {
             world.deliver(0, false);
         }
         if expected.iter().all(|at| world.replicas[*at].status.state == ReplicaState::Member) {
@@ -185,8 +189,8 @@ fn calm(world: &mut World, running: &[usize], expected: &[usize]) -> Option<u32>
 }
 
 #[test]
-fn founding_takes_few_ticks_and_needs_the_core() {
-    let founds = |count, running: &[usize]| calm(&mut World::new(7, count), running, running);
+fn bootstrap_takes_few_ticks_and_needs_the_core() {
+    let founds = |count, running: &[usize]| run_without_faults(&mut World::new(7, count), running, running);
     assert!(founds(3, &[0, 1, 2]).is_some_and(|ticks| ticks <= 4), "all at once");
     assert!(founds(3, &[0, 1]).is_some_and(|ticks| (10..=13).contains(&ticks)));
     assert!(founds(5, &[0, 1, 2]).is_some_and(|ticks| (10..=13).contains(&ticks)));
@@ -197,14 +201,14 @@ fn founding_takes_few_ticks_and_needs_the_core() {
 }
 
 #[test]
-fn who_comes_late_or_lost_its_disk_is_forgetful() {
+fn late_replicas_and_replaced_disks_have_amnesia() {
     for (late, lost) in [(2, 0), (2, 1), (2, 2)] {
         let mut world = World::new(3, 3);
-        assert!(calm(&mut world, &[0, 1], &[0, 1]).is_some());
+        assert!(run_without_faults(&mut world, &[0, 1], &[0, 1]).is_some());
         if lost != late {
             world.replace_disk(lost);
         }
-        assert_eq!(calm(&mut world, &[0, 1, 2], &[0, 1, 2]), None);
+        assert_eq!(run_without_faults(&mut world, &[0, 1, 2], &[0, 1, 2]), None);
         for at in [late, lost] {
             assert_eq!(world.replicas[at].status.state, ReplicaState::Amnesiac, "replica {at}");
         }
@@ -212,9 +216,9 @@ fn who_comes_late_or_lost_its_disk_is_forgetful() {
 }
 
 #[test]
-fn the_silent_are_told_of_after_a_while() {
+fn unresponsive_core_replicas_are_reported_periodically() {
     let mut bootstrap = Bootstrap::new(id(0), 77, &MemberSet::of(&[1, 2, 3]).expect("three"), 1000);
-    let told: Vec<u32> = (0..=COMPLAIN_TICKS)
+    let warned: Vec<u32> = (0..=WARNING_INTERVAL_TICKS)
         .filter(|_| {
             let silent = bootstrap.silent();
             let _ = bootstrap.tick();
@@ -222,24 +226,23 @@ fn the_silent_are_told_of_after_a_while() {
             silent.is_some()
         })
         .collect();
-    assert_eq!(told, [COMPLAIN_TICKS]);
+    assert_eq!(warned, [WARNING_INTERVAL_TICKS]);
 }
 
-/// Both disks of the core are lost, and the one that has the log is heard late: its connection to them had died
-/// unnoticed.
+/// Both disks of the core are lost, and the replica with the log replies late because its connection failed silently.
 #[test]
 fn a_core_that_lost_its_disks_waits_for_who_remembers() {
     let mut bootstrap = Bootstrap::new(id(0), 77, &MemberSet::of(&[1, 2, 3]).expect("three"), 1000);
     let member = ReplicaStatus::new(ReplicaState::Member, 30);
     for tick in 0.. {
-        assert!(tick < GRACE_TICKS, "nobody is heard for ever");
-        if bootstrap.tick() != BootstrapStep::Ask {
+        assert!(tick < GRACE_TICKS, "the grace period has ended");
+        if bootstrap.tick() != BootstrapStep::SendQueries {
             continue;
         }
-        let (asked, BootstrapMessage::Query { round, of }) = bootstrap.queries() else { panic!("questions") };
-        assert!(asked.contains(&id(2)), "the silent one is asked again and again");
+        let (asked, BootstrapMessage::Query { round, of }) = bootstrap.queries() else { panic!("no query") };
+        assert!(asked.contains(&id(2)), "the unresponsive replica is queried again");
         let fresh = bootstrap.on_reply(id(1), (round, of), ReplicaStatus::new(ReplicaState::Fresh, 20));
-        assert!(matches!(fresh, BootstrapStep::Wait | BootstrapStep::Ask), "{fresh:?}");
+        assert!(matches!(fresh, BootstrapStep::Wait | BootstrapStep::SendQueries), "{fresh:?}");
         if tick > GRACE_TICKS * 3 / 4 {
             let heard = bootstrap.on_reply(id(2), (round, of), member);
             assert!(matches!(heard, BootstrapStep::Amnesiac(_)), "{heard:?}");
@@ -248,10 +251,10 @@ fn a_core_that_lost_its_disks_waits_for_who_remembers() {
     }
 }
 
-/// Two answers that were never true at the same time: the second replica of the core had joined the group again
-/// when the third one lost its disk.
+/// Two replies that were never true at the same time: the second core replica had already rejoined when the third lost
+/// its disk.
 #[test]
-fn answers_of_different_moments_found_nothing() {
+fn replies_from_different_times_do_not_bootstrap_a_group() {
     let founders = MemberSet::of(&[1, 2, 3, 4, 5]).expect("five");
     let mut bootstrap = Bootstrap::new(id(0), 77, &founders, 1000);
     for _ in 0..GRACE_TICKS {
@@ -259,18 +262,18 @@ fn answers_of_different_moments_found_nothing() {
     }
     let fresh = |disk| ReplicaStatus::new(ReplicaState::Fresh, disk);
     let ask = |bootstrap: &mut Bootstrap| {
-        let (_, BootstrapMessage::Query { round, of }) = bootstrap.queries() else { panic!("questions") };
+        let (_, BootstrapMessage::Query { round, of }) = bootstrap.queries() else { panic!("no query") };
         (round, of)
     };
     let first = ask(&mut bootstrap);
     assert_eq!(bootstrap.on_reply(id(1), first, fresh(20)), BootstrapStep::Wait);
-    assert_eq!(bootstrap.on_reply(id(2), first, fresh(30)), BootstrapStep::Ask, "once is not enough");
+    assert_eq!(bootstrap.on_reply(id(2), first, fresh(30)), BootstrapStep::SendQueries, "once is not enough");
     let second = ask(&mut bootstrap);
     assert_ne!(first, second);
     assert_eq!(
         bootstrap.on_reply(id(1), first, fresh(20)),
         BootstrapStep::Wait,
-        "an answer to the first question"
+        "a reply to the first round is ignored"
     );
     assert_eq!(bootstrap.on_reply(id(2), second, fresh(30)), BootstrapStep::Wait);
     let rejoined = bootstrap.on_reply(id(1), second, ReplicaStatus::new(ReplicaState::Member, 20));
@@ -278,15 +281,15 @@ fn answers_of_different_moments_found_nothing() {
 }
 
 #[test]
-fn words_survive_their_encoding() {
+fn messages_round_trip() {
     let status = ReplicaStatus::new(ReplicaState::Member, 9);
-    for word in [
+    for message in [
         BootstrapMessage::Query { round: 1, of: u64::MAX },
         BootstrapMessage::Reply { round: 2, of: 3, status },
     ] {
         let mut bytes = Vec::new();
-        word.encode(&mut bytes);
-        assert_eq!(BootstrapMessage::decode(&bytes), Some(word));
+        message.encode(&mut bytes);
+        assert_eq!(BootstrapMessage::decode(&bytes), Some(message));
         assert_eq!(BootstrapMessage::decode(&bytes[..bytes.len() - 1]), None);
         bytes.push(0);
         assert_eq!(BootstrapMessage::decode(&bytes), None);
