@@ -1,4 +1,4 @@
-//! Changes of the configuration, checked: what etcd/raft's `confchange` does, on sets of fixed size.
+//! Validates and applies configuration changes. Equivalent to etcd/raft's `confchange` package, on fixed-size sets.
 
 use thiserror::Error;
 use tidemill_core::ids::Index;
@@ -8,47 +8,47 @@ use crate::ids::NodeId;
 use crate::inflights::Inflights;
 use crate::progress::Progress;
 
-/// Why a change cannot be made.
+/// Why a configuration change is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum ChangeError {
-    /// Only one joint configuration at a time.
+    /// The configuration is already joint.
     #[error("config is already joint")]
     AlreadyJoint,
-    /// The configuration before has no voters.
+    /// The current configuration has no voters.
     #[error("can't make a zero-voter config joint")]
     NoVotersToJoin,
-    /// Nothing to leave.
+    /// There is no joint configuration to leave.
     #[error("can't leave a non-joint config")]
     NotJoint,
-    /// Simple changes wait until it is left.
+    /// A simple change is not allowed in a joint configuration.
     #[error("can't apply simple config change in joint config")]
     SimpleInJoint,
-    /// Two majorities might not overlap.
+    /// A simple change affects several voters, so the old and new majorities might not overlap.
     #[error("more than one voter changed without entering joint config")]
     MoreThanOneVoter,
     /// No voter would be left.
     #[error("removed all voters")]
     NoVotersLeft,
-    /// The sets are bounded.
+    /// A set would exceed [`crate::MEMBER_COUNT_MAX`].
     #[error("more than 16 members")]
     TooManyMembers,
 }
 
-/// A configuration and what its leader knows of the members, while they are changed.
+/// A working copy of a configuration and of its members' progress, to which changes are applied.
 #[derive(Debug, Clone)]
 pub struct Changer {
-    /// Who belongs to it.
+    /// The configuration that is being changed.
     pub configuration: Configuration,
-    /// Sorted by id.
+    /// The progress of each member, sorted by ID.
     pub progress: Vec<Progress>,
-    /// New members are probed from here.
+    /// The index from which new members are probed.
     pub last_index: Index,
-    /// The window of new members.
+    /// An empty window, cloned for each new member.
     pub inflights: Inflights,
 }
 
 impl Changer {
-    /// Makes `change`, in whichever way it asks for.
+    /// Applies `change` with the kind of transition that it specifies.
     pub fn change(self, change: &ConfigurationChange) -> Result<Self, ChangeError> {
         if matches!(change.transition, Transition::Forced | Transition::Failover) {
             self.force(change.steps())
@@ -61,7 +61,7 @@ impl Changer {
         }
     }
 
-    /// The new voters are the group, whatever it was before, joint or not.
+    /// Replaces the whole configuration, joint or not, with the members that `steps` name.
     pub fn force(mut self, steps: &[Change]) -> Result<Self, ChangeError> {
         self.configuration = Configuration::default();
         self.apply(steps)?;
@@ -78,15 +78,15 @@ impl Changer {
         let before = self.configuration.voters;
         self.apply(steps)?;
         let after = self.configuration.voters;
-        let gone = before.iter().filter(|id| !after.contains(*id)).count();
-        let come = after.iter().filter(|id| !before.contains(*id)).count();
-        if gone + come > 1 {
+        let removed = before.iter().filter(|id| !after.contains(*id)).count();
+        let added = after.iter().filter(|id| !before.contains(*id)).count();
+        if removed + added > 1 {
             return Err(ChangeError::MoreThanOneVoter);
         }
         Ok(self.checked())
     }
 
-    /// Goes to a configuration in which the old voters and the new ones must agree.
+    /// Enters a joint configuration, in which decisions need a majority of both the old and the new voters.
     pub fn enter_joint(mut self, auto_leave: bool, steps: &[Change]) -> Result<Self, ChangeError> {
         if self.configuration.is_joint() {
             return Err(ChangeError::AlreadyJoint);
@@ -100,7 +100,7 @@ impl Changer {
         Ok(self.checked())
     }
 
-    /// Goes on with the new voters alone.
+    /// Leaves the joint configuration, dropping the outgoing voters.
     pub fn leave_joint(mut self) -> Result<Self, ChangeError> {
         if !self.configuration.is_joint() {
             return Err(ChangeError::NotJoint);
@@ -141,11 +141,11 @@ impl Changer {
         self.progress.binary_search_by_key(&id, |member| member.id)
     }
 
-    /// The member's progress, made if there is none.
+    /// Returns the member's progress, creating it if needed.
     fn member(&mut self, id: NodeId, learner: bool) -> &mut Progress {
         let at = self.find(id).unwrap_or_else(|at| {
             let mut member = Progress::new(id, self.last_index, learner, self.inflights.clone());
-            // Without this the member would count as gone before it could answer.
+            // Otherwise check-quorum could count the member as inactive before it has had time to respond.
             member.recently_active = true;
             self.progress.insert(at, member);
             at
@@ -165,7 +165,7 @@ impl Changer {
             return Ok(());
         }
         self.remove(id, false);
-        // A voter of the outgoing half keeps its vote until that half is left.
+        // An outgoing voter keeps its vote until the joint configuration is left.
         let keeps_vote = self.configuration.outgoing.contains(id);
         self.member(id, true).learner = !keeps_vote;
         let set =
@@ -192,21 +192,21 @@ impl Changer {
         for id in configuration.learners_next.iter() {
             assert!(
                 configuration.outgoing.contains(id),
-                "{id} is to become a learner, but has no vote to lose"
+                "{id} is in learners_next but is not an outgoing voter"
             );
         }
         for member in &self.progress {
-            assert_eq!(member.learner, configuration.learners.contains(member.id), "{} learns", member.id);
+            assert_eq!(member.learner, configuration.learners.contains(member.id), "flag of {}", member.id);
         }
         assert!(
             configuration.is_joint() || configuration.learners_next.is_empty(),
-            "learners wait for nothing"
+            "learners_next must be empty outside a joint configuration"
         );
         self
     }
 }
 
-/// The progress of all members of `configuration`, about which nothing is known.
+/// Returns the initial progress of every member of `configuration`, sorted by ID.
 pub fn fresh_progress(
     configuration: &Configuration,
     last_index: Index,

@@ -1,5 +1,4 @@
-//! Who belongs to the group, and the changes that may be made to it. `Copy`, bounded, with an encoding of its
-//! own.
+//! Group membership and configuration changes. Both are `Copy` and of bounded size.
 
 use std::fmt;
 
@@ -13,7 +12,7 @@ pub struct Configuration {
     pub voters: MemberSet,
     /// The voters before the change, in a joint configuration; otherwise empty.
     pub outgoing: MemberSet,
-    /// Members that get the log and do not vote.
+    /// Members that receive the log but do not vote.
     pub learners: MemberSet,
     /// Outgoing voters that become learners when the joint configuration is left.
     pub learners_next: MemberSet,
@@ -22,7 +21,7 @@ pub struct Configuration {
 }
 
 impl Configuration {
-    /// A configuration of voters only.
+    /// Creates a configuration without learners.
     pub fn of_voters(voters: MemberSet) -> Self {
         Self { voters, ..Self::default() }
     }
@@ -32,12 +31,12 @@ impl Configuration {
         !self.outgoing.is_empty()
     }
 
-    /// Whether `id` votes, in either half.
+    /// Whether `id` is an incoming or outgoing voter.
     pub fn is_voter(&self, id: NodeId) -> bool {
         self.voters.contains(id) || self.outgoing.contains(id)
     }
 
-    /// Whether `id` gets the log.
+    /// Whether `id` is a voter or a learner.
     pub fn contains(&self, id: NodeId) -> bool {
         self.is_voter(id) || self.learners.contains(id)
     }
@@ -62,36 +61,36 @@ impl fmt::Display for Configuration {
 /// One step of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Change {
-    /// Add a voter, or let a learner vote.
+    /// Add a voter, or promote a learner.
     Voter(NodeId),
-    /// Add a learner, or make a voter one.
+    /// Add a learner, or demote a voter.
     Learner(NodeId),
     /// Remove a member.
     Remove(NodeId),
-    /// Something outside of consensus changed: addresses, labels.
+    /// Update metadata such as an address. Has no effect on Raft.
     Update(NodeId),
 }
 
 /// How to go from one configuration to the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Transition {
-    /// Simple where one change is made, else joint and left by itself.
+    /// A simple change if there is at most one step, otherwise like `JointImplicit`.
     #[default]
     Auto,
-    /// Joint, left by itself.
+    /// Enters a joint configuration, which the leader leaves automatically.
     JointImplicit,
-    /// Joint, left by a change without steps.
+    /// Enters a joint configuration, which must be left with [`ConfigurationChange::LEAVE`].
     JointExplicit,
-    /// By an operator's order: the steps name all members of the group, and no majority of the earlier ones is needed.
+    /// Forced by an operator: the steps name all members of the group, and no majority of the old voters is needed.
     Forced,
     /// Like `Forced`, and the members that it names enter the next generation with their logs. Since release 0.3.
     Failover,
 }
 
-/// A change of the configuration: what an entry of kind [`crate::EntryKind::Configuration`] says.
+/// A configuration change: the payload of an entry of kind [`crate::EntryKind::Configuration`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConfigurationChange {
-    /// How.
+    /// How the group moves to the new configuration.
     pub transition: Transition,
     steps: [Change; MEMBER_COUNT_MAX],
     count: u8,
@@ -104,10 +103,10 @@ impl ConfigurationChange {
         steps: [Change::Update(NodeId::NONE); MEMBER_COUNT_MAX],
         count: 0,
     };
-    /// Bytes of the largest encoded change.
+    /// The maximum encoded size of a change.
     pub const BYTES_MAX: usize = 2 + MEMBER_COUNT_MAX * 9;
 
-    /// `None` when there are too many steps.
+    /// Returns `None` if there are more than [`MEMBER_COUNT_MAX`] steps.
     pub fn new(transition: Transition, steps: &[Change]) -> Option<Self> {
         let mut change = Self { transition, ..Self::LEAVE };
         change.steps.get_mut(..steps.len())?.copy_from_slice(steps);
@@ -120,7 +119,7 @@ impl ConfigurationChange {
         &self.steps[..self.count as usize]
     }
 
-    /// The voters that continue, if it is a failover.
+    /// The surviving voters, if this change is a failover.
     pub fn survivors(&self) -> Option<MemberSet> {
         if self.transition != Transition::Failover {
             return None;
@@ -135,7 +134,7 @@ impl ConfigurationChange {
         self.count == 0 && self.transition == Transition::Auto
     }
 
-    /// Whether it goes through a joint configuration, and if so whether that is left by itself.
+    /// Returns `Some(auto_leave)` if this change enters a joint configuration.
     pub fn enters_joint(&self) -> Option<bool> {
         match self.transition {
             Transition::Auto if self.count <= 1 => None,
@@ -145,7 +144,7 @@ impl ConfigurationChange {
         }
     }
 
-    /// Appends: transition, count, then kind and id (little-endian) of each step.
+    /// Appends the encoding to `bytes`: the transition, the step count, and each step's kind and little-endian ID.
     pub fn encode(&self, bytes: &mut Vec<u8>) {
         bytes.push(self.transition as u8);
         bytes.push(self.count);
@@ -161,7 +160,7 @@ impl ConfigurationChange {
         }
     }
 
-    /// Reads what [`Self::encode`] wrote; `None` for anything else.
+    /// Decodes the output of [`Self::encode`]. Returns `None` if `bytes` is malformed.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let (&[transition, count], steps) = bytes.split_first_chunk()?;
         let transition = match transition {
@@ -195,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_survive_their_encoding() {
+    fn changes_round_trip() {
         let id = NodeId::new;
         let steps =
             [Change::Voter(id(1)), Change::Learner(id(2)), Change::Remove(id(3)), Change::Update(id(4))];

@@ -5,8 +5,8 @@
 //!        ◀─ DelegateReply: progress or failure ───┘
 //! ```
 //!
-//! The source's newest snapshot is suitable if the leader's log continues it, and if the source has acknowledged its last
-//! entry to this leader. The leader tries each source once and then sends its own snapshot. If the source is still
+//! The source's newest snapshot is suitable if the leader's log continues it, and if the source has acknowledged its
+//! last entry to this leader. The leader tries each source once and then sends its own snapshot. If the source is still
 //! receiving a snapshot itself, the leader waits for it, so that one copy crosses to a zone that is being refilled.
 //!
 //! Requests and chunks carry the leader's term, so a transfer never outlasts that term or crosses generations.
@@ -26,7 +26,7 @@ const SILENT_TIMEOUT_COUNT: u32 = 8;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Delegation {
     source: NodeId,
-    /// Bytes that the receiver has.
+    /// The number of bytes that the receiver has received.
     pub(crate) received: u64,
     silent_ticks: u32,
 }
@@ -49,7 +49,7 @@ impl Progress {
 
     /// Whether this replica is sending it a snapshot, or is about to.
     pub fn is_sent_snapshot(&self) -> bool {
-        self.snapshot_wanted || self.stream.is_some()
+        self.snapshot_requested || self.stream.is_some()
     }
 }
 
@@ -139,7 +139,7 @@ impl Raft {
     }
 
     pub(crate) fn on_delegate_snapshot(&mut self, leader: NodeId, to: NodeId, first: Index, last: Index) {
-        assert!(self.role == Role::Follower, "a replica follows the leader that it hears");
+        assert!(self.role == Role::Follower, "only a follower handles a leader's messages");
         // The entry that adds the receiver may not be applied here yet. The leader repeats its request.
         let Some(at) = self.progress_index(to).filter(|_| to != self.id) else { return };
         if last == Index::ZERO {
@@ -151,7 +151,7 @@ impl Raft {
         if failed || receiver.stream.is_some() {
             let received = receiver.snapshot_bytes_received();
             self.send(leader, Body::DelegateReply { to, received, failed });
-        } else if !std::mem::replace(&mut receiver.snapshot_wanted, true) {
+        } else if !std::mem::replace(&mut receiver.snapshot_requested, true) {
             self.output.snapshots.push(SnapshotEvent::Wanted { to });
         }
     }
@@ -162,13 +162,13 @@ impl Raft {
         let Some(assignment) = &mut receiver.assignment else { return true };
         // A snapshot that is too new is offered again after the next request.
         assignment.has_failed |= index < assignment.first;
-        receiver.snapshot_wanted = (assignment.first..=assignment.last).contains(&index);
-        receiver.snapshot_wanted
+        receiver.snapshot_requested = (assignment.first..=assignment.last).contains(&index);
+        receiver.snapshot_requested
     }
 
     fn end_assignment(&mut self, at: usize) {
         if self.progress[at].assignment.take().is_some() {
-            self.give_up_snapshot(at);
+            self.abort_snapshot(at);
         }
     }
 }

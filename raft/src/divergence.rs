@@ -1,36 +1,36 @@
-//! What happens when the logs of a leader and a follower differ in entries that are committed.
+//! Detects and resolves conflicts between the committed entries of a leader and a follower.
 //!
-//! Raft rules that out as long as disks keep what was acknowledged with them. It happens after a restore from copies of
-//! different moments: a majority of older copies elects a leader, and new entries take the places of those that only
+//! Raft rules this out as long as disks retain acknowledged writes. It can happen when disks are restored from copies
+//! taken at different times: a majority of older copies elects a leader, which writes new entries at indexes that only
 //! the newest copy has.
 //!
 //! ```text
 //! follower   compares each append with its committed entries
-//!              the same ─▶ acknowledges them up to the last one that it could compare
-//!              unknown  ─▶ tells the leader its last committed entry, from which the next append goes on
-//!              others   ─▶ acknowledges nothing, and asks the leader what is committed
-//! follower   the leader has committed an entry of its own term in such a place ─▶ outvoted: gives its log up
+//!              match    ─▶ acknowledges them up to the last one that it could compare
+//!              unknown  ─▶ reports its last committed entry, from which the leader resumes
+//!              conflict ─▶ acknowledges nothing, and asks for the leader's last committed entry
+//! follower   the leader has committed an entry of its own term at or after the conflict ─▶ outvoted: discards its log
 //! leader     a majority of voters has committed entries that its log lacks ─▶ has one of them campaign
 //! ```
 //!
-//! An outvoted replica comes back with an empty log and amnesia, as one that lost its disk.
+//! An outvoted replica rejoins with an empty log and amnesia, as if it had lost its disk.
 //!
 //! Only equal chain values prove that two entries are the same. Equal terms do not: the older copies may elect a leader
 //! in a term that the newest copy has seen before, with another leader.
 //!
-//! # No healthy replica gives up acknowledged entries
+//! # A healthy replica never discards acknowledged entries
 //!
-//! A replica gives its log up only when a leader has committed another entry in a place where an entry is committed here
-//! as well. While all disks keep what was acknowledged with them, at most one entry is ever committed in one place
-//! (Ongaro and Ousterhout 2014, State Machine Safety), so this never happens. Late and repeated messages make no
-//! difference: within its term a leader only appends, and its commit index only grows.
+//! A replica discards its log only if a leader has committed a different entry at an index that is committed locally
+//! too. As long as all disks retain acknowledged writes, at most one entry is ever committed at each index (Ongaro and
+//! Ousterhout 2014, State Machine Safety), so this cannot happen. Delayed and duplicated messages make no difference:
+//! within its term a leader only appends, and its commit index only grows.
 //!
-//! If it does happen, a disk has gone back in time, and a majority has the other entries already. This replica is no
-//! part of that majority, because it acknowledges only what it could compare. So the group loses no copy of what it goes
-//! on with. What only this replica has was lost to the group before, and its driver keeps the files.
+//! If it does happen, a disk has been rolled back, and a majority already has the other entries. This replica is not in
+//! that majority, because it acknowledges only entries that it has compared. The group therefore loses no copy of the
+//! log that it continues with. It had already lost the entries that only this replica has, whose files are kept.
 //!
-//! One old copy is enough for that, where it makes up a majority together with a replica that lags: a disk must be
-//! replaced by an empty one, never by an old copy.
+//! A single old copy can cause this if it forms a majority with a lagging replica. A disk must therefore be replaced
+//! with an empty one, never with an old copy.
 
 use tidemill_core::ids::{Index, Term};
 
@@ -42,33 +42,33 @@ use crate::progress::ProgressState;
 use crate::quorum::{VoteResult, vote_result_jointly};
 use crate::raft::Raft;
 
-/// How the committed entries here compare with those that a leader's message names.
+/// The result of comparing the locally committed entries with those in a leader's message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Comparison {
-    /// They are the same up to this one.
+    /// The logs match up to this index.
     Same(Index),
-    /// The leader's log has another entry there.
-    Other(Index),
-    /// They are too old to be compared.
+    /// The leader has a different entry at this index.
+    Conflict(Index),
+    /// The entries are too old to be compared.
     Unknown,
 }
 
 impl Append {
-    /// The chain value of the entry before the first one. The first one knows it where the leader has forgotten it.
+    /// The chain value at `previous_index`. Taken from the first entry if the leader no longer has it cached.
     pub(crate) fn known_previous_chain(&self, entries: &[EntryMeta]) -> Option<Chain> {
         self.previous_chain.or(entries.first().map(|entry| entry.chain_before))
     }
 }
 
 impl Raft {
-    /// A committed entry that is another one in the leader's log, as long as no majority has decided between the two.
+    /// The index of a committed entry that conflicts with the leader's log, until a majority resolves the conflict.
     pub fn diverged_at(&self) -> Option<Index> {
         self.recovery.diverged
     }
 
-    /// Compares an append that begins at or before the commit index.
+    /// Compares the committed entries with an append whose `previous_index` is at most the commit index.
     pub(crate) fn compare_committed(&self, append: &Append, entries: &[EntryMeta]) -> Comparison {
-        assert!(append.previous_index <= self.log.commit, "it names a committed entry");
+        assert!(append.previous_index <= self.log.commit, "the append must overlap the committed entries");
         let previous = (append.previous_index, append.previous_term, append.known_previous_chain(entries));
         let sent = entries.iter().map(|entry| (entry.index, entry.term, Some(entry.chain)));
         let mut same = None;
@@ -78,48 +78,48 @@ impl Raft {
             }
             match self.is_same(index, term, chain) {
                 Some(true) => same = Some(index),
-                Some(false) => return Comparison::Other(index),
+                Some(false) => return Comparison::Conflict(index),
                 None => {}
             }
         }
         same.map_or(Comparison::Unknown, Comparison::Same)
     }
 
-    /// Whether the entry at `index` here is this one; `None` when that cannot be told.
+    /// Whether the local entry at `index` has this term and chain value. Returns `None` if that is unknown.
     pub(crate) fn is_same(&self, index: Index, term: Term, chain: Option<Chain>) -> Option<bool> {
-        if self.checks_no_chain() {
+        if self.skips_chain_check() {
             return Some(true);
         }
         if let (Some(own), Some(other)) = (self.known_chain(index), chain) {
             return Some(own == other);
         }
-        // The true terms of damaged entries are not known.
+        // The actual terms of corrupt entries are unknown.
         let base = self.log.base();
-        let own = self.log.term(index).filter(|_| !self.is_damaged());
+        let own = self.log.term(index).filter(|_| !self.has_corrupt_entries());
         let is_later = index < base.index && term > base.term;
         (is_later || own.is_some_and(|own| own != term)).then_some(false)
     }
 
-    /// The leader has another entry there. What it has committed decides.
+    /// Handles a conflict with the leader at the committed `index`. The leader's commit index decides the outcome.
     pub(crate) fn on_divergence(&mut self, leader: NodeId, index: Index) {
         assert!(
             leader == self.leader && index <= self.log.commit,
-            "a committed entry, and the leader's word"
+            "a divergence must involve the current leader and a committed entry"
         );
         if self.recovery.diverged.is_none() {
             self.output.alarms.push(Alarm::Diverged { from: leader, index });
         }
         self.recovery.diverged = Some(index);
-        self.tell_commit(leader);
+        self.report_commit(leader);
     }
 
-    /// Tells the leader which entry is the last committed one here, and asks for the leader's.
-    pub(crate) fn tell_commit(&mut self, leader: NodeId) {
+    /// Sends the last committed entry to the leader, which responds with its own.
+    pub(crate) fn report_commit(&mut self, leader: NodeId) {
         self.send(leader, Body::SuspectTailQuery { applied: self.log.applied, commit: self.commit_id() });
     }
 
-    /// Another replica tells what is committed there. `true` when it leads, and its majority has gone on without what is
-    /// committed here.
+    /// Handles a peer's last committed entry. If the peer is the leader and has committed an entry that conflicts with
+    /// a locally committed one, marks this replica as superseded and returns `true`.
     pub(crate) fn is_outvoted(&mut self, message: &Message, commit: EntryId) -> bool {
         let is_decided = message.from == self.leader
             && message.term == self.hard_state.term
@@ -132,41 +132,41 @@ impl Raft {
         let differs = index <= self.log.commit && self.is_same(index, term, Some(chain)) == Some(false);
         let seen = self.recovery.diverged.filter(|diverged| *diverged <= index);
         let Some(index) = seen.or(differs.then_some(index)) else { return false };
-        self.step_aside(Alarm::Outvoted { index });
+        self.mark_superseded(Alarm::Outvoted { index });
         true
     }
 
-    /// The leader's side: a follower could not use an append, and says which entry is its last committed one.
+    /// On the leader: handles the last committed entry of a follower that could not use an append.
     pub(crate) fn on_commit_of_follower(&mut self, from: NodeId, commit: EntryId) {
-        assert!(self.role == Role::Leader, "only a leader feeds followers");
+        assert!(self.role == Role::Leader, "only a leader tracks its followers' commits");
         let Some(at) = self.progress_index(from).filter(|_| commit != EntryId::default()) else { return };
         let EntryId { index, term, chain } = commit;
         let is_missing = index > self.log.last() || self.is_same(index, term, Some(chain)) == Some(false);
-        self.progress[at].has_other_commit = is_missing;
+        self.progress[at].has_conflicting_commit = is_missing;
         if is_missing {
-            return self.give_way_to_majority(from);
+            return self.yield_to_majority(from);
         }
         if self.progress[at].next > index {
             return;
         }
         if self.progress[at].state == ProgressState::Snapshot {
-            self.give_up_snapshot(at);
+            self.abort_snapshot(at);
         }
         self.progress[at].probe_from(index.next());
         self.send_append(at, true);
     }
 
-    /// When a majority has committed what this leader's log lacks, nothing of its own can be committed any more. One of
-    /// them can: it campaigns at once.
-    fn give_way_to_majority(&mut self, asking: NodeId) {
+    /// If a majority has committed entries that are missing from this leader's log, the leader can never commit again.
+    /// It then tells a member of that majority to campaign immediately.
+    fn yield_to_majority(&mut self, requester: NodeId) {
         let votes = |id| {
             let member = &self.progress[self.progress_index(id)?];
-            Some(member.has_other_commit && !member.amnesiac)
+            Some(member.has_conflicting_commit && !member.amnesiac)
         };
         let configuration = &self.configuration;
         let result = vote_result_jointly(&configuration.voters, &configuration.outgoing, votes);
         if result == VoteResult::Won {
-            self.send(asking, Body::TimeoutNow);
+            self.send(requester, Body::TimeoutNow);
         }
     }
 }

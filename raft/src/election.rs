@@ -1,5 +1,5 @@
-//! Terms, roles and votes. Pre-vote and check-quorum as in etcd/raft (Ongaro's thesis, sections 6.4.1 and
-//! 9.6). Replicas of a later rank wait longer, which spreads leaders over the nodes.
+//! Leader election, with pre-vote and check-quorum as in etcd/raft (Ongaro's thesis, sections 6.4.1 and 9.6). Replicas
+//! with a higher rank number have longer election timeouts, which spreads leaders across the nodes.
 
 use tidemill_core::ids::{Index, Term};
 
@@ -9,7 +9,7 @@ use crate::output::{Role, Wanted};
 use crate::quorum::{VoteResult, vote_result_jointly};
 use crate::raft::{Health, Raft};
 
-/// After so many elections without a leader ranks no longer matter: the replicas of the first ranks seem to be gone.
+/// After this many failed elections, ranks are ignored, because the preferred replicas appear to be down.
 const LEADERLESS_ELECTION_COUNT_MAX: u32 = 3;
 
 /// How an election starts.
@@ -21,7 +21,7 @@ pub(crate) enum Campaign {
 }
 
 impl Raft {
-    /// Checks the term of a message; `false` when nothing else is to be done with it.
+    /// Handles the term of a message. Returns `false` if the message needs no further processing.
     pub(crate) fn accept_term(&mut self, message: &Message) -> bool {
         let term = self.hard_state.term;
         if message.term == term {
@@ -31,16 +31,16 @@ impl Raft {
             self.on_lower_term(message);
             return false;
         }
-        let disturbs = match message.body {
+        let is_disruptive = match message.body {
             Body::Vote { transfer, .. } => !transfer,
             Body::SuspectTailQuery { .. } => true,
             _ => false,
         };
-        if disturbs && self.is_in_lease() {
+        if is_disruptive && self.is_in_lease() {
             return false;
         }
         match message.body {
-            // Neither a pre-vote nor its grant starts a term.
+            // Neither a pre-vote request nor a granted pre-vote advances the term.
             Body::Vote { pre: true, .. } | Body::VoteReply { pre: true, rejected: false } => {}
             body => {
                 let leader = if body.is_from_leader() { message.from } else { NodeId::NONE };
@@ -58,7 +58,7 @@ impl Raft {
             || !self.configuration.contains(message.from);
         match message.body {
             Body::Append(_) | Body::Heartbeat { .. } if must_respond => {
-                // The sender may be stuck in its term. An answer tells it the current one without an election.
+                // The sender may be stuck in an old term. Responding gives it the current term without an election.
                 let body = Body::AppendReply(self.acknowledgement(Index::ZERO));
                 self.reply(message.from, self.hard_state.term, body, Index::ZERO);
             }
@@ -80,12 +80,12 @@ impl Raft {
         }
     }
 
-    /// Whether a leader was heard so recently that no election is needed.
+    /// Whether the leader's lease is still valid, in which case vote requests are ignored.
     fn is_in_lease(&self) -> bool {
         self.options.check_quorum && self.has_recent_leader()
     }
 
-    /// Whether a leader was heard lately. A replica that may not campaign remembers its last leader for ever.
+    /// Whether a leader was heard from within the election timeout. On a non-voter, `leader` never expires.
     pub fn has_recent_leader(&self) -> bool {
         self.leader.is_some() && self.election_elapsed < self.options.election_ticks
     }
@@ -96,17 +96,17 @@ impl Raft {
         if self.election_elapsed < self.election_timeout {
             return;
         }
-        self.settle_changes();
+        self.commit_implied_changes();
         if self.is_promotable() {
             self.election_elapsed = 0;
             self.leaderless_elections = self.leaderless_elections.saturating_add(1);
             // A leader with a slow or full disk is better than none.
-            let is_fit = self.health == Health::Good && !self.defers_for_full_disk();
-            if is_fit || self.leaderless_elections > LEADERLESS_ELECTION_COUNT_MAX {
+            let is_healthy = self.health == Health::Good && !self.defers_for_full_disk();
+            if is_healthy || self.leaderless_elections > LEADERLESS_ELECTION_COUNT_MAX {
                 self.campaign_now();
             }
         } else if self.configuration.is_voter(self.id) && self.may_have_lost_entries() {
-            // Without this the leader that is gone would count as heard just now.
+            // Otherwise resetting the timer would make the failed leader look recent.
             (self.election_elapsed, self.leader) = (0, NodeId::NONE);
             self.query_suspect_tail();
         }
@@ -115,7 +115,7 @@ impl Raft {
     /// Starts an election, as if the timeout had passed.
     pub fn campaign(&mut self) {
         self.campaign_now();
-        self.settle();
+        self.finish_input();
     }
 
     fn campaign_now(&mut self) {
@@ -123,21 +123,21 @@ impl Raft {
         self.try_campaign(how);
     }
 
-    /// Whether this replica may lead.
+    /// Whether this replica is eligible to become leader.
     pub(crate) fn is_promotable(&self) -> bool {
         let counts = self.can_dismiss_suspect_tail() || !self.may_have_lost_entries();
         (counts && self.configuration.is_voter(self.id) || self.may_lead_without_vote())
             && !self.is_installing()
-            && !self.is_damaged()
+            && !self.has_corrupt_entries()
             && !self.health.is_silent()
     }
 
-    /// Commits all changes of the group in the log but the last one. A leader proposes a change only after it has
-    /// applied the one before, so these are committed even if no message has said so. A replica that did not apply them
-    /// could be elected by an earlier group, beside the leader of the present one.
-    fn settle_changes(&mut self) {
-        let settled = self.log.last_settled_change().filter(|_| self.role != Role::Leader);
-        if let Some(index) = settled.filter(|_| !self.is_damaged() && !self.is_installing()) {
+    /// Commits all configuration changes in the log except the last. A leader proposes a change only after applying the
+    /// previous one, so these are committed even if no message has said so. A replica that did not apply them could be
+    /// elected by an outdated configuration while the current one has another leader.
+    fn commit_implied_changes(&mut self) {
+        let settled = self.log.second_to_last_change().filter(|_| self.role != Role::Leader);
+        if let Some(index) = settled.filter(|_| !self.has_corrupt_entries() && !self.is_installing()) {
             self.commit_to(index);
         }
     }
@@ -146,17 +146,17 @@ impl Raft {
         if self.role == Role::Leader || !self.is_promotable() {
             return;
         }
-        self.settle_changes();
-        // The configuration that the election needs may not be the one that is applied.
+        self.commit_implied_changes();
+        // Wait until all committed configuration changes are applied, so that the election uses the right voters.
         if self.log.may_change_configuration(self.log.applied, self.log.commit) {
             return;
         }
         self.dismiss_suspect_tail_alone();
-        self.begin_election(how);
+        self.start_election(how);
     }
 
-    fn begin_election(&mut self, how: Campaign) {
-        assert!(self.role != Role::Leader, "a leader needs no election");
+    fn start_election(&mut self, how: Campaign) {
+        assert!(self.role != Role::Leader, "a leader must not campaign");
         let pre = how == Campaign::PreElection;
         let term = if pre {
             self.become_pre_candidate();
@@ -165,7 +165,7 @@ impl Raft {
             self.become_candidate();
             self.hard_state.term
         };
-        self.ask_for_votes(term, how);
+        self.request_votes(term, how);
         if pre {
             // A pre-vote promises nothing, so nothing needs to be durable.
             self.poll(self.id, true);
@@ -175,7 +175,7 @@ impl Raft {
         }
     }
 
-    pub(crate) fn ask_for_votes(&mut self, term: Term, how: Campaign) {
+    pub(crate) fn request_votes(&mut self, term: Term, how: Campaign) {
         let body = Body::Vote {
             pre: how == Campaign::PreElection,
             transfer: how == Campaign::Transfer,
@@ -193,11 +193,11 @@ impl Raft {
         }
     }
 
-    /// The candidate votes for itself when that is durable.
+    /// Counts the candidate's vote for itself once that vote is durable.
     pub(crate) fn count_own_vote(&mut self) {
         if self.own_vote.is_some_and(|version| version <= self.hard_state_durable) {
             self.own_vote = None;
-            assert!(self.role == Role::Candidate && self.hard_state.vote == self.id, "its own vote");
+            assert!(self.role == Role::Candidate && self.hard_state.vote == self.id, "not a candidate");
             self.poll(self.id, true);
         }
     }
@@ -219,13 +219,13 @@ impl Raft {
                 self.note_unserved_request();
             }
             if !pre {
-                // Candidates that cannot win might always campaign before this replica.
+                // Count this as a failed election, or candidates that cannot win might always time out first.
                 self.leaderless_elections = self.leaderless_elections.saturating_add(1);
             } else if self.role != Role::Leader
                 && !self.has_recent_leader()
                 && !self.log.is_up_to_date(last_term, last_index)
             {
-                // The leader is gone, and the asking replica cannot win. This one may, so it campaigns at the next
+                // The leader is gone and the requester cannot win. This replica might, so it campaigns on the next
                 // tick.
                 self.election_elapsed = self.election_elapsed.max(self.election_timeout - 1);
             }
@@ -261,9 +261,9 @@ impl Raft {
         };
         match result {
             VoteResult::Pending => {}
-            VoteResult::Won if self.role == Role::PreCandidate => self.begin_election(Campaign::Election),
-            // The other votes suffice, but this term is not durable here. After a crash this replica could win it again
-            // and write other entries with the same index and term.
+            VoteResult::Won if self.role == Role::PreCandidate => self.start_election(Campaign::Election),
+            // There are enough votes, but this term is not yet durable here. After a crash this replica could win it
+            // again and write different entries with the same index and term.
             VoteResult::Won if self.own_vote.is_some() => {}
             VoteResult::Won => self.become_leader(),
             VoteResult::Lost => self.become_follower(self.hard_state.term, NodeId::NONE),
@@ -300,10 +300,10 @@ impl Raft {
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         let base = self.options.election_ticks;
-        let chance = ((mixed ^ (mixed >> 31)) % u64::from(base)) as u32;
+        let jitter = ((mixed ^ (mixed >> 31)) % u64::from(base)) as u32;
         let ranked = self.leaderless_elections < LEADERLESS_ELECTION_COUNT_MAX;
         let rank = if ranked { self.options.rank.saturating_mul(self.options.rank_ticks) } else { 0 };
-        self.election_timeout = base.saturating_add(chance).saturating_add(rank);
+        self.election_timeout = base.saturating_add(jitter).saturating_add(rank);
     }
 
     pub(crate) fn become_follower(&mut self, term: Term, leader: NodeId) {
@@ -326,7 +326,7 @@ impl Raft {
     }
 
     fn become_leader(&mut self) {
-        assert!(self.role == Role::Candidate, "only a candidate wins");
+        assert!(self.role == Role::Candidate, "only a candidate can become leader");
         self.reset(self.hard_state.term);
         self.role = Role::Leader;
         self.leader = self.id;
@@ -335,7 +335,7 @@ impl Raft {
             self.progress[at].become_replicate();
             self.progress[at].recently_active = true;
         }
-        // The log may hold changes of the group that are not applied. No other change is proposed before they are.
+        // The log may contain unapplied configuration changes. No new change may be proposed until they are applied.
         self.pending_configuration = self.log.last();
         self.wanted = Some(Wanted::TermStart);
     }

@@ -1,13 +1,13 @@
-//! What consensus knows of an entry. Its bytes belong to the journal.
+//! Entry metadata and the hard state. The contents of entries are stored in the journal.
 
 use tidemill_core::ids::{Index, Term};
 
 use crate::ids::Chain;
 
-/// What an entry is to consensus.
+/// The type of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EntryKind {
-    /// Records, or nothing (the first entry of a term).
+    /// An entry with records, or the empty entry that starts a term.
     Normal,
     /// A [`crate::ConfigurationChange`].
     Configuration,
@@ -16,36 +16,36 @@ pub enum EntryKind {
 /// An entry's index, identity and size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EntryMeta {
-    /// Its index.
+    /// The position in the log.
     pub index: Index,
     /// Term of the leader that wrote it.
     pub term: Term,
-    /// Chain value of the entry before.
+    /// The chain value of the previous entry.
     pub chain_before: Chain,
-    /// Its own chain value.
+    /// The chain value of this entry.
     pub chain: Chain,
-    /// Bytes in the journal.
+    /// The size in the journal, in bytes.
     pub length: u32,
-    /// What it is.
+    /// The entry type.
     pub kind: EntryKind,
 }
 
-/// Identifies an entry: the last one of a snapshot, or the one that an append goes on from.
+/// Identifies an entry, such as the last one that a snapshot covers or the last committed one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct EntryId {
-    /// Its index.
+    /// The position in the log.
     pub index: Index,
-    /// Its term.
+    /// The term in which the entry was written.
     pub term: Term,
-    /// Its chain value.
+    /// The entry's chain value.
     pub chain: Chain,
 }
 
-/// What must survive a crash beside the log, written before any vote or acknowledgement leaves.
+/// The term and vote, which must be durable before a vote or an acknowledgment is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct HardState {
     /// The highest term seen.
     pub term: Term,
-    /// Which replica got this one's vote in that term.
+    /// The candidate that this replica voted for in `term`, or `NodeId::NONE`.
     pub vote: crate::ids::NodeId,
 }

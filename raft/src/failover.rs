@@ -1,10 +1,10 @@
 //! Failover: half of the voters start the next generation without the other half, and keep every committed entry.
 //!
-//! Raft only needs any two quorums to intersect. If the *survivors* are at least half of the voters, all of them together
+//! Raft only needs any two quorums to intersect. If the *survivors* are at least half of the voters, together they
 //! intersect every majority, so they can act as one more quorum:
 //!
-//! 1. On an operator's order, a survivor counts the unanimous votes and acknowledgments of the survivors as a quorum. The
-//!    voters need no order, and the usual rules for their logs and disks apply. The order is not stored, and it expires.
+//! 1. On an operator's order, a survivor counts the unanimous votes and acknowledgments of the survivors as a quorum.
+//!    Voters need no order, and the usual rules for their logs and disks apply. The order is not stored, and expires.
 //! 2. The leader appends a [`Transition::Failover`](crate::Transition::Failover) entry, which makes the survivors the
 //!    only members. Whoever leads, this entry commits only when every intact survivor has stored it.
 //! 3. A survivor enters the next generation when it applies the entry. One that has only stored it follows the others
@@ -69,7 +69,7 @@ impl Raft {
             self.become_follower(next_generation(term), NodeId::NONE);
         }
         self.cancel_failover();
-        self.settle();
+        self.finish_input();
     }
 
     pub(crate) fn tick_failover(&mut self) {

@@ -1,4 +1,4 @@
-//! The follower's side of replication: appends are compared with the log by term and by chain value.
+//! The follower's side of log replication. Appends are matched against the log by term and chain value.
 
 use tidemill_core::ids::{Index, Term};
 
@@ -15,24 +15,24 @@ impl Raft {
         if self.is_installing() {
             return;
         }
-        if !self.holds_together(append, entries) {
+        if !self.is_consistent(append, entries) {
             self.output.alarms.push(Alarm::BrokenAppend { from });
             return;
         }
         self.repair_from_append(append, entries);
-        if self.touches_damage(append) {
+        if self.splits_corrupt_range(append) {
             return;
         }
         let commit = self.log.commit;
         if append.previous_index <= commit {
             match self.compare_committed(append, entries) {
-                Comparison::Other(index) => return self.on_divergence(from, index),
+                Comparison::Conflict(index) => return self.on_divergence(from, index),
                 Comparison::Same(last) if append.previous_index < commit => {
                     self.recovery.diverged = None;
                     let body = Body::AppendReply(self.acknowledgement(last));
                     return self.reply(from, self.hard_state.term, body, last);
                 }
-                Comparison::Unknown if append.previous_index < commit => return self.tell_commit(from),
+                Comparison::Unknown if append.previous_index < commit => return self.report_commit(from),
                 Comparison::Same(_) | Comparison::Unknown => {}
             }
         }
@@ -40,19 +40,19 @@ impl Raft {
         match self.agreement(append, entries) {
             Agreement::Yes => self.accept(from, append, entries),
             Agreement::No => {
-                self.refuse(from, append.previous_index, append.previous_index, append.previous_term)
+                self.reject_append(from, append.previous_index, append.previous_index, append.previous_term)
             }
-            Agreement::OtherChain => {
+            Agreement::Mismatch => {
                 // This entry is not known to be committed, so the leader's log replaces it.
                 let before = Index::new(append.previous_index.get() - 1);
-                self.refuse(from, append.previous_index, before, append.previous_term);
+                self.reject_append(from, append.previous_index, before, append.previous_term);
             }
         }
     }
 
-    /// Whether the entries are those that the leader named: each follows the one before, and the last one is as it
-    /// said.
-    fn holds_together(&self, append: &Append, entries: &[EntryMeta]) -> bool {
+    /// Whether the entries match the append's header: they are consecutive, their terms are valid, and their chain
+    /// values link up.
+    fn is_consistent(&self, append: &Append, entries: &[EntryMeta]) -> bool {
         if append.count != entries.len() as u64
             || append.previous_index.get().checked_add(append.count).is_none()
         {
@@ -65,16 +65,16 @@ impl Raft {
             }
             last = (entry.index, entry.term);
         }
-        self.checks_no_chain() || chains_hold(append, entries)
+        self.skips_chain_check() || chains_match(append, entries)
     }
 
     #[cfg(not(feature = "sabotage"))]
-    pub(crate) fn checks_no_chain(&self) -> bool {
+    pub(crate) fn skips_chain_check(&self) -> bool {
         false
     }
 
     #[cfg(feature = "sabotage")]
-    pub(crate) fn checks_no_chain(&self) -> bool {
+    pub(crate) fn skips_chain_check(&self) -> bool {
         self.options.sabotage == crate::options::Sabotage::DropChainCheck
     }
 
@@ -84,7 +84,7 @@ impl Raft {
             return Agreement::No;
         }
         match (self.known_chain(index), append.known_previous_chain(entries)) {
-            (Some(ours), Some(theirs)) if ours != theirs && !self.checks_no_chain() => Agreement::OtherChain,
+            (Some(ours), Some(theirs)) if ours != theirs && !self.skips_chain_check() => Agreement::Mismatch,
             _ => Agreement::Yes,
         }
     }
@@ -94,8 +94,8 @@ impl Raft {
         let new = entries.iter().position(|entry| !self.has(entry));
         if let Some(at) = new {
             let first = entries[at].index;
-            assert!(first > self.log.commit, "what is committed was compared before");
-            let first = self.start_of_damage(first);
+            assert!(first > self.log.commit, "committed entries were already compared");
+            let first = self.start_of_conflict(first);
             if first <= self.log.last() {
                 self.truncate(Index::new(first.get() - 1));
             }
@@ -111,21 +111,21 @@ impl Raft {
 
     fn has(&self, entry: &EntryMeta) -> bool {
         let same_chain = self.known_chain(entry.index).is_none_or(|chain| chain == entry.chain);
-        if self.is_damaged_at(entry.index) {
-            // Its term is not known either. All of the damaged range came, so its last entry decides.
+        if self.is_corrupt_at(entry.index) {
+            // The term of a corrupt entry is unknown. The append spans the whole range, so its last entry decides.
             return same_chain;
         }
-        self.log.term(entry.index) == Some(entry.term) && (same_chain || self.checks_no_chain())
+        self.log.term(entry.index) == Some(entry.term) && (same_chain || self.skips_chain_check())
     }
 
     pub(crate) fn truncate(&mut self, last: Index) {
         self.log.truncate(last);
-        self.replies.forget_behind(last);
-        self.forget_damage_behind(last);
+        self.replies.drop_after(last);
+        self.drop_corrupt_ranges_after(last);
         self.output.log.push(LogOperation::Truncate { last });
     }
 
-    fn refuse(&mut self, from: NodeId, rejected: Index, hint_from: Index, term: Term) {
+    fn reject_append(&mut self, from: NodeId, rejected: Index, hint_from: Index, term: Term) {
         let (hint_index, hint_term) = self.log.conflict_hint(hint_from.min(self.log.last()), term);
         let body = Body::AppendReply(AppendReply {
             index: rejected,
@@ -144,9 +144,9 @@ impl Raft {
         read_round: u64,
         (rejoin, rejoin_of): (Index, u64),
     ) {
-        assert!(self.role == Role::Follower, "a replica follows the leader that it hears");
+        assert!(self.role == Role::Follower, "only a follower handles a leader's messages");
         if commit > self.log.last() && !self.is_installing() && !self.may_have_lost_entries() {
-            // This replica has acknowledged the entry to the leader. It is gone, though no damage was found.
+            // This replica acknowledged the entry but no longer has it, although no corruption was detected at startup.
             self.output.alarms.push(Alarm::TailLost { last: commit });
             self.note_suspect_tail(SuspectTail { last_term: self.hard_state.term, last_index: commit });
         }
@@ -162,10 +162,10 @@ impl Raft {
 enum Agreement {
     Yes,
     No,
-    OtherChain,
+    Mismatch,
 }
 
-fn chains_hold(append: &Append, entries: &[EntryMeta]) -> bool {
+fn chains_match(append: &Append, entries: &[EntryMeta]) -> bool {
     let mut before = append.previous_chain;
     for entry in entries {
         if before.is_some_and(|chain| chain != entry.chain_before) {

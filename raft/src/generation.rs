@@ -1,12 +1,12 @@
-//! Generations of a group: the upper part of its terms, in decimal, so that people can read both.
+//! Generations of a group. A generation is stored in the upper decimal digits of the term, so both are easy to read.
 //!
 //! ```text
 //!   term 20000000003 = generation 2, its third term
 //! ```
 //!
-//! A generation begins when an operator reduces a group that has lost its majority: to one replica by a forced
-//! recovery, or to half of its voters by a failover (`failover.rs`). Any other replica of an earlier generation is
-//! *superseded*: it sends nothing any more, and has to come back with an empty log and amnesia, as one that lost its disk.
+//! A generation starts when an operator shrinks a group that has lost its majority: to one replica by a forced
+//! recovery, or to half of its voters by a failover (`failover.rs`). Every other replica of an earlier generation is
+//! *superseded*: it stops sending messages and must rejoin with an empty log and amnesia, as if it had lost its disk.
 //!
 //! Nearly all messages carry a term, and a term is durable before anything is promised in it. So the generation needs
 //! no field of its own, on disk or in messages. Elections of the old generation never reach the terms of the new one.
@@ -21,71 +21,71 @@ use crate::message::{Body, Message};
 use crate::output::Alarm;
 use crate::raft::{Health, Raft};
 
-/// Terms of one generation: at four elections a second they last for eighty years.
+/// The number of terms per generation. At four elections per second, they last for eighty years.
 const TERM_COUNT: u64 = 10_000_000_000;
-/// Ticks between two questions of a replica for the generation of its group, after its start.
+/// The interval between generation probes after startup.
 const PROBE_INTERVAL_TICKS: u32 = 2;
 
-/// Which generation a term belongs to; 0 in a group that was never forced.
+/// The generation of `term`. It is 0 until the first forced recovery or failover.
 pub fn generation_of(term: Term) -> u64 {
     term.get() / TERM_COUNT
 }
 
-/// The term before the first one of the generation that follows that of `term`.
+/// The term just before the first term of the next generation.
 pub fn next_generation(term: Term) -> Term {
     Term::new((generation_of(term) + 1) * TERM_COUNT)
 }
 
 impl Raft {
-    /// Whether the group has gone on without the log of this replica, which sends nothing any more.
+    /// Whether the group has continued without this replica's log. A superseded replica sends no messages.
     pub fn is_superseded(&self) -> bool {
         self.health == Health::Superseded
     }
 
-    /// Checks the generation of a message; `false` when nothing else is to be done with it.
+    /// Handles the generation of a message. Returns `false` if the message needs no further processing.
     pub(crate) fn accept_generation(&mut self, message: &Message) -> bool {
         match generation_of(message.term).cmp(&generation_of(self.hard_state.term)) {
             Ordering::Equal => true,
             Ordering::Less => {
-                // The answer tells the sender of the later generation.
+                // The term of the response informs the sender of the later generation.
                 let body = Body::VoteReply { pre: true, rejected: true };
                 self.reply(message.from, self.hard_state.term, body, Index::ZERO);
                 false
             }
-            // A replica without a log has nothing that the group could have given up.
-            Ordering::Greater if self.has_nothing() => true,
+            // A replica without a log has no entries that the group could have discarded.
+            Ordering::Greater if self.is_blank() => true,
             Ordering::Greater if self.survives_into(message.term) => true,
             Ordering::Greater => {
-                self.step_aside(Alarm::Superseded { term: message.term });
+                self.mark_superseded(Alarm::Superseded { term: message.term });
                 false
             }
         }
     }
 
-    fn has_nothing(&self) -> bool {
+    fn is_blank(&self) -> bool {
         self.is_amnesiac() && self.log.last() == Index::ZERO && self.incoming.is_none()
     }
 
-    /// The group has gone on without the log of this replica, which sends nothing any more.
-    pub(crate) fn step_aside(&mut self, why: Alarm) {
+    /// Marks this replica as superseded and drops its pending messages.
+    pub(crate) fn mark_superseded(&mut self, why: Alarm) {
         self.become_follower(self.hard_state.term, NodeId::NONE);
         self.health = Health::Superseded;
         self.cancel_failover();
-        self.replies.forget_all();
+        self.replies.clear();
         self.output.messages.clear();
         self.output.alarms.push(why);
     }
 
-    /// A replica that has just started asks the others for a pre-vote, long before it may campaign. It ignores the
-    /// grants. But a replica of a later generation answers with its term, before two superseded replicas can elect one
-    /// of them.
+    /// After startup, requests pre-votes long before the election timeout and ignores any grants. A peer in a later
+    /// generation responds with its term, which fences this replica before it can form a majority with other superseded
+    /// replicas.
     pub(crate) fn probe_generation(&mut self) {
         if self.generation_probe_ticks == 0 || self.leader.is_some() || self.is_amnesiac() {
             return;
         }
         self.generation_probe_ticks -= 1;
         if self.generation_probe_ticks.is_multiple_of(PROBE_INTERVAL_TICKS) {
-            self.ask_for_votes(self.hard_state.term.next(), Campaign::PreElection);
+            self.request_votes(self.hard_state.term.next(), Campaign::PreElection);
         }
     }
 }
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn generations_are_read_off_terms() {
+    fn generations_are_derived_from_terms() {
         let check = |term: u64, generation: u64, next: u64| {
             assert_eq!(generation_of(Term::new(term)), generation);
             assert_eq!(next_generation(Term::new(term)), Term::new(next));

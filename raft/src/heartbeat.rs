@@ -1,4 +1,4 @@
-//! The leader's clock: heartbeats, and the check that a quorum still answers.
+//! The leader's timers: heartbeats and check-quorum.
 
 use crate::ids::NodeId;
 use crate::limits::CONGESTED_TIMEOUT_COUNT_MAX;
@@ -29,7 +29,7 @@ impl Raft {
         }
     }
 
-    /// The transport has evidence that `peer` is alive, and that its heartbeats or responses are queued behind other data.
+    /// Reports that `peer` is alive, but that its heartbeats or responses are queued behind other data.
     /// A leader counts the peer as active. The peer's followers postpone their election, but only for a limited time,
     /// because the peer may have stopped leading.
     pub fn note_congestion(&mut self, peer: NodeId) {
@@ -57,7 +57,7 @@ impl Raft {
 
     pub(crate) fn broadcast_heartbeat(&mut self) {
         assert!(self.role == Role::Leader, "only a leader sends heartbeats");
-        let read_round = self.reads.round_under_way();
+        let read_round = self.reads.pending_round();
         for at in 0..self.progress.len() {
             let member = &self.progress[at];
             let to = member.id;

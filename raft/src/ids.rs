@@ -1,61 +1,61 @@
-//! Numbers of consensus that must not be mixed.
+//! Newtypes for IDs and checksums.
 
 use std::fmt;
 
-/// A replica of the partition. 0 means none.
+/// Identifies a replica of the partition. 0 is [`NodeId::NONE`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 #[repr(transparent)]
 pub struct NodeId(u64);
 
 impl NodeId {
-    /// No replica: no vote was given, or no leader is known.
+    /// No replica: no vote was cast, or no leader is known.
     pub const NONE: Self = Self(0);
 
-    /// Any number is an id; 0 is [`NodeId::NONE`].
+    /// Wraps a raw ID. 0 is [`NodeId::NONE`].
     pub const fn new(id: u64) -> Self {
         Self(id)
     }
 
-    /// The number.
+    /// Returns the raw ID.
     pub const fn get(self) -> u64 {
         self.0
     }
 
-    /// Whether it names a replica.
+    /// Whether this is not [`NodeId::NONE`].
     pub const fn is_some(self) -> bool {
         self.0 != 0
     }
 }
 
-/// The checksum of an entry, which covers the one before it and so all the log up to there.
+/// The checksum of an entry. It includes the previous entry's checksum, so it covers the whole log up to the entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[repr(transparent)]
 pub struct Chain(u64);
 
 impl Chain {
-    /// Any number is a chain value.
+    /// Wraps a raw checksum.
     pub const fn new(chain: u64) -> Self {
         Self(chain)
     }
 
-    /// The number.
+    /// Returns the raw checksum.
     pub const fn get(self) -> u64 {
         self.0
     }
 }
 
-/// The driver's own name for a read that waits for its index.
+/// Identifies a read request. Chosen by the driver and opaque to Raft.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[repr(transparent)]
 pub struct RequestId(u64);
 
 impl RequestId {
-    /// Any number will do.
+    /// Wraps a raw ID.
     pub const fn new(id: u64) -> Self {
         Self(id)
     }
 
-    /// The number.
+    /// Returns the raw ID.
     pub const fn get(self) -> u64 {
         self.0
     }

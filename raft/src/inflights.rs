@@ -1,4 +1,4 @@
-//! Appends on their way to one follower, bounded by count and by bytes. A ring that never grows.
+//! Flow control: a sliding window of in-flight appends to one follower, bounded by count and by bytes.
 
 use std::collections::VecDeque;
 
@@ -14,21 +14,21 @@ pub struct Inflights {
 }
 
 impl Inflights {
-    /// A window of `count_max` appends and about `bytes_max` bytes: the last one may go over it.
+    /// Creates a window of at most `count_max` appends. The last append may exceed `bytes_max`.
     pub fn new(count_max: usize, bytes_max: u64) -> Self {
-        assert!(count_max >= 1 && bytes_max >= 1, "a window holds something");
+        assert!(count_max >= 1 && bytes_max >= 1, "the window limits must be positive");
         Self { appends: VecDeque::with_capacity(count_max), count_max, bytes_max, bytes: 0 }
     }
 
-    /// Notes an append whose last entry is `last`.
+    /// Records an append whose last entry is `last`.
     pub fn add(&mut self, last: Index, bytes: u64) {
-        assert!(!self.is_full(), "the window has room");
-        assert!(self.appends.back().is_none_or(|(before, _)| *before <= last), "appends go up");
+        assert!(!self.is_full(), "the window is full");
+        assert!(self.appends.back().is_none_or(|(before, _)| *before <= last), "appends out of order");
         self.appends.push_back((last, bytes));
         self.bytes += bytes;
     }
 
-    /// Forgets all appends up to `index`.
+    /// Frees all appends that end at or before `index`.
     pub fn free_to(&mut self, index: Index) {
         while let Some((last, bytes)) = self.appends.front().copied()
             && last <= index
@@ -38,23 +38,23 @@ impl Inflights {
         }
     }
 
-    /// Forgets them all.
+    /// Frees all appends.
     pub fn clear(&mut self) {
         self.appends.clear();
         self.bytes = 0;
     }
 
-    /// Whether no further append may leave.
+    /// Whether the count or byte limit has been reached.
     pub fn is_full(&self) -> bool {
         self.appends.len() == self.count_max || self.bytes >= self.bytes_max
     }
 
-    /// How many are under way.
+    /// The number of in-flight appends.
     pub fn len(&self) -> usize {
         self.appends.len()
     }
 
-    /// Whether none is.
+    /// Whether no append is in flight.
     pub fn is_empty(&self) -> bool {
         self.appends.is_empty()
     }

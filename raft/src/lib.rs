@@ -1,7 +1,7 @@
 //! A sans-I/O implementation of Raft, modeled on etcd's Raft library and extended to recover from disk faults.
 //!
-//! [`Raft`] is the state machine of one replica. The caller passes input to its methods and performs the actions that
-//! appear in its [`Output`]. `tidemill-partition` drives one instance per replica.
+//! [`Raft`] is the state machine of one replica. The caller, or *driver*, passes input to its methods and performs the
+//! actions that appear in its [`Output`]. `tidemill-partition` drives one instance per replica.
 //!
 //! This crate does not use disks, sockets, threads or clocks, and its randomness comes from a seed that the caller
 //! provides. It never sees the contents of an entry, only its index, term, chain value and length ([`EntryMeta`]).
@@ -15,7 +15,7 @@
 //!    └──────────────────────────────────────┬────────────────────────────────────────────────┘
 //!                                           ▼
 //! output(): log operations ─▶ journal   hard state ─▶ vote file   messages ─▶ peers   commit ─▶ state machine
-//! wanted(): an entry that the leader has to append for consensus itself
+//! wanted(): an entry that the leader has to append for Raft itself
 //! ```
 //!
 //! After each input, the caller must:

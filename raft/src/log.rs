@@ -1,4 +1,4 @@
-//! The index of the log: terms of all entries as runs, chain values and lengths of the recent ones. No bytes.
+//! In-memory log metadata: run-length encoded terms of all entries, and chain values and lengths of the recent ones.
 //!
 //! ```text
 //!   base        ring_first                       durable   last
@@ -7,8 +7,8 @@
 //!     terms only    terms, chains, lengths           being written
 //! ```
 //!
-//! Invariants: runs are sorted by index and by term, start right behind the base, and cover all up to `last`;
-//! the ring holds the last entries without a gap; `durable <= last`, `applied <= commit`.
+//! Invariants: the runs are sorted by index and by term, start right after the base, and cover everything up to `last`.
+//! The ring caches the last entries without gaps. `durable <= last` and `applied <= commit`.
 
 use std::collections::VecDeque;
 
@@ -31,7 +31,7 @@ struct Run {
     term: Term,
 }
 
-/// What consensus knows about the log.
+/// The metadata of the log, without the contents of its entries.
 #[derive(Debug, Clone)]
 pub struct Log {
     base: EntryId,
@@ -42,14 +42,14 @@ pub struct Log {
     pub(crate) durable: Index,
     pub(crate) commit: Index,
     pub(crate) applied: Index,
-    /// Counts truncations: a report of durability from before the last one is about other entries.
+    /// Incremented by each truncation. A durability report from an earlier epoch may refer to replaced entries.
     pub(crate) epoch: u64,
 }
 
 impl Log {
-    /// An empty log behind `base`, which remembers the chain values of `recent_entry_count` entries.
+    /// Creates an empty log after `base` that caches the chain values of the last `recent_entry_count` entries.
     pub fn new(base: EntryId, recent_entry_count: usize) -> Self {
-        assert!(recent_entry_count >= 1, "the last entry is always remembered");
+        assert!(recent_entry_count >= 1, "the cache must hold at least one entry");
         Self {
             base,
             runs: VecDeque::with_capacity(64),
@@ -63,12 +63,12 @@ impl Log {
         }
     }
 
-    /// Adds the next entry. Also for building the log at start, from the first entry that the journal has.
+    /// Appends the next entry. Also used to rebuild the log at startup, from the first entry in the journal.
     pub fn push(&mut self, entry: &EntryMeta) {
-        assert_eq!(entry.index, self.last.next(), "entries come in order");
-        assert!(entry.term >= self.last_term(), "terms never go down");
+        assert_eq!(entry.index, self.last.next(), "entries must be consecutive");
+        assert!(entry.term >= self.last_term(), "terms must not decrease");
         if self.runs.back().is_none_or(|run| run.term != entry.term) {
-            assert!(self.runs.len() < TERM_RUN_COUNT_MAX, "compaction keeps up with terms");
+            assert!(self.runs.len() < TERM_RUN_COUNT_MAX, "too many terms since the last compaction");
             self.runs.push_back(Run { first: entry.index, term: entry.term });
         }
         if self.ring.len() == self.ring_capacity {
@@ -78,22 +78,22 @@ impl Log {
         self.last = entry.index;
     }
 
-    /// Adds a later entry of the last one's term, and so all between them, of which only the term is known. For building the
-    /// log at start.
+    /// Skips ahead to a later entry of the last entry's term. Only the term is known for the skipped entries. Used to
+    /// rebuild the log at startup.
     pub fn push_distant(&mut self, entry: &EntryMeta) {
-        assert!(entry.index > self.last, "entries come in order");
-        assert!(self.runs.back().is_some_and(|run| run.term == entry.term), "the term goes on");
+        assert!(entry.index > self.last, "entries must be in order");
+        assert!(self.runs.back().is_some_and(|run| run.term == entry.term), "the term must not change");
         self.ring.clear();
         self.last = Index::new(entry.index.get() - 1);
         self.push(entry);
     }
 
-    /// Removes all behind `index`.
+    /// Removes all entries after `index`.
     pub(crate) fn truncate(&mut self, index: Index) {
-        assert!(index >= self.commit, "committed entries never change: {index} < {}", self.commit);
-        assert!(index < self.last, "there is something to remove");
-        let gone = self.last.distance_from(index) as usize;
-        self.ring.truncate(self.ring.len().saturating_sub(gone));
+        assert!(index >= self.commit, "cannot truncate committed entries: {index} < {}", self.commit);
+        assert!(index < self.last, "nothing to truncate");
+        let removed = self.last.distance_from(index) as usize;
+        self.ring.truncate(self.ring.len().saturating_sub(removed));
         while self.runs.back().is_some_and(|run| run.first > index) {
             self.runs.pop_back();
         }
@@ -102,10 +102,10 @@ impl Log {
         self.epoch += 1;
     }
 
-    /// Begins anew behind `base`, which is durable, committed and applied.
+    /// Discards all entries and restarts the log after `base`, which is durable, committed and applied.
     pub(crate) fn restart(&mut self, base: EntryId) {
         let (capacity, epoch) = (self.ring_capacity, self.epoch + 1);
-        assert!(base.index >= self.commit, "a snapshot never takes back");
+        assert!(base.index >= self.commit, "a snapshot must not lower the commit index");
         self.runs.clear();
         self.ring.clear();
         self.base = base;
@@ -115,10 +115,10 @@ impl Log {
         self.epoch = epoch;
     }
 
-    /// Forgets all up to `base`, which a snapshot covers.
+    /// Discards the entries up to `base`, which a snapshot covers.
     pub(crate) fn compact(&mut self, base: EntryId) {
-        assert!(base.index <= self.applied, "only what is applied: {} > {}", base.index, self.applied);
-        assert!(base.index <= self.durable, "only what is durable: {} > {}", base.index, self.durable);
+        assert!(base.index <= self.applied, "not applied yet: {} > {}", base.index, self.applied);
+        assert!(base.index <= self.durable, "not durable yet: {} > {}", base.index, self.durable);
         while self.runs.len() > 1 && self.runs[1].first <= base.index.next() {
             self.runs.pop_front();
         }
@@ -135,55 +135,55 @@ impl Log {
         }
     }
 
-    /// A snapshot, durable and applied, stands for all entries up to `base`, even damaged ones. The entries behind it
-    /// stay.
+    /// Replaces the entries up to `base`, including corrupt ones, with a snapshot that is durable and applied. Later
+    /// entries are kept.
     pub(crate) fn cover(&mut self, base: EntryId) {
-        assert!(self.applied < base.index && base.index <= self.last, "a snapshot of what is not applied");
+        assert!(self.applied < base.index && base.index <= self.last, "the snapshot is out of range");
         self.applied = base.index;
         (self.durable, self.commit) = (self.durable.max(base.index), self.commit.max(base.index));
         self.compact(base);
         if let Some(run) = self.runs.front_mut() {
-            // A damaged entry has the term of the entry before it.
+            // A corrupt entry was given its predecessor's term, which may be lower than the snapshot's.
             run.term = run.term.max(base.term);
         }
     }
 
-    /// The entry before the first one of the log: the last entry of a snapshot.
+    /// The entry just before the first entry of the log, which is the last entry of a snapshot.
     pub fn base(&self) -> EntryId {
         self.base
     }
 
-    /// The last entry, durable or not.
+    /// The index of the last entry, durable or not.
     pub fn last(&self) -> Index {
         self.last
     }
 
-    /// Its term.
+    /// The term of the last entry.
     pub fn last_term(&self) -> Term {
         self.runs.back().map_or(self.base.term, |run| run.term)
     }
 
-    /// Its chain value.
+    /// The chain value of the last entry.
     pub fn last_chain(&self) -> Chain {
         self.ring.back().map_or(self.base.chain, |slot| slot.chain)
     }
 
-    /// The highest index known committed.
+    /// The highest index known to be committed.
     pub fn commit(&self) -> Index {
         self.commit
     }
 
-    /// The highest index known durable here.
+    /// The highest index known to be durable on this replica.
     pub fn durable(&self) -> Index {
         self.durable
     }
 
-    /// The highest index applied to the state.
+    /// The highest index applied to the state machine.
     pub fn applied(&self) -> Index {
         self.applied
     }
 
-    /// The term of the entry at `index`; `None` before the base and behind the end.
+    /// The term of the entry at `index`, or `None` if it is before the base or after the last entry.
     pub fn term(&self, index: Index) -> Option<Term> {
         if index == self.base.index {
             return Some(self.base.term);
@@ -196,33 +196,33 @@ impl Log {
     }
 
     fn slot(&self, index: Index) -> Option<&Slot> {
-        let behind = self.last.get().checked_sub(index.get())? as usize;
-        self.ring.len().checked_sub(behind + 1).map(|at| &self.ring[at])
+        let from_end = self.last.get().checked_sub(index.get())? as usize;
+        self.ring.len().checked_sub(from_end + 1).map(|at| &self.ring[at])
     }
 
-    /// The chain value at `index`, where it is remembered.
+    /// The chain value at `index`, if it is cached.
     pub fn chain(&self, index: Index) -> Option<Chain> {
         if index == self.base.index { Some(self.base.chain) } else { self.slot(index).map(|slot| slot.chain) }
     }
 
-    /// A damaged entry has been repaired.
+    /// Replaces the placeholder metadata of a corrupt entry that has been repaired.
     pub(crate) fn repair(&mut self, entry: &EntryMeta) {
-        let behind = self.last.distance_from(entry.index) as usize;
-        if let Some(at) = self.ring.len().checked_sub(behind + 1) {
+        let from_end = self.last.distance_from(entry.index) as usize;
+        if let Some(at) = self.ring.len().checked_sub(from_end + 1) {
             self.ring[at] = Slot { chain: entry.chain, length: entry.length, kind: entry.kind };
         }
         self.set_term(entry.index, entry.term);
     }
 
-    /// Sets the true term of an entry. While it was damaged, it had the term of the entry before it. Entries behind it
-    /// in the same run are damaged as well if their own term is a later one.
+    /// Sets the actual term of a repaired entry, which had been given its predecessor's term. The rest of its run gets
+    /// the term too: if the term is higher than the run's, those entries must also be corrupt.
     fn set_term(&mut self, index: Index, term: Term) {
         let at = self.runs.partition_point(|run| run.first <= index) - 1;
         let run = self.runs[at];
         if run.term == term {
             return;
         }
-        assert!(term > run.term, "terms never go down");
+        assert!(term > run.term, "terms must not decrease");
         match self.runs.get_mut(at + 1).filter(|next| next.term == term) {
             Some(next) => next.first = index,
             None => self.runs.insert(at + 1, Run { first: index, term }),
@@ -232,33 +232,33 @@ impl Log {
         }
     }
 
-    /// The length of the entry at `index` in the journal, where it is remembered.
+    /// The size in the journal of the entry at `index`, if it is cached.
     pub fn length(&self, index: Index) -> Option<u32> {
         self.slot(index).map(|slot| slot.length)
     }
 
-    /// Whether `(from, to]` may hold a change of the configuration. An entry that is not remembered may be one.
+    /// Whether `(from, to]` may contain a configuration change. Any entry that is not cached may be one.
     pub(crate) fn may_change_configuration(&self, from: Index, to: Index) -> bool {
         self.first_change(from, to).is_some()
     }
 
-    /// The first entry in `(from, to]` that may be a change of the configuration.
+    /// The first entry in `(from, to]` that may be a configuration change.
     pub(crate) fn first_change(&self, from: Index, to: Index) -> Option<Index> {
         let may_change =
             |index: &Index| self.slot(*index).is_none_or(|slot| slot.kind == EntryKind::Configuration);
         (from.get() + 1..=to.get()).map(Index::new).find(may_change)
     }
 
-    /// The last uncommitted change of the configuration that is followed by another one.
-    pub(crate) fn last_settled_change(&self) -> Option<Index> {
+    /// The last uncommitted configuration change that is followed by another one.
+    pub(crate) fn second_to_last_change(&self) -> Option<Index> {
         let is_change =
             |index: &Index| self.slot(*index).is_some_and(|slot| slot.kind == EntryKind::Configuration);
         let uncommitted = (self.commit.get() + 1..=self.last.get()).rev().map(Index::new);
         uncommitted.filter(is_change).nth(1)
     }
 
-    /// The highest index at or below `index` whose term is at most `term`, with that term, or `None` where the term is
-    /// not known. It tells how far back a conflict may reach without a round trip for each entry.
+    /// Returns the highest index at or below `index` whose term is at most `term`, and that entry's term if it is
+    /// known. This lets the leader backtrack over a conflict by whole terms instead of one entry per round trip.
     pub(crate) fn conflict_hint(&self, index: Index, term: Term) -> (Index, Option<Term>) {
         let mut index = index;
         while index > Index::ZERO {
@@ -275,7 +275,7 @@ impl Log {
         (Index::ZERO, None)
     }
 
-    /// Whether a log that ends at `(term, index)` holds all that this one does.
+    /// Whether a log that ends at `(term, index)` is at least as up to date as this one.
     pub(crate) fn is_up_to_date(&self, term: Term, index: Index) -> bool {
         (term, index) >= (self.last_term(), self.last)
     }
@@ -317,7 +317,7 @@ mod tests {
         assert_eq!((log.last_term(), term(&log, 12)), (Term::new(1), None));
     }
 
-    /// A repaired entry has its own term again. Found by the simulator: seed 104849.
+    /// Regression test for simulator seed 104849.
     #[test]
     fn repair_restores_terms() {
         let mut log = log(&[1, 1, 1, 1, 6]);

@@ -1,10 +1,10 @@
-//! A sorted set of replicas in a fixed place: configurations are `Copy` and never allocate.
+//! A fixed-capacity sorted set of replicas, which lets configurations be `Copy` and free of allocations.
 
 use std::fmt;
 
 use crate::ids::NodeId;
 
-/// Replicas in one set of a configuration. Outgoing voters and learners are sets of their own.
+/// The capacity of a [`MemberSet`]. Voters, outgoing voters and learners are separate sets.
 pub const MEMBER_COUNT_MAX: usize = 16;
 
 /// A sorted set of at most [`MEMBER_COUNT_MAX`] replicas.
@@ -15,19 +15,19 @@ pub struct MemberSet {
 }
 
 impl MemberSet {
-    /// No members.
+    /// The empty set.
     pub const EMPTY: Self = Self { ids: [NodeId::NONE; MEMBER_COUNT_MAX], count: 0 };
 
-    /// The set of `ids`; `None` when they are too many.
+    /// Creates a set from raw IDs. Returns `None` if there are too many.
     pub fn of(ids: &[u64]) -> Option<Self> {
         let mut set = Self::EMPTY;
         ids.iter().all(|id| set.insert(NodeId::new(*id))).then_some(set)
     }
 
-    /// Puts `id` in; `false` when there is no room. Ids that are in stay in.
+    /// Inserts `id` unless it is present. Returns `false` if there is no room for it.
     #[must_use]
     pub fn insert(&mut self, id: NodeId) -> bool {
-        assert!(id.is_some(), "a member has an id");
+        assert!(id.is_some(), "NodeId::NONE cannot be a member");
         let Err(at) = self.as_slice().binary_search(&id) else { return true };
         let count = self.count as usize;
         if count == MEMBER_COUNT_MAX {
@@ -39,7 +39,7 @@ impl MemberSet {
         true
     }
 
-    /// Takes `id` out, if it is in.
+    /// Removes `id` if it is present.
     pub fn remove(&mut self, id: NodeId) {
         let Ok(at) = self.as_slice().binary_search(&id) else { return };
         let count = self.count as usize;
@@ -48,27 +48,27 @@ impl MemberSet {
         self.count -= 1;
     }
 
-    /// Whether `id` is in.
+    /// Whether `id` is in the set.
     pub fn contains(&self, id: NodeId) -> bool {
         self.as_slice().binary_search(&id).is_ok()
     }
 
-    /// The members in order.
+    /// The members in ascending order.
     pub fn as_slice(&self) -> &[NodeId] {
         &self.ids[..self.count as usize]
     }
 
-    /// The members in order.
+    /// Iterates over the members in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.as_slice().iter().copied()
     }
 
-    /// How many.
+    /// The number of members.
     pub fn len(&self) -> usize {
         self.count as usize
     }
 
-    /// Whether there are none.
+    /// Whether the set is empty.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }

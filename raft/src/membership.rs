@@ -1,4 +1,4 @@
-//! Changes of the configuration take effect when their entry is applied, on every replica at the same index.
+//! Membership changes. A change takes effect when its entry is applied, so at the same index on every replica.
 
 use tidemill_core::ids::Index;
 
@@ -10,8 +10,8 @@ use crate::output::{Role, Wanted};
 use crate::raft::Raft;
 
 impl Raft {
-    /// Applies the change in a committed entry, before [`Raft::applied`] is told of it. A change that is
-    /// refused changes nothing, on any replica.
+    /// Applies the change in a committed entry. Call it before [`Raft::applied`] for that entry. An invalid change has
+    /// no effect on any replica.
     pub fn apply_change(&mut self, change: &ConfigurationChange) -> Result<Configuration, ChangeError> {
         let changer = Changer {
             configuration: self.configuration,
@@ -23,7 +23,7 @@ impl Raft {
         self.configuration = changed.configuration;
         self.progress = changed.progress;
         self.configuration_changed();
-        self.settle();
+        self.finish_input();
         Ok(self.configuration)
     }
 
@@ -31,9 +31,9 @@ impl Raft {
         Inflights::new(self.options.inflight_count_max, self.options.inflight_bytes_max)
     }
 
-    /// The configuration of a snapshot.
+    /// Adopts the configuration of an installed snapshot.
     pub(crate) fn replace_configuration(&mut self, configuration: &Configuration) {
-        assert!(self.role != Role::Leader, "a leader needs no snapshot");
+        assert!(self.role != Role::Leader, "a leader must not install a snapshot");
         self.cancel_failover();
         self.configuration = *configuration;
         self.progress = fresh_progress(configuration, self.log.last(), &self.fresh_inflights());
@@ -49,7 +49,7 @@ impl Raft {
             }
             return;
         }
-        // A quorum may be smaller now, and new members want to be probed.
+        // The quorum may be smaller now, and new members need to be probed.
         if self.maybe_commit() {
             self.broadcast_append();
             if self.transfer_awaits_commit {
@@ -72,7 +72,7 @@ impl Raft {
         let due = self.configuration.auto_leave && self.log.applied >= self.pending_configuration;
         if due && self.role == Role::Leader && self.wanted.is_none() && !self.transferee.is_some() {
             self.wanted = Some(Wanted::LeaveJoint);
-            // Not again before that one is applied.
+            // Block further changes until that entry is applied.
             self.pending_configuration = Index::new(self.log.last().get() + 1);
         }
     }

@@ -1,4 +1,4 @@
-//! What a replica is started with.
+//! The options and the durable state with which a replica starts.
 
 use tidemill_core::ids::{Index, Term};
 use tidemill_core::limits::{
@@ -14,87 +14,87 @@ use crate::log::Log;
 /// How reads are confirmed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ReadMode {
-    /// A round of heartbeats proves that the leader still is one.
+    /// A round of heartbeats confirms that the leader has not been deposed (ReadIndex).
     #[default]
     Quorum,
-    /// The leader relies on its lease from check-quorum. After a pause of the process it may answer with old state.
+    /// The leader relies on its check-quorum lease. Reads may be stale after the process has been paused.
     Lease,
 }
 
-/// A fault that the simulator must find.
+/// A deliberately injected bug that the simulator must detect.
 #[cfg(feature = "sabotage")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Sabotage {
-    /// None.
+    /// No bug.
     #[default]
     None,
-    /// Votes leave before they are durable.
+    /// Votes are sent before they are durable.
     SkipDurableVote,
-    /// The leader commits what one replica has.
+    /// The leader commits entries that only it has stored.
     AcknowledgeBeforeQuorum,
     /// Chain values of appended entries are not checked.
     DropChainCheck,
 }
 
-/// How a replica behaves. Times are ticks of the driver.
+/// The settings of a replica. Durations are in ticks.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Which replica this is.
+    /// This replica's ID.
     pub id: NodeId,
-    /// A replica campaigns after so many ticks without a leader, or up to twice as many, by chance.
+    /// The minimum election timeout. The actual timeout is randomized, up to twice this value.
     pub election_ticks: u32,
-    /// Ticks between two heartbeats of a leader.
+    /// The interval between heartbeats.
     pub heartbeat_ticks: u32,
-    /// Ask whether an election could be won before starting one.
+    /// Enables pre-vote: a replica checks that it could win an election before it increments its term.
     pub pre_vote: bool,
-    /// A leader steps down when no quorum answers it, and a replica that hears its leader does not vote for another
-    /// one.
+    /// Enables check-quorum: a leader steps down if no quorum responds, and a replica that has recently heard from its
+    /// leader ignores vote requests.
     pub check_quorum: bool,
     /// How reads are confirmed.
     pub read_mode: ReadMode,
-    /// A leader that is removed becomes a follower at once.
+    /// Whether a leader steps down as soon as it is no longer a voter.
     pub step_down_on_removal: bool,
-    /// 0 for the replica that should lead, 1 for the next, and so on: each waits `rank_ticks` longer.
+    /// The election priority: 0 for the preferred leader, 1 for the next choice, and so on.
     pub rank: u32,
-    /// Ticks that a replica waits longer for each rank.
+    /// The ticks that each rank adds to the election timeout.
     pub rank_ticks: u32,
-    /// For so many ticks after its start a replica without a leader asks the others for votes that it does not need.
-    /// Their answers tell it in time of a later generation.
+    /// For this many ticks after startup, a replica without a leader sends pre-vote requests only to find out whether
+    /// the group has entered a later generation.
     pub generation_probe_ticks: u32,
-    /// Proposals wait for [`crate::Raft::replicate`], so that those of one turn leave together.
+    /// Batches proposals: they are not sent until the driver calls [`crate::Raft::replicate`].
     pub gather_proposals: bool,
-    /// Followers learn of a commit with the next append or heartbeat, or when the driver calls
-    /// [`crate::Raft::send_deferred`], instead of by an append at once. Followers that a commit does not need get their
-    /// entries in the same way.
+    /// Piggybacks the commit index on the next append or heartbeat instead of sending it immediately, and defers
+    /// entries for followers that the quorum does not need (thrifty replication). The driver flushes both with
+    /// [`crate::Raft::send_deferred`].
     pub gather_commits: bool,
     /// A leader commits its whole log before it transfers leadership, so that it can respond to all proposals. It waits
     /// for at most `election_ticks`.
     pub commit_before_transfer: bool,
-    /// Entries of one append.
+    /// The maximum number of entries per append.
     pub append_entry_count_max: u64,
-    /// Bytes of one append; the first entry may go over it.
+    /// The maximum bytes per append. A single entry may exceed it.
     pub append_bytes_max: u64,
-    /// Appends under way to one replica.
+    /// The maximum number of in-flight appends per follower.
     pub inflight_count_max: usize,
-    /// Their bytes.
+    /// The maximum in-flight bytes per follower.
     pub inflight_bytes_max: u64,
-    /// Entries that the leader may be ahead of the commit index.
+    /// The maximum number of uncommitted entries in the leader's log.
     pub uncommitted_entry_count_max: u64,
-    /// Their bytes; the first entry may go over it.
+    /// The maximum size of the uncommitted entries. A single entry may exceed it.
     pub uncommitted_bytes_max: u64,
-    /// Bytes of one piece of a snapshot.
+    /// The size of a snapshot chunk.
     pub snapshot_chunk_bytes: u64,
-    /// Pieces under way.
+    /// The maximum number of in-flight chunks per snapshot transfer.
     pub snapshot_chunk_count_max: u64,
-    /// The random seed of election timeouts.
+    /// The seed for randomizing election timeouts.
     pub seed: u64,
-    /// The planted fault.
+    /// The bug to inject.
     #[cfg(feature = "sabotage")]
     pub sabotage: Sabotage,
 }
 
 impl Options {
-    /// The defaults.
+    /// Returns the default options for replica `id`.
     pub fn new(id: NodeId) -> Self {
         Self {
             id,
@@ -124,26 +124,26 @@ impl Options {
         }
     }
 
-    pub(crate) fn assert_sound(&self) {
-        assert!(self.id.is_some(), "a replica has an id");
-        assert!(self.heartbeat_ticks >= 1 && self.election_ticks > self.heartbeat_ticks, "ticks");
-        assert!((1..=INFLIGHT_COUNT_MAX).contains(&self.inflight_count_max), "window of appends");
-        assert!((1..=APPEND_ENTRY_COUNT_MAX).contains(&self.append_entry_count_max), "entries of an append");
-        assert!(self.append_bytes_max >= 1, "appends hold something");
+    pub(crate) fn assert_valid(&self) {
+        assert!(self.id.is_some(), "the replica ID must not be 0");
+        assert!(self.heartbeat_ticks >= 1 && self.election_ticks > self.heartbeat_ticks, "invalid timeouts");
+        assert!((1..=INFLIGHT_COUNT_MAX).contains(&self.inflight_count_max), "invalid window size");
+        assert!((1..=APPEND_ENTRY_COUNT_MAX).contains(&self.append_entry_count_max), "invalid append size");
+        assert!(self.append_bytes_max >= 1, "append_bytes_max must be positive");
         assert!(
             self.snapshot_chunk_bytes >= 1 && self.snapshot_chunk_count_max >= 1,
-            "pieces hold something"
+            "the snapshot chunk limits must be positive"
         );
-        assert!(self.read_mode == ReadMode::Quorum || self.check_quorum, "a lease needs check-quorum");
+        assert!(self.read_mode == ReadMode::Quorum || self.check_quorum, "lease reads require check-quorum");
     }
 }
 
-/// Entries of this replica that were lost at the end of its log and may have been acknowledged.
+/// Entries that were lost from the end of this replica's log and may have been acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SuspectTail {
-    /// Term of the last of them as far as headers tell; the term of the hard state otherwise.
+    /// The term of the last lost entry if its header survived, otherwise the term of the hard state.
     pub last_term: Term,
-    /// The last of them.
+    /// The index of the last lost entry.
     pub last_index: Index,
 }
 
@@ -158,44 +158,44 @@ impl SuspectTail {
     }
 }
 
-/// Entries in the middle of the log that cannot be read.
+/// A range of corrupt entries in the middle of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Damage {
-    /// The first of them.
+    /// The first corrupt entry.
     pub first: Index,
-    /// The last of them.
+    /// The last corrupt entry.
     pub last: Index,
-    /// Chain value of the last one, as the entry behind it tells.
+    /// The chain value of `last`, taken from the entry that follows it.
     pub chain_of_last: Chain,
 }
 
 /// The durable state with which a replica starts.
 #[derive(Debug)]
 pub struct Boot<'a> {
-    /// As last made durable.
+    /// The last durable term and vote.
     pub hard_state: HardState,
-    /// All entries that the journal has, which are durable.
+    /// All entries in the journal. They must be durable.
     pub log: Log,
-    /// Applied to the state that was restored; at least the base of the log.
+    /// The last index applied to the restored state. At least the base of the log.
     pub applied: Index,
-    /// What was known to be committed at the last write to the disk: a hint, at least `applied`. With it an election
-    /// need not wait for a configuration that is committed and not applied yet.
+    /// The last stored commit index. It is only a hint, and is raised to `applied`. It lets the replica apply committed
+    /// configuration changes before an election.
     pub commit: Index,
     /// The configuration as of `applied`.
     pub configuration: Configuration,
-    /// What the journal lost at its end.
+    /// Entries lost from the end of the journal.
     pub suspect_tail: Option<SuspectTail>,
-    /// What it lost before.
+    /// Corrupt ranges in the middle of the journal.
     pub damages: &'a [Damage],
-    /// The disk was lost: neither votes nor acknowledgements of this replica count until it has rejoined.
+    /// The disk was lost, so this replica's votes and acknowledgments do not count until it has rejoined.
     pub amnesia: bool,
-    /// Identifies the disk. It is another number after each loss, and at each start with amnesia. Every answer carries
-    /// it, so that answers with an earlier disk, or from before the replica rejoined, are not mistaken for new ones.
+    /// Identifies the disk. It changes after each disk loss and at each start with amnesia. Responses carry it, so that
+    /// the leader can recognize stale ones from an earlier disk or from before the replica rejoined.
     pub incarnation: u64,
 }
 
 impl<'a> Boot<'a> {
-    /// A sound start from `log`, all of whose base is applied.
+    /// Returns the state of a replica without data loss that has applied `log` up to its base.
     pub fn new(hard_state: HardState, log: Log, configuration: Configuration) -> Self {
         let applied = log.base().index;
         Self {

@@ -1,5 +1,5 @@
-//! What the driver has to do: one reusable buffer. Its parts do not depend on each other, with one exception: log
-//! operations are done in order, and before the driver reads entries for the messages of a later input.
+//! The actions that the driver must perform, in a reusable buffer. They are independent of each other, except that log
+//! operations must be performed in order, and before entries are read for the messages of a later input.
 
 use tidemill_core::ids::{Index, Term};
 
@@ -7,176 +7,176 @@ use crate::entry::{EntryId, HardState};
 use crate::ids::{Chain, NodeId, RequestId};
 use crate::message::Message;
 
-/// What a replica is at the moment.
+/// The Raft role of a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// Follows a leader, or waits for one.
     Follower,
-    /// Asks whether an election could be won.
+    /// Requests pre-votes to check whether it could win an election.
     PreCandidate,
-    /// Asks for votes.
+    /// Requests votes.
     Candidate,
-    /// Leads.
+    /// Accepts proposals and replicates the log.
     Leader,
 }
 
-/// Who leads, as this replica sees it.
+/// A replica's view of the current term and leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leadership {
     /// The current term.
     pub term: Term,
     /// The leader, or [`NodeId::NONE`] when none is known.
     pub leader: NodeId,
-    /// What this replica is.
+    /// This replica's role.
     pub role: Role,
 }
 
-/// A hard state to make durable; then tell with [`crate::Raft::hard_state_durable`].
+/// A hard state to persist. Call [`crate::Raft::hard_state_durable`] once it is durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HardStateWrite {
-    /// Grows with each change; a later one covers those before.
+    /// Increases with each change. A write supersedes all earlier versions.
     pub version: u64,
-    /// What to write.
+    /// The term and vote to write.
     pub state: HardState,
 }
 
-/// What to do to the journal, in order.
+/// An operation on the journal. Operations must be performed in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LogOperation {
-    /// Remove all entries behind `last`.
+    /// Remove all entries after `last`.
     Truncate {
-        /// The last one to keep.
+        /// The last entry to keep.
         last: Index,
     },
-    /// Append entries `first..=last` of the message that was stepped. Tell [`crate::Raft::log_durable`] when
+    /// Append entries `first..=last` from the message that was passed to `step`. Call [`crate::Raft::log_durable`] once
     /// they are durable.
     Store {
-        /// The first one.
+        /// The first entry to append.
         first: Index,
-        /// The last one.
+        /// The last entry to append.
         last: Index,
     },
-    /// Put the entry of the message that was stepped in the place of a damaged one.
+    /// Replace a corrupt entry with the copy in the message that was passed to `step`.
     Repair {
-        /// Which one.
+        /// The entry's index.
         index: Index,
-        /// Its chain value.
+        /// The entry's chain value.
         chain: Chain,
     },
 }
 
-/// An entry that the leader has to append, for consensus itself. See [`crate::Raft::wanted`].
+/// An entry that Raft itself needs the leader to append. See [`crate::Raft::wanted`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
-    /// An empty entry, the first one of the term. Nothing else can be proposed before it.
+    /// The empty entry that starts a term. Nothing else can be proposed before it.
     TermStart,
-    /// A change of the configuration: [`crate::ConfigurationChange::LEAVE`].
+    /// The configuration change [`crate::ConfigurationChange::LEAVE`].
     LeaveJoint,
 }
 
-/// What happens to snapshots.
+/// A step of a snapshot transfer that the driver must handle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SnapshotEvent {
-    /// `to` needs one: answer with [`crate::Raft::send_snapshot`] when there is one.
+    /// `to` needs a snapshot. Call [`crate::Raft::send_snapshot`] once one is available.
     Wanted {
-        /// Who.
+        /// The receiver.
         to: NodeId,
     },
-    /// Write the piece that travels with the message; the first one (offset 0) starts the snapshot anew.
+    /// Write the chunk in the message's payload. A chunk at offset 0 starts a new snapshot.
     Write {
-        /// Which snapshot.
+        /// The last index that the snapshot covers.
         index: Index,
-        /// Where the piece begins.
+        /// The byte offset of the chunk.
         offset: u64,
-        /// Its length.
+        /// The size of the chunk, in bytes.
         length: u64,
     },
-    /// It is complete: check and install it, restart the journal behind it, all durable; then
-    /// [`crate::Raft::snapshot_installed`], or [`crate::Raft::snapshot_refused`].
+    /// All chunks have arrived. Verify and install the snapshot, restart the journal after it, and make both durable.
+    /// Then call [`crate::Raft::snapshot_installed`], or [`crate::Raft::snapshot_refused`] on failure.
     Install {
-        /// What it stands for.
+        /// The last entry that the snapshot covers.
         last_included: EntryId,
     },
-    /// It is no longer being sent to `to`.
+    /// The transfer to `to` has completed or was aborted.
     Finished {
-        /// Who.
+        /// The receiver.
         to: NodeId,
     },
 }
 
-/// The answer to [`crate::Raft::read`].
+/// The result of [`crate::Raft::read`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReadAnswer {
-    /// The driver's name for it.
+    /// The ID that the driver passed.
     pub request: RequestId,
-    /// Read when this is applied; `None` when leadership was lost before it was confirmed.
+    /// The read may be served once this index is applied. `None` if the read could not be confirmed.
     pub index: Option<Index>,
 }
 
-/// What an operator should know.
+/// An event that should be reported to the operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Alarm {
-    /// An append from `from` does not hold together; it was dropped.
+    /// An inconsistent append was dropped.
     BrokenAppend {
-        /// Who sent it.
+        /// The sender.
         from: NodeId,
     },
     /// A committed entry differs between this replica and `from`.
     Diverged {
-        /// The other one.
+        /// The leader with the conflicting entry.
         from: NodeId,
-        /// Which entry.
+        /// The index of the conflict.
         index: Index,
     },
-    /// Acknowledged entries at the end of the log are gone, as a heartbeat of the leader shows.
+    /// The leader's heartbeat shows that acknowledged entries are missing from the end of the log.
     TailLost {
-        /// The last one that was acknowledged.
+        /// The last entry known to have been acknowledged.
         last: Index,
     },
-    /// A voter lost its disk: make it a learner, then a voter again once it has caught up.
+    /// A voter has lost its disk. Demote it to a learner, and promote it again once it has caught up.
     PeerLostDisk {
-        /// Who.
+        /// The voter.
         peer: NodeId,
     },
-    /// An operator has let the group go on without this replica. Its log no longer counts, and it sends nothing any
-    /// more. It has to come back with an empty log, as one that lost its disk.
+    /// A forced recovery or failover has excluded this replica. It stops sending messages, and must rejoin with an
+    /// empty log as if it had lost its disk.
     Superseded {
         /// A term of the later generation.
         term: Term,
     },
-    /// A majority has committed another entry there than this replica: disks were restored from copies of different
-    /// moments. The replica has to come back as after [`Alarm::Superseded`].
+    /// A majority has committed a different entry than this replica, because disks were restored from copies taken at
+    /// different times. The replica must rejoin as after [`Alarm::Superseded`].
     Outvoted {
-        /// Which entry.
+        /// The index of the conflict.
         index: Index,
     },
-    /// This disk is an old copy: the group has heard of a later one. The replica has amnesia until it has rejoined.
+    /// This disk is an old copy: the leader knows of a later incarnation. The replica has amnesia until it rejoins.
     DiskOutdated,
     /// The end of the log may have lost entries, and no other replica can have them. The log is used as it is.
     SuspectTailDismissed {
-        /// Entries up to here may have been acknowledged and are lost.
+        /// Entries up to this index may have been acknowledged, and are lost.
         last: Index,
     },
 }
 
-/// All that an input caused. Clear it when it is done.
+/// The actions that result from inputs. The driver clears it after performing them.
 #[derive(Debug, Default)]
 pub struct Output {
-    /// To send. Appends name the entries that the driver takes from its journal now.
+    /// Messages to send. The driver attaches the entries of appends from its journal.
     pub messages: Vec<Message>,
-    /// To make durable.
+    /// The hard state to persist.
     pub hard_state: Option<HardStateWrite>,
-    /// To do to the journal.
+    /// Operations to perform on the journal.
     pub log: Vec<LogOperation>,
-    /// The commit index moved to here.
+    /// The new commit index, if it has advanced.
     pub commit: Option<Index>,
-    /// Another leader, term or role.
+    /// The new leader, term and role, if any of them has changed.
     pub leadership: Option<Leadership>,
     /// Snapshots to send, write or install.
     pub snapshots: Vec<SnapshotEvent>,
-    /// Reads that are answered.
+    /// Results of reads.
     pub reads: Vec<ReadAnswer>,
-    /// What to tell the operator.
+    /// Events to report to the operator.
     pub alarms: Vec<Alarm>,
 }
 
@@ -193,12 +193,12 @@ impl Output {
         self.alarms.clear();
     }
 
-    /// Whether nothing is to be done.
+    /// Whether there is nothing to do.
     pub fn is_empty(&self) -> bool {
         self.needs_no_action() && self.messages.is_empty() && self.alarms.is_empty()
     }
 
-    /// Whether nothing is to be done before the next input: messages and alarms may leave later.
+    /// Whether the next input can be processed right away. Messages and alarms can be handled later.
     pub fn needs_no_action(&self) -> bool {
         self.hard_state.is_none()
             && self.log.is_empty()

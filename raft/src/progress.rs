@@ -1,4 +1,4 @@
-//! What a leader knows about one replica, and how it sends the log to it: by probes, by a stream, or by a snapshot.
+//! The leader's replication state for each member.
 //!
 //! ```text
 //!            acknowledged                    log compacted beyond it
@@ -17,68 +17,68 @@ use crate::inflights::Inflights;
 use crate::member_set::MemberSet;
 use crate::snapshot::Stream;
 
-/// How a replica gets the log.
+/// How the leader replicates to a follower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProgressState {
-    /// It is not known up to where its log agrees: one append per round trip.
+    /// The last matching entry is unknown, so one append is sent per round trip.
     Probe,
-    /// Appends are sent without waiting for acknowledgements, up to the size of the window.
+    /// Appends are pipelined, up to the size of the window.
     Replicate,
-    /// It needs entries that the leader's log no longer has.
+    /// The follower needs entries that the leader has compacted, and is being sent a snapshot.
     Snapshot,
 }
 
-/// One replica, as its leader sees it.
+/// A member's replication progress, as seen by the leader.
 #[derive(Debug, Clone)]
 pub struct Progress {
-    /// Which one.
+    /// The member's ID.
     pub id: NodeId,
-    /// Up to here its log is durable and agrees with the leader's.
+    /// The highest index up to which the member's log is durable and matches the leader's.
     pub matched: Index,
     /// The next entry to send. Always above `matched`.
     pub next: Index,
-    /// How it gets the log.
+    /// How the log is replicated to the member.
     pub state: ProgressState,
-    /// The highest commit index that is on its way to it.
+    /// The commit index that was last sent to the member.
     pub sent_commit: Index,
-    /// The snapshot that it is being sent.
+    /// The last index of the snapshot that is being sent, or 0.
     pub pending_snapshot: Index,
-    /// It has answered since the last check of the quorum.
+    /// Whether the member has responded since the last check-quorum.
     pub recently_active: bool,
-    /// No append is sent before it answers.
+    /// Whether appends are paused until the member responds.
     pub paused: bool,
-    /// New entries are sent to it at once.
+    /// Whether new entries are sent immediately rather than deferred (thrifty replication).
     pub is_eager: bool,
-    /// It does not vote.
+    /// Whether the member is a learner.
     pub learner: bool,
-    /// It lost its disk: its acknowledgements do not count before it has rejoined.
+    /// Whether the member has lost its disk. Its acknowledgments do not count until it has rejoined.
     pub amnesiac: bool,
-    /// The disk with which it answers.
+    /// The incarnation of the member's disk, or 0 if it is unknown.
     pub incarnation: u64,
-    /// Its amnesia ends when it has applied this entry, which was proposed after the loss was known.
+    /// The member's amnesia ends when it has applied this entry, which was proposed after the loss became known.
     pub rejoin_from: Index,
-    /// It has committed an entry that the leader's log lacks.
-    pub(crate) has_other_commit: bool,
-    /// The last round of reads that it confirmed.
+    /// Whether the member has committed an entry that is not in the leader's log.
+    pub(crate) has_conflicting_commit: bool,
+    /// The last read round that the member confirmed.
     pub read_round: u64,
-    /// The driver was asked for a snapshot.
-    pub snapshot_wanted: bool,
-    /// The snapshot under way.
+    /// Whether a snapshot for the member has been requested from the driver.
+    pub snapshot_requested: bool,
+    /// The snapshot transfer in progress.
     pub(crate) stream: Option<Stream>,
-    /// At a leader: the snapshot that another follower sends to it.
+    /// On the leader: the transfer that was delegated to another follower.
     pub(crate) delegation: Option<Delegation>,
-    /// At a leader: the followers that could not send it the snapshot that it needs.
+    /// On the leader: the followers that failed to send the member a delegated snapshot.
     pub(crate) failed_sources: MemberSet,
-    /// At a follower: the snapshot that the leader wants sent to it.
+    /// On a follower: the leader's request to send the member a snapshot.
     pub(crate) assignment: Option<Assignment>,
-    /// Its vote in the election under way.
+    /// The member's vote in the current election.
     pub(crate) vote: Option<bool>,
-    /// Appends under way.
+    /// The in-flight appends.
     pub inflights: Inflights,
 }
 
 impl Progress {
-    /// A replica about which nothing is known.
+    /// Creates the progress of a member whose log is unknown.
     pub fn new(id: NodeId, next: Index, learner: bool, inflights: Inflights) -> Self {
         Self {
             id,
@@ -94,9 +94,9 @@ impl Progress {
             amnesiac: false,
             incarnation: 0,
             rejoin_from: Index::ZERO,
-            has_other_commit: false,
+            has_conflicting_commit: false,
             read_round: 0,
-            snapshot_wanted: false,
+            snapshot_requested: false,
             stream: None,
             delegation: None,
             failed_sources: MemberSet::EMPTY,
@@ -106,7 +106,7 @@ impl Progress {
         }
     }
 
-    /// Forgets everything but its id, for a new term.
+    /// Resets the replication state when the term or role changes.
     pub(crate) fn reset(&mut self, matched: Index, next: Index) {
         self.matched = matched;
         self.next = next;
@@ -116,51 +116,51 @@ impl Progress {
         self.amnesiac = false;
         self.incarnation = 0;
         self.rejoin_from = Index::ZERO;
-        self.has_other_commit = false;
+        self.has_conflicting_commit = false;
         self.read_round = 0;
         self.is_eager = true;
         self.vote = None;
         (self.failed_sources, self.assignment) = (MemberSet::EMPTY, None);
-        assert!(self.matched < self.next, "what agrees was sent");
+        assert!(self.matched < self.next, "matched must be below next");
     }
 
     fn enter(&mut self, state: ProgressState) {
         self.paused = false;
         self.pending_snapshot = Index::ZERO;
-        self.snapshot_wanted = false;
+        self.snapshot_requested = false;
         self.stream = None;
         self.delegation = None;
         self.state = state;
         self.inflights.clear();
     }
 
-    /// Looks for the last entry up to which the logs agree.
+    /// Starts probing for the last entry at which the logs match.
     pub fn become_probe(&mut self) {
-        let behind_snapshot = match self.state {
+        let after_snapshot = match self.state {
             ProgressState::Snapshot => self.pending_snapshot.next(),
             _ => Index::ZERO,
         };
         self.enter(ProgressState::Probe);
-        self.next = self.matched.next().max(behind_snapshot);
+        self.next = self.matched.next().max(after_snapshot);
         self.clamp_sent_commit();
     }
 
-    /// The same, from `next` on: the follower has committed the entry before it.
+    /// Starts probing at `next`, because the follower has committed the entry before it.
     pub(crate) fn probe_from(&mut self, next: Index) {
-        assert!(next > self.matched, "what agrees was sent");
+        assert!(next > self.matched, "matched must be below next");
         self.enter(ProgressState::Probe);
         self.next = next;
         self.clamp_sent_commit();
     }
 
-    /// Streams appends.
+    /// Starts pipelining appends.
     pub fn become_replicate(&mut self) {
         self.enter(ProgressState::Replicate);
         self.failed_sources = MemberSet::EMPTY;
         self.next = self.matched.next();
     }
 
-    /// Waits for a snapshot to arrive.
+    /// Pauses appends while the snapshot that ends at `index` is sent.
     pub fn become_snapshot(&mut self, index: Index) {
         self.enter(ProgressState::Snapshot);
         self.pending_snapshot = index;
@@ -168,7 +168,7 @@ impl Progress {
         self.sent_commit = index;
     }
 
-    /// Notes that an append with `count` entries of `bytes` is sent.
+    /// Records that an append with `count` entries and `bytes` bytes was sent.
     pub fn sent_entries(&mut self, count: u64, bytes: u64) {
         match self.state {
             ProgressState::Replicate => {
@@ -179,27 +179,27 @@ impl Progress {
                 self.paused = self.inflights.is_full();
             }
             ProgressState::Probe => self.paused |= count > 0,
-            ProgressState::Snapshot => panic!("no append goes to a replica that waits for a snapshot"),
+            ProgressState::Snapshot => panic!("cannot send an append during a snapshot transfer"),
         }
     }
 
-    /// Whether there is a commit index to tell that it does not know, for entries that it has.
+    /// Whether sending `commit` could advance the member's commit index.
     pub fn can_bump_commit(&self, commit: Index) -> bool {
         commit > self.sent_commit && self.sent_commit.next() < self.next
     }
 
-    /// It acknowledged all entries up to `index`; `false` when that was known.
+    /// Records an acknowledgment of all entries up to `index`. Returns `false` if it is stale.
     pub fn update(&mut self, index: Index) -> bool {
         if index <= self.matched {
             return false;
         }
         self.matched = index;
         self.next = self.next.max(index.next());
-        (self.paused, self.has_other_commit) = (false, false);
+        (self.paused, self.has_conflicting_commit) = (false, false);
         true
     }
 
-    /// It refused an append behind `rejected`, and its log may agree at `hint`; `false` when the refusal is outdated.
+    /// Handles the rejection of the append after `rejected`; the logs may match at `hint`. Returns `false` if stale.
     pub fn reject(&mut self, rejected: Index, hint: Index) -> bool {
         if self.state == ProgressState::Replicate {
             if rejected <= self.matched {
@@ -218,7 +218,7 @@ impl Progress {
         true
     }
 
-    /// It lost all entries behind `last`, even acknowledged ones.
+    /// Handles the loss of the member's entries after `last`, including acknowledged ones.
     pub fn regress(&mut self, last: Index) {
         if last >= self.matched {
             if self.state == ProgressState::Probe && self.next > last.next() {
@@ -233,13 +233,13 @@ impl Progress {
         self.sent_commit = self.sent_commit.min(last);
     }
 
-    /// It lost its disk. It has a log up to `last`, which need not agree with the leader's.
+    /// Handles the loss of the member's disk. Its log now ends at `last`, and need not match the leader's.
     pub(crate) fn forget(&mut self, last: Index) {
         self.matched = Index::ZERO;
         self.enter(ProgressState::Probe);
         self.next = last.next();
         self.sent_commit = Index::ZERO;
-        self.has_other_commit = false;
+        self.has_conflicting_commit = false;
         self.read_round = 0;
     }
 
@@ -247,7 +247,7 @@ impl Progress {
         self.sent_commit = self.sent_commit.min(Index::new(self.next.get() - 1));
     }
 
-    /// Whether no append may be sent.
+    /// Whether sending appends is currently blocked.
     pub fn is_paused(&self) -> bool {
         self.paused || self.state == ProgressState::Snapshot
     }

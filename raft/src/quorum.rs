@@ -1,23 +1,23 @@
-//! Decisions of a majority: the highest index that it acknowledged, and the outcome of a vote.
+//! Quorum calculations: the highest index that a majority has acknowledged, and the result of a vote.
 //!
 //! In a joint configuration both majorities must agree (Ongaro's thesis, section 4.3).
 
 use crate::ids::NodeId;
 use crate::member_set::{MEMBER_COUNT_MAX, MemberSet};
 
-/// How a vote stands.
+/// The result of tallying votes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VoteResult {
-    /// It may still go both ways.
+    /// The outstanding votes will decide.
     Pending,
-    /// A majority said no, or can no longer say yes.
+    /// A majority can no longer be reached.
     Lost,
-    /// A majority said yes.
+    /// A majority has granted its vote.
     Won,
 }
 
-/// The highest number that a majority of `voters` has reached. Members without a number count as 0. An empty set agrees
-/// to everything, so that an empty half of a joint configuration does not matter.
+/// Returns the highest value that a majority of `voters` has acknowledged. A missing value counts as 0. An empty set
+/// yields `u64::MAX`, so that an empty half of a joint configuration has no effect.
 pub fn committed(voters: &MemberSet, acknowledged: impl Fn(NodeId) -> Option<u64>) -> u64 {
     if voters.is_empty() {
         return u64::MAX;
@@ -28,11 +28,11 @@ pub fn committed(voters: &MemberSet, acknowledged: impl Fn(NodeId) -> Option<u64
     }
     let numbers = &mut numbers[..voters.len()];
     numbers.sort_unstable();
-    // This number and all above it are a majority.
+    // A majority has acknowledged at least this value.
     numbers[numbers.len() - majority(numbers.len())]
 }
 
-/// The same for both halves of a configuration.
+/// Like [`committed`], but requires a majority of both halves of a joint configuration.
 pub fn committed_jointly(
     incoming: &MemberSet,
     outgoing: &MemberSet,
@@ -46,7 +46,7 @@ pub fn vote_result(voters: &MemberSet, votes: impl Fn(NodeId) -> Option<bool>) -
     let granted = voters.iter().filter(|id| votes(*id) == Some(true)).count();
     let missing = voters.iter().filter(|id| votes(*id).is_none()).count();
     let needed = if voters.is_empty() { 0 } else { majority(voters.len()) };
-    assert!(granted + missing <= voters.len(), "each has one vote");
+    assert!(granted + missing <= voters.len(), "each voter has one vote");
     if granted >= needed {
         VoteResult::Won
     } else if granted + missing >= needed {
@@ -56,7 +56,7 @@ pub fn vote_result(voters: &MemberSet, votes: impl Fn(NodeId) -> Option<bool>) -
     }
 }
 
-/// The same for both halves of a configuration.
+/// Like [`vote_result`], but requires a majority of both halves of a joint configuration.
 pub fn vote_result_jointly(
     incoming: &MemberSet,
     outgoing: &MemberSet,

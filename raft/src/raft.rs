@@ -1,5 +1,4 @@
-//! One replica: its state, and the methods through which the driver feeds it. The modules beside this one say what each
-//! input does.
+//! The state of a replica and the driver's main entry points. The sibling modules implement the message handlers.
 
 use tidemill_core::ids::{Index, Term};
 
@@ -21,24 +20,24 @@ use crate::recovery::{Nack, Recovery};
 use crate::replies::Replies;
 use crate::snapshot::Incoming;
 
-/// Whether the replica's disk can be relied on.
+/// The condition of the replica's disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Health {
     Good,
     Slow,
     Failed,
-    /// The group has gone on without this replica, whose log no longer counts.
+    /// The group has continued without this replica, whose log is obsolete.
     Superseded,
 }
 
 impl Health {
-    /// Whether the replica neither takes in nor sends messages.
+    /// Whether the replica has stopped receiving and sending messages.
     pub(crate) fn is_silent(self) -> bool {
         matches!(self, Self::Failed | Self::Superseded)
     }
 }
 
-/// A replica of one partition. See the crate's page for how to drive it.
+/// The Raft state machine of one replica. The crate documentation explains how to drive it.
 #[derive(Debug)]
 pub struct Raft {
     pub(crate) options: Options,
@@ -50,16 +49,16 @@ pub struct Raft {
     pub(crate) leader: NodeId,
     pub(crate) log: Log,
     pub(crate) configuration: Configuration,
-    /// Sorted by id.
+    /// One element per member, sorted by ID.
     pub(crate) progress: Vec<Progress>,
     pub(crate) election_elapsed: u32,
     /// The ticks since the leader's last message that were not counted because of congestion.
     pub(crate) congested_ticks: u32,
     pub(crate) heartbeat_elapsed: u32,
     pub(crate) election_timeout: u32,
-    /// Election timeouts since the last message of a leader.
+    /// The number of failed elections since the last message from a leader.
     pub(crate) leaderless_elections: u32,
-    /// For how many more ticks it asks the others for the generation of the group.
+    /// The remaining ticks during which this replica probes its peers for a later generation.
     pub(crate) generation_probe_ticks: u32,
     pub(crate) random: u64,
     /// The version of the hard state that makes this candidate's vote for itself durable.
@@ -85,13 +84,13 @@ pub struct Raft {
 }
 
 impl Raft {
-    /// A follower that goes on from what is durable.
+    /// Creates a follower from its durable state.
     pub fn new(options: Options, boot: Boot<'_>) -> Self {
-        options.assert_sound();
+        options.assert_valid();
         let mut log = boot.log;
         assert!(
             boot.applied >= log.base().index && boot.applied <= log.last(),
-            "the log covers what is applied"
+            "the applied index must be within the log"
         );
         let commit = boot.commit.min(log.last()).max(boot.applied);
         (log.applied, log.commit, log.durable) = (boot.applied, commit, log.last());
@@ -132,16 +131,16 @@ impl Raft {
             output: Output::default(),
             options,
         };
-        // Entries may have become durable before their term did. Nothing was promised in that term yet.
+        // Entries may have become durable before their term did. In that case, nothing was promised in that term.
         let entries = raft.log.last() > raft.log.base().index;
-        let of_entries = if entries { raft.log.last_term() } else { Term::ZERO };
-        raft.become_follower(raft.hard_state.term.max(of_entries), NodeId::NONE);
+        let entry_term = if entries { raft.log.last_term() } else { Term::ZERO };
+        raft.become_follower(raft.hard_state.term.max(entry_term), NodeId::NONE);
         raft.reported = Some(raft.leadership());
         raft.output.commit = (commit > boot.applied).then_some(commit);
         raft
     }
 
-    /// A tick of the driver's clock passed.
+    /// Advances the logical clock by one tick.
     pub fn tick(&mut self) {
         if self.health.is_silent() {
             return;
@@ -155,11 +154,11 @@ impl Raft {
                 self.tick_election();
             }
         }
-        self.settle();
+        self.finish_input();
     }
 
-    /// A message arrived, with the entries that travel with an append or the one of a repair (checked against
-    /// their own checksums by the driver).
+    /// Processes a message. `entries` describes the payload of an append or a repair response. The driver must have
+    /// verified the checksums of those entries.
     pub fn step(&mut self, message: &Message, entries: &[EntryMeta]) {
         if self.health.is_silent() || message.to != self.id || message.from == self.id {
             return;
@@ -172,106 +171,106 @@ impl Raft {
                 self.dispatch(message, entries);
             }
         }
-        self.settle();
+        self.finish_input();
     }
 
-    /// The hard state of this version is durable, and all before it.
+    /// Reports that the hard state is durable up to `version`.
     pub fn hard_state_durable(&mut self, version: u64) {
-        assert!(version <= self.hard_state_version, "it was written before it is durable");
+        assert!(version <= self.hard_state_version, "unknown hard state version");
         self.hard_state_durable = self.hard_state_durable.max(version);
         self.release_replies();
         self.count_own_vote();
-        self.settle();
+        self.finish_input();
     }
 
-    /// All entries up to `index` are durable, in the log as it was at `epoch` ([`Raft::log_epoch`] when they were
-    /// stored). A report from before a truncation is ignored.
+    /// Reports that all entries up to `index` are durable. `epoch` is the [`Raft::log_epoch`] at which they were
+    /// stored. A report from before a truncation is ignored.
     pub fn log_durable(&mut self, index: Index, epoch: u64) {
-        assert!(epoch <= self.log.epoch, "an epoch that has not begun");
+        assert!(epoch <= self.log.epoch, "unknown log epoch");
         if epoch != self.log.epoch || index <= self.log.durable {
             return;
         }
-        assert!(index <= self.log.last(), "only what was stored can be durable");
+        assert!(index <= self.log.last(), "the durable index must be within the log");
         self.log.durable = index;
         self.resolve_suspect_tail();
         self.release_replies();
         if self.role == Role::Leader {
             self.acknowledge_own(index);
         }
-        self.settle();
+        self.finish_input();
     }
 
-    /// The state machine applied all up to `index`.
+    /// Reports that the state machine has applied all entries up to `index`.
     pub fn applied(&mut self, index: Index) {
-        assert!(index <= self.log.commit, "only what is committed is applied");
+        assert!(index <= self.log.commit, "cannot apply uncommitted entries");
         self.log.applied = self.log.applied.max(index);
         self.leave_joint_when_applied();
-        self.settle_amnesia();
-        self.settle();
+        self.maybe_end_amnesia();
+        self.finish_input();
     }
 
-    /// A snapshot covers all entries up to `base`, and the journal has removed them.
+    /// Reports that a snapshot covers all entries up to `base`, and that the journal has removed them.
     pub fn compacted(&mut self, base: crate::entry::EntryId) {
         if base.index > self.log.base().index {
             self.log.compact(base);
         }
     }
 
-    /// What is to be done. Take it all, then [`Output::clear`] it.
+    /// The pending actions. Perform all of them, then call [`Output::clear`].
     pub fn output(&mut self) -> &mut Output {
         &mut self.output
     }
 
-    /// An entry that consensus itself needs: seal it in the journal behind the last one, then
-    /// [`Raft::propose`] it (or [`Raft::propose_change`] with [`crate::ConfigurationChange::LEAVE`]). Stays
-    /// until it was proposed.
+    /// The entry that Raft itself needs the leader to append, if any. Append it to the journal, then call
+    /// [`Raft::propose`], or [`Raft::propose_change`] with [`crate::ConfigurationChange::LEAVE`]. It is returned until
+    /// it has been proposed.
     pub fn wanted(&self) -> Option<Wanted> {
         self.wanted
     }
 
-    /// Which replica this is.
+    /// This replica's ID.
     pub fn id(&self) -> NodeId {
         self.id
     }
 
-    /// Who leads, as seen from here.
+    /// This replica's view of the current term and leader.
     pub fn leadership(&self) -> Leadership {
         Leadership { term: self.hard_state.term, leader: self.leader, role: self.role }
     }
 
-    /// Term and vote, durable or not.
+    /// The current term and vote, which may not be durable yet.
     pub fn hard_state(&self) -> HardState {
         self.hard_state
     }
 
-    /// What is known of the log.
+    /// The log's metadata.
     pub fn log(&self) -> &Log {
         &self.log
     }
 
-    /// Counts truncations. [`Raft::log_durable`] takes it.
+    /// The number of truncations so far. Pass it to [`Raft::log_durable`].
     pub fn log_epoch(&self) -> u64 {
         self.log.epoch
     }
 
-    /// Who belongs to the group.
+    /// The applied configuration.
     pub fn configuration(&self) -> &Configuration {
         &self.configuration
     }
 
-    /// What a leader knows of the replicas.
+    /// The replication progress of each member. Most of it is meaningful only on the leader.
     pub fn progress(&self) -> &[Progress] {
         &self.progress
     }
 
-    /// Sets when the next election starts, for scripted tests.
+    /// Overrides the randomized election timeout, for scripted tests.
     #[doc(hidden)]
     pub fn set_election_timeout(&mut self, ticks: u32) {
         self.election_timeout = ticks;
     }
 
     pub(crate) fn set_hard_state(&mut self, term: Term, vote: NodeId) {
-        assert!(term >= self.hard_state.term, "terms go up");
+        assert!(term >= self.hard_state.term, "the term must not decrease");
         let state = HardState { term, vote };
         if state != self.hard_state {
             self.hard_state = state;
@@ -290,16 +289,13 @@ impl Raft {
     }
 
     pub(crate) fn send_in_term(&mut self, to: NodeId, term: Term, body: Body) {
-        assert!(to.is_some() && to != self.id, "messages go to others");
-        assert!(
-            self.output.messages.len() < OUTPUT_MESSAGE_COUNT_MAX,
-            "the driver takes what there is to send"
-        );
+        assert!(to.is_some() && to != self.id, "the recipient must be another replica");
+        assert!(self.output.messages.len() < OUTPUT_MESSAGE_COUNT_MAX, "the driver must drain the output");
         self.output.messages.push(Message { from: self.id, to, term, body });
     }
 
-    /// After each input: says what changed, and checks what must hold.
-    pub(crate) fn settle(&mut self) {
+    /// Runs after each input: reports leadership changes and checks the basic invariants.
+    pub(crate) fn finish_input(&mut self) {
         let leadership = self.leadership();
         if self.reported != Some(leadership) {
             self.reported = Some(leadership);
@@ -354,7 +350,7 @@ impl Raft {
         }
     }
 
-    /// A message of the current term's leader came. `false` when its sender cannot be the leader.
+    /// Accepts the sender of a message as the leader of the current term. Returns `false` if it cannot be the leader.
     fn follow(&mut self, leader: NodeId) -> bool {
         match self.role {
             // A term has one leader, which is this replica.

@@ -1,6 +1,6 @@
-//! Reads that see everything that was answered before them, without a write. The leader notes its commit index and
-//! proves with a round of heartbeats that it still leads (Ongaro's thesis, section 6.4). One round answers all reads
-//! that waited for it, so their number does not matter.
+//! Linearizable reads without a log write (ReadIndex). The leader records its commit index and confirms its leadership
+//! with a round of heartbeats (Ongaro's thesis, section 6.4). Reads are batched: one round confirms all reads that were
+//! waiting for it.
 
 use std::collections::VecDeque;
 
@@ -16,20 +16,20 @@ use crate::raft::Raft;
 
 #[derive(Debug, Clone, Copy)]
 struct Read {
-    /// The round that answers it; 0 before the first commit of the term.
+    /// The round that confirms this read, or 0 before the first commit of the term.
     round: u64,
     request: RequestId,
     from: NodeId,
     index: Index,
 }
 
-/// Reads under way at the leader.
+/// The leader's pending reads.
 #[derive(Debug)]
 pub(crate) struct Reads {
     waiting: VecDeque<Read>,
     /// The last round that was started.
     round: u64,
-    /// The last one that a quorum confirmed.
+    /// The last round that a quorum confirmed.
     confirmed: u64,
 }
 
@@ -38,14 +38,14 @@ impl Reads {
         Self { waiting: VecDeque::with_capacity(16), round: 0, confirmed: 0 }
     }
 
-    pub(crate) fn round_under_way(&self) -> u64 {
+    pub(crate) fn pending_round(&self) -> u64 {
         if self.round > self.confirmed { self.round } else { 0 }
     }
 }
 
 impl Raft {
-    /// Asks up to where must be applied for a read to see all that was answered before now. The answer comes
-    /// as a [`ReadAnswer`], or not at all when a message gets lost on the way to the leader and back.
+    /// Requests the index that must be applied before a linearizable read can be served. The result is a
+    /// [`ReadAnswer`]. There is no result if a message to or from the leader is lost.
     pub fn read(&mut self, request: RequestId) {
         if self.role == Role::Leader {
             self.on_read(self.id, request);
@@ -54,7 +54,7 @@ impl Raft {
         } else {
             self.output.reads.push(ReadAnswer { request, index: None });
         }
-        self.settle();
+        self.finish_input();
     }
 
     pub(crate) fn on_read(&mut self, from: NodeId, request: RequestId) {
@@ -62,7 +62,7 @@ impl Raft {
             return;
         }
         if self.reads.waiting.len() == READ_COUNT_MAX {
-            self.answer(Read { round: 0, request, from, index: Index::ZERO }, None);
+            self.complete_read(Read { round: 0, request, from, index: Index::ZERO }, None);
             return;
         }
         let index = self.log.commit;
@@ -72,13 +72,13 @@ impl Raft {
             return;
         }
         if self.needs_no_round() {
-            self.answer(read, Some(index));
+            self.complete_read(read, Some(index));
             return;
         }
-        // A round that is under way may have been confirmed before this read came: it waits for the next one.
+        // Followers may have confirmed the current round before this read arrived, so it must wait for the next one.
         read.round = self.reads.round + 1;
         self.reads.waiting.push_back(read);
-        if self.reads.round_under_way() == 0 {
+        if self.reads.pending_round() == 0 {
             self.start_round();
         }
     }
@@ -99,7 +99,7 @@ impl Raft {
 
     pub(crate) fn confirm_reads(&mut self) {
         let round = self.reads.round;
-        if self.reads.round_under_way() == 0 {
+        if self.reads.pending_round() == 0 {
             return;
         }
         let confirmed = |id| {
@@ -112,22 +112,22 @@ impl Raft {
             && read.round <= self.reads.confirmed
         {
             self.reads.waiting.pop_front();
-            self.answer(read, Some(read.index));
+            self.complete_read(read, Some(read.index));
         }
-        if self.reads.round_under_way() == 0 && !self.reads.waiting.is_empty() {
+        if self.reads.pending_round() == 0 && !self.reads.waiting.is_empty() {
             self.start_round();
         }
     }
 
-    /// The first commit of the term: only now is the commit index known to be no older than those of leaders
-    /// before.
+    /// Starts the reads that were waiting for the first commit of the term. Until then, the commit index may be behind
+    /// that of an earlier leader.
     pub(crate) fn release_early_reads(&mut self) {
         if !self.has_committed_in_term() || self.reads.waiting.front().is_none_or(|read| read.round != 0) {
             return;
         }
         if self.needs_no_round() {
             while let Some(read) = self.reads.waiting.pop_front() {
-                self.answer(read, Some(self.log.commit));
+                self.complete_read(read, Some(self.log.commit));
             }
             return;
         }
@@ -138,7 +138,7 @@ impl Raft {
         self.start_round();
     }
 
-    fn answer(&mut self, read: Read, index: Option<Index>) {
+    fn complete_read(&mut self, read: Read, index: Option<Index>) {
         let request = read.request;
         if read.from == self.id {
             self.output.reads.push(ReadAnswer { request, index });
@@ -153,7 +153,7 @@ impl Raft {
 
     pub(crate) fn drop_reads(&mut self) {
         while let Some(read) = self.reads.waiting.pop_front() {
-            self.answer(read, None);
+            self.complete_read(read, None);
         }
         (self.reads.round, self.reads.confirmed) = (0, 0);
     }

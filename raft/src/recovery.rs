@@ -1,35 +1,34 @@
-//! What a replica does after its disk has lost acknowledged entries (protocol-aware recovery, Alagappan et al., FAST
-//! 2018).
+//! Recovery after a disk has lost acknowledged entries (protocol-aware recovery, Alagappan et al., FAST 2018).
 //!
-//! **Suspect tail**: entries at the end of the log are gone. They may have counted for a commit, so the replica acts as
-//! if it still had them: it votes only for a log that holds them too, and does not campaign. This ends in one of three
-//! ways:
+//! **Suspect tail**: entries at the end of the log are lost. They may have counted toward a commit, so the replica acts
+//! as if it still had them: it votes only for candidates whose logs would include them, and it does not campaign. This
+//! ends in one of three ways:
 //!
-//! - A leader has sent entries until the durable log is as good as what was lost.
-//! - Other replicas prove, in a later term than that of the lost entries, that they never had them. An entry is
-//!   committed only when a quorum has it, and a replica that lacks it is no part of that quorum.
-//! - All voters have answered, and none has the entries, though some may have lost entries themselves. That happens
-//!   when a power loss tears the same write on two disks. No wait brings the entries back, so the replica reports the
-//!   loss and goes on. A group of one voter does so at once.
+//! - A leader replicates entries until the durable log is at least as up to date as the lost one.
+//! - Other replicas confirm, in a later term than that of the lost entries, that they never had them. An entry is
+//!   committed only if a quorum has it, and those replicas cannot be part of that quorum.
+//! - All voters have responded and none has the entries, although some may have lost entries themselves. This happens
+//!   when a power loss tears the same write on two disks. Waiting cannot bring the entries back, so the replica reports
+//!   the loss and continues. The only voter of a group does so immediately.
 //!
-//! **Amnesia**: everything is gone, terms and votes included. Neither votes nor acknowledgements of the replica count.
-//! The group makes it a learner. It may become a voter again when it has applied an entry E that its leader proposed
-//! *after* hearing of the loss, and that was committed without its acknowledgement, while it was a learner.
+//! **Amnesia**: everything is lost, including the term and vote. The replica's votes and acknowledgments do not count,
+//! and the group demotes it to a learner. It may be promoted again once it has applied an entry E that its leader
+//! proposed *after* learning of the loss, and that was committed without its acknowledgment, while it was a learner.
 //!
-//! That keeps one leader a term. Suppose that replica B voted for X in term t with its lost disk, and that leader L of
-//! term u lets it rejoin with entry E:
+//! This preserves one leader per term. Suppose that replica B voted for X in term t before it lost its disk, and that
+//! leader L of term u lets it rejoin with entry E:
 //!
 //! - *t < u*: B has reached term u, and never votes in term t again.
-//! - *t = u*: L has won term t. B stores L as its vote before it counts.
-//! - *t > u*: a majority without B has E. Any majority for X would need one of its replicas, and that one refuses: X
-//!   was in term t already when E was written, and never got it.
+//! - *t = u*: L has won term t. B stores L as its vote before it rejoins.
+//! - *t > u*: a majority without B has E. Any majority for X would include one of those replicas, which denies its
+//!   vote: X was already in term t when E was written, and never received it.
 //!
-//! Acknowledgements of the lost disk do not count once the leader knows of the loss. Each disk has a number, which
-//! every answer carries, and a leader lets one disk rejoin, not the next one.
+//! Acknowledgments from the lost disk do not count once the leader knows of the loss. Each disk has an *incarnation*
+//! number, which responses carry, and the leader's permission to rejoin applies to one incarnation only.
 //!
-//! **Old copy**: an old copy in place of a lost disk has the earlier number and shows no loss. The leader knows of a
-//! later disk, waits for that one, and ignores the copy. So a replica has amnesia when several heartbeats in a row let
-//! another one of its disks rejoin. It loses nothing by that: the leader counts no answer of this disk.
+//! **Old copy**: a lost disk that is restored from an old copy has an earlier incarnation and shows no loss. The leader
+//! waits for the later incarnation and ignores the copy. A replica therefore assumes amnesia if several consecutive
+//! heartbeats invite another incarnation to rejoin. This costs nothing, as the leader ignores its responses anyway.
 
 use tidemill_core::ids::{Index, Term};
 
@@ -45,43 +44,43 @@ use crate::progress::Progress;
 use crate::quorum::committed_jointly;
 use crate::raft::Raft;
 
-/// So many heartbeats in a row have to name another disk. A single one may be late.
-const OTHER_DISK_COUNT: u32 = 8;
+/// The number of consecutive heartbeats that must name another incarnation. A single one may just be delayed.
+const MISMATCH_COUNT_MAX: u32 = 8;
 
-/// What another replica has, as its answer to a question about lost entries says.
+/// A peer's response to a query about lost entries, which shows where its log ends.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Nack {
     pub(crate) peer: NodeId,
     pub(crate) last: Index,
     pub(crate) last_term: Term,
-    /// It may have had more.
+    /// The peer has lost data too, so its log may have been longer.
     pub(crate) may_have_lost: bool,
-    /// A change of the group that is not applied here: from this entry on the group may be another one.
+    /// The peer's first possible configuration change that is not applied here. Later entries may have another quorum.
     pub(crate) unapplied_change: Option<Index>,
 }
 
-/// What this replica has lost, and how far its recovery is.
+/// This replica's data loss and the progress of its recovery.
 #[derive(Debug)]
 pub(crate) struct Recovery {
     pub(crate) suspect_tail: Option<SuspectTail>,
-    /// Answers of other replicas, in a later term than that of the lost entries.
+    /// The latest response of each peer, from a later term than that of the lost entries.
     pub(crate) nacks: Vec<Nack>,
     pub(crate) damages: Vec<Damage>,
     pub(crate) repair_ticks: u32,
     pub(crate) repair_peer: usize,
-    /// Replicas outside the known configuration that have sent a message since the damage was found.
+    /// Replicas outside the known configuration that have sent a message since the corruption was found.
     pub(crate) unknown_peers: MemberSet,
-    /// Requests for damaged entries since one of them came.
+    /// The number of repair requests since an entry was last repaired.
     pub(crate) repair_request_count: usize,
-    /// A committed entry that is another one in the leader's log.
+    /// The index of a committed entry that conflicts with the leader's log.
     pub(crate) diverged: Option<Index>,
-    /// Requests of other replicas that no leader has served.
+    /// The number of requests from peers that no leader has served. See `nonvoter_leader.rs`.
     pub(crate) unserved_request_count: u32,
     amnesia: bool,
     incarnation: u64,
     rejoin: Index,
-    /// Heartbeats in a row that name another disk of this replica.
-    other_disk_count: u32,
+    /// The number of consecutive heartbeats that named another incarnation of this replica.
+    mismatch_count: u32,
 }
 
 impl Recovery {
@@ -91,10 +90,10 @@ impl Recovery {
         (amnesia, incarnation): (bool, u64),
         log: &Log,
     ) -> Self {
-        assert!(damages.len() <= DAMAGE_COUNT_MAX, "more damage than can be repaired entry by entry");
+        assert!(damages.len() <= DAMAGE_COUNT_MAX, "too many corrupt ranges to repair");
         assert!(
             damages.iter().all(|damage| damage.first <= damage.last && damage.last < log.last()),
-            "damage lies before an intact entry; at the end of the log it is a suspect tail"
+            "a corrupt range must be followed by an intact entry; otherwise it is a suspect tail"
         );
         let suspect_tail = suspect_tail.filter(|suspect_tail| {
             (suspect_tail.last_term, suspect_tail.last_index) > (log.last_term(), log.last())
@@ -114,13 +113,13 @@ impl Recovery {
             amnesia,
             incarnation,
             rejoin: Index::ZERO,
-            other_disk_count: 0,
+            mismatch_count: 0,
         }
     }
 }
 
 impl Raft {
-    /// What this replica lost at the end of its log, and has not got back.
+    /// The entries that were lost from the end of the log and have not been recovered.
     pub fn suspect_tail(&self) -> Option<SuspectTail> {
         self.recovery.suspect_tail
     }
@@ -138,7 +137,7 @@ impl Raft {
         !self.recovery.amnesia
     }
 
-    /// Whether a candidate whose log ends there holds all that was lost here.
+    /// Whether a candidate with this last entry is at least as up to date as the suspect tail.
     pub(crate) fn is_safe_to_elect(&self, last_term: Term, last_index: Index) -> bool {
         let lost =
             self.recovery.suspect_tail.map(|suspect_tail| (suspect_tail.last_term, suspect_tail.last_index));
@@ -147,9 +146,9 @@ impl Raft {
 
     pub(crate) fn losses(&self) -> Losses {
         let (amnesia, incarnation) = (self.recovery.amnesia, self.recovery.incarnation);
-        let gone = self.first_irreparable();
-        let tail = self.recovery.suspect_tail.is_some() || amnesia || gone.is_some();
-        let last = gone.map_or(self.log.last(), |first| Index::new(first.get() - 1));
+        let irreparable = self.first_irreparable();
+        let tail = self.recovery.suspect_tail.is_some() || amnesia || irreparable.is_some();
+        let last = irreparable.map_or(self.log.last(), |first| Index::new(first.get() - 1));
         Losses { tail, amnesia, incarnation, last }
     }
 
@@ -161,23 +160,23 @@ impl Raft {
         }
     }
 
-    /// The known suspect tail together with `other`.
+    /// Merges `other` with the current suspect tail.
     pub(crate) fn with_suspect_tail(&self, other: SuspectTail) -> SuspectTail {
         self.recovery.suspect_tail.map_or(other, |known| known.and(other))
     }
 
-    /// Forgets the suspect tail when the durable log is as good as what was lost.
+    /// Clears the suspect tail once the durable log is at least as up to date.
     pub(crate) fn resolve_suspect_tail(&mut self) {
         let Some(suspect_tail) = self.recovery.suspect_tail else { return };
         let durable = self.log.durable;
-        let term = self.log.term(durable).expect("the durable end lies within the log");
+        let term = self.log.term(durable).expect("the durable index is within the log");
         if (term, durable) >= (suspect_tail.last_term, suspect_tail.last_index) {
             self.recovery.suspect_tail = None;
             self.recovery.nacks.clear();
         }
     }
 
-    /// In a group of one voter no other replica can have what was lost.
+    /// Whether this replica has a suspect tail and is the only voter, so that there is no other copy to wait for.
     pub(crate) fn can_dismiss_suspect_tail(&self) -> bool {
         let configuration = &self.configuration;
         let alone = configuration.voters.len() == 1 && !configuration.is_joint();
@@ -189,26 +188,26 @@ impl Raft {
 
     pub(crate) fn dismiss_suspect_tail_alone(&mut self) {
         if self.can_dismiss_suspect_tail() {
-            let last = self.recovery.suspect_tail.take().expect("it is overruled").last_index;
+            let last = self.recovery.suspect_tail.take().expect("checked above").last_index;
             self.output.alarms.push(Alarm::SuspectTailDismissed { last });
         }
     }
 
-    /// Asks the others for lost entries, instead of an election, which this replica must not start.
+    /// Queries the peers about the lost entries. This replaces the election that this replica must not start.
     pub(crate) fn query_suspect_tail(&mut self) {
         let Some(suspect_tail) = self.recovery.suspect_tail else { return };
         if self.hard_state.term <= suspect_tail.last_term {
-            // A replica that answers in this term takes no more entries from the leader of the lost ones.
+            // A peer that responds in this term accepts no more entries from the leader that wrote the lost ones.
             self.become_follower(suspect_tail.last_term.next(), NodeId::NONE);
         }
         let query = Body::SuspectTailQuery { applied: self.log.applied, commit: self.commit_id() };
         // After a membership change a learner may be a voter. The change itself may be among the lost entries, so that
         // only the logs of the others show it.
-        let may_regroup = self.log.first_change(self.log.applied, self.log.last()).is_some()
+        let may_be_reconfigured = self.log.first_change(self.log.applied, self.log.last()).is_some()
             || self.recovery.nacks.iter().any(|nack| nack.unapplied_change.is_some());
         for at in 0..self.progress.len() {
             let to = self.progress[at].id;
-            if to != self.id && (may_regroup || self.configuration.is_voter(to)) {
+            if to != self.id && (may_be_reconfigured || self.configuration.is_voter(to)) {
                 self.send(to, query);
             }
         }
@@ -220,8 +219,8 @@ impl Raft {
         known.map_or(EntryId::default(), |(term, chain)| EntryId { index, term, chain })
     }
 
-    /// Another replica knows that this entry is committed. Changes of the group before it can be applied then. They
-    /// decide which replicas have to be asked, and which may lead.
+    /// Advances the commit index to an entry that a peer knows to be committed. Earlier configuration changes can then
+    /// be applied, which determines the replicas to query and those that may lead.
     pub(crate) fn learn_commit(&mut self, from: NodeId, commit: EntryId) {
         let agrees = self.log.term(commit.index) == Some(commit.term)
             && self.known_chain(commit.index) == Some(commit.chain);
@@ -267,7 +266,7 @@ impl Raft {
         }
     }
 
-    /// The last lost entry that may be committed, according to all answers: its term and index.
+    /// The term and index of the last lost entry that may be committed, given the responses so far.
     fn possibly_committed(&mut self, suspect_tail: SuspectTail) -> Option<(Term, Index)> {
         let (nacks, configuration) = (&self.recovery.nacks, &self.configuration);
         let nack_of = |id: NodeId| nacks.iter().find(|nack| nack.peer == id);
@@ -277,8 +276,8 @@ impl Raft {
             Some(own.or(missing_from).unwrap_or(u64::MAX))
         };
         let committed = committed_jointly(&configuration.voters, &configuration.outgoing, possible);
-        // Behind a change that may be committed, other quorums count. Their members are not known here, unless the
-        // change can only be the end of a joint configuration, which adds no member.
+        // Entries after a possibly committed configuration change have a different quorum. Its members are unknown
+        // here, unless the change can only be leaving a joint configuration, which adds no member.
         let changes = nacks
             .iter()
             .filter_map(|nack| nack.unapplied_change)
@@ -297,37 +296,37 @@ impl Raft {
         let last_index = suspect_tail.last_index.min(Index::new(committed));
         let voters = configuration.voters.iter().chain(configuration.outgoing.iter());
         let mut others = voters.filter(|id| *id != self.id);
-        let all_answered = others.all(|id| nack_of(id).is_some());
-        if !all_answered || !is_group_known && !self.has_asked_all() {
+        let all_responded = others.all(|id| nack_of(id).is_some());
+        if !all_responded || !is_group_known && !self.has_all_responses() {
             return Some((suspect_tail.last_term, last_index));
         }
         let may_be_alone = change.is_some() && configuration.voters.as_slice() == [self.id];
         if is_group_known && !may_be_alone && nacks.iter().all(|nack| !nack.may_have_lost) {
             // One of the others has every committed entry, so the term is at most that of their last entries.
-            let of_others = nacks.iter().map(|nack| nack.last_term).max();
+            let peer_term = nacks.iter().map(|nack| nack.last_term).max();
             return Some((
-                of_others.map_or(suspect_tail.last_term, |term| term.min(suspect_tail.last_term)),
+                peer_term.map_or(suspect_tail.last_term, |term| term.min(suspect_tail.last_term)),
                 last_index,
             ));
         }
-        // No replica has more than this.
-        let kept = nacks.iter().map(|nack| (nack.last_term, nack.last)).max();
-        let kept = kept.unwrap_or_default().max((self.log.last_term(), self.log.last()));
-        if kept >= (suspect_tail.last_term, last_index) {
+        // The most up-to-date log that any replica still has.
+        let best_log = nacks.iter().map(|nack| (nack.last_term, nack.last)).max();
+        let best_log = best_log.unwrap_or_default().max((self.log.last_term(), self.log.last()));
+        if best_log >= (suspect_tail.last_term, last_index) {
             return Some((suspect_tail.last_term, last_index));
         }
         self.output.alarms.push(Alarm::SuspectTailDismissed { last: last_index });
-        Some(kept)
+        Some(best_log)
     }
 
-    /// The leader's side: entries that a replica has lost no longer count as acknowledged. `false` when the answer came
-    /// from an earlier disk, or from before the replica had rejoined.
+    /// On the leader: withdraws the acknowledgments of entries that a member has lost. Returns `false` if the response
+    /// is stale, because it is from an earlier incarnation or from before the member rejoined.
     pub(crate) fn note_losses(&mut self, at: usize, losses: &Losses) -> bool {
         let last = self.log.last();
         let member = &mut self.progress[at];
         let is_known = losses.incarnation > 0 && losses.incarnation == member.incarnation;
         if losses.amnesia && !member.amnesiac && is_known {
-            // The message is late: after another loss the disk would have another number.
+            // The message is stale: a second disk loss would have changed the incarnation.
             return false;
         }
         if !losses.amnesia && member.incarnation == 0 {
@@ -337,11 +336,11 @@ impl Raft {
             if member.incarnation != losses.incarnation {
                 return false;
             }
-            // It has rejoined.
+            // The member has rejoined.
             (member.amnesiac, member.rejoin_from) = (false, Index::ZERO);
         }
-        let forgot = losses.amnesia && !(member.amnesiac && member.incarnation == losses.incarnation);
-        if forgot {
+        let is_new_loss = losses.amnesia && !(member.amnesiac && member.incarnation == losses.incarnation);
+        if is_new_loss {
             (member.amnesiac, member.incarnation, member.rejoin_from) =
                 (true, losses.incarnation, last.next());
             member.forget(losses.last.min(last));
@@ -352,14 +351,14 @@ impl Raft {
         }
         let member = &mut self.progress[at];
         if losses.amnesia {
-            // A learner is no part of the quorum, but it may get a snapshot when it answers.
+            // A learner does not affect check-quorum, and must count as active to be sent a snapshot.
             member.recently_active = member.learner;
         }
-        if losses.tail && !forgot {
+        if losses.tail && !is_new_loss {
             member.regress(losses.last);
         }
         // A failover entry may have been waiting only for this member, and no other acknowledgment will follow.
-        if forgot && self.maybe_commit() {
+        if is_new_loss && self.maybe_commit() {
             self.announce_commit();
             if self.transfer_awaits_commit {
                 self.maybe_finish_transfer();
@@ -368,32 +367,32 @@ impl Raft {
         true
     }
 
-    /// What a heartbeat tells a member that lost its disk: which entry it has to apply before it counts again, and with
-    /// which disk. Zero before the member is a learner and the entry is applied here.
+    /// The heartbeat fields for a member with amnesia: the index that it must apply to rejoin, and its incarnation.
+    /// Both are zero until the member is a learner and the leader has applied that index.
     pub(crate) fn rejoin_of(&self, member: &Progress) -> (Index, u64) {
-        let learns = member.amnesiac && self.configuration.learners.contains(member.id);
-        let may = learns && self.log.applied >= member.rejoin_from;
-        if may { (member.rejoin_from, member.incarnation) } else { (Index::ZERO, 0) }
+        let is_learner = member.amnesiac && self.configuration.learners.contains(member.id);
+        let can_rejoin = is_learner && self.log.applied >= member.rejoin_from;
+        if can_rejoin { (member.rejoin_from, member.incarnation) } else { (Index::ZERO, 0) }
     }
 
     pub(crate) fn note_rejoin(&mut self, rejoin: Index, of: u64) {
-        let is_of_other = rejoin > Index::ZERO && of != self.recovery.incarnation;
-        self.recovery.other_disk_count = if is_of_other { self.recovery.other_disk_count + 1 } else { 0 };
-        if self.recovery.other_disk_count >= OTHER_DISK_COUNT && !self.recovery.amnesia {
+        let is_other = rejoin > Index::ZERO && of != self.recovery.incarnation;
+        self.recovery.mismatch_count = if is_other { self.recovery.mismatch_count + 1 } else { 0 };
+        if self.recovery.mismatch_count >= MISMATCH_COUNT_MAX && !self.recovery.amnesia {
             self.recovery.amnesia = true;
             self.output.alarms.push(Alarm::DiskOutdated);
         }
         if self.recovery.amnesia && rejoin > Index::ZERO && of == self.recovery.incarnation {
             self.recovery.rejoin = rejoin;
             if !self.hard_state.vote.is_some() {
-                // The lost disk may have voted in this term, which its leader has won.
+                // The replica may have voted in this term with its lost disk. Record the winner so it cannot revote.
                 self.set_hard_state(self.hard_state.term, self.leader);
             }
-            self.settle_amnesia();
+            self.maybe_end_amnesia();
         }
     }
 
-    pub(crate) fn settle_amnesia(&mut self) {
+    pub(crate) fn maybe_end_amnesia(&mut self) {
         let rejoin = self.recovery.rejoin;
         let applied = rejoin > Index::ZERO && self.log.applied >= rejoin;
         if self.recovery.amnesia && applied && self.configuration.learners.contains(self.id) {
@@ -401,18 +400,21 @@ impl Raft {
         }
     }
 
-    /// A replica that started with amnesia has learned that it is a founder of its group and has never voted. It takes
-    /// part from now on. The replica that should lead campaigns soon.
+    /// Ends the amnesia of a replica that turns out to be an initial member of a new group, and so has never voted. The
+    /// preferred leader campaigns shortly afterward.
     pub fn found(&mut self) {
-        assert!(self.recovery.amnesia && self.hard_state == Default::default(), "it has said nothing so far");
-        assert!(self.log.last() == Index::ZERO && self.configuration.is_voter(self.id), "a founder");
+        assert!(self.recovery.amnesia && self.hard_state == Default::default(), "the replica must be new");
+        assert!(
+            self.log.last() == Index::ZERO && self.configuration.is_voter(self.id),
+            "not an initial voter"
+        );
         self.recovery.amnesia = false;
         self.generation_probe_ticks = 0;
         self.become_follower(self.hard_state.term, NodeId::NONE);
         if self.options.rank == 0 {
-            // By then the others know that they are founders.
+            // Leave the other initial members one heartbeat interval to bootstrap.
             self.election_elapsed = self.election_timeout.saturating_sub(self.options.heartbeat_ticks + 1);
         }
-        self.settle();
+        self.finish_input();
     }
 }

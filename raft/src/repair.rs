@@ -1,20 +1,18 @@
-//! Repair of single damaged entries by any replica that has them. The chain value identifies an entry, so neither
-//! leader nor term is needed. A range is repaired from its end, because each entry knows the chain value of the one
-//! before it.
+//! Repairs corrupt entries with copies from any peer. The chain value identifies an entry, so no leader or term is
+//! needed. A range is repaired backward, because each entry contains the chain value of its predecessor.
 //!
-//! A replica cannot apply the membership changes in or behind a damaged range, so its configuration may lack the replicas
-//! that have the entries. It therefore also asks every replica from which it receives a message, such as a vote request.
+//! A replica cannot apply the membership changes in or after a corrupt range, so its configuration may lack the
+//! replicas that have the entries. It therefore also asks any replica that sends it a message, such as a vote request.
 //!
-//! Logs are compacted behind snapshots, so it can happen that no replica has an entry any more. After asking in vain,
-//! the damaged replica tells its leader that its log ends before that entry. The leader then sends it the log or a
-//! snapshot, as to any replica that lags. Its own log behind the snapshot stays, since a quorum may need it. Without a
-//! leader the replica borrows a snapshot from any other one. It may be the only one with the end of the log, and then
-//! no leader can be elected before it is repaired.
+//! All peers may have compacted an entry. After enough unanswered requests, the replica reports to its leader that its
+//! log ends before that entry, and the leader sends entries or a snapshot as it would to any lagging follower. The
+//! replica keeps its entries after the snapshot, because a quorum may depend on them. Without a leader, it borrows a
+//! snapshot from any peer: it may be the only replica with the end of the log, in which case no leader can be elected
+//! until it is repaired.
 //!
-//! An uncommitted entry can be missing everywhere for another reason: its leader was replaced before it had sent the
-//! entry to others. Nobody can tell whether the new leader's log has the same entry, so that leader cannot send what
-//! follows it either. The damaged entries are given up with all entries behind them, which become a suspect tail
-//! (`recovery.rs`).
+//! An uncommitted entry may also have no other copy because its leader was deposed before replicating it. It is then
+//! impossible to tell whether the new leader has the same entry, so that leader cannot append after it either. The
+//! replica discards the corrupt entries and all later ones, which become a suspect tail (`recovery.rs`).
 
 use tidemill_core::ids::Index;
 
@@ -25,49 +23,48 @@ use crate::options::{Damage, SuspectTail};
 use crate::output::{LogOperation, Role};
 use crate::raft::Raft;
 
-/// Each member is asked so often for an entry before the entry counts as gone. Messages get lost.
-const REQUESTS_OF_EACH_MAX: usize = 4;
+/// How often each peer is asked for an entry before it is considered unavailable. This allows for lost messages.
+const REQUESTS_PER_PEER_MAX: usize = 4;
 
 impl Raft {
-    /// Ranges that are not repaired yet.
+    /// The corrupt ranges that have not been repaired yet.
     pub fn damages(&self) -> &[Damage] {
         &self.recovery.damages
     }
 
-    pub(crate) fn is_damaged(&self) -> bool {
+    pub(crate) fn has_corrupt_entries(&self) -> bool {
         !self.recovery.damages.is_empty()
     }
 
-    pub(crate) fn is_damaged_at(&self, index: Index) -> bool {
-        self.damage_at(index).is_some()
+    pub(crate) fn is_corrupt_at(&self, index: Index) -> bool {
+        self.corrupt_range_at(index).is_some()
     }
 
-    fn damage_at(&self, index: Index) -> Option<&Damage> {
+    fn corrupt_range_at(&self, index: Index) -> Option<&Damage> {
         self.recovery.damages.iter().find(|damage| damage.first <= index && index <= damage.last)
     }
 
-    /// The chain value at `index`, where it is known and the entry is not damaged.
+    /// The chain value at `index`, if it is known. Within a corrupt range, only that of the last entry is known.
     pub(crate) fn known_chain(&self, index: Index) -> Option<Chain> {
-        match self.damage_at(index) {
+        match self.corrupt_range_at(index) {
             Some(damage) => (damage.last == index).then_some(damage.chain_of_last),
             None => self.log.chain(index),
         }
     }
 
-    /// Whether an append begins or ends among damaged entries. It cannot be told whether it fits before they are
-    /// repaired.
-    pub(crate) fn touches_damage(&self, append: &Append) -> bool {
+    /// Whether an append starts or ends inside a corrupt range, where it cannot be matched until the range is repaired.
+    pub(crate) fn splits_corrupt_range(&self, append: &Append) -> bool {
         let (previous, last) = (append.previous_index, append.last_index());
-        let inside = |index: Index| self.damage_at(index).is_some_and(|damage| damage.last != index);
+        let inside = |index: Index| self.corrupt_range_at(index).is_some_and(|damage| damage.last != index);
         inside(previous) || inside(last)
     }
 
-    /// Where a conflict at `index` begins. When the last entry of a damaged range differs, all of the range may differ.
-    pub(crate) fn start_of_damage(&self, index: Index) -> Index {
-        self.damage_at(index).map_or(index, |damage| damage.first)
+    /// The index at which a conflict at `index` starts. If the last entry of a corrupt range differs, any of them may.
+    pub(crate) fn start_of_conflict(&self, index: Index) -> Index {
+        self.corrupt_range_at(index).map_or(index, |damage| damage.first)
     }
 
-    pub(crate) fn forget_damage_behind(&mut self, last: Index) {
+    pub(crate) fn drop_corrupt_ranges_after(&mut self, last: Index) {
         let count = self.recovery.damages.len();
         self.recovery.damages.retain(|damage| damage.last <= last);
         if self.recovery.damages.len() < count {
@@ -75,8 +72,8 @@ impl Raft {
         }
     }
 
-    /// A snapshot stands for all up to `index`.
-    pub(crate) fn forget_damage_up_to(&mut self, index: Index) {
+    /// Drops the corrupt entries up to `index`, which a snapshot now covers.
+    pub(crate) fn drop_corrupt_ranges_up_to(&mut self, index: Index) {
         self.recovery.damages.retain_mut(|damage| {
             damage.first = damage.first.max(index.next());
             damage.first <= damage.last
@@ -84,57 +81,57 @@ impl Raft {
         self.recovery.repair_request_count = 0;
     }
 
-    /// The first damaged entry, when no replica can repair it. An entry that is not known to be committed is left out:
-    /// the leader may still replace it.
+    /// The first corrupt entry, if no peer can repair it and it is known to be committed. The leader may still
+    /// overwrite an uncommitted one.
     pub(crate) fn first_irreparable(&self) -> Option<Index> {
         self.first_unanswered_repair().filter(|first| *first <= self.log.commit)
     }
 
     fn first_unanswered_repair(&self) -> Option<Index> {
         let damages = &self.recovery.damages;
-        let request_count_max = REQUESTS_OF_EACH_MAX * self.repair_peers().count() * damages.len();
-        let in_vain = self.recovery.repair_request_count >= request_count_max;
-        damages.iter().map(|damage| damage.first).min().filter(|_| in_vain)
+        let request_count_max = REQUESTS_PER_PEER_MAX * self.repair_peers().count() * damages.len();
+        let is_exhausted = self.recovery.repair_request_count >= request_count_max;
+        damages.iter().map(|damage| damage.first).min().filter(|_| is_exhausted)
     }
 
-    /// The suspect tail that remains when this replica gives up its damaged entries; `None` while it has no reason to
-    /// do so. The driver stores it for the next start, then calls [`Raft::discard_damaged_tail`].
+    /// The suspect tail that would result from discarding the corrupt entries, or `None` if they should not be
+    /// discarded. The driver must persist it before calling [`Raft::discard_damaged_tail`].
     pub fn irreparable_tail(&self) -> Option<SuspectTail> {
         let first = self.first_unanswered_repair()?;
-        let is_fed = self.role == Role::Follower && self.has_recent_leader() && !self.is_installing();
+        let has_leader = self.role == Role::Follower && self.has_recent_leader() && !self.is_installing();
         let own = SuspectTail { last_term: self.log.last_term(), last_index: self.log.last() };
-        (is_fed && first > self.log.commit).then(|| self.with_suspect_tail(own))
+        (has_leader && first > self.log.commit).then(|| self.with_suspect_tail(own))
     }
 
-    /// Drops the damaged entries and all behind them, for the leader to replace.
+    /// Discards the corrupt entries and all later ones, so that the leader can replace them.
     pub fn discard_damaged_tail(&mut self) {
-        let suspect_tail = self.irreparable_tail().expect("the driver asked before");
-        let first = self.first_unanswered_repair().expect("they are hopeless");
+        let suspect_tail = self.irreparable_tail().expect("the driver checked irreparable_tail");
+        let first = self.first_unanswered_repair().expect("implied by irreparable_tail");
         self.note_suspect_tail(suspect_tail);
         self.truncate(Index::new(first.get() - 1));
-        self.settle();
+        self.finish_input();
     }
 
-    /// Whether a snapshot of all up to `index` holds anything that is not here.
+    /// Whether any entry up to `index` is missing, uncommitted or corrupt here, so that a snapshot would help.
     pub fn lacks_entries_up_to(&self, index: Index) -> bool {
         index > self.log.commit || self.recovery.damages.iter().any(|damage| damage.first <= index)
     }
 
     /// Whether the log continues the snapshot whose last entry is `snapshot`, as far as this replica can tell. If not,
-    /// the log ends before that entry or holds another one there, and nothing behind it counts.
+    /// the log ends before that entry or conflicts with it, and must be discarded.
     pub fn continues_after(&self, snapshot: EntryId) -> bool {
         if snapshot.index <= self.log.commit || snapshot.index > self.log.last() {
             return snapshot.index <= self.log.commit;
         }
-        match (self.known_chain(snapshot.index), self.damage_at(snapshot.index)) {
+        match (self.known_chain(snapshot.index), self.corrupt_range_at(snapshot.index)) {
             (Some(chain), _) => chain == snapshot.chain,
             (None, None) => self.log.term(snapshot.index) == Some(snapshot.term),
-            // The entry behind the damage has a known term, and terms never go down.
+            // The entry after the corrupt range has a known term, and terms never decrease.
             (None, Some(damage)) => self.log.term(damage.last.next()) >= Some(snapshot.term),
         }
     }
 
-    /// The replicas that are asked for damaged entries, including this one.
+    /// The replicas to ask for corrupt entries, including this one.
     fn repair_peers(&self) -> impl Iterator<Item = NodeId> + '_ {
         let unknown = self.recovery.unknown_peers.iter().filter(|id| self.progress_index(*id).is_none());
         self.progress.iter().map(|member| member.id).chain(unknown)
@@ -143,13 +140,14 @@ impl Raft {
     /// Remembers the sender of a message as a source of repairs.
     pub(crate) fn note_repair_peer(&mut self, id: NodeId) {
         let is_new = |id| self.progress_index(id).is_none() && !self.recovery.unknown_peers.contains(id);
-        if self.is_damaged() && id.is_some() && is_new(id) && self.recovery.unknown_peers.insert(id) {
+        if self.has_corrupt_entries() && id.is_some() && is_new(id) && self.recovery.unknown_peers.insert(id)
+        {
             self.recovery.repair_request_count = 0;
         }
     }
 
     pub(crate) fn tick_repairs(&mut self) {
-        if !self.is_damaged() || self.is_installing() {
+        if !self.has_corrupt_entries() || self.is_installing() {
             return;
         }
         self.tick_incoming();
@@ -159,18 +157,18 @@ impl Raft {
             return;
         }
         self.recovery.repair_ticks = 0;
-        // For each range, all peers are asked in turn. Those that have the entry respond.
+        // For each range, the peers are asked round-robin. Those that have the entry respond.
         let which = self.recovery.repair_request_count / peer_count % self.recovery.damages.len();
         let damage = self.recovery.damages[which];
         self.recovery.repair_peer = (self.recovery.repair_peer + 1) % peer_count;
         let to = self.repair_peers().nth(self.recovery.repair_peer).expect("the index is below the count");
         self.recovery.repair_request_count = self.recovery.repair_request_count.saturating_add(1);
         if to != self.id {
-            self.ask_for(to, damage);
+            self.request_repair(to, damage);
         }
     }
 
-    fn ask_for(&mut self, to: NodeId, damage: Damage) {
+    fn request_repair(&mut self, to: NodeId, damage: Damage) {
         let is_stuck = !self.has_recent_leader() && self.first_irreparable().is_some();
         let wants_snapshot = is_stuck && self.live_incoming_snapshot().is_none();
         self.send(
@@ -179,9 +177,9 @@ impl Raft {
         );
     }
 
-    /// Repairs committed entries from an append: the leader has the same ones.
+    /// Repairs committed entries with the copies in an append, since the leader's committed entries are the same.
     pub(crate) fn repair_from_append(&mut self, append: &Append, entries: &[EntryMeta]) {
-        if !self.is_damaged() || append.last_chain.is_none() {
+        if !self.has_corrupt_entries() || append.last_chain.is_none() {
             return;
         }
         let commit = self.log.commit;
@@ -215,9 +213,9 @@ impl Raft {
         wants_snapshot: bool,
     ) {
         let in_log = index > self.log.base().index && index <= self.log.durable;
-        // Where the chain value is forgotten, the asking replica checks the entry by itself.
-        let fits = self.log.chain(index).is_none_or(|own| own == chain);
-        if in_log && fits && !self.is_damaged_at(index) {
+        // If the chain value is not cached, the requester verifies the entry itself.
+        let may_match = self.log.chain(index).is_none_or(|own| own == chain);
+        if in_log && may_match && !self.is_corrupt_at(index) {
             self.send(from, Body::RepairReply { index, chain });
         } else if wants_snapshot {
             self.offer_snapshot_without_leader(from);
@@ -232,9 +230,9 @@ impl Raft {
         entries: &[EntryMeta],
     ) {
         let [entry] = entries else { return };
-        let wanted = |damage: &Damage| damage.last == index && damage.chain_of_last == chain;
-        let Some(at) = self.recovery.damages.iter().position(wanted) else { return };
-        // No repair during an installation: entries before the snapshot's last one must not be applied any more.
+        let is_requested = |damage: &Damage| damage.last == index && damage.chain_of_last == chain;
+        let Some(at) = self.recovery.damages.iter().position(is_requested) else { return };
+        // Do not repair during a snapshot installation: entries that the snapshot covers must no longer be applied.
         if entry.index != index || entry.chain != chain || self.is_installing() {
             return;
         }
@@ -246,8 +244,8 @@ impl Raft {
         }
         damage.last = Index::new(index.get() - 1);
         damage.chain_of_last = entry.chain_before;
-        // The same replica probably has the entry before as well.
+        // The same peer probably has the previous entry too.
         let damage = *damage;
-        self.ask_for(from, damage);
+        self.request_repair(from, damage);
     }
 }

@@ -1,4 +1,4 @@
-//! The leader's side of replication: proposals, appends with flow control, acknowledgements, commit.
+//! The leader's side of log replication: proposals, appends with flow control, acknowledgments and commits.
 //!
 //! The leader writes its log while the followers write theirs. It counts itself only when its own write is durable
 //! (Ongaro's thesis, section 10.2.1).
@@ -18,59 +18,59 @@ use crate::raft::Raft;
 /// Why an entry cannot be proposed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum ProposeError {
-    /// Another replica leads.
+    /// This replica is not the leader.
     #[error("this replica is not the leader; the leader is {leader}")]
     NotLeader {
-        /// Who, if known.
+        /// The leader, if it is known.
         leader: NodeId,
     },
-    /// The term's first entry, which consensus needs for itself, is not in the log yet.
+    /// The empty entry that starts the term has not been appended yet.
     #[error("the first entry of term {term} is not in the log yet")]
     TermNotStarted {
-        /// Which.
+        /// The current term.
         term: Term,
     },
-    /// Leadership is being handed over.
+    /// A leadership transfer is in progress.
     #[error("leadership is being transferred to {to}")]
     Transferring {
-        /// To whom.
+        /// The target of the transfer.
         to: NodeId,
     },
     /// The leader was removed from the group.
     #[error("this replica is no longer a member of the group")]
     Removed,
-    /// Too much is not committed yet.
+    /// Backpressure: too many entries or bytes are uncommitted.
     #[error("{entries} entries ({bytes} bytes) are waiting to be committed")]
     WindowFull {
-        /// How many.
+        /// The number of uncommitted entries.
         entries: u64,
-        /// How large.
+        /// The size of the uncommitted entries.
         bytes: u64,
     },
-    /// One change at a time.
+    /// An earlier configuration change may not have been applied yet.
     #[error("possible unapplied conf change at index {index} (applied to {applied})")]
     ChangePending {
-        /// Where it may be.
+        /// The highest index at which that change may be.
         index: Index,
-        /// Applied so far.
+        /// The applied index.
         applied: Index,
     },
-    /// The joint configuration has to be left before.
+    /// The joint configuration must be left first.
     #[error("must transition out of joint config first")]
     InJoint,
     /// There is no joint configuration to leave.
     #[error("not in joint state; refusing empty conf change")]
     NotInJoint,
-    /// It has not rejoined yet.
+    /// The change would promote a replica that has amnesia.
     #[error("replica {peer} lost its disk and cannot vote until it has rejoined as a learner")]
     PeerLostDisk {
-        /// Who.
+        /// The replica.
         peer: NodeId,
     },
 }
 
 impl Raft {
-    /// Whether an entry of `length` bytes may be proposed now. Ask before it goes to the journal.
+    /// Checks that an entry of `length` bytes may be proposed now. Call it before appending to the journal.
     pub fn check_proposal(&self, length: u32) -> Result<(), ProposeError> {
         if self.role != Role::Leader || self.health.is_silent() {
             return Err(ProposeError::NotLeader { leader: self.leader });
@@ -93,7 +93,7 @@ impl Raft {
         Ok(())
     }
 
-    /// Whether `change` may be proposed now, in an entry of `length` bytes.
+    /// Checks that `change` may be proposed now, in an entry of `length` bytes.
     pub fn check_change(&self, change: &ConfigurationChange, length: u32) -> Result<(), ProposeError> {
         self.check_proposal(length)?;
         if self.pending_configuration > self.log.applied {
@@ -117,8 +117,8 @@ impl Raft {
         Ok(())
     }
 
-    /// The leader appended `entry` to its journal (which need not be durable yet): replicates it. The entry
-    /// that is [`Raft::wanted`] for the start of a term is proposed like this too.
+    /// Replicates `entry`, which the leader has appended to its journal and which need not be durable yet. Also used
+    /// for the entry that starts a term ([`Raft::wanted`]).
     pub fn propose(&mut self, entry: &EntryMeta) -> Result<(), ProposeError> {
         if self.wanted == Some(Wanted::TermStart) {
             self.wanted = None;
@@ -129,13 +129,13 @@ impl Raft {
         Ok(())
     }
 
-    /// The same for an entry of kind [`EntryKind::Configuration`].
+    /// Like [`Raft::propose`], for an entry of kind [`EntryKind::Configuration`].
     pub fn propose_change(
         &mut self,
         entry: &EntryMeta,
         change: &ConfigurationChange,
     ) -> Result<(), ProposeError> {
-        assert!(entry.kind == EntryKind::Configuration, "a change of the configuration says so");
+        assert!(entry.kind == EntryKind::Configuration, "expected a configuration entry");
         if self.wanted == Some(Wanted::LeaveJoint) && change.leaves_joint() {
             self.wanted = None;
         } else {
@@ -148,18 +148,18 @@ impl Raft {
 
     fn append_own(&mut self, entry: &EntryMeta) {
         assert!(self.role == Role::Leader, "only a leader appends");
-        assert!(entry.term == self.hard_state.term, "a leader writes entries of its term");
-        assert!(entry.chain_before == self.log.last_chain(), "the entry goes on from the last one");
+        assert!(entry.term == self.hard_state.term, "the entry must be in the leader's term");
+        assert!(entry.chain_before == self.log.last_chain(), "the entry must chain to the last one");
         self.log.push(entry);
         self.uncommitted_bytes += u64::from(entry.length);
         if !self.options.gather_proposals {
             self.broadcast_append();
         }
-        self.settle();
+        self.finish_input();
     }
 
-    /// Sends new entries to the followers that a commit needs, for drivers that gather the proposals of a turn. The
-    /// others get them by [`Raft::send_deferred`].
+    /// Sends batched proposals (`gather_proposals`) to the followers that the quorum needs. The other followers receive
+    /// them through [`Raft::send_deferred`].
     pub fn replicate(&mut self) {
         if self.role != Role::Leader || self.health.is_silent() {
             return;
@@ -169,10 +169,10 @@ impl Raft {
                 self.send_new(at);
             }
         }
-        self.settle();
+        self.finish_input();
     }
 
-    /// Sends new entries to the member at `at`, unless they can wait.
+    /// Sends new entries to the member at `at`, unless they can be deferred.
     fn send_new(&mut self, at: usize) {
         // Bounded by the window.
         while !self.is_deferrable(at) && self.send_append(at, false) {}
@@ -182,7 +182,7 @@ impl Raft {
         self.progress[at].can_bump_commit(self.log.commit)
     }
 
-    /// The leader's own write is durable.
+    /// Counts the leader's own write, which is durable up to `index`.
     pub(crate) fn acknowledge_own(&mut self, index: Index) {
         if self.progress_index(self.id).is_some() {
             self.on_append_reply(self.id, &self.acknowledgement(index));
@@ -197,7 +197,7 @@ impl Raft {
         }
     }
 
-    /// Sends an append to the member at `at`; `false` when nothing was sent.
+    /// Sends an append to the member at `at`. Returns `false` if nothing was sent.
     pub(crate) fn send_append(&mut self, at: usize, even_if_empty: bool) -> bool {
         let member = &self.progress[at];
         if member.is_paused() {
@@ -205,7 +205,7 @@ impl Raft {
         }
         let previous_index = Index::new(member.next.get() - 1);
         let Some(previous_term) = self.log.term(previous_index) else {
-            self.want_snapshot(at);
+            self.request_snapshot(at);
             return false;
         };
         let window_open = member.state != ProgressState::Replicate || !member.inflights.is_full();
@@ -230,15 +230,15 @@ impl Raft {
         true
     }
 
-    /// How many entries from `first` on fit into one append, and their bytes. It ends before a damaged entry.
+    /// The count and size of the entries from `first` that fit into one append. Stops before a corrupt entry.
     pub(crate) fn sendable(&self, first: Index) -> (u64, u64) {
         let (mut count, mut bytes) = (0, 0);
         while count < self.options.append_entry_count_max {
             let index = Index::new(first.get() + count);
-            if index > self.log.last() || self.is_damaged_at(index) {
+            if index > self.log.last() || self.is_corrupt_at(index) {
                 break;
             }
-            // The length of an old entry is forgotten: an average one is assumed.
+            // The length of an old entry is no longer cached, so assume an average one.
             let length = self.log.length(index).map_or(4096, u64::from);
             if count > 0 && bytes + length > self.options.append_bytes_max {
                 break;
@@ -260,7 +260,7 @@ impl Raft {
             return;
         }
         self.progress[at].recently_active |= !self.progress[at].amnesiac;
-        // Without this a replica that misses an entry would get the entries behind it, and never the missing one.
+        // Otherwise a replica that is missing an entry would be sent only later ones, and never the missing one.
         let index = if reply.losses.tail { reply.index.min(reply.losses.last) } else { reply.index };
         if reply.rejected {
             self.on_rejected(at, reply);
@@ -288,9 +288,9 @@ impl Raft {
         let base = self.log.base().index;
         let member = &mut self.progress[at];
         let id = member.id;
-        let news = member.update(index);
+        let has_advanced = member.update(index);
         let ends_probe = member.matched == index && member.state == ProgressState::Probe;
-        if !news && !ends_probe {
+        if !has_advanced && !ends_probe {
             return;
         }
         match member.state {
@@ -323,7 +323,7 @@ impl Raft {
 
     /// Starts the work that waited for the commit index to advance.
     pub(crate) fn announce_commit(&mut self) {
-        self.hand_over_as_nonvoter();
+        self.transfer_if_nonvoter();
         self.release_early_reads();
         if !self.options.gather_commits {
             self.broadcast_append();
@@ -358,7 +358,7 @@ impl Raft {
         if index <= self.log.commit {
             return;
         }
-        assert!(index <= self.log.last(), "committed entries are in the log");
+        assert!(index <= self.log.last(), "the commit index must be within the log");
         if self.role == Role::Leader {
             for committed in self.log.commit.get() + 1..=index.get() {
                 let length = self.log.length(Index::new(committed)).unwrap_or(0);
@@ -369,7 +369,7 @@ impl Raft {
         self.output.commit = Some(index);
     }
 
-    /// The driver could not send to `peer`.
+    /// Reports that a message to `peer` could not be sent.
     pub fn unreachable(&mut self, peer: NodeId) {
         if self.role != Role::Leader {
             return;

@@ -1,5 +1,5 @@
-//! Answers that promise something wait here until it is durable: votes until the hard state is, acknowledgements until
-//! the log is as well. So a driver cannot send them too early.
+//! Holds back responses until the state that they promise is durable: the hard state for votes, and also the log for
+//! acknowledgments. This makes it impossible for a driver to send them too early.
 
 use std::collections::VecDeque;
 
@@ -17,7 +17,7 @@ struct Reply {
     message: Message,
 }
 
-/// Answers that wait for the disk.
+/// Responses that are waiting for a write to become durable.
 #[derive(Debug)]
 pub(crate) struct Replies {
     waiting: VecDeque<Reply>,
@@ -28,23 +28,23 @@ impl Replies {
         Self { waiting: VecDeque::with_capacity(64) }
     }
 
-    /// Entries behind `last` are gone: they never become durable.
-    pub(crate) fn forget_behind(&mut self, last: Index) {
+    /// Drops the responses that wait for entries after `last`, which were truncated and will never become durable.
+    pub(crate) fn drop_after(&mut self, last: Index) {
         self.waiting.retain(|reply| reply.log <= last);
     }
 
-    pub(crate) fn forget_all(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.waiting.clear();
     }
 }
 
 impl Raft {
-    /// Answers once the hard state as it is now and the log up to `log` are durable.
+    /// Sends a response once the current hard state and the log up to `log` are durable.
     pub(crate) fn reply(&mut self, to: NodeId, term: Term, body: Body, log: Index) {
-        assert!(to != self.id && log <= self.log.last(), "answers go to others, about what there is");
+        assert!(to != self.id && log <= self.log.last(), "invalid recipient or index in a response");
         let version = self.version_to_wait_for(&body);
         if self.replies.waiting.len() == REPLY_COUNT_MAX {
-            // As if the answer got lost on its way: the other replica asks again.
+            // Dropping a response is equivalent to message loss: the peer will retry.
             self.replies.waiting.pop_front();
         }
         let message = Message { from: self.id, to, term, body };

@@ -1,10 +1,10 @@
-//! Snapshots in pieces, from a leader to a replica that needs entries which the leader's log no longer has. The
-//! receiver answers with the byte that it wants next, and the sender goes on from there. So lost pieces and restarts do
-//! no harm. A snapshot in place of damaged entries leaves the receiver's log behind it as it is.
+//! Chunked snapshot transfer to a replica that needs entries which the leader has compacted. The receiver responds with
+//! the next offset that it expects and the sender resumes from there, so lost chunks and restarts are harmless. If a
+//! snapshot replaces corrupt entries, the receiver keeps the entries after it.
 //!
-//! A replica without a leader borrows a snapshot from any other one when no replica can repair its damaged entries. It
-//! may be the only one that can be elected. A snapshot holds committed entries only, so it does not matter which
-//! replica sends it. For the same reason a leader can delegate the transfer to a follower (`delegation.rs`).
+//! A replica without a leader *borrows* a snapshot from any peer if none can repair its corrupt entries, because it may
+//! be the only replica that can be elected. A snapshot contains only committed state, so any replica can send it. For
+//! the same reason a leader can delegate the transfer to a follower (`delegation.rs`).
 
 use tidemill_core::ids::Index;
 
@@ -16,10 +16,10 @@ use crate::output::{Role, SnapshotEvent};
 use crate::progress::{Progress, ProgressState};
 use crate::raft::Raft;
 
-/// So many times without progress the sender goes on from the last byte that arrived. Then it gives up.
+/// How often the sender retransmits from the last acknowledged byte, without progress, before it aborts.
 const STALL_COUNT_MAX: u32 = 8;
 
-/// A snapshot on its way to one replica.
+/// The sender's state of a snapshot transfer.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Stream {
     last_included: EntryId,
@@ -31,14 +31,14 @@ pub(crate) struct Stream {
     rewound: bool,
 }
 
-/// A snapshot on its way here.
+/// The receiver's state of a snapshot transfer.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Incoming {
     last_included: EntryId,
     total: u64,
     received: u64,
     installing: bool,
-    /// Ticks since a piece came, while there is damage.
+    /// The ticks since the last chunk arrived. Counted only while the log has corrupt entries.
     quiet_ticks: u32,
 }
 
@@ -47,32 +47,32 @@ impl Raft {
         self.incoming.is_some_and(|incoming| incoming.installing)
     }
 
-    /// The member at `at` needs a snapshot. One that does not answer gets none.
-    pub(crate) fn want_snapshot(&mut self, at: usize) {
+    /// Requests a snapshot for the member at `at`, unless the member is unresponsive.
+    pub(crate) fn request_snapshot(&mut self, at: usize) {
         let member = &self.progress[at];
-        if member.recently_active && !member.snapshot_wanted && !self.delegate_snapshot(at) {
+        if member.recently_active && !member.snapshot_requested && !self.delegate_snapshot(at) {
             let member = &mut self.progress[at];
-            member.snapshot_wanted = true;
+            member.snapshot_requested = true;
             let to = member.id;
             self.output.snapshots.push(SnapshotEvent::Wanted { to });
         }
     }
 
-    /// A replica without a leader asks for entries that the log here no longer has.
+    /// Requests a snapshot for a leaderless peer that needs entries which this replica cannot provide.
     pub(crate) fn offer_snapshot_without_leader(&mut self, to: NodeId) {
         let Some(at) = self.progress_index(to).filter(|_| !self.has_recent_leader()) else { return };
-        if !self.progress[at].snapshot_wanted {
-            self.progress[at].snapshot_wanted = true;
+        if !self.progress[at].snapshot_requested {
+            self.progress[at].snapshot_requested = true;
             self.output.snapshots.push(SnapshotEvent::Wanted { to });
         }
     }
 
-    /// There is a snapshot for `to`, of `total` bytes (at least one), which stays until it is finished.
-    /// `false` when it is no longer wanted.
+    /// Starts sending `to` a snapshot of `total` bytes (at least one), which must be retained until the transfer
+    /// finishes. Returns `false` if the snapshot is no longer needed.
     pub fn send_snapshot(&mut self, to: NodeId, last_included: EntryId, total: u64) -> bool {
-        assert!(total >= 1 && last_included.index >= self.log.base().index, "a snapshot that helps");
+        assert!(total >= 1 && last_included.index >= self.log.base().index, "empty or outdated snapshot");
         let Some(at) = self.progress_index(to) else { return false };
-        if !self.progress[at].snapshot_wanted || !self.accept_for_assignment(at, last_included.index) {
+        if !self.progress[at].snapshot_requested || !self.accept_for_assignment(at, last_included.index) {
             return false;
         }
         let member = &mut self.progress[at];
@@ -86,18 +86,18 @@ impl Raft {
             stalls: 0,
             rewound: false,
         });
-        self.send_pieces(at);
+        self.send_chunks(at);
         true
     }
 
-    /// The snapshot for `to` cannot be sent after all.
+    /// Reports that the snapshot for `to` cannot be sent.
     pub fn snapshot_unavailable(&mut self, to: NodeId) {
         if let Some(at) = self.progress_index(to) {
-            self.give_up_snapshot(at);
+            self.abort_snapshot(at);
         }
     }
 
-    pub(crate) fn give_up_snapshot(&mut self, at: usize) {
+    pub(crate) fn abort_snapshot(&mut self, at: usize) {
         let member = &mut self.progress[at];
         if let Some(assignment) = &mut member.assignment {
             assignment.has_failed = true;
@@ -105,23 +105,23 @@ impl Raft {
         if member.state == ProgressState::Snapshot {
             member.pending_snapshot = Index::ZERO;
             member.become_probe();
-            // Until the member answers: without this it would be offered a snapshot again at once.
+            // Pause until the member responds, or it would be offered another snapshot immediately.
             member.paused = true;
             let to = member.id;
             self.output.snapshots.push(SnapshotEvent::Finished { to });
         }
-        self.progress[at].snapshot_wanted = false;
+        self.progress[at].snapshot_requested = false;
     }
 
-    fn send_pieces(&mut self, at: usize) {
-        let (piece, count) = (self.options.snapshot_chunk_bytes, self.options.snapshot_chunk_count_max);
+    fn send_chunks(&mut self, at: usize) {
+        let (chunk_bytes, count) = (self.options.snapshot_chunk_bytes, self.options.snapshot_chunk_count_max);
         let (to, leaderless) = (self.progress[at].id, self.role != Role::Leader);
         let delegated = self.progress[at].assignment.is_some();
         while let Some(stream) = self.progress[at].stream.as_mut()
             && stream.sent < stream.total
-            && stream.sent - stream.arrived < piece.saturating_mul(count)
+            && stream.sent - stream.arrived < chunk_bytes.saturating_mul(count)
         {
-            let length = piece.min(stream.total - stream.sent);
+            let length = chunk_bytes.min(stream.total - stream.sent);
             let (last_included, total, offset) = (stream.last_included, stream.total, stream.sent);
             stream.sent += length;
             self.send(
@@ -150,9 +150,9 @@ impl Raft {
         let Some(stream) = member.stream.as_mut().filter(|stream| stream.last_included.index == index) else {
             return;
         };
-        // A replica that has borrowed all of it needs nothing more.
+        // A borrowed snapshot is finished once all of it has arrived; no append response follows.
         if rejected || (leaderless && member.assignment.is_none() && offset == stream.total) {
-            self.give_up_snapshot(at);
+            self.abort_snapshot(at);
             return;
         }
         if offset > stream.total {
@@ -164,10 +164,10 @@ impl Raft {
             stream.sent = stream.sent.max(offset);
             (stream.stalled_ticks, stream.stalls) = (0, 0);
         } else if offset < stream.arrived || !stream.rewound {
-            // A piece got lost, or the receiver started again.
+            // A chunk was lost, or the receiver has restarted.
             (stream.arrived, stream.sent, stream.rewound) = (offset, offset, true);
         }
-        self.send_pieces(at);
+        self.send_chunks(at);
     }
 
     pub(crate) fn tick_streams(&mut self) {
@@ -181,15 +181,15 @@ impl Raft {
             stream.stalled_ticks = 0;
             stream.stalls += 1;
             if stream.stalls > STALL_COUNT_MAX {
-                self.give_up_snapshot(at);
+                self.abort_snapshot(at);
             } else if stream.arrived == stream.total {
-                // The last answer was lost, or the member still installs. Its answer to the last piece tells.
+                // The last response was lost, or the member is still installing. Resend the last chunk to find out.
                 stream.sent = stream.total - stream.total.min(self.options.snapshot_chunk_bytes);
                 stream.arrived = stream.sent;
-                self.send_pieces(at);
+                self.send_chunks(at);
             } else {
                 stream.sent = stream.arrived;
-                self.send_pieces(at);
+                self.send_chunks(at);
             }
         }
     }
@@ -205,34 +205,34 @@ impl Raft {
     pub(crate) fn on_snapshot(&mut self, from: NodeId, chunk: &SnapshotChunk) {
         assert!(
             chunk.leaderless || self.role == Role::Follower,
-            "a replica follows the leader that it hears"
+            "only a follower handles a leader's messages"
         );
         let (last_included, leaderless) = (chunk.last_included, chunk.leaderless);
-        let sound = chunk.length >= 1
+        let is_valid = chunk.length >= 1
             && chunk.total >= 1
             && chunk.offset.checked_add(chunk.length).is_some_and(|end| end <= chunk.total);
         // A borrowed snapshot is only needed without a leader, a delegated one only with it, and a candidate needs none.
         let is_borrowed = leaderless && !chunk.delegated;
         let is_late = leaderless && (self.has_recent_leader() == is_borrowed || self.role != Role::Follower);
-        if !sound || is_late {
+        if !is_valid || is_late {
             return;
         }
         if let Some(known) = self.incoming.filter(|known| known.installing) {
             if known.last_included == last_included {
-                // All of it has arrived and is being installed: the sender waits.
-                self.answer_piece(from, chunk, known.total, false);
+                // The snapshot is complete and being installed. Responding keeps the sender waiting.
+                self.reply_to_chunk(from, chunk, known.total, false);
             }
             return;
         }
         let is_entry_here = self.log.term(last_included.index) == Some(last_included.term)
-            && !self.is_damaged_at(last_included.index)
+            && !self.is_corrupt_at(last_included.index)
             && self.log.chain(last_included.index).is_none_or(|chain| chain == last_included.chain);
         if last_included.index > self.log.commit && is_entry_here {
             self.commit_to(last_included.index);
         }
         if !self.lacks_entries_up_to(last_included.index) {
             if is_borrowed {
-                return self.answer_piece(from, chunk, chunk.total, false);
+                return self.reply_to_chunk(from, chunk, chunk.total, false);
             }
             let leader = self.leader;
             let EntryId { index, term, chain } = last_included;
@@ -242,12 +242,12 @@ impl Raft {
                     self.reply(leader, self.hard_state.term, body, index);
                 }
                 Some(false) => self.on_divergence(leader, index),
-                None => self.tell_commit(leader),
+                None => self.report_commit(leader),
             }
             return;
         }
         if is_borrowed && self.live_incoming_snapshot().is_some_and(|other| other != last_included) {
-            return self.answer_piece(from, chunk, 0, true);
+            return self.reply_to_chunk(from, chunk, 0, true);
         }
         let known =
             self.incoming.filter(|known| known.last_included == last_included && known.total == chunk.total);
@@ -270,12 +270,12 @@ impl Raft {
         }
         self.incoming = Some(incoming);
         if self.is_installing() && incoming.total <= self.options.snapshot_chunk_bytes && !leaderless {
-            return; // There was one piece: the acknowledgement after the installation is enough.
+            return; // With a single chunk, the acknowledgment after the installation is enough.
         }
-        self.answer_piece(from, chunk, incoming.received, false);
+        self.reply_to_chunk(from, chunk, incoming.received, false);
     }
 
-    fn answer_piece(&mut self, to: NodeId, chunk: &SnapshotChunk, offset: u64, rejected: bool) {
+    fn reply_to_chunk(&mut self, to: NodeId, chunk: &SnapshotChunk, offset: u64, rejected: bool) {
         let (index, leaderless) = (chunk.last_included.index, chunk.leaderless);
         self.send(to, Body::SnapshotReply { index, offset, rejected, leaderless });
     }
@@ -292,39 +292,39 @@ impl Raft {
         }
     }
 
-    /// The snapshot is durable and applied, with `configuration` as of its last entry. The journal goes on with what
-    /// it had behind it, if [`Raft::continues_after`] said so, and begins anew otherwise.
+    /// Reports that the snapshot is durable and applied, with `configuration` as of its last entry. The journal must
+    /// keep its later entries if [`Raft::continues_after`] returned `true`, and must be empty otherwise.
     pub fn snapshot_installed(&mut self, last_included: EntryId, configuration: &Configuration) {
         let installing = self.incoming.take().filter(|incoming| incoming.installing);
         assert!(
             installing.is_some_and(|incoming| incoming.last_included == last_included),
-            "the one that was to be installed"
+            "this snapshot is not being installed"
         );
         assert!(
             self.lacks_entries_up_to(last_included.index),
-            "nothing is committed or repaired while it is installed"
+            "entries must not be committed or repaired during an installation"
         );
         if self.continues_after(last_included) {
             self.log.cover(last_included);
-            self.forget_damage_up_to(last_included.index);
+            self.drop_corrupt_ranges_up_to(last_included.index);
         } else {
             self.log.restart(last_included);
-            self.replies.forget_behind(last_included.index);
-            self.forget_damage_behind(Index::ZERO);
+            self.replies.drop_after(last_included.index);
+            self.drop_corrupt_ranges_after(Index::ZERO);
         }
         let commit = self.log.commit;
         self.output.commit = Some(commit);
         self.replace_configuration(configuration);
         self.resolve_suspect_tail();
-        self.settle_amnesia();
+        self.maybe_end_amnesia();
         if self.leader.is_some() {
             let body = Body::AppendReply(self.acknowledgement(commit));
             self.reply(self.leader, self.hard_state.term, body, commit);
         }
-        self.settle();
+        self.finish_input();
     }
 
-    /// The snapshot is damaged, or its configuration does not hold this replica.
+    /// Reports that the received snapshot is corrupt, or that its configuration does not include this replica.
     pub fn snapshot_refused(&mut self) {
         let Some(incoming) = self.incoming.take() else { return };
         if self.leader.is_some() {
@@ -340,7 +340,7 @@ impl Raft {
 }
 
 impl Progress {
-    /// Bytes of the snapshot under way to it that have arrived there.
+    /// The number of bytes of the current snapshot transfer that the member has received.
     pub fn snapshot_bytes_received(&self) -> u64 {
         self.stream.map(|stream| stream.arrived).or(self.delegation.map(|it| it.received)).unwrap_or(0)
     }

@@ -1,6 +1,6 @@
-//! Thrifty replication: which followers get new entries at once. A commit needs a majority, and the followers that were
-//! the first to have the last committed entry make it up. The others get new entries a moment later, several with one
-//! message and one write. When one of the first falls behind, others complete the next commit and take its place.
+//! Thrifty replication: new entries are sent immediately only to the *eager* followers, which completed the quorum for
+//! the last commit. The others receive them shortly afterward, batched into one message and one write. If an eager
+//! follower falls behind, another one completes the next quorum and takes its place.
 //!
 //! The "thrifty" mode of Moraru, Andersen, Kaminsky: There Is More Consensus in Egalitarian Parliaments, SOSP 2013,
 //! with the others in reserve instead of idle.
@@ -9,11 +9,11 @@ use crate::output::Role;
 use crate::progress::{Progress, ProgressState};
 use crate::raft::Raft;
 
-/// With more entries than this to send, a follower does not have to wait.
+/// Entries are no longer deferred once a follower has more than this many to receive.
 const WAITING_ENTRY_COUNT_MAX: u64 = 64;
 
 impl Raft {
-    /// After a commit: chooses as many followers as the next one needs among those that have its last entry.
+    /// After a commit, chooses enough eager followers for a quorum from those that have the last committed entry.
     pub(crate) fn choose_eager_followers(&mut self) {
         if !self.options.gather_commits {
             return;
@@ -24,13 +24,13 @@ impl Raft {
         let mut missing = if is_joint { count } else { self.configuration.voters.len() / 2 + 1 };
         for at in (own..count).chain(0..own) {
             let member = &mut self.progress[at];
-            let has_it = !member.learner && !member.amnesiac && member.matched >= self.log.commit;
-            member.is_eager = missing > 0 && (has_it || is_joint);
+            let is_caught_up = !member.learner && !member.amnesiac && member.matched >= self.log.commit;
+            member.is_eager = missing > 0 && (is_caught_up || is_joint);
             missing -= usize::from(member.is_eager);
         }
     }
 
-    /// Whether the member at `at` gets its entries by [`Raft::send_deferred`].
+    /// Whether the entries for the member at `at` can wait for [`Raft::send_deferred`].
     pub(crate) fn is_deferrable(&self, at: usize) -> bool {
         let member = &self.progress[at];
         let waiting = self.log.last().next().distance_from(member.next);
@@ -46,7 +46,7 @@ impl Raft {
             && member.id != self.transferee
     }
 
-    /// Whether a follower waits for entries, or for news of a commit that no message under way brings.
+    /// Whether any follower has deferred entries, or has not been sent the current commit index.
     pub fn has_deferred_messages(&self) -> bool {
         let lacks = |member: &Progress| {
             let waits = member.next <= self.log.last() && self.is_deferred(member);
@@ -55,7 +55,7 @@ impl Raft {
         self.role == Role::Leader && self.progress.iter().any(|member| member.id != self.id && lacks(member))
     }
 
-    /// Sends the entries that could wait, and news of commits that no append has brought, for drivers that gather them.
+    /// Sends the deferred entries and commit indexes (`gather_commits`).
     pub fn send_deferred(&mut self) {
         if self.role != Role::Leader || self.health.is_silent() {
             return;
@@ -70,6 +70,6 @@ impl Raft {
                 self.send_append(at, true);
             }
         }
-        self.settle();
+        self.finish_input();
     }
 }

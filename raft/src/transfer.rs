@@ -1,4 +1,4 @@
-//! Handing leadership over: to spread leaders, before a restart, and when the leader's disk is slow, full or fails.
+//! Leadership transfer: to balance leaders, before a restart, and when the leader's disk is slow, full or has failed.
 
 use tidemill_core::ids::Index;
 
@@ -11,31 +11,31 @@ use crate::progress::{Progress, ProgressState};
 use crate::raft::{Health, Raft};
 
 impl Raft {
-    /// Whether leadership is being handed over: nothing can be proposed.
+    /// Whether a leadership transfer is in progress, during which proposals are refused.
     pub fn is_transferring(&self) -> bool {
         self.transferee.is_some()
     }
 
-    /// Hands leadership over to `to`, if this replica leads; asks the leader to, otherwise (then `to` must be
-    /// this one, and nothing happens while its disk is full and another voter's is not).
+    /// On the leader, transfers leadership to `to`. On a follower, `to` must be this replica, which then asks the
+    /// leader for a transfer, unless its disk is full and another voter's is not.
     pub fn transfer_leadership(&mut self, to: NodeId) {
         if self.role == Role::Leader {
             self.on_transfer(to);
         } else if self.leader.is_some() && to == self.id && !self.defers_for_full_disk() {
             self.send(self.leader, Body::TransferLeader);
         }
-        self.settle();
+        self.finish_input();
     }
 
-    /// Hands leadership over to the voter with the longest log among those that answer, for a node that is about to
-    /// stop. `false` when this replica does not lead, is handing over already, or there is no such voter.
+    /// Transfers leadership to the responsive voter with the longest log, for example before a shutdown. Returns
+    /// `false` if this replica is not the leader, a transfer is already in progress, or there is no such voter.
     pub fn hand_over(&mut self) -> bool {
         if self.transferee.is_some() {
             return false;
         }
         let Some(transfer_candidate) = self.transfer_candidate() else { return false };
         self.on_transfer(transfer_candidate);
-        self.settle();
+        self.finish_input();
         true
     }
 
@@ -87,17 +87,17 @@ impl Raft {
         }
     }
 
-    /// Forgets the leader, so that this replica votes for another one at once. For drivers that know that the leader's
-    /// node is gone.
+    /// Forgets the leader, so that this replica can vote for another one immediately. For drivers that know that the
+    /// leader's node is down.
     pub fn forget_leader(&mut self) {
         // Reads may rely on the leader's lease.
         if self.role == Role::Follower && self.options.read_mode != ReadMode::Lease {
             self.leader = NodeId::NONE;
         }
-        self.settle();
+        self.finish_input();
     }
 
-    /// Hands leadership over to a follower that has responded recently, has disk space, and has everything up to
+    /// Transfers leadership to a follower that has responded recently, has disk space, and has all entries up to
     /// `index`. For a leader with a slow or full disk, whose followers may have the same problem.
     pub fn transfer_to_follower_with(&mut self, index: Index) -> bool {
         let transfer_candidate = self
@@ -111,8 +111,8 @@ impl Raft {
         }) && self.hand_over()
     }
 
-    /// The disk is slow, or no longer. A replica with a slow disk campaigns only when no other one does. A leader goes
-    /// on to lead: see [`Raft::transfer_to_follower_with`].
+    /// Reports whether the disk is slow. A replica with a slow disk campaigns only if no other replica is elected. A
+    /// leader does not step down; see [`Raft::transfer_to_follower_with`].
     pub fn disk_slow(&mut self, slow: bool) {
         if self.health.is_silent() {
             return;
@@ -134,15 +134,15 @@ impl Raft {
         self.full_disks.contains(self.id) && self.full_disks.len() < self.configuration.voters.len()
     }
 
-    /// A write or flush failed: from here on nothing is known to become durable. The replica asks a follower to take
-    /// over and sends nothing more. The process ends.
+    /// Reports that a write or flush has failed, so durability can no longer be guaranteed. A leader asks a follower to
+    /// take over. The replica then stops sending messages, and the process must exit.
     pub fn disk_failed(&mut self) {
         if let Some(transfer_candidate) = self.transfer_candidate() {
             self.send(transfer_candidate, Body::TimeoutNow);
         }
         self.become_follower(self.hard_state.term, NodeId::NONE);
         self.health = Health::Failed;
-        self.settle();
+        self.finish_input();
     }
 
     /// The voter with the longest log among those that respond, preferring those with disk space.
@@ -150,7 +150,7 @@ impl Raft {
         if self.role != Role::Leader {
             return None;
         }
-        let fit = self.progress.iter().filter(|member| {
+        let eligible = self.progress.iter().filter(|member| {
             member.id != self.id
                 && !member.learner
                 && !member.amnesiac
@@ -161,6 +161,6 @@ impl Raft {
             let has_space = !self.full_disks.contains(member.id);
             (member.recently_active, has_space, member.matched, std::cmp::Reverse(member.id))
         };
-        fit.max_by_key(rank).map(|member| member.id)
+        eligible.max_by_key(rank).map(|member| member.id)
     }
 }

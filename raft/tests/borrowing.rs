@@ -1,5 +1,5 @@
-//! A damaged replica without a leader borrows a snapshot. A replica that may not campaign remembers its last leader for
-//! ever, which must not keep it from borrowing or lending.
+//! A replica with a corrupt log and no leader borrows a snapshot. A replica that cannot campaign never forgets its last
+//! leader, which must not prevent it from borrowing or lending.
 
 use tidemill_core::ids::{Index, Term};
 use tidemill_raft::message::{Body, Message};
@@ -12,7 +12,7 @@ fn chain(index: u64) -> Chain {
     Chain::new(1000 + index)
 }
 
-/// Replica 1 of three, whose log goes on from `base` to entry 9; only replica 3 votes.
+/// Replica 1 of three, with entries `base + 1..=9`. Only replica 3 is a voter.
 fn replica(base: u64, damages: &[Damage]) -> Raft {
     let mut log = Log::new(EntryId { index: Index::new(base), term: Term::new(1), chain: chain(base) }, 1024);
     for index in base + 1..=9 {
@@ -40,7 +40,7 @@ fn heartbeat(raft: &mut Raft) {
     step(raft, 1, Body::Heartbeat { commit, read_round: 0, rejoin: Index::ZERO, rejoin_of: 0 });
 }
 
-/// How often it asks for a snapshot in so many ticks.
+/// Counts the snapshot requests that the replica sends in `ticks` ticks.
 fn wants_snapshot(raft: &mut Raft, ticks: u32, has_recent_leader: bool) -> usize {
     let mut count = 0;
     for _ in 0..ticks {
@@ -57,20 +57,20 @@ fn wants_snapshot(raft: &mut Raft, ticks: u32, has_recent_leader: bool) -> usize
 }
 
 #[test]
-fn a_replica_borrows_when_its_leader_is_gone() {
+fn a_replica_borrows_a_snapshot_when_its_leader_is_gone() {
     let two = Index::new(2);
     let mut raft = replica(0, &[Damage { first: two, last: two, chain_of_last: chain(2) }]);
-    assert_eq!(wants_snapshot(&mut raft, 1000, true), 0, "the leader feeds it");
+    assert_eq!(wants_snapshot(&mut raft, 1000, true), 0, "the leader will send the entries");
     assert!(wants_snapshot(&mut raft, 1000, false) > 0);
 }
 
 #[test]
-fn a_replica_lends_when_its_leader_is_gone() {
+fn a_replica_lends_a_snapshot_when_its_leader_is_gone() {
     let mut raft = replica(5, &[]);
     let request = Body::RepairRequest { index: Index::new(2), chain: chain(2), wants_snapshot: true };
     heartbeat(&mut raft);
     step(&mut raft, 0, request);
-    assert!(raft.output().snapshots.is_empty(), "the leader does");
+    assert!(raft.output().snapshots.is_empty(), "only the leader sends snapshots");
     (0..1000).for_each(|_| raft.tick());
     step(&mut raft, 0, request);
     assert_eq!(raft.output().snapshots, [SnapshotEvent::Wanted { to: NodeId::new(3) }]);

@@ -1,4 +1,4 @@
-//! Changes of the group that a replica has in its log and does not know to be committed.
+//! Configuration changes that are in a replica's log but are not known to be committed.
 
 use tidemill_core::ids::{Index, Term};
 use tidemill_raft::message::{Body, Message};
@@ -18,8 +18,8 @@ fn entry(index: u64, kind: EntryKind) -> EntryMeta {
     }
 }
 
-/// Replica 2 of three, whose log ends with a change that makes replica 1 the only voter and with the one that leaves
-/// the joint configuration in between.
+/// Replica 2 of three. Its log ends with two changes: one enters a joint configuration that makes replica 1 the only
+/// voter, and the other leaves it.
 fn replica() -> Raft {
     let base = EntryId { index: Index::ZERO, term: Term::ZERO, chain: Chain::new(1000) };
     let mut log = Log::new(base, 1024);
@@ -36,14 +36,14 @@ fn grant(raft: &mut Raft, from: u64) {
     raft.step(&Message { from, to, term, body: Body::VoteReply { pre: true, rejected: false } }, &[]);
 }
 
-/// The leader had applied the first change when it proposed the second one. Replicas 2 and 3 do not know that, and must
-/// not elect one of them beside replica 1.
+/// The leader had applied the first change when it proposed the second. Replicas 2 and 3 do not know that, and must not
+/// elect a second leader in addition to replica 1.
 #[test]
 fn a_change_that_another_one_follows_is_committed() {
     let mut raft = replica();
     raft.campaign();
     assert_eq!(raft.output().commit, Some(Index::new(8)));
-    assert!(raft.output().messages.is_empty(), "it asks nobody before it knows the group");
+    assert!(raft.output().messages.is_empty(), "no vote requests before the change is applied");
     let steps = [Change::Learner(NodeId::new(2)), Change::Learner(NodeId::new(3))];
     let change = ConfigurationChange::new(Transition::JointImplicit, &steps).unwrap();
     let joint = raft.apply_change(&change).unwrap();

@@ -1,7 +1,6 @@
-//! Frames: each message is decoded as it was encoded, other bytes are refused, and a replica takes every decoded
-//! message without a panic.
+//! Frame encoding: messages round-trip, invalid frames are rejected, and no decoded message makes a replica panic.
 
-use crate::sim::chance::Chance;
+use crate::sim::chance::Rng;
 use tidemill_core::ids::{Index, PartitionId, Term};
 use tidemill_raft::message::batch::{self, Batch};
 use tidemill_raft::message::codec::{self, CodecError, FRAME_HEADER_BYTES};
@@ -11,24 +10,24 @@ use tidemill_raft::{
     Raft, RequestId,
 };
 
-/// Small numbers, so that they often match, and now and then an extreme one.
-fn number(chance: &mut Chance) -> u64 {
-    match chance.below(12) {
-        0 => (1 << 62) - chance.next() % 3,
-        1 => chance.next() >> 3,
-        _ => chance.next() % 8,
+/// Returns mostly small numbers, so that they often match, and occasionally an extreme one.
+fn number(rng: &mut Rng) -> u64 {
+    match rng.below(12) {
+        0 => (1 << 62) - rng.next() % 3,
+        1 => rng.next() >> 3,
+        _ => rng.next() % 8,
     }
 }
 
-fn any_body(chance: &mut Chance) -> Body {
-    let mut index = || Index::new(number(chance));
+fn any_body(rng: &mut Rng) -> Body {
+    let mut index = || Index::new(number(rng));
     let (a, b, c) = (index(), index(), index());
-    let (term, round, offset) = (Term::new(number(chance)), number(chance), number(chance));
-    let (chain, count) = (Chain::new(number(chance)), number(chance) % 4);
-    let (yes, no) = (chance.permille(500), chance.permille(500));
+    let (term, round, offset) = (Term::new(number(rng)), number(rng), number(rng));
+    let (chain, count) = (Chain::new(number(rng)), number(rng) % 4);
+    let (yes, no) = (rng.permille(500), rng.permille(500));
     let losses = Losses { tail: yes, amnesia: no && yes, incarnation: round, last: c };
     let previous_index = Index::new(a.get());
-    match chance.below(18) {
+    match rng.below(18) {
         0 | 1 => Body::Append(Append {
             previous_index,
             previous_term: term,
@@ -78,26 +77,26 @@ fn any_body(chance: &mut Chance) -> Body {
     }
 }
 
-fn any_message(chance: &mut Chance, to: u64) -> Message {
-    let (from, term) = (NodeId::new(2 + chance.next() % 3), Term::new(number(chance)));
-    Message { from, to: NodeId::new(to), term, body: any_body(chance) }
+fn any_message(rng: &mut Rng, to: u64) -> Message {
+    let (from, term) = (NodeId::new(2 + rng.next() % 3), Term::new(number(rng)));
+    Message { from, to: NodeId::new(to), term, body: any_body(rng) }
 }
 
 #[test]
-fn messages_survive_and_damage_does_not() {
-    let mut chance = Chance::new(1);
+fn messages_round_trip_and_corruption_is_detected() {
+    let mut rng = Rng::new(1);
     let partition = PartitionId::new(7).unwrap();
     for _ in 0..20_000 {
-        let message = any_message(&mut chance, 1);
+        let message = any_message(&mut rng, 1);
         let carries = matches!(message.body, Body::Append(_) | Body::Snapshot(_) | Body::RepairReply { .. });
-        let mut frame = vec![0xa5; FRAME_HEADER_BYTES + if carries { chance.below(40) } else { 0 }];
+        let mut frame = vec![0xa5; FRAME_HEADER_BYTES + if carries { rng.below(40) } else { 0 }];
         codec::encode(partition, &message, &mut frame);
         let decoded = codec::decode(&frame).unwrap();
         assert_eq!((decoded.partition, decoded.message), (partition, message));
         assert_eq!(decoded.payload, &frame[FRAME_HEADER_BYTES..]);
-        let at = chance.below(frame.len());
+        let at = rng.below(frame.len());
         let mut damaged = frame.clone();
-        damaged[at] ^= 1 << chance.below(8);
+        damaged[at] ^= 1 << rng.below(8);
         assert!(codec::decode(&damaged).is_err());
         assert!(codec::decode(&frame[..at]).is_err());
     }
@@ -119,20 +118,20 @@ fn golden_frame() {
     assert_eq!(frame[8..], expected[8..]);
 }
 
-/// Bytes with a valid checksum, as a faulty or foreign peer could send them.
+/// Random frames with a valid checksum, as a faulty or incompatible peer could send them.
 #[test]
-fn nonsense_is_refused_or_taken_without_a_panic() {
-    let mut chance = Chance::new(2);
+fn random_frames_never_cause_a_panic() {
+    let mut rng = Rng::new(2);
     let mut refused = 0;
     for round in 0..400 {
         let mut raft = replica(round);
         for _ in 0..100 {
             let mut frame = vec![0; FRAME_HEADER_BYTES];
-            let message = any_message(&mut chance, 1);
+            let message = any_message(&mut rng, 1);
             codec::encode(PartitionId::FIRST, &message, &mut frame);
-            if chance.permille(200) {
-                let at = 12 + chance.below(FRAME_HEADER_BYTES - 12);
-                frame[at] = chance.next() as u8;
+            if rng.permille(200) {
+                let at = 12 + rng.below(FRAME_HEADER_BYTES - 12);
+                frame[at] = rng.next() as u8;
                 let sum = twox_hash::XxHash3_64::oneshot(&frame[8..]);
                 frame[..8].copy_from_slice(&sum.to_le_bytes());
             }
@@ -140,10 +139,10 @@ fn nonsense_is_refused_or_taken_without_a_panic() {
                 Ok(decoded) => {
                     let mut again = vec![0; FRAME_HEADER_BYTES];
                     codec::encode(decoded.partition, &decoded.message, &mut again);
-                    assert_eq!(again, frame, "one encoding for each message");
-                    feed(&mut raft, &decoded.message, &mut chance);
+                    assert_eq!(again, frame, "the encoding must be canonical");
+                    feed(&mut raft, &decoded.message, &mut rng);
                 }
-                Err(CodecError::Checksum) => panic!("it was made to fit"),
+                Err(CodecError::Checksum) => panic!("the checksum was recomputed"),
                 Err(_) => refused += 1,
             }
         }
@@ -159,12 +158,12 @@ fn replica(seed: u64) -> Raft {
     Raft::new(options, Boot::new(HardState::default(), log, configuration))
 }
 
-fn feed(raft: &mut Raft, message: &Message, chance: &mut Chance) {
+fn feed(raft: &mut Raft, message: &Message, rng: &mut Rng) {
     let mut entries = Vec::new();
     if let Body::Append(append) = message.body {
         for index in append.previous_index.get() + 1..=append.last_index().get() {
-            let term = Term::new(number(chance) % 8);
-            let (chain_before, chain) = (Chain::new(number(chance)), Chain::new(number(chance)));
+            let term = Term::new(number(rng) % 8);
+            let (chain_before, chain) = (Chain::new(number(rng)), Chain::new(number(rng)));
             let kind = EntryKind::Normal;
             entries.push(EntryMeta { index: Index::new(index), term, chain_before, chain, length: 64, kind });
         }
@@ -188,12 +187,12 @@ fn feed(raft: &mut Raft, message: &Message, chance: &mut Chance) {
 }
 
 #[test]
-fn heartbeats_travel_together() {
-    let mut chance = Chance::new(3);
+fn heartbeat_batches_round_trip() {
+    let mut rng = Rng::new(3);
     let mut batch = Batch::new(NodeId::new(2), NodeId::new(1));
     let mut pushed = Vec::new();
     for at in 0..1000 {
-        let message = Message { from: NodeId::new(2), ..any_message(&mut chance, 1) };
+        let message = Message { from: NodeId::new(2), ..any_message(&mut rng, 1) };
         let partition = PartitionId::new(1 + at % 50).unwrap();
         if batch.push(partition, &message) {
             pushed.push((partition, message));
@@ -209,7 +208,7 @@ fn heartbeats_travel_together() {
     for at in 0..200 {
         let mut damaged = frame.clone();
         damaged[at] ^= 0x10;
-        assert!(batch::decode(&damaged, |_, _| panic!("nothing of it")).is_err());
+        assert!(batch::decode(&damaged, |_, _| panic!("a corrupt batch must yield no messages")).is_err());
     }
     batch.clear();
     assert!(batch.is_empty());

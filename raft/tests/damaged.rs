@@ -1,4 +1,4 @@
-//! Named scenarios of a replica whose log is damaged or has lost its end, found by the simulator.
+//! Regression scenarios, found by the simulator, for a replica whose log is corrupt or has lost its tail.
 
 use tidemill_core::ids::{Index, Term};
 use tidemill_raft::message::{Append, AppendReply, Body, Losses, Message};
@@ -31,13 +31,13 @@ fn replica(damages: &[Damage], suspect_tail: Option<SuspectTail>, commit: u64) -
     replica_with(damages, suspect_tail, commit, EntryKind::Normal)
 }
 
-/// The same, with a last entry of this kind.
+/// Like `replica`, with a last entry of the given kind.
 fn replica_with(damages: &[Damage], suspect_tail: Option<SuspectTail>, commit: u64, kind: EntryKind) -> Raft {
     let voters = Configuration::of_voters(MemberSet::of(&[1, 2, 3]).unwrap());
     replica_in(&voters, damages, suspect_tail, commit, kind)
 }
 
-/// The same, in a group of its own.
+/// Like `replica_with`, in the given configuration.
 fn replica_in(
     configuration: &Configuration,
     damages: &[Damage],
@@ -57,17 +57,17 @@ fn replica_in(
     )
 }
 
-fn hear(raft: &mut Raft, from: u64, term: u64, body: Body, entries: &[EntryMeta]) {
+fn receive(raft: &mut Raft, from: u64, term: u64, body: Body, entries: &[EntryMeta]) {
     let (from, to) = (NodeId::new(from), NodeId::new(1));
     raft.step(&Message { from, to, term: Term::new(term), body }, entries);
 }
 
 fn heartbeat(raft: &mut Raft) {
     let body = Body::Heartbeat { commit: Index::ZERO, read_round: 0, rejoin: Index::ZERO, rejoin_of: 0 };
-    hear(raft, 3, 5, body, &[]);
+    receive(raft, 3, 5, body, &[]);
 }
 
-/// Replica 2 answers what it has.
+/// The response of a peer whose log ends at `last`.
 fn nack(last: u64, unapplied_change: Option<u64>) -> Body {
     let (last, last_term, unapplied_change) =
         (Index::new(last), Term::new(2), unapplied_change.map(Index::new));
@@ -80,8 +80,8 @@ fn nack(last: u64, unapplied_change: Option<u64>) -> Body {
     }
 }
 
-/// A replica that lost its disk answers.
-fn nothing() -> Body {
+/// The response of a peer that has lost its disk.
+fn amnesia_response() -> Body {
     let (last, last_term) = (Index::ZERO, Term::ZERO);
     Body::SuspectTailReply {
         last,
@@ -92,46 +92,46 @@ fn nothing() -> Body {
     }
 }
 
-/// Two of the members that are known here lack the entries. But a change of the group was lost as well, and the new
-/// group may have committed them.
+/// Two of the known members do not have the lost entries. But a configuration change was lost too, and the new
+/// configuration may have committed them.
 #[test]
 fn entries_that_a_changed_group_may_have_committed_stay_suspect() {
     let lost = suspect_tail(2, 12);
     let mut raft = replica(&[], Some(lost), 0);
-    hear(&mut raft, 2, 5, nack(11, Some(10)), &[]);
-    hear(&mut raft, 3, 5, nack(11, Some(10)), &[]);
+    receive(&mut raft, 2, 5, nack(11, Some(10)), &[]);
+    receive(&mut raft, 3, 5, nack(11, Some(10)), &[]);
     assert_eq!(raft.suspect_tail(), Some(lost));
 }
 
-/// The change is in the own log, but no other replica has ever had it. So it was not committed, and the group is still
-/// the same.
+/// The change is in the local log, but no other replica ever had it. It was therefore not committed, and the
+/// configuration is unchanged.
 #[test]
 fn a_change_that_no_other_replica_has_was_not_committed() {
     let lost = suspect_tail(4, 10);
     let mut raft = replica_with(&[], Some(lost), 0, EntryKind::Configuration);
-    hear(&mut raft, 2, 5, nack(9, None), &[]);
-    hear(&mut raft, 3, 5, nack(9, None), &[]);
-    assert_eq!(raft.suspect_tail(), Some(lost), "they may have this very one");
-    hear(&mut raft, 2, 5, nack(8, None), &[]);
-    hear(&mut raft, 3, 5, nack(8, None), &[]);
+    receive(&mut raft, 2, 5, nack(9, None), &[]);
+    receive(&mut raft, 3, 5, nack(9, None), &[]);
+    assert_eq!(raft.suspect_tail(), Some(lost), "the peers may have the change");
+    receive(&mut raft, 2, 5, nack(8, None), &[]);
+    receive(&mut raft, 3, 5, nack(8, None), &[]);
     assert_eq!(raft.suspect_tail(), None);
 }
 
-/// Replica 3 lost its disk and was to become a learner, by entry 9, which may be committed. Only the two others could
-/// have the entries behind it, and neither has them.
+/// Replica 3 lost its disk and is demoted by entry 9, which may be committed. Only the other two could have the entries
+/// after it, and neither does.
 #[test]
 fn entries_that_both_voters_lost_are_given_up_behind_a_change() {
     let lost = suspect_tail(2, 12);
     let mut raft = replica_with(&[], Some(lost), 0, EntryKind::Configuration);
-    hear(&mut raft, 3, 5, nothing(), &[]);
+    receive(&mut raft, 3, 5, amnesia_response(), &[]);
     assert_eq!(raft.suspect_tail(), Some(lost), "replica 2 may have it");
-    hear(&mut raft, 2, 5, nack(9, Some(9)), &[]);
+    receive(&mut raft, 2, 5, nack(9, Some(9)), &[]);
     assert_eq!(raft.suspect_tail(), None);
     assert!(raft.output().alarms.contains(&Alarm::SuspectTailDismissed { last: Index::new(12) }));
 }
 
-/// The others were to become learners. Entry 9 may have been the end of the joint configuration. Then the own disk
-/// alone committed the entries behind it, and they are lost when no other replica has them.
+/// The other voters are being demoted, and entry 9 may have left the joint configuration. In that case this replica
+/// committed the later entries on its own, and they are lost if no other replica has them.
 #[test]
 fn entries_that_the_last_voter_lost_are_given_up() {
     let group = Configuration {
@@ -142,39 +142,39 @@ fn entries_that_the_last_voter_lost_are_given_up() {
         ..Configuration::default()
     };
     let lost = suspect_tail(2, 12);
-    let in_doubt = || replica_in(&group, &[], Some(lost), 0, EntryKind::Configuration);
-    let mut raft = in_doubt();
-    hear(&mut raft, 2, 5, nack(9, Some(9)), &[]);
+    let with_suspect_tail = || replica_in(&group, &[], Some(lost), 0, EntryKind::Configuration);
+    let mut raft = with_suspect_tail();
+    receive(&mut raft, 2, 5, nack(9, Some(9)), &[]);
     assert_eq!(raft.suspect_tail(), Some(lost), "replica 3 may have it");
-    hear(&mut raft, 3, 5, nack(9, Some(9)), &[]);
+    receive(&mut raft, 3, 5, nack(9, Some(9)), &[]);
     assert_eq!(raft.suspect_tail(), None);
-    let told = Alarm::SuspectTailDismissed { last: Index::new(12) };
-    assert!(raft.output().alarms.contains(&told), "an operator hears of it");
+    let alarm = Alarm::SuspectTailDismissed { last: Index::new(12) };
+    assert!(raft.output().alarms.contains(&alarm), "the loss must be reported");
 
-    let mut raft = in_doubt();
-    hear(&mut raft, 2, 5, nack(11, Some(9)), &[]);
-    hear(&mut raft, 3, 5, nack(9, Some(9)), &[]);
+    let mut raft = with_suspect_tail();
+    receive(&mut raft, 2, 5, nack(11, Some(9)), &[]);
+    receive(&mut raft, 3, 5, nack(9, Some(9)), &[]);
     assert_eq!(raft.suspect_tail(), Some(lost), "replica 2 has more, and there may be another change in it");
 }
 
-/// The only voter lost the end of its log after the others had become voters, which they do not know yet. They learn it
-/// from the question for the lost entries. Without that no replica would campaign.
+/// The only voter lost its tail after the others were promoted, which they do not know yet. They learn it from the
+/// suspect tail query. Otherwise no replica would campaign.
 #[test]
 fn a_question_tells_what_is_committed() {
     let mut raft = replica(&[], None, 4);
     let mut ask = |commit: EntryId| {
         raft.output().clear();
-        hear(&mut raft, 2, 5, Body::SuspectTailQuery { applied: Index::ZERO, commit }, &[]);
+        receive(&mut raft, 2, 5, Body::SuspectTailQuery { applied: Index::ZERO, commit }, &[]);
         raft.output().commit
     };
-    let place = |index: u64, chain: u64| EntryId {
+    let entry_id = |index: u64, chain: u64| EntryId {
         index: Index::new(index),
         term: Term::new(2),
         chain: Chain::new(chain),
     };
-    assert_eq!(ask(place(7, 9)), None, "another entry than the own one");
-    assert_eq!(ask(place(12, 1012)), None, "an entry that is not there");
-    assert_eq!(ask(place(7, 1007)), Some(Index::new(7)));
+    assert_eq!(ask(entry_id(7, 9)), None, "conflicts with the local entry");
+    assert_eq!(ask(entry_id(12, 1012)), None, "beyond the end of the log");
+    assert_eq!(ask(entry_id(7, 1007)), Some(Index::new(7)));
 }
 
 /// At the second loss the headers were gone, and the term was an estimate. Its correction must not discard entry 20.
@@ -183,45 +183,44 @@ fn two_losses_add_up() {
     assert_eq!(suspect_tail(2, 20).and(suspect_tail(5, 17)), suspect_tail(5, 20));
 }
 
-/// A replica with a suspect tail does not campaign. It still has to answer others when the leader that it remembers is
-/// gone.
+/// A replica with a suspect tail does not campaign, but it must still respond to candidates once its leader is gone.
 #[test]
 fn a_replica_with_a_suspect_tail_forgets_a_leader_that_is_gone() {
     let mut raft = replica(&[], Some(suspect_tail(2, 12)), 0);
     heartbeat(&mut raft);
     assert_eq!(raft.leadership().leader, NodeId::new(3));
-    let mut answers = 0;
+    let mut responses = 0;
     for _ in 0..1000 {
         raft.tick();
         raft.output().clear();
         let (last_index, last_term) = (Index::new(12), Term::new(2));
-        hear(
+        receive(
             &mut raft,
             2,
             6,
             Body::Vote { pre: true, transfer: false, last_index, last_term, commit: EntryId::default() },
             &[],
         );
-        answers += raft.output().messages.len();
+        responses += raft.output().messages.len();
     }
-    assert!(answers > 900, "{answers} of 1000");
+    assert!(responses > 900, "{responses} of 1000");
 }
 
-/// No replica repairs entries 4 to 6, of which 4 is known to be committed. The leader has that one, and need not send
-/// all of them at once.
+/// No peer repairs entries 4 to 6, of which 4 is known to be committed. The leader's copy of entry 4 repairs it, even
+/// if the append does not span the whole range.
 #[test]
 fn committed_entries_come_back_with_those_that_follow() {
     let mut raft = replica(&[damage(4, 6)], None, 4);
-    let place = |index: u64| (Index::new(index), Some(Chain::new(1000 + index)));
-    let ((previous_index, previous_chain), (_, last_chain)) = (place(3), place(5));
+    let entry_id = |index: u64| (Index::new(index), Some(Chain::new(1000 + index)));
+    let ((previous_index, previous_chain), (_, last_chain)) = (entry_id(3), entry_id(5));
     let previous_term = Term::new(2);
     let append =
         Append { previous_index, previous_term, previous_chain, count: 2, last_chain, commit: Index::new(4) };
-    hear(&mut raft, 3, 5, Body::Append(append), &[entry(4, 2), entry(5, 2)]);
+    receive(&mut raft, 3, 5, Body::Append(append), &[entry(4, 2), entry(5, 2)]);
     let repair = LogOperation::Repair { index: Index::new(4), chain: Chain::new(1004) };
     assert_eq!(raft.output().log, [repair]);
-    assert_eq!(raft.damages(), [damage(5, 6)], "whether the others are the leader's nobody can tell");
-    assert_eq!(raft.irreparable_tail(), None, "they may come");
+    assert_eq!(raft.damages(), [damage(5, 6)], "uncommitted entries may differ from the leader's");
+    assert_eq!(raft.irreparable_tail(), None, "a peer may still repair them");
     for _ in 0..10_000 {
         heartbeat(&mut raft);
         raft.tick();
@@ -233,39 +232,39 @@ fn committed_entries_come_back_with_those_that_follow() {
     assert!(raft.damages().is_empty() && raft.leadership().role == Role::Follower);
 }
 
-/// A snapshot may end among damaged entries. The entries behind them are of an earlier term than the snapshot's last
-/// one, so they do not continue it.
+/// A snapshot may end inside a corrupt range. If the entries after the range have an earlier term than the snapshot's
+/// last entry, they do not continue it.
 #[test]
 fn a_log_of_earlier_terms_does_not_go_on_behind_a_snapshot() {
     let raft = replica(&[damage(4, 6)], None, 0);
-    let goes_on = |term: u64| {
+    let continues = |term: u64| {
         raft.continues_after(EntryId { index: Index::new(5), term: Term::new(term), chain: Chain::new(7) })
     };
-    assert!(goes_on(2) && !goes_on(3));
+    assert!(continues(2) && !continues(3));
 }
 
-/// The follower has acknowledged nothing to this leader. Without the follower's losses the leader would look behind the
-/// damaged entries for the place where the logs agree.
+/// The follower has acknowledged nothing to this leader. Without the reported losses, the leader would probe for a
+/// match only after the corrupt entries.
 #[test]
 fn a_follower_gets_the_log_from_its_first_lost_entry_on() {
     let mut raft = replica(&[], None, 0);
     raft.campaign();
-    hear(&mut raft, 2, 6, Body::VoteReply { pre: true, rejected: false }, &[]);
+    receive(&mut raft, 2, 6, Body::VoteReply { pre: true, rejected: false }, &[]);
     let write = raft.output().hard_state.take().expect("its own vote");
     raft.hard_state_durable(write.version);
-    hear(&mut raft, 2, 6, Body::VoteReply { pre: false, rejected: false }, &[]);
+    receive(&mut raft, 2, 6, Body::VoteReply { pre: false, rejected: false }, &[]);
     raft.propose(&entry(10, 6)).expect("the first entry of its term");
     raft.output().clear();
     let losses = Losses { tail: true, last: Index::new(4), ..Losses::default() };
-    hear(&mut raft, 3, 6, Body::HeartbeatReply { read_round: 0, losses }, &[]);
-    let fed = raft.output().messages.iter().find_map(|message| match message.body {
+    receive(&mut raft, 3, 6, Body::HeartbeatReply { read_round: 0, losses }, &[]);
+    let previous_index = raft.output().messages.iter().find_map(|message| match message.body {
         Body::Append(append) if message.to == NodeId::new(3) => Some(append.previous_index),
         _ => None,
     });
-    assert_eq!(fed, Some(Index::new(4)));
+    assert_eq!(previous_index, Some(Index::new(4)));
 }
 
-/// Candidates that cannot win always campaign first. The replica that can win must not wait for them for ever.
+/// Candidates that cannot win always time out first. The replica that can win must not wait for them forever.
 #[test]
 fn ranks_do_not_matter_once_elections_have_failed() {
     let base = EntryId { index: Index::ZERO, term: Term::ZERO, chain: Chain::new(1000) };
@@ -278,7 +277,7 @@ fn ranks_do_not_matter_once_elections_have_failed() {
     let mut raft = Raft::new(options, Boot::new(HardState::default(), log, configuration));
     for term in 6..10 {
         let (last_index, last_term) = (Index::ZERO, Term::ZERO);
-        hear(
+        receive(
             &mut raft,
             2,
             term,
@@ -290,7 +289,7 @@ fn ranks_do_not_matter_once_elections_have_failed() {
     assert_eq!(raft.leadership().role, Role::PreCandidate);
 }
 
-/// Replica 2 lost the end of its log. Replica 1 has it, but lost its disk before, so that no replica could lead.
+/// Replica 2 lost its tail. Only replica 1 has those entries, but it has amnesia, so no regular leader can be elected.
 #[test]
 fn a_replica_with_amnesia_leads_when_it_alone_has_lost_entries() {
     let base = EntryId { index: Index::ZERO, term: Term::ZERO, chain: Chain::new(1000) };
@@ -302,9 +301,9 @@ fn a_replica_with_amnesia_leads_when_it_alone_has_lost_entries() {
     for _ in 0..1000 {
         raft.tick();
     }
-    assert_eq!(raft.leadership().role, Role::Follower, "nobody calls");
+    assert_eq!(raft.leadership().role, Role::Follower, "no peer has sent a request");
     for _ in 0..16 {
-        hear(
+        receive(
             &mut raft,
             2,
             5,
@@ -315,17 +314,17 @@ fn a_replica_with_amnesia_leads_when_it_alone_has_lost_entries() {
     while raft.leadership().role == Role::Follower {
         raft.tick();
     }
-    hear(&mut raft, 2, 6, Body::VoteReply { pre: true, rejected: false }, &[]);
-    assert_eq!(raft.leadership().role, Role::PreCandidate, "its own consent is worth nothing");
-    hear(&mut raft, 3, 6, Body::VoteReply { pre: true, rejected: false }, &[]);
+    receive(&mut raft, 2, 6, Body::VoteReply { pre: true, rejected: false }, &[]);
+    assert_eq!(raft.leadership().role, Role::PreCandidate, "its own pre-vote does not count");
+    receive(&mut raft, 3, 6, Body::VoteReply { pre: true, rejected: false }, &[]);
     assert_eq!(raft.leadership().role, Role::Candidate);
-    let version = raft.output().hard_state.expect("a term to be kept").version;
+    let version = raft.output().hard_state.expect("the new term must be persisted").version;
     raft.hard_state_durable(version);
-    hear(&mut raft, 2, 6, Body::VoteReply { pre: false, rejected: false }, &[]);
-    assert_eq!(raft.leadership().role, Role::Candidate, "nor is its own vote");
-    hear(&mut raft, 3, 6, Body::VoteReply { pre: false, rejected: false }, &[]);
+    receive(&mut raft, 2, 6, Body::VoteReply { pre: false, rejected: false }, &[]);
+    assert_eq!(raft.leadership().role, Role::Candidate, "its own vote does not count");
+    receive(&mut raft, 3, 6, Body::VoteReply { pre: false, rejected: false }, &[]);
     assert_eq!(raft.leadership().role, Role::Leader);
-    // Its own acknowledgement does not count either.
+    // Its own acknowledgment does not count either.
     let own = EntryMeta { term: Term::new(6), ..entry(10, 6) };
     raft.propose(&own).unwrap();
     raft.log_durable(Index::new(10), raft.log_epoch());
@@ -333,7 +332,7 @@ fn a_replica_with_amnesia_leads_when_it_alone_has_lost_entries() {
         let (index, losses) = (Index::new(10), Losses { last: Index::new(10), ..Losses::default() });
         let none = (Index::ZERO, Term::ZERO);
         let reply = AppendReply { index, rejected: false, hint_index: none.0, hint_term: none.1, losses };
-        hear(raft, from, 6, Body::AppendReply(reply), &[]);
+        receive(raft, from, 6, Body::AppendReply(reply), &[]);
     };
     acknowledge(&mut raft, 2);
     assert_eq!(raft.log().commit(), Index::ZERO);
@@ -341,8 +340,8 @@ fn a_replica_with_amnesia_leads_when_it_alone_has_lost_entries() {
     assert_eq!(raft.log().commit(), Index::new(10));
 }
 
-/// Entry 9 may have made a voter of replica 3. Then these two may have committed the entries that are lost here, so
-/// replica 3 is asked as well. Without that no replica leads, since replica 1 votes for none.
+/// Entry 9 may have promoted replica 3, which may then have helped to commit the lost entries, so it is queried too.
+/// Otherwise no leader could be elected, because replica 1 denies every vote.
 #[test]
 fn learners_are_asked_for_entries_lost_behind_a_change() {
     let group = Configuration {
@@ -352,15 +351,15 @@ fn learners_are_asked_for_entries_lost_behind_a_change() {
     };
     let lost = suspect_tail(2, 10);
     let mut raft = replica_in(&group, &[], Some(lost), 0, EntryKind::Configuration);
-    let is_question = |message: &&Message| matches!(message.body, Body::SuspectTailQuery { .. });
-    while !raft.output().messages.iter().any(|message| is_question(&message)) {
+    let is_query = |message: &&Message| matches!(message.body, Body::SuspectTailQuery { .. });
+    while !raft.output().messages.iter().any(|message| is_query(&message)) {
         raft.tick();
     }
-    let asked: Vec<u64> = raft.output().messages.iter().filter(is_question).map(|it| it.to.get()).collect();
+    let asked: Vec<u64> = raft.output().messages.iter().filter(is_query).map(|it| it.to.get()).collect();
     assert_eq!(asked, [2, 3]);
-    hear(&mut raft, 2, 5, nack(9, Some(9)), &[]);
+    receive(&mut raft, 2, 5, nack(9, Some(9)), &[]);
     assert_eq!(raft.suspect_tail(), Some(lost), "replica 3 may have it");
-    hear(&mut raft, 3, 5, nack(9, Some(9)), &[]);
+    receive(&mut raft, 3, 5, nack(9, Some(9)), &[]);
     assert_eq!(raft.suspect_tail(), None);
     assert!(raft.output().alarms.contains(&Alarm::SuspectTailDismissed { last: Index::new(10) }));
 }
@@ -385,11 +384,11 @@ fn learners_are_asked_when_only_another_log_shows_a_change() {
         }
     };
     assert_eq!(next_queried(&mut raft), [2]);
-    hear(&mut raft, 2, 5, nack(11, Some(10)), &[]);
+    receive(&mut raft, 2, 5, nack(11, Some(10)), &[]);
     assert_eq!(next_queried(&mut raft), [2, 3]);
 }
 
-/// Replica 2 became a voter through an entry that cannot be applied here. It has the damaged entries, but cannot win an
+/// Replica 2 became a voter through an entry that cannot be applied here. It has the corrupt entries, but cannot win an
 /// election, because its log is shorter.
 #[test]
 fn a_candidate_outside_the_known_configuration_is_asked_for_damaged_entries() {
@@ -403,9 +402,9 @@ fn a_candidate_outside_the_known_configuration_is_asked_for_damaged_entries() {
     };
     assert!(asked(&mut raft).is_empty());
     let (last_index, last_term, commit) = (Index::new(8), Term::new(2), EntryId::default());
-    hear(&mut raft, 2, 6, Body::Vote { pre: true, transfer: false, last_index, last_term, commit }, &[]);
+    receive(&mut raft, 2, 6, Body::Vote { pre: true, transfer: false, last_index, last_term, commit }, &[]);
     assert_eq!(asked(&mut raft), [2].into());
-    hear(
+    receive(
         &mut raft,
         2,
         0,

@@ -1,5 +1,5 @@
-//! Logs that differ in committed entries, as after a restore from copies of different moments. Replica 1 has the newest
-//! copy, replicas 2 and 3 have older ones.
+//! Logs with conflicting committed entries, as after a restore from copies taken at different times. Replica 1 has the
+//! newest copy, and replicas 2 and 3 have older ones.
 
 use tidemill_core::ids::{Index, Term};
 use tidemill_raft::message::{Append, Body, Message, SnapshotChunk};
@@ -10,8 +10,8 @@ use tidemill_raft::{
 
 const OLD_TERM: u64 = 2;
 const NEW_TERM: u64 = 3;
-/// Entries from here on are others in the log of replica 2.
-const FIRST_OTHER: u64 = 6;
+/// The first index at which the log of replica 2 differs.
+const FIRST_CONFLICT: u64 = 6;
 
 fn entry_of(index: u64, term: u64, chain: impl Fn(u64) -> u64) -> EntryMeta {
     EntryMeta {
@@ -28,18 +28,18 @@ fn own_entry(index: u64) -> EntryMeta {
     entry_of(index, OLD_TERM, |index| 1000 + index)
 }
 
-/// An entry of replica 2, whose own entries are of `term`.
+/// An entry in the log of replica 2, whose diverging entries are in `term`.
 fn other_entry(index: u64, term: u64) -> EntryMeta {
-    let chain = |index| if index < FIRST_OTHER { 1000 + index } else { 2000 + index };
-    entry_of(index, if index < FIRST_OTHER { OLD_TERM } else { term }, chain)
+    let chain = |index| if index < FIRST_CONFLICT { 1000 + index } else { 2000 + index };
+    entry_of(index, if index < FIRST_CONFLICT { OLD_TERM } else { term }, chain)
 }
 
 fn id_of(entry: &EntryMeta) -> EntryId {
     EntryId { index: entry.index, term: entry.term, chain: entry.chain }
 }
 
-/// Replica 1 has entries `base + 1..=9`, of which it knows seven to be committed. It remembers the chain values of the
-/// last `recent_count`.
+/// Replica 1, with entries `base + 1..=9` and commit index 7. It caches the chain values of the last `recent_count`
+/// entries.
 fn newest(base: u64, recent_count: usize, term: u64) -> Raft {
     let voters = Configuration::of_voters(MemberSet::of(&[1, 2, 3]).unwrap());
     let origin = EntryId { chain: Chain::new(1000), ..EntryId::default() };
@@ -53,8 +53,8 @@ fn newest(base: u64, recent_count: usize, term: u64) -> Raft {
     Raft::new(options, Boot { commit: Index::new(7), ..boot })
 }
 
-/// Gives the answers to a message.
-fn hear(raft: &mut Raft, (from, term): (u64, u64), body: Body, entries: &[EntryMeta]) -> Vec<Body> {
+/// Delivers a message and returns the responses.
+fn receive(raft: &mut Raft, (from, term): (u64, u64), body: Body, entries: &[EntryMeta]) -> Vec<Body> {
     let (from, to) = (NodeId::new(from), NodeId::new(1));
     raft.step(&Message { from, to, term: Term::new(term), body }, entries);
     if let Some(write) = raft.output().hard_state.take() {
@@ -75,48 +75,48 @@ fn append_in(raft: &mut Raft, term: u64, first: u64, last: u64) -> Vec<Body> {
         last_chain: Some(entries.last().map_or(previous.chain, |last| last.chain)),
         commit: Index::new(5),
     };
-    hear(raft, (2, term), Body::Append(body), &entries)
+    receive(raft, (2, term), Body::Append(body), &entries)
 }
 
 fn append(raft: &mut Raft, first: u64, last: u64) -> Vec<Body> {
     append_in(raft, NEW_TERM, first, last)
 }
 
-/// What the leader answers when it is asked what is committed.
+/// The leader's response to a query for its last committed entry.
 fn committed(index: u64, term: u64) -> Body {
     let commit = EntryId { index: Index::new(index), term: Term::new(term), chain: Chain::new(2000 + index) };
     let (last, last_term) = (Index::new(index), Term::new(NEW_TERM));
     Body::SuspectTailReply { last, last_term, commit, may_have_lost: false, unapplied_change: None }
 }
 
-fn acknowledged(answers: &[Body]) -> Vec<u64> {
+fn acknowledged(responses: &[Body]) -> Vec<u64> {
     let index = |body: &Body| match body {
         Body::AppendReply(reply) => Some(reply.index.get()),
         _ => None,
     };
-    answers.iter().filter_map(index).collect()
+    responses.iter().filter_map(index).collect()
 }
 
-/// The last committed entry that the answers tell the leader.
-fn told_commit(answers: &[Body]) -> Option<u64> {
-    answers.iter().find_map(|body| match body {
+/// The commit index that the responses report to the leader.
+fn reported_commit(responses: &[Body]) -> Option<u64> {
+    responses.iter().find_map(|body| match body {
         Body::SuspectTailQuery { commit, .. } => Some(commit.index.get()),
         _ => None,
     })
 }
 
 #[test]
-fn only_entries_that_are_the_same_are_acknowledged() {
+fn only_matching_entries_are_acknowledged() {
     let mut raft = newest(0, 1024, OLD_TERM);
-    assert_eq!(acknowledged(&append(&mut raft, 4, 3)), [3], "the leader has shown no more");
+    assert_eq!(acknowledged(&append(&mut raft, 4, 3)), [3], "only entries up to 3 were compared");
     assert_eq!(acknowledged(&append(&mut raft, 3, 5)), [5]);
-    let answers = append(&mut raft, 6, 6);
-    assert_eq!((acknowledged(&answers), raft.diverged_at()), (vec![], Some(Index::new(6))));
-    assert_eq!(told_commit(&answers), Some(7), "the leader is asked");
+    let responses = append(&mut raft, 6, 6);
+    assert_eq!((acknowledged(&responses), raft.diverged_at()), (vec![], Some(Index::new(6))));
+    assert_eq!(reported_commit(&responses), Some(7), "the leader is queried");
     let diverged = Alarm::Diverged { from: NodeId::new(2), index: Index::new(6) };
     assert_eq!(raft.output().alarms, [diverged]);
     append(&mut raft, 6, 6);
-    assert_eq!(raft.output().alarms, [diverged], "told once");
+    assert_eq!(raft.output().alarms, [diverged], "reported only once");
 }
 
 #[test]
@@ -127,25 +127,25 @@ fn a_majority_decides_between_two_logs() {
         let mut raft = newest(0, 1024, OLD_TERM);
         append(&mut raft, 6, 6);
         // Entry 5 is the same in both logs.
-        let mut answer = committed(commit, term);
-        if let Body::SuspectTailReply { commit, .. } = &mut answer
+        let mut response = committed(commit, term);
+        if let Body::SuspectTailReply { commit, .. } = &mut response
             && commit.index == Index::new(5)
         {
             commit.chain = own_entry(5).chain;
         }
-        hear(&mut raft, (2, NEW_TERM), answer, &[]);
+        receive(&mut raft, (2, NEW_TERM), response, &[]);
         assert_eq!(raft.is_superseded(), is_decided, "entry {commit} of term {term}");
         let outvoted = Alarm::Outvoted { index: Index::new(6) };
         assert_eq!(raft.output().alarms.contains(&outvoted), is_decided);
-        assert!(!is_decided || append(&mut raft, 6, 6).is_empty(), "it says nothing any more");
+        assert!(!is_decided || append(&mut raft, 6, 6).is_empty(), "a superseded replica is silent");
     }
 }
 
 #[test]
-fn a_log_that_has_shown_no_difference_is_kept() {
+fn a_log_without_a_known_conflict_is_kept() {
     let mut raft = newest(0, 1024, OLD_TERM);
     append(&mut raft, 4, 5);
-    hear(&mut raft, (2, NEW_TERM), committed(8, NEW_TERM), &[]);
+    receive(&mut raft, (2, NEW_TERM), committed(8, NEW_TERM), &[]);
     assert!(!raft.is_superseded(), "entry 8 is not committed here: it may be replaced");
 }
 
@@ -154,23 +154,23 @@ fn a_log_that_has_shown_no_difference_is_kept() {
 fn entries_that_cannot_be_compared_are_not_acknowledged() {
     for (base, recent_count) in [(7, 1024), (0, 3)] {
         let mut raft = newest(base, recent_count, OLD_TERM);
-        let answers = append_in(&mut raft, OLD_TERM, 6, 6);
-        assert_eq!((acknowledged(&answers), raft.diverged_at()), (vec![], None));
-        assert_eq!(told_commit(&answers), Some(7), "from there on the leader can go on");
+        let responses = append_in(&mut raft, OLD_TERM, 6, 6);
+        assert_eq!((acknowledged(&responses), raft.diverged_at()), (vec![], None));
+        assert_eq!(reported_commit(&responses), Some(7), "the leader can resume from there");
     }
 }
 
-/// The leader's log ends before the log here begins, and nothing new is written: its term shows the difference.
+/// The leader's log ends before the local log starts, and nothing new is written. Only the term reveals the conflict.
 #[test]
-fn an_entry_of_a_later_term_is_another_one() {
+fn a_later_term_reveals_a_conflict() {
     let mut raft = newest(7, 1024, OLD_TERM);
     assert_eq!(acknowledged(&append(&mut raft, 6, 6)), []);
     assert_eq!(raft.diverged_at(), Some(Index::new(6)));
-    hear(&mut raft, (2, NEW_TERM), committed(6, NEW_TERM), &[]);
+    receive(&mut raft, (2, NEW_TERM), committed(6, NEW_TERM), &[]);
     assert!(raft.is_superseded());
 }
 
-/// The leader's log begins behind the entry from which on the two differ.
+/// The leader has compacted the entry at which the logs diverge.
 #[test]
 fn a_snapshot_of_another_log_is_not_acknowledged() {
     for (at, chain, acknowledges) in [(5, 1005, true), (6, 2006, false)] {
@@ -185,9 +185,9 @@ fn a_snapshot_of_another_log_is_not_acknowledged() {
             leaderless: false,
             delegated: false,
         };
-        let answers = hear(&mut raft, (2, NEW_TERM), Body::Snapshot(chunk), &[]);
+        let responses = receive(&mut raft, (2, NEW_TERM), Body::Snapshot(chunk), &[]);
         let expected = if acknowledges { vec![at] } else { vec![] };
-        assert_eq!((acknowledged(&answers), raft.diverged_at().is_none()), (expected, acknowledges));
+        assert_eq!((acknowledged(&responses), raft.diverged_at().is_none()), (expected, acknowledges));
     }
 }
 
@@ -197,49 +197,49 @@ fn leader() -> Raft {
     raft.campaign();
     let write = raft.output().hard_state.take().expect("its vote");
     raft.hard_state_durable(write.version);
-    hear(&mut raft, (2, NEW_TERM), Body::VoteReply { pre: false, rejected: false }, &[]);
+    receive(&mut raft, (2, NEW_TERM), Body::VoteReply { pre: false, rejected: false }, &[]);
     assert_eq!(raft.leadership().role, Role::Leader);
     raft.propose(&entry_of(10, NEW_TERM, |index| 1000 + index)).unwrap();
     raft.output().clear();
     raft
 }
 
-/// A follower tells its last committed entry.
-fn tell(raft: &mut Raft, from: u64, commit: EntryId) -> Vec<Body> {
-    hear(raft, (from, NEW_TERM), Body::SuspectTailQuery { applied: commit.index, commit }, &[])
+/// Delivers a follower's report of its last committed entry.
+fn report_commit(raft: &mut Raft, from: u64, commit: EntryId) -> Vec<Body> {
+    receive(raft, (from, NEW_TERM), Body::SuspectTailQuery { applied: commit.index, commit }, &[])
 }
 
 #[test]
-fn the_leader_goes_on_from_the_followers_last_committed_entry() {
+fn the_leader_resumes_from_the_followers_last_committed_entry() {
     let mut raft = leader();
-    // The follower refuses down to entry 2, and turns out to have more.
-    let refusal = tidemill_raft::message::AppendReply {
+    // The follower's rejection hints at entry 2, but it turns out to have more.
+    let rejection = tidemill_raft::message::AppendReply {
         index: Index::new(9),
         rejected: true,
         hint_index: Index::new(2),
         hint_term: Term::ZERO,
         losses: Default::default(),
     };
-    hear(&mut raft, (2, NEW_TERM), Body::AppendReply(refusal), &[]);
+    receive(&mut raft, (2, NEW_TERM), Body::AppendReply(rejection), &[]);
     assert_eq!(raft.progress()[1].next, Index::new(3));
-    let answers = tell(&mut raft, 2, id_of(&own_entry(7)));
+    let responses = report_commit(&mut raft, 2, id_of(&own_entry(7)));
     let previous = |body: &Body| match body {
         Body::Append(append) => Some(append.previous_index.get()),
         _ => None,
     };
-    assert_eq!(answers.iter().find_map(previous), Some(7));
-    assert_eq!(raft.progress()[1].matched, Index::ZERO, "nothing is acknowledged by that");
+    assert_eq!(responses.iter().find_map(previous), Some(7));
+    assert_eq!(raft.progress()[1].matched, Index::ZERO, "a query is not an acknowledgment");
 }
 
-/// The newest copy wins an election after the two others have committed entries of their own. No follower acknowledges
-/// its entries, so one of them has to lead.
+/// The newest copy wins an election after the other two have committed different entries. No follower acknowledges its
+/// entries, so one of them must take over.
 #[test]
-fn a_leader_gives_way_to_a_majority_that_has_committed_other_entries() {
+fn a_leader_yields_to_a_majority_with_conflicting_commits() {
     let mut raft = leader();
-    let gives_way = |answers: &[Body]| answers.iter().any(|body| matches!(body, Body::TimeoutNow));
-    assert!(!gives_way(&tell(&mut raft, 2, id_of(&own_entry(7)))));
-    assert!(!gives_way(&tell(&mut raft, 2, id_of(&other_entry(6, NEW_TERM)))), "one of three");
-    assert!(!gives_way(&tell(&mut raft, 3, id_of(&own_entry(5)))));
-    assert!(gives_way(&tell(&mut raft, 3, id_of(&other_entry(7, NEW_TERM)))));
-    assert!(gives_way(&tell(&mut raft, 2, id_of(&other_entry(6, NEW_TERM)))), "either may win");
+    let yields = |responses: &[Body]| responses.iter().any(|body| matches!(body, Body::TimeoutNow));
+    assert!(!yields(&report_commit(&mut raft, 2, id_of(&own_entry(7)))));
+    assert!(!yields(&report_commit(&mut raft, 2, id_of(&other_entry(6, NEW_TERM)))), "one of three");
+    assert!(!yields(&report_commit(&mut raft, 3, id_of(&own_entry(5)))));
+    assert!(yields(&report_commit(&mut raft, 3, id_of(&other_entry(7, NEW_TERM)))));
+    assert!(yields(&report_commit(&mut raft, 2, id_of(&other_entry(6, NEW_TERM)))), "either may win");
 }

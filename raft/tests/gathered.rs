@@ -1,5 +1,5 @@
-//! Followers learn of a commit with the next entries, or when the driver says so. New entries go at once only to the
-//! followers that a commit needs.
+//! Batching and thrifty replication: the commit index is piggybacked on the next entries or flushed by the driver, and
+//! new entries are sent immediately only to the followers that the quorum needs.
 
 use tidemill_core::ids::{Index, Term};
 use tidemill_raft::message::{AppendReply, Body, Losses, Message};
@@ -40,7 +40,7 @@ fn appends(raft: &mut Raft) -> Vec<(u64, u64, u64)> {
     appends.collect()
 }
 
-/// Leads three; all have its first entry, and know that it is committed.
+/// The leader of three replicas, all of which have its first entry and know that it is committed.
 fn leader() -> Raft {
     let mut options = Options::new(NodeId::new(1));
     (options.pre_vote, options.check_quorum) = (false, false);
@@ -62,14 +62,14 @@ fn leader() -> Raft {
 }
 
 #[test]
-fn a_commit_travels_with_the_next_entries() {
+fn the_commit_index_is_piggybacked_on_the_next_append() {
     let mut raft = leader();
     raft.propose(&entry(2)).unwrap();
     raft.replicate();
     assert_eq!(appends(&mut raft), [(2, 1, 1), (3, 1, 1)]);
     (2..=3).for_each(|peer| acknowledge(&mut raft, peer, 2));
     assert_eq!(raft.log().commit(), Index::new(2));
-    assert_eq!(appends(&mut raft), [], "nothing leaves for the commit alone");
+    assert_eq!(appends(&mut raft), [], "a commit alone sends no message");
     assert!(raft.has_deferred_messages());
     raft.propose(&entry(3)).unwrap();
     raft.replicate();
@@ -78,7 +78,7 @@ fn a_commit_travels_with_the_next_entries() {
 }
 
 #[test]
-fn without_more_entries_the_driver_has_it_told_once() {
+fn send_deferred_announces_a_commit_once() {
     let mut raft = leader();
     raft.propose(&entry(2)).unwrap();
     raft.replicate();
@@ -101,8 +101,8 @@ fn append(raft: &mut Raft, index: u64) -> Vec<(u64, u64, u64)> {
     appends(raft)
 }
 
-/// As above, but the third replica was the first to have what is committed.
-fn leader_with_a_prompt_third() -> Raft {
+/// Like `leader`, but replica 3 was the first to acknowledge the last committed entry.
+fn leader_with_eager_replica_3() -> Raft {
     let mut raft = leader();
     write(&mut raft, 1);
     append(&mut raft, 2);
@@ -114,8 +114,8 @@ fn leader_with_a_prompt_third() -> Raft {
 }
 
 #[test]
-fn the_first_follower_gets_entries_at_once_and_the_other_several_later() {
-    let mut raft = leader_with_a_prompt_third();
+fn the_eager_follower_gets_entries_immediately_and_the_other_in_a_batch() {
+    let mut raft = leader_with_eager_replica_3();
     for index in 3..=5 {
         assert_eq!(append(&mut raft, index), [(3, 1, index - 1)]);
         write(&mut raft, index);
@@ -130,19 +130,19 @@ fn the_first_follower_gets_entries_at_once_and_the_other_several_later() {
 
 #[test]
 fn a_follower_that_falls_behind_is_replaced() {
-    let mut raft = leader_with_a_prompt_third();
+    let mut raft = leader_with_eager_replica_3();
     assert_eq!(append(&mut raft, 3), [(3, 1, 2)]);
     write(&mut raft, 3);
     raft.send_deferred();
     assert_eq!(appends(&mut raft), [(2, 1, 2)]);
     acknowledge(&mut raft, 2, 3);
-    assert_eq!(raft.log().commit(), Index::new(3), "it does not wait for the third one");
+    assert_eq!(raft.log().commit(), Index::new(3), "the commit does not wait for replica 3");
     assert_eq!(append(&mut raft, 4), [(2, 1, 3)]);
 }
 
 #[test]
 fn entries_that_fill_a_message_do_not_wait() {
-    let mut raft = leader_with_a_prompt_third();
+    let mut raft = leader_with_eager_replica_3();
     let sent: Vec<_> = (3..200).flat_map(|index| append(&mut raft, index)).collect();
     let late: u64 = sent.iter().filter(|(to, ..)| *to == 2).map(|(_, count, _)| count).sum();
     let messages = sent.iter().filter(|(to, ..)| *to == 2).count();

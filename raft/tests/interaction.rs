@@ -1,36 +1,35 @@
-//! The interaction scripts of etcd/raft, run as they are: after each command the messages, hard states,
-//! entries, commits, roles and progress are those of the reference. Its log lines are left out of the
-//! comparison.
+//! Runs etcd/raft's interaction scripts unmodified. After each command, the messages, hard states, entries, commits,
+//! roles and progress must match the expected output. etcd's log lines are not compared.
 
 #![allow(clippy::print_stderr)]
 
 use crate::common::{datadriven, script};
 
-/// Scripts about what this crate does in another way, with the reason.
-const LEFT_OUT: [(&str, &str); 3] = [
-    ("async_storage_writes.txt", "prints the reference's messages to its storage threads"),
-    ("async_storage_writes_append_aba_race.txt", "the same; epochs of the log are tested in scenarios.rs"),
+/// Scripts for behavior in which this crate differs, each with the reason.
+const SKIPPED: [(&str, &str); 3] = [
+    ("async_storage_writes.txt", "prints etcd's messages to its storage threads"),
+    ("async_storage_writes_append_aba_race.txt", "likewise; log epochs are tested in scenarios.rs"),
     ("confchange_disable_validation.txt", "validation cannot be disabled"),
 ];
 
 fn essential(text: &str) -> Vec<String> {
-    let chatter = ["INFO ", "DEBUG ", "WARN ", "ERROR ", "Ready MustSync"];
+    let log_prefixes = ["INFO ", "DEBUG ", "WARN ", "ERROR ", "Ready MustSync"];
     let lines = text.lines().map(str::trim);
     let kept = lines.filter(|line| {
-        !line.is_empty() && *line != "ok" && !chatter.iter().any(|word| line.starts_with(word))
+        !line.is_empty() && *line != "ok" && !log_prefixes.iter().any(|word| line.starts_with(word))
     });
     kept.map(str::to_owned).collect()
 }
 
 #[test]
-fn scripts_of_the_reference() {
+fn etcd_interaction_scripts() {
     let files = datadriven::files("testdata");
     let only = std::env::var("SCRIPT").ok();
     let (mut command_count, mut failures) = (0, Vec::new());
     for file in &files {
         let name = file.file_name().unwrap().to_str().unwrap();
-        let left_out = LEFT_OUT.iter().any(|(script, _)| *script == name);
-        if left_out || only.as_ref().is_some_and(|only| only != name) {
+        let is_skipped = SKIPPED.iter().any(|(script, _)| *script == name);
+        if is_skipped || only.as_ref().is_some_and(|only| only != name) {
             continue;
         }
         let mut environment = script::Environment::default();
@@ -46,5 +45,5 @@ fn scripts_of_the_reference() {
         }
     }
     assert!(failures.is_empty(), "{} scripts differ:\n{}", failures.len(), failures.join("\n"));
-    eprintln!("{} scripts with {command_count} commands agree", files.len() - LEFT_OUT.len());
+    eprintln!("{} scripts with {command_count} commands agree", files.len() - SKIPPED.len());
 }

@@ -1,4 +1,4 @@
-//! All tests of this crate in one program: `cargo test -p tidemill-raft borrowing::` runs those of one file.
+//! All integration tests in one binary. `cargo test -p tidemill-raft borrowing::` runs those of one file.
 
 mod borrowing;
 mod changes;
@@ -16,6 +16,6 @@ mod simulation;
 
 use tidemill_core::alloc_counter::CountingAllocator;
 
-/// Counts for each thread alone, so that tests beside each other do not disturb.
+/// Counts allocations per thread, so that concurrent tests do not interfere.
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;

@@ -1,5 +1,5 @@
-//! In steady state nothing allocates: thousands of entries go from a leader to two followers, with their
-//! writes, acknowledgements, commits, heartbeats and reads, under a counting allocator.
+//! The steady state does not allocate. Thousands of entries are replicated to two followers, with writes,
+//! acknowledgments, commits, heartbeats and reads, under a counting allocator.
 
 use tidemill_core::alloc_counter::allocations_of;
 use tidemill_core::ids::{Index, Term};
@@ -21,8 +21,8 @@ fn entry(index: u64) -> EntryMeta {
     EntryMeta { index, term: Term::new(1), chain_before, chain, length: 500, kind: EntryKind::Normal }
 }
 
-/// One turn of all: what was durable is reported, what was sent arrives.
-fn turn(replicas: &mut [Raft; 3], messages: &mut Vec<Message>, entries: &mut Vec<EntryMeta>) {
+/// Runs one round on all replicas: completes their writes and delivers their messages.
+fn run_round(replicas: &mut [Raft; 3], messages: &mut Vec<Message>, entries: &mut Vec<EntryMeta>) {
     for replica in replicas.iter_mut() {
         if let Some(write) = replica.output().hard_state.take() {
             replica.hard_state_durable(write.version);
@@ -52,11 +52,11 @@ fn run(replicas: &mut [Raft; 3], messages: &mut Vec<Message>, entries: &mut Vec<
         }
         replicas[1].read(RequestId::new(round));
         replicas.iter_mut().for_each(Raft::tick);
-        (0..4).for_each(|_| turn(replicas, messages, entries));
+        (0..4).for_each(|_| run_round(replicas, messages, entries));
         let base = replicas[0].log().applied();
         if round % 100 == 99 {
-            let place = EntryId { index: base, term: Term::new(1), chain: Chain::new(base.get()) };
-            replicas[0].compacted(place);
+            let snapshot = EntryId { index: base, term: Term::new(1), chain: Chain::new(base.get()) };
+            replicas[0].compacted(snapshot);
         }
     }
 }
@@ -66,7 +66,7 @@ fn replication_allocates_nothing() {
     let mut replicas = [replica(1), replica(2), replica(3)];
     let (mut messages, mut entries) = (Vec::new(), Vec::new());
     replicas[0].campaign();
-    (0..8).for_each(|_| turn(&mut replicas, &mut messages, &mut entries));
+    (0..8).for_each(|_| run_round(&mut replicas, &mut messages, &mut entries));
     assert_eq!(replicas[0].leadership().role, Role::Leader);
     replicas[0].propose(&entry(1)).unwrap();
     run(&mut replicas, &mut messages, &mut entries, 200);

@@ -1,4 +1,4 @@
-//! The data files of etcd/raft for quorums and changes of the configuration, run as they are.
+//! Runs etcd/raft's data-driven tests for quorums and configuration changes, unmodified.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -8,8 +8,8 @@ use tidemill_core::ids::Index;
 use tidemill_raft::quorum::{self, VoteResult};
 use tidemill_raft::{Change, Changer, Configuration, Inflights, MemberSet, NodeId};
 
-fn run(folder: &str, file_count: usize, mut execute: impl FnMut(&str, &Case) -> String) {
-    let files = datadriven::files(folder);
+fn run(directory: &str, file_count: usize, mut execute: impl FnMut(&str, &Case) -> String) {
+    let files = datadriven::files(directory);
     assert_eq!(files.len(), file_count);
     for file in files {
         let name = file.file_name().unwrap().to_str().unwrap().to_owned();
@@ -25,7 +25,7 @@ fn set(case: &Case, key: &str) -> MemberSet {
     MemberSet::of(&ids).unwrap()
 }
 
-/// What stands for each voter, in the order in which the sets name them.
+/// Maps each voter to its value in argument `key`. The values are in the order in which the sets list the voters.
 fn by_voter(case: &Case, key: &str) -> BTreeMap<NodeId, String> {
     let mut ids: Vec<u64> = Vec::new();
     for id in [case.values("cfg"), case.values("cfgj")].into_iter().flatten().flatten() {
@@ -94,7 +94,7 @@ fn quorums() {
 }
 
 #[test]
-fn changes_of_the_configuration() {
+fn configuration_changes() {
     let fresh = || Changer {
         configuration: Configuration::default(),
         progress: Vec::new(),

@@ -1,4 +1,4 @@
-//! Named scenarios: one replica or a few, step by step.
+//! Hand-written scenarios that drive a replica step by step.
 
 use tidemill_core::ids::{Index, Term};
 use tidemill_raft::message::{AppendReply, Body, Losses, Message};
@@ -70,7 +70,7 @@ fn acknowledge_with(raft: &mut Raft, (from, term, index): (u64, u64, u64), losse
     raft.step(&message(from, term, body), &[]);
 }
 
-/// Replica 1 leads three, its first entry is in the log and durable.
+/// Replica 1 as the leader of three, with its first entry durable.
 fn leader() -> Raft {
     let mut raft = replica(&[1, 2, 3], &[], HardState::default(), None);
     raft.campaign();
@@ -83,7 +83,7 @@ fn leader() -> Raft {
     raft
 }
 
-/// The request of a candidate whose log ends there.
+/// A vote request from a candidate with this last entry.
 fn vote(last_index: Index, last_term: Term) -> Body {
     Body::Vote { pre: false, transfer: false, last_index, last_term, commit: EntryId::default() }
 }
@@ -114,13 +114,13 @@ fn followers_may_commit_before_the_leaders_own_disk() {
     assert_eq!(
         raft.log().commit(),
         Index::new(2),
-        "two followers have it, the leader's disk is still at work"
+        "two followers have it, although the leader's write is pending"
     );
     assert_eq!(raft.log().durable(), Index::new(1));
 }
 
 #[test]
-fn a_vote_leaves_when_it_is_durable() {
+fn a_vote_is_sent_only_once_it_is_durable() {
     let mut raft = replica(&[1, 2, 3], &[1], in_term(1), None);
     raft.step(&message(2, 2, vote(Index::new(1), Term::new(1))), &[]);
     assert!(raft.output().messages.is_empty());
@@ -161,7 +161,7 @@ fn reports_of_truncated_entries_are_ignored() {
     raft.step(&message(2, 2, Body::Append(append)), &entries);
     assert_eq!((raft.log().durable(), raft.log().last()), (Index::new(1), Index::new(3)));
     raft.log_durable(Index::new(3), before);
-    assert_eq!(raft.log().durable(), Index::new(1), "that was said of other entries");
+    assert_eq!(raft.log().durable(), Index::new(1), "the report refers to the truncated entries");
     raft.log_durable(Index::new(3), raft.log_epoch());
     assert_eq!(raft.log().durable(), Index::new(3));
 }
@@ -178,39 +178,39 @@ fn with_a_suspect_tail_it_votes_only_for_logs_that_hold_it() {
 }
 
 fn nack(last: u64, term: u64) -> Body {
-    answer(last, term, EntryId::default(), false)
+    response(last, term, EntryId::default(), false)
 }
 
-fn answer(last: u64, term: u64, commit: EntryId, may_have_lost: bool) -> Body {
+fn response(last: u64, term: u64, commit: EntryId, may_have_lost: bool) -> Body {
     let (last, last_term) = (Index::new(last), Term::new(term));
     Body::SuspectTailReply { last, last_term, commit, may_have_lost, unapplied_change: None }
 }
 
-/// The power failed everywhere and tore the same write on two of three disks. No replica has it, and a wait for it
-/// would never end.
+/// A power failure tore the same write on two of three disks. No replica has the entry, so waiting for it would block
+/// the group forever.
 #[test]
 fn entries_that_no_voter_has_are_given_up_when_all_have_answered() {
     let suspect_tail = SuspectTail { last_term: Term::new(2), last_index: Index::new(5) };
     let mut raft = replica(&[1, 2, 3], &[1, 1, 2], in_term(2), Some(suspect_tail));
     (0..100).for_each(|_| raft.tick());
     durable(&mut raft);
-    raft.step(&message(2, 3, answer(4, 2, EntryId::default(), true)), &[]);
+    raft.step(&message(2, 3, response(4, 2, EntryId::default(), true)), &[]);
     assert_eq!(raft.suspect_tail(), Some(suspect_tail), "the third may have it");
     raft.step(&message(3, 3, nack(3, 2)), &[]);
     let possible = SuspectTail { last_index: Index::new(4), ..suspect_tail };
     assert_eq!(raft.suspect_tail(), Some(possible), "the second has one more");
-    let overruled = Alarm::SuspectTailDismissed { last: Index::new(5) };
-    assert!(raft.output().alarms.contains(&overruled), "somebody is told");
+    let dismissed = Alarm::SuspectTailDismissed { last: Index::new(5) };
+    assert!(raft.output().alarms.contains(&dismissed), "the loss must be reported");
     assert!(votes_for(&mut raft, 4, 2, 4) && !votes_for(&mut raft, 5, 2, 3));
 }
 
-/// Of four voters, two that lack an entry prove that no three have it.
+/// With four voters, two that lack an entry prove that no majority has it.
 #[test]
 fn peers_prove_that_it_was_not_committed() {
     let suspect_tail = SuspectTail { last_term: Term::new(2), last_index: Index::new(5) };
     let mut raft = replica(&[1, 2, 3, 4], &[1, 1, 2], in_term(2), Some(suspect_tail));
     (0..100).for_each(|_| raft.tick());
-    assert_eq!(raft.hard_state().term, Term::new(3), "answers count in a later term only");
+    assert_eq!(raft.hard_state().term, Term::new(3), "only responses in a later term count");
     let asked = raft
         .output()
         .messages
@@ -228,7 +228,7 @@ fn peers_prove_that_it_was_not_committed() {
     assert_eq!(raft.suspect_tail(), None);
 }
 
-/// A message from before the loss of a disk may come late. And what one disk is allowed is not allowed to the next one.
+/// A message from before a disk loss may be delayed, and permission to rejoin does not extend to the next incarnation.
 #[test]
 fn messages_with_a_lost_disk_do_not_count() {
     let mut raft = leader();
@@ -239,19 +239,19 @@ fn messages_with_a_lost_disk_do_not_count() {
     acknowledge_with(&mut raft, (2, 1, 0), lost(7));
     let before = Losses { incarnation: 6, last: Index::new(2), ..Losses::default() };
     acknowledge_with(&mut raft, (2, 1, 2), before);
-    assert_eq!(raft.log().commit(), Index::new(1), "of three one has entry 2, and one had it");
+    assert_eq!(raft.log().commit(), Index::new(1), "the acknowledgment from the lost disk does not count");
     acknowledge_with(&mut raft, (2, 1, 2), Losses { incarnation: 7, ..before });
-    assert_eq!(raft.log().commit(), Index::new(2), "it has been taken in again by somebody");
+    assert_eq!(raft.log().commit(), Index::new(2), "the new incarnation has rejoined");
     acknowledge_with(&mut raft, (2, 1, 0), lost(7));
-    assert!(!raft.progress().iter().any(|member| member.amnesiac), "a late word from before that");
+    assert!(!raft.progress().iter().any(|member| member.amnesiac), "stale message from before the rejoin");
     acknowledge_with(&mut raft, (2, 1, 0), lost(8));
     let member = raft.progress().iter().find(|member| member.id == NodeId::new(2)).expect("a member");
     assert!(member.amnesiac && member.matched == Index::ZERO && member.rejoin_from == Index::new(3));
 }
 
-/// The leader lets one disk rejoin, and gets the vote of its replica in this term.
+/// The leader lets one specific incarnation rejoin, which records the leader as its vote in this term.
 #[test]
-fn one_disk_is_allowed_to_rejoin() {
+fn only_the_named_incarnation_may_rejoin() {
     for (of, rejoins) in [(7, true), (8, false)] {
         let options = Options::new(NodeId::new(1));
         let mut log = Log::new(EntryId::default(), 1024);
@@ -270,22 +270,21 @@ fn one_disk_is_allowed_to_rejoin() {
     }
 }
 
-/// A replica with a suspect tail learns from the others what is committed, and the latest term that lost entries can
-/// have.
+/// A replica with a suspect tail learns the commit index from its peers, and an upper bound on the lost entries' term.
 #[test]
-fn peers_tell_what_is_committed() {
+fn peers_report_the_commit_index() {
     let suspect_tail = SuspectTail { last_term: Term::new(2), last_index: Index::new(5) };
     let mut raft = replica(&[1, 2], &[1, 1, 1], in_term(2), Some(suspect_tail));
     (0..100).for_each(|_| raft.tick());
     durable(&mut raft);
     let (index, term) = (Index::new(2), Term::new(1));
     let other_log = EntryId { index, term, chain: Chain::new(1) };
-    raft.step(&message(2, 3, answer(4, 1, other_log, false)), &[]);
+    raft.step(&message(2, 3, response(4, 1, other_log, false)), &[]);
     assert_eq!(raft.log().commit(), Index::ZERO, "the committed entry of another log");
     let lowered = SuspectTail { last_term: term, last_index: Index::new(4) };
     assert_eq!(raft.suspect_tail(), Some(lowered), "no later term than that of the other voter's last entry");
-    let chain = raft.log().chain(index).expect("it is remembered");
-    raft.step(&message(2, 3, answer(4, 1, EntryId { index, term, chain }, false)), &[]);
+    let chain = raft.log().chain(index).expect("the entry is cached");
+    raft.step(&message(2, 3, response(4, 1, EntryId { index, term, chain }, false)), &[]);
     assert_eq!(raft.log().commit(), index);
     assert!(!votes_for(&mut raft, 4, 1, 3) && votes_for(&mut raft, 5, 1, 4));
 }
@@ -299,17 +298,17 @@ fn a_failing_disk_ends_leadership() {
     assert!(raft.output().messages.iter().any(|message| message.body == Body::TimeoutNow));
     assert_eq!(raft.leadership().role, Role::Follower);
     raft.output().clear();
-    assert!(!votes_for(&mut raft, 9, 9, 9), "it says nothing any more");
+    assert!(!votes_for(&mut raft, 9, 9, 9), "a failed replica is silent");
 }
 
 #[test]
-fn a_leader_with_a_slow_disk_hands_over_to_one_that_keeps_up() {
+fn a_leader_with_a_slow_disk_transfers_to_a_follower_that_keeps_up() {
     let mut raft = leader();
-    assert!(!raft.transfer_to_follower_with(Index::ZERO), "nobody was heard of");
+    assert!(!raft.transfer_to_follower_with(Index::ZERO), "no follower has responded");
     acknowledge(&mut raft, 3, 1, 1);
     assert!(
         !raft.transfer_to_follower_with(Index::new(2)) && raft.transfer_to_follower_with(Index::new(1)),
-        "as far as it is"
+        "the follower must have reached the index"
     );
     let transfer_candidate = |message: &&Message| message.body == Body::TimeoutNow;
     assert_eq!(raft.output().messages.iter().find(transfer_candidate).unwrap().to, NodeId::new(3));
@@ -317,7 +316,7 @@ fn a_leader_with_a_slow_disk_hands_over_to_one_that_keeps_up() {
 }
 
 #[test]
-fn the_window_of_uncommitted_entries_has_an_end() {
+fn uncommitted_entries_are_bounded() {
     let mut raft = leader();
     let mut index = 1;
     let full = loop {
@@ -330,7 +329,7 @@ fn the_window_of_uncommitted_entries_has_an_end() {
     };
     assert_eq!(full, ProposeError::WindowFull { entries: 4096, bytes: 409_600 });
     acknowledge(&mut raft, 2, 1, 1);
-    assert_eq!(raft.check_proposal(100), Ok(()), "what is committed makes room");
+    assert_eq!(raft.check_proposal(100), Ok(()), "a commit frees room in the window");
 }
 
 fn heartbeat(from: u64, term: Term) -> Message {
@@ -338,24 +337,24 @@ fn heartbeat(from: u64, term: Term) -> Message {
     Message { term, ..message(from, 0, body) }
 }
 
-/// Two superseded replicas: one hears a message of the later generation, the other asks a survivor for its vote.
+/// A superseded replica learns of the later generation from a heartbeat, or from the response to its vote request.
 #[test]
 fn a_later_generation_silences_replicas_with_a_log() {
     let later = next_generation(Term::new(7)).next();
     let mut raft = replica(&[1, 2, 3], &[1, 7], in_term(7), None);
     raft.step(&heartbeat(2, later), &[]);
-    assert!(raft.is_superseded() && raft.hard_state() == in_term(7), "it does not follow");
+    assert!(raft.is_superseded() && raft.hard_state() == in_term(7), "the term is not adopted");
     assert_eq!(raft.output().alarms, [Alarm::Superseded { term: later }]);
     raft.output().clear();
-    assert!(!votes_for(&mut raft, 8, 8, 9), "it says nothing any more");
+    assert!(!votes_for(&mut raft, 8, 8, 9), "a superseded replica is silent");
     (0..100).for_each(|_| raft.tick());
     assert!(raft.output().is_empty());
 
     let mut survivor = replica(&[1], &[1], HardState { term: later, vote: NodeId::new(1) }, None);
-    let place = (Index::new(9), Term::new(8));
-    survivor.step(&message(2, 8, vote(place.0, place.1)), &[]);
-    let answer = survivor.output().messages.pop().expect("whoever is behind is told");
-    assert_eq!((answer.to, answer.term, survivor.hard_state().term), (NodeId::new(2), later, later));
+    let last = (Index::new(9), Term::new(8));
+    survivor.step(&message(2, 8, vote(last.0, last.1)), &[]);
+    let response = survivor.output().messages.pop().expect("a stale sender gets a response");
+    assert_eq!((response.to, response.term, survivor.hard_state().term), (NodeId::new(2), later, later));
 }
 
 #[test]
@@ -363,8 +362,8 @@ fn a_replica_without_a_log_enters_a_later_generation() {
     let later = next_generation(Term::ZERO).next();
     let options = Options::new(NodeId::new(1));
     let log = Log::new(EntryId::default(), 1024);
-    let founders = Configuration::of_voters(MemberSet::of(&[1, 2, 3]).unwrap());
-    let boot = Boot { amnesia: true, incarnation: 5, ..Boot::new(HardState::default(), log, founders) };
+    let members = Configuration::of_voters(MemberSet::of(&[1, 2, 3]).unwrap());
+    let boot = Boot { amnesia: true, incarnation: 5, ..Boot::new(HardState::default(), log, members) };
     let mut raft = Raft::new(options, boot);
     raft.step(&heartbeat(2, later), &[]);
     assert_eq!((raft.is_superseded(), raft.hard_state().term), (false, later));
@@ -372,7 +371,7 @@ fn a_replica_without_a_log_enters_a_later_generation() {
 }
 
 #[test]
-fn a_replica_that_comes_back_asks_before_it_may_campaign() {
+fn a_restarted_replica_probes_the_generation_before_it_campaigns() {
     let mut options = Options::new(NodeId::new(1));
     options.generation_probe_ticks = options.election_ticks;
     let mut log = Log::new(EntryId::default(), 1024);
@@ -385,7 +384,7 @@ fn a_replica_that_comes_back_asks_before_it_may_campaign() {
     let asks = |message: &Message| matches!(message.body, Body::Vote { pre: true, .. });
     assert_eq!(raft.output().messages.iter().filter(|message| asks(message)).count(), 2);
     raft.output().clear();
-    // The grant of a pre-vote is no vote.
+    // Granted pre-votes must not start an election here.
     raft.step(&message(2, 2, Body::VoteReply { pre: true, rejected: false }), &[]);
     raft.step(&message(3, 2, Body::VoteReply { pre: true, rejected: false }), &[]);
     assert_eq!(raft.leadership().role, Role::Follower);

@@ -49,11 +49,11 @@ fn seeds() {
     failed.sort_unstable();
     assert!(failed.is_empty(), "{} seeds failed: {failed:?}", failed.len());
     for what in
-        ["crashes", "tails lost", "middles damaged", "disks lost", "leaders elected", "reads answered"]
+        ["crashes", "tails lost", "ranges corrupted", "disks lost", "leaders elected", "reads answered"]
     {
         assert!(count < 2000 || totals[what] > 100, "hardly any {what}");
     }
-    assert!(count < 2000 || totals.contains_key("snapshots within logs"), "no damage was replaced");
+    assert!(count < 2000 || totals.contains_key("snapshots within logs"), "no repair by snapshot");
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn a_removed_leader_steps_down() {
     run(5_013_766);
 }
 
-/// A simulator that finds nothing proves nothing: each of these faults is found within so many seeds.
+/// Tests the simulator itself: it must detect each injected bug within `SEED_COUNT` seeds.
 #[cfg(feature = "sabotage")]
 #[test]
 fn sabotage_is_found() {
@@ -86,8 +86,11 @@ fn sabotage_is_found() {
         (1..=SEED_COUNT).find_map(|seed| {
             let mut world = sim::World::new(seed, |options| options.sabotage = fault);
             let outcome = catch_unwind(AssertUnwindSafe(|| world.run(ROUNDS)));
-            // The sound ones pass the same seed.
-            assert!(outcome.is_ok() || catch_unwind(|| run(seed)).is_ok(), "seed {seed} fails by itself");
+            // The same seed must pass without the injected bug.
+            assert!(
+                outcome.is_ok() || catch_unwind(|| run(seed)).is_ok(),
+                "seed {seed} fails without sabotage"
+            );
             outcome.err().map(|panic| (fault, seed, panic.downcast_ref::<String>().cloned()))
         })
     });

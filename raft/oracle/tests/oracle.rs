@@ -1,7 +1,7 @@
-//! raft-rs as the oracle: both cores go through the same random schedules of elections, proposals, cut-off
-//! replicas and late messages, with all of a link's messages delivered at once, since the two do not say
-//! everything in as many messages. Whenever all is quiet, terms, votes, leaders, commit indices and logs must be
-//! the same.
+//! Differential test against raft-rs. Both implementations run the same random schedules of elections, proposals,
+//! isolated replicas and delayed messages. All messages on a link are delivered at once, because the two split their
+//! traffic into messages differently. Whenever the network is idle, the terms, votes, leaders, commit indexes and logs
+//! must match.
 
 use std::collections::BTreeMap;
 
@@ -18,10 +18,10 @@ use tidemill_raft::{
 #[path = "../../tests/sim/chance.rs"]
 #[allow(dead_code)]
 mod chance;
-use chance::Chance;
+use chance::Rng;
 
-/// What both must agree on: term, vote, leader, leads, commit, the terms of all entries.
-type Essence = (u64, u64, u64, bool, u64, Vec<u64>);
+/// The state to compare: term, vote, leader, whether the replica leads, commit index, and the terms of all entries.
+type Summary = (u64, u64, u64, bool, u64, Vec<u64>);
 
 struct Links<M> {
     waiting: BTreeMap<(u64, u64), Vec<M>>,
@@ -48,7 +48,7 @@ trait Group {
     fn deliver(&mut self, link: (u64, u64));
     fn lose(&mut self, link: (u64, u64));
     fn is_quiet(&self) -> bool;
-    fn essence(&self, id: u64) -> Essence;
+    fn summary(&self, id: u64) -> Summary;
 }
 
 struct Oracle {
@@ -68,7 +68,7 @@ impl Oracle {
         Self { nodes: ids.iter().map(node).collect(), links: Links::new() }
     }
 
-    fn turn(&mut self, id: u64) {
+    fn process_output(&mut self, id: u64) {
         let node = &mut self.nodes[id as usize - 1];
         while node.has_ready() {
             let mut ready = node.ready();
@@ -86,7 +86,7 @@ impl Oracle {
                     message.get_msg_type(),
                     MessageType::MsgRequestVote | MessageType::MsgRequestVoteResponse
                 ) {
-                    // Its own extension: commits told by votes. The reference has none.
+                    // Disable a raft-rs extension that etcd/raft lacks: commit indexes in vote messages.
                     (message.commit, message.commit_term) = (0, 0);
                 }
                 self.links.put((message.from, message.to), message);
@@ -98,7 +98,7 @@ impl Oracle {
 impl Group for Oracle {
     fn campaign(&mut self, id: u64) {
         self.nodes[id as usize - 1].campaign().unwrap();
-        self.turn(id);
+        self.process_output(id);
     }
 
     fn propose(&mut self, id: u64) {
@@ -106,20 +106,20 @@ impl Group for Oracle {
         if node.raft.state == StateRole::Leader {
             node.propose(vec![], vec![1]).unwrap();
         }
-        self.turn(id);
+        self.process_output(id);
     }
 
     fn heartbeat(&mut self, id: u64) {
         if self.nodes[id as usize - 1].raft.state == StateRole::Leader {
             self.nodes[id as usize - 1].tick();
         }
-        self.turn(id);
+        self.process_output(id);
     }
 
     fn deliver(&mut self, link: (u64, u64)) {
         for message in self.links.take(link) {
             let _ = self.nodes[link.1 as usize - 1].step(message);
-            self.turn(link.1);
+            self.process_output(link.1);
         }
     }
 
@@ -131,7 +131,7 @@ impl Group for Oracle {
         self.links.waiting.is_empty()
     }
 
-    fn essence(&self, id: u64) -> Essence {
+    fn summary(&self, id: u64) -> Summary {
         let raft = &self.nodes[id as usize - 1].raft;
         let last = raft.raft_log.last_index();
         let context = GetEntriesContext::empty(false);
@@ -175,8 +175,8 @@ impl Ours {
         raft.propose(&meta).unwrap();
     }
 
-    /// Does what comes out until nothing does.
-    fn turn(&mut self, id: u64, entries: &[EntryMeta]) {
+    /// Processes the output until it is empty.
+    fn process_output(&mut self, id: u64, entries: &[EntryMeta]) {
         loop {
             let (raft, journal) = &mut self.nodes[id as usize - 1];
             let output = std::mem::take(raft.output());
@@ -187,7 +187,7 @@ impl Ours {
                         let new = entries.iter().filter(|entry| entry.index >= first && entry.index <= last);
                         journal.extend(new);
                     }
-                    LogOperation::Repair { .. } => panic!("nothing is damaged"),
+                    LogOperation::Repair { .. } => panic!("no entry is corrupt"),
                 }
             }
             for message in &output.messages {
@@ -221,14 +221,14 @@ impl Ours {
 impl Group for Ours {
     fn campaign(&mut self, id: u64) {
         self.nodes[id as usize - 1].0.campaign();
-        self.turn(id, &[]);
+        self.process_output(id, &[]);
     }
 
     fn propose(&mut self, id: u64) {
         if self.nodes[id as usize - 1].0.check_proposal(1).is_ok() {
             self.append(id);
         }
-        self.turn(id, &[]);
+        self.process_output(id, &[]);
     }
 
     fn heartbeat(&mut self, id: u64) {
@@ -236,13 +236,13 @@ impl Group for Ours {
         if raft.leadership().role == Role::Leader {
             raft.tick();
         }
-        self.turn(id, &[]);
+        self.process_output(id, &[]);
     }
 
     fn deliver(&mut self, link: (u64, u64)) {
         for (message, entries) in self.links.take(link) {
             self.nodes[link.1 as usize - 1].0.step(&message, &entries);
-            self.turn(link.1, &entries);
+            self.process_output(link.1, &entries);
         }
     }
 
@@ -254,7 +254,7 @@ impl Group for Ours {
         self.links.waiting.is_empty()
     }
 
-    fn essence(&self, id: u64) -> Essence {
+    fn summary(&self, id: u64) -> Summary {
         let (raft, journal) = &self.nodes[id as usize - 1];
         let (state, is) = (raft.hard_state(), raft.leadership());
         let terms = journal.iter().map(|entry| entry.term.get()).collect();
@@ -264,36 +264,36 @@ impl Group for Ours {
     }
 }
 
-/// Ends with a leader: without one, raft-rs may know of commits from its vote requests, which is its own extension.
+/// Runs until there is a leader. Without one, raft-rs may know of more commits through its extension of vote messages.
 fn settle(group: &mut impl Group, count: u64) {
-    calm(group, count);
+    run_until_idle(group, count);
     for round in 0.. {
-        assert!(round < 200, "nobody gets elected");
-        let essences: Vec<_> = (1..=count).map(|id| group.essence(id)).collect();
-        let term = essences.iter().map(|essence| essence.0).max().unwrap();
-        if essences.iter().any(|essence| essence.3 && essence.0 == term) {
+        assert!(round < 200, "no leader is elected");
+        let summaries: Vec<_> = (1..=count).map(|id| group.summary(id)).collect();
+        let term = summaries.iter().map(|summary| summary.0).max().unwrap();
+        if summaries.iter().any(|summary| summary.3 && summary.0 == term) {
             return;
         }
         let best = |id: &u64| {
-            let terms = &essences[*id as usize - 1].5;
-            (terms.last().copied(), terms.len(), essences[*id as usize - 1].0)
+            let terms = &summaries[*id as usize - 1].5;
+            (terms.last().copied(), terms.len(), summaries[*id as usize - 1].0)
         };
-        // Whoever is ahead in terms has to make the others follow before the best log can win.
-        let newest = (1..=count).max_by_key(|id| essences[*id as usize - 1].0).unwrap();
+        // The replica with the highest term must propagate it before the one with the best log can win.
+        let newest = (1..=count).max_by_key(|id| summaries[*id as usize - 1].0).unwrap();
         let candidate = if round % 2 == 0 { newest } else { (1..=count).max_by_key(best).unwrap() };
         group.campaign(candidate);
-        calm(group, count);
+        run_until_idle(group, count);
     }
 }
 
-fn calm(group: &mut impl Group, count: u64) {
-    // Heartbeats wake up who was given up; raft-rs goes back one entry a round trip where it has no hint.
+fn run_until_idle(group: &mut impl Group, count: u64) {
+    // Heartbeats resume paused followers. Without a hint, raft-rs backtracks by one entry per round trip.
     for _ in 0..3 {
         for id in 1..=count {
             group.heartbeat(id);
         }
         for round in 0.. {
-            assert!(round < 1000, "it never becomes quiet");
+            assert!(round < 1000, "the network never becomes idle");
             if group.is_quiet() {
                 break;
             }
@@ -308,17 +308,17 @@ fn links(count: u64) -> impl Iterator<Item = (u64, u64)> {
     (1..=count).flat_map(move |from| (1..=count).map(move |to| (from, to))).filter(|(from, to)| from != to)
 }
 
-fn schedule(group: &mut impl Group, seed: u64) -> Vec<Vec<Essence>> {
-    let mut chance = Chance::new(seed);
-    let count = chance.pick(&[3u64, 5]);
+fn schedule(group: &mut impl Group, seed: u64) -> Vec<Vec<Summary>> {
+    let mut rng = Rng::new(seed);
+    let count = rng.pick(&[3u64, 5]);
     let all: Vec<_> = links(count).collect();
     let mut quiet = Vec::new();
     for _ in 0..12 {
-        // Who is cut off in this stretch. Loss of single messages would hit different ones in the two.
-        let cut = if chance.permille(600) { 1 + chance.below(count as usize) as u64 } else { 0 };
-        for _ in 0..chance.below(40) {
-            let (id, link) = (1 + chance.below(count as usize) as u64, chance.pick(&all));
-            match chance.below(20) {
+        // The replica to isolate in this phase. Dropping single messages would affect the two groups differently.
+        let cut = if rng.permille(600) { 1 + rng.below(count as usize) as u64 } else { 0 };
+        for _ in 0..rng.below(40) {
+            let (id, link) = (1 + rng.below(count as usize) as u64, rng.pick(&all));
+            match rng.below(20) {
                 0 | 1 => group.campaign(id),
                 2..=5 => group.propose(id),
                 6 => group.heartbeat(id),
@@ -328,7 +328,7 @@ fn schedule(group: &mut impl Group, seed: u64) -> Vec<Vec<Essence>> {
         }
         all.iter().filter(|link| link.0 == cut || link.1 == cut).for_each(|link| group.lose(*link));
         settle(group, count);
-        quiet.push((1..=count).map(|id| group.essence(id)).collect());
+        quiet.push((1..=count).map(|id| group.summary(id)).collect());
     }
     quiet
 }
@@ -337,7 +337,7 @@ const SEED_COUNT: u64 = 2000;
 
 #[test]
 fn agrees_with_raft_rs() {
-    let count_of = |seed: u64| Chance::new(seed).pick(&[3u64, 5]);
+    let count_of = |seed: u64| Rng::new(seed).pick(&[3u64, 5]);
     let mut entries = 0;
     let mut differing = Vec::new();
     for seed in 1..=SEED_COUNT {
@@ -346,15 +346,15 @@ fn agrees_with_raft_rs() {
         if let Some(at) = (0..ours.len()).find(|at| ours[*at] != oracle[*at]) {
             differing.push((seed, at, ours[at].clone(), oracle[at].clone()));
         }
-        entries += ours.last().unwrap().iter().map(|essence| essence.5.len()).max().unwrap();
+        entries += ours.last().unwrap().iter().map(|summary| summary.5.len()).max().unwrap();
     }
-    // The two cut what they send into different messages: a stale leader that is deposed between two of them has one
-    // entry more or less over there, and then another replica may win the next election. Rare, and rightly so.
+    // The two split entries into messages differently. If a stale leader is deposed between two messages, a follower
+    // may end up with one entry more or less, and another replica may win the next election. That is rare but valid.
     assert!(
         differing.len() * 100 <= SEED_COUNT as usize,
         "{} seeds differ: {:?}",
         differing.len(),
         differing
     );
-    assert!(entries > 2000, "hardly anything happened");
+    assert!(entries > 2000, "too few entries were appended");
 }

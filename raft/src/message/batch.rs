@@ -1,5 +1,5 @@
-//! Heartbeats of many partitions between two nodes in one frame: what keeps thousands of groups from flooding
-//! the network while nothing happens. Answers are batched the same way.
+//! Coalesces the heartbeats of many partitions between two nodes into one frame, so that thousands of idle groups do
+//! not flood the network. Heartbeat responses are batched in the same way.
 //!
 //! ```text
 //!   0..16 as in every frame (kind 64)   16 count u32   20 zero u32   24 from u64   32 to u64
@@ -12,13 +12,13 @@ use super::codec::{CodecError, NUMBER_MAX, get, open, put, seal};
 use super::{Body, Losses, Message};
 use crate::ids::NodeId;
 
-/// Heartbeats in one frame.
+/// The maximum number of heartbeats per frame.
 pub const BATCH_COUNT_MAX: usize = 4096;
 const KIND: u8 = 64;
 const HEADER_BYTES: usize = 40;
 const ITEM_BYTES: usize = 48;
 
-/// Gathers heartbeats and their answers from one node to another one. Keeps its room between uses.
+/// Collects heartbeats and heartbeat responses from one node to another. The buffer is reused.
 #[derive(Debug)]
 pub struct Batch {
     from: NodeId,
@@ -27,14 +27,14 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// An empty batch between two nodes.
+    /// Creates an empty batch.
     pub fn new(from: NodeId, to: NodeId) -> Self {
-        assert!(from.is_some() && to.is_some(), "a batch has a sender and a receiver");
+        assert!(from.is_some() && to.is_some(), "a batch needs a sender and a receiver");
         Self { from, to, frame: vec![0; HEADER_BYTES] }
     }
 
-    /// Takes a heartbeat or an answer to one in; `false` for any other message, one between others, and when
-    /// it is full.
+    /// Adds a heartbeat or a heartbeat response. Returns `false` for any other message, for a different sender or
+    /// receiver, and if the batch is full.
     #[must_use]
     pub fn push(&mut self, partition: PartitionId, message: &Message) -> bool {
         if (message.from, message.to) != (self.from, self.to) || self.len() == BATCH_COUNT_MAX {
@@ -60,17 +60,17 @@ impl Batch {
         true
     }
 
-    /// How many are in it.
+    /// The number of messages in the batch.
     pub fn len(&self) -> usize {
         (self.frame.len() - HEADER_BYTES) / ITEM_BYTES
     }
 
-    /// Whether there are none.
+    /// Whether the batch is empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The frame to send.
+    /// Completes the header and returns the frame to send.
     pub fn finish(&mut self) -> &[u8] {
         let count = self.len() as u64;
         put(&mut self.frame, 16, count);
@@ -80,7 +80,7 @@ impl Batch {
         &self.frame
     }
 
-    /// Empties it.
+    /// Removes all messages.
     pub fn clear(&mut self) {
         self.frame.truncate(HEADER_BYTES);
     }
@@ -91,20 +91,20 @@ pub fn is_batch(frame: &[u8]) -> bool {
     frame.get(13) == Some(&KIND)
 }
 
-/// Reads a batch and gives each message to `take`. Nothing is taken from a batch that is not whole.
+/// Decodes a batch and passes each message to `take`. If any part is invalid, no message is passed.
 pub fn decode(frame: &[u8], mut take: impl FnMut(PartitionId, Message)) -> Result<(), CodecError> {
     let (kind, flags) = open(frame, HEADER_BYTES)?;
     if kind != KIND {
         return Err(CodecError::Kind(kind));
     }
-    let impossible = |what| CodecError::Value { kind, what };
+    let invalid = |what| CodecError::Value { kind, what };
     let (count, items) = (get(frame, 16), &frame[HEADER_BYTES..]);
     if flags != 0 || count > BATCH_COUNT_MAX as u64 || items.len() as u64 != count * ITEM_BYTES as u64 {
-        return Err(impossible("count"));
+        return Err(invalid("count"));
     }
     let (from, to) = (NodeId::new(get(frame, 24)), NodeId::new(get(frame, 32)));
     if !from.is_some() || !to.is_some() {
-        return Err(impossible("replica"));
+        return Err(invalid("replica"));
     }
     let read = |item: &[u8]| {
         let first = get(item, 0);
@@ -135,7 +135,7 @@ pub fn decode(frame: &[u8], mut take: impl FnMut(PartitionId, Message)) -> Resul
         Some((partition, Message { from, to, term, body }))
     };
     if items.chunks_exact(ITEM_BYTES).any(|item| read(item).is_none()) {
-        return Err(impossible("heartbeat"));
+        return Err(invalid("heartbeat"));
     }
     items.chunks_exact(ITEM_BYTES).filter_map(read).for_each(|(partition, message)| take(partition, message));
     Ok(())

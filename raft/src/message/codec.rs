@@ -1,13 +1,12 @@
-//! Messages as frames: a header of fixed size, little-endian, and the bytes that travel with the message
-//! behind it.
+//! The wire format of messages: a fixed-size little-endian header, followed by the payload.
 //!
 //! ```text
 //!   0 checksum u64 (XXH3-64 of 8..length)   8 length u32     12 version u8   13 kind u8   14 flags u16
 //!  16 partition u32   20 zero u32          24 from u64       32 to u64       40 term u64
-//!  48 seven numbers u64, by kind; those not used are zero          104 entries or a piece of a snapshot
+//!  48 seven numbers u64, by kind; those not used are zero          104 entries or a snapshot chunk
 //! ```
 //!
-//! Each message has exactly one encoding: what decodes encodes to the same bytes.
+//! The encoding is canonical: a decoded frame encodes to the same bytes.
 
 use thiserror::Error;
 use tidemill_core::ids::{Index, PartitionId, Term};
@@ -19,42 +18,42 @@ use crate::entry::EntryId;
 use crate::ids::{Chain, NodeId, RequestId};
 use crate::limits::APPEND_ENTRY_COUNT_MAX;
 
-/// Bytes before what travels with a message.
+/// The size of the header that precedes the payload.
 pub const FRAME_HEADER_BYTES: usize = 104;
-/// The largest frame: entries as large as one write of the journal.
+/// The maximum frame size. The payload can be as large as one journal write.
 const MESSAGE_FRAME_BYTES_MAX: usize = FRAME_HEADER_BYTES + JOURNAL_WRITE_BYTES_MAX;
 pub(super) const VERSION: u8 = 1;
 
-/// Indices, terms and lengths end here, so that sums of them never overflow. Nobody gets there in a thousand
-/// years.
+/// The upper bound of indexes, terms and lengths, which keeps their sums from overflowing. Real values never come
+/// close.
 pub(super) const NUMBER_MAX: u64 = 1 << 62;
 
-/// Why bytes cannot be read as a message.
+/// Why a frame cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum CodecError {
-    /// Too short, too long, or not as long as it says.
-    #[error("the frame has {found} bytes, but its header specifies {said}")]
+    /// The frame is too short, too long, or not of the length in its header.
+    #[error("the frame has {found} bytes, but its header specifies {declared}")]
     Length {
-        /// Bytes that came.
+        /// The actual length.
         found: usize,
-        /// What its header says.
-        said: usize,
+        /// The length in the header.
+        declared: usize,
     },
-    /// Damaged on the way.
+    /// The frame was corrupted in transit.
     #[error("the checksum of a frame does not match")]
     Checksum,
-    /// From another version of the protocol.
+    /// The frame has an unknown protocol version.
     #[error("unknown frame version {0}")]
     Version(u8),
     /// A kind of message that this version does not know.
     #[error("unknown frame kind {0}")]
     Kind(u8),
-    /// A number that is out of its range.
+    /// A field is out of range.
     #[error("a frame of kind {kind} has an invalid {what}")]
     Value {
-        /// Which kind.
+        /// The kind of message.
         kind: u8,
-        /// Which number.
+        /// The name of the field.
         what: &'static str,
     },
 }
@@ -62,11 +61,11 @@ pub enum CodecError {
 /// A decoded frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frame<'a> {
-    /// Which group.
+    /// The partition whose group the message belongs to.
     pub partition: PartitionId,
-    /// What is said.
+    /// The decoded header.
     pub message: Message,
-    /// Entries as in the journal, or a piece of a snapshot.
+    /// Entries in the journal's format, or a snapshot chunk.
     pub payload: &'a [u8],
 }
 
@@ -78,9 +77,9 @@ pub(super) fn get(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
 }
 
-/// Fills in the length, the version and at last the checksum.
+/// Fills in the length, version, kind and flags, and then the checksum.
 pub(super) fn seal(frame: &mut [u8], kind: u8, flags: u16) {
-    assert!(frame.len() <= MESSAGE_FRAME_BYTES_MAX, "a frame has a bound");
+    assert!(frame.len() <= MESSAGE_FRAME_BYTES_MAX, "the frame is too large");
     let length = frame.len() as u32;
     frame[8..12].copy_from_slice(&length.to_le_bytes());
     (frame[12], frame[13]) = (VERSION, kind);
@@ -89,12 +88,13 @@ pub(super) fn seal(frame: &mut [u8], kind: u8, flags: u16) {
     put(frame, 0, sum);
 }
 
-/// Checks what all frames have in common: kind and flags.
+/// Validates the length, checksum and version of a frame. Returns its kind and flags.
 pub(super) fn open(frame: &[u8], header_bytes: usize) -> Result<(u8, u16), CodecError> {
     let found = frame.len();
-    let said = frame.get(8..12).map_or(0, |bytes| u32::from_le_bytes(bytes.try_into().expect("four bytes")));
-    if found != said as usize || !(header_bytes..=MESSAGE_FRAME_BYTES_MAX).contains(&found) {
-        return Err(CodecError::Length { found, said: said as usize });
+    let declared =
+        frame.get(8..12).map_or(0, |bytes| u32::from_le_bytes(bytes.try_into().expect("four bytes")));
+    if found != declared as usize || !(header_bytes..=MESSAGE_FRAME_BYTES_MAX).contains(&found) {
+        return Err(CodecError::Length { found, declared: declared as usize });
     }
     if XxHash3_64::oneshot(&frame[8..]) != get(frame, 0) {
         return Err(CodecError::Checksum);
@@ -105,9 +105,9 @@ pub(super) fn open(frame: &[u8], header_bytes: usize) -> Result<(u8, u16), Codec
     Ok((frame[13], u16::from_le_bytes([frame[14], frame[15]])))
 }
 
-/// Writes the header of `message` to the start of `frame`, behind which its payload stands already.
+/// Writes the header of `message` to the start of `frame`. The payload must already be in place.
 pub fn encode(partition: PartitionId, message: &Message, frame: &mut [u8]) {
-    assert!(frame.len() >= FRAME_HEADER_BYTES, "room for the header");
+    assert!(frame.len() >= FRAME_HEADER_BYTES, "the frame is too small for the header");
     frame[16..FRAME_HEADER_BYTES].fill(0);
     frame[16..20].copy_from_slice(&partition.get().to_le_bytes());
     put(frame, 24, message.from.get());
@@ -194,39 +194,39 @@ fn numbers_of(body: &Body) -> (u8, u16, [u64; 7]) {
     }
 }
 
-/// Reads a frame. Never panics, whatever the bytes; what it returns can be given to [`crate::Raft::step`].
+/// Decodes a frame. Never panics on any input, and the result is safe to pass to [`crate::Raft::step`].
 pub fn decode(frame: &[u8]) -> Result<Frame<'_>, CodecError> {
     let (kind, bits) = open(frame, FRAME_HEADER_BYTES)?;
-    let impossible = |what| CodecError::Value { kind, what };
+    let invalid = |what| CodecError::Value { kind, what };
     let numbers: [u64; 7] = std::array::from_fn(|at| get(frame, 48 + 8 * at));
     let body = body_of(kind, bits, &numbers)?;
     if numbers_of(&body) != (kind, bits, numbers) || get(frame, 16) >> 32 != 0 {
-        return Err(impossible("reserved field"));
+        return Err(invalid("reserved field"));
     }
     let partition = u32::from_le_bytes(frame[16..20].try_into().expect("four bytes"));
-    let partition = PartitionId::new(partition).ok_or(impossible("partition"))?;
+    let partition = PartitionId::new(partition).ok_or(invalid("partition"))?;
     let (from, to) = (NodeId::new(get(frame, 24)), NodeId::new(get(frame, 32)));
     if !from.is_some() || !to.is_some() {
-        return Err(impossible("replica"));
+        return Err(invalid("replica"));
     }
     let payload = &frame[FRAME_HEADER_BYTES..];
-    let carries = matches!(body, Body::Append(_) | Body::Snapshot(_) | Body::RepairReply { .. });
-    if !carries && !payload.is_empty() {
-        return Err(impossible("payload"));
+    let has_payload = matches!(body, Body::Append(_) | Body::Snapshot(_) | Body::RepairReply { .. });
+    if !has_payload && !payload.is_empty() {
+        return Err(invalid("payload"));
     }
     let bounded = bounded_numbers(kind);
     if numbers.iter().enumerate().any(|(at, number)| bounded >> at & 1 == 1 && *number > NUMBER_MAX) {
-        return Err(impossible("index, term or length"));
+        return Err(invalid("index, term or length"));
     }
     if get(frame, 40) > NUMBER_MAX {
-        return Err(impossible("term"));
+        return Err(invalid("term"));
     }
     let message = Message { from, to, term: Term::new(get(frame, 40)), body };
     Ok(Frame { partition, message, payload })
 }
 
-/// Which numbers are indices, terms or lengths: chain values, read rounds and names of requests have no
-/// bound.
+/// A bit mask of the fields that are indexes, terms or lengths. Chain values, read rounds and request IDs are
+/// unbounded.
 fn bounded_numbers(kind: u8) -> u8 {
     match kind {
         1 => 0b10_0011,

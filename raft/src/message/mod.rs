@@ -1,4 +1,4 @@
-//! Messages between replicas. They are `Copy`: they name entries and snapshots, and the driver adds the bytes.
+//! Messages between replicas. They are `Copy` and only refer to entries and snapshots; the driver adds the payload.
 
 pub mod batch;
 pub mod codec;
@@ -8,145 +8,145 @@ use tidemill_core::ids::{Index, Term};
 use crate::entry::EntryId;
 use crate::ids::{Chain, NodeId, RequestId};
 
-/// A message, without the bytes that travel with it.
+/// A message without its payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Message {
-    /// Who sent it.
+    /// The sender.
     pub from: NodeId,
-    /// Who gets it.
+    /// The recipient.
     pub to: NodeId,
-    /// The sender's term; for a pre-vote the term that would be started; 0 where terms do not matter.
+    /// The sender's term. A pre-vote carries the term that it would start, and messages without a term carry 0.
     pub term: Term,
-    /// Its content.
+    /// The type of the message and its fields.
     pub body: Body,
 }
 
-/// Entries that go on from `previous`: the driver sends those of `first..first + count` from its journal.
+/// Raft's AppendEntries request. The driver attaches the `count` entries after `previous_index` from its journal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Append {
-    /// The entry before the first one.
+    /// The index of the entry just before the new ones.
     pub previous_index: Index,
-    /// Its term.
+    /// The term at `previous_index`.
     pub previous_term: Term,
-    /// Its chain value, where the leader remembers it.
+    /// The chain value at `previous_index`, if the leader has it cached.
     pub previous_chain: Option<Chain>,
-    /// How many entries follow it.
+    /// The number of entries.
     pub count: u64,
-    /// Chain value of the last of them, where the leader remembers it.
+    /// The chain value of the last entry, if the leader has it cached.
     pub last_chain: Option<Chain>,
     /// The leader's commit index.
     pub commit: Index,
 }
 
 impl Append {
-    /// The last entry, or the one before when there are none.
+    /// The index of the last entry, or `previous_index` if the append is empty.
     pub fn last_index(&self) -> Index {
         Index::new(self.previous_index.get().saturating_add(self.count))
     }
 }
 
-/// The answer to an append.
+/// The response to an [`Append`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AppendReply {
-    /// Durable up to here; or, when rejected, the `previous_index` that did not fit.
+    /// The index up to which the log matches and is durable. In a rejection, the `previous_index` that did not match.
     pub index: Index,
-    /// It did not fit.
+    /// Whether the append did not match the log.
     pub rejected: bool,
-    /// Where the logs may agree.
+    /// In a rejection, the highest index at which the logs may match.
     pub hint_index: Index,
-    /// The term there, 0 when not known.
+    /// The term at `hint_index`, or 0 if it is unknown.
     pub hint_term: Term,
-    /// What the sender lost.
+    /// The sender's data loss, if any.
     pub losses: Losses,
 }
 
-/// What a replica lost, told with every answer until it is repaired.
+/// A replica's data loss, reported in every append and heartbeat response until it has recovered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Losses {
-    /// Acknowledged entries behind `last` may be gone, or the next one is damaged and nobody gives it back.
+    /// Acknowledged entries after `last` may be lost, or the next entry is corrupt and no peer can repair it.
     pub tail: bool,
-    /// The disk: acknowledgements do not count.
+    /// The replica has lost its disk, so its acknowledgments do not count.
     pub amnesia: bool,
-    /// Which of the disks that this replica has had so far.
+    /// Identifies the replica's current disk. See [`crate::Boot::incarnation`].
     pub incarnation: u64,
-    /// The last entry that is there.
+    /// The last entry that the replica still has.
     pub last: Index,
 }
 
-/// A piece of a snapshot.
+/// A chunk of a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SnapshotChunk {
-    /// What the snapshot stands for.
+    /// The last entry that the snapshot covers.
     pub last_included: EntryId,
-    /// Where the piece begins.
+    /// The byte offset of the chunk.
     pub offset: u64,
-    /// Its length.
+    /// The size of the chunk, in bytes.
     pub length: u64,
-    /// The length of the whole.
+    /// The size of the snapshot, in bytes.
     pub total: u64,
-    /// From a replica that does not lead. Terms do not matter, unless it is `delegated`.
+    /// The sender is not the leader. The message has no term unless it is `delegated`.
     pub leaderless: bool,
-    /// The leader of the message's term has asked that replica to send it.
+    /// The leader of the message's term asked the sender to send the snapshot.
     pub delegated: bool,
 }
 
 /// The content of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Body {
-    /// Entries from the leader, or none, to probe or to tell the commit index.
+    /// Entries from the leader. An empty append probes the log or announces the commit index.
     Append(Append),
-    /// Its answer.
+    /// The response to an append.
     AppendReply(AppendReply),
-    /// A sign of life of the leader. A driver may merge those of many partitions ([`batch`]).
+    /// The leader's heartbeat. A driver may coalesce the heartbeats of many partitions ([`batch`]).
     Heartbeat {
-        /// Committed, as far as the receiver is known to have it.
+        /// The commit index, capped at the receiver's match index.
         commit: Index,
-        /// The round of reads that the answer confirms; 0 for none.
+        /// The read round that the response will confirm, or 0 for none.
         read_round: u64,
-        /// A receiver that lost its disk may count again once it has applied this; 0 for not yet.
+        /// A receiver with amnesia rejoins once it has applied this index. 0 means that it cannot rejoin yet.
         rejoin: Index,
-        /// Only the receiver with this disk.
+        /// The incarnation to which `rejoin` applies.
         rejoin_of: u64,
     },
-    /// Its answer.
+    /// The response to a heartbeat.
     HeartbeatReply {
-        /// The round of reads.
+        /// The heartbeat's `read_round`.
         read_round: u64,
-        /// What the sender lost.
+        /// The sender's data loss, if any.
         losses: Losses,
     },
     /// A candidate asks for a vote.
     Vote {
-        /// Only whether it would get it.
+        /// Whether this is a pre-vote.
         pre: bool,
-        /// The leader asked for this election: a lease does not count.
+        /// The leader requested this election, so its lease does not apply.
         transfer: bool,
-        /// The candidate's last entry.
+        /// The index of the candidate's last entry.
         last_index: Index,
-        /// Its term.
+        /// The term of the candidate's last entry.
         last_term: Term,
-        /// The candidate's last committed entry. The receiver may not know which changes of the group are committed,
-        /// and whether it is a voter itself.
+        /// The candidate's last committed entry. The receiver may not know which configuration changes are committed,
+        /// and so whether it is a voter.
         commit: EntryId,
     },
-    /// Its answer.
+    /// The response to a vote request.
     VoteReply {
-        /// To a pre-vote.
+        /// Whether the request was a pre-vote.
         pre: bool,
-        /// No.
+        /// Whether the vote was denied.
         rejected: bool,
     },
-    /// A piece of a snapshot.
+    /// A chunk of a snapshot.
     Snapshot(SnapshotChunk),
-    /// Pieces up to `offset` arrived: go on from there.
+    /// Acknowledges the chunks before `offset`. The sender resumes from there.
     SnapshotReply {
-        /// Which snapshot.
+        /// The last index that the snapshot covers.
         index: Index,
-        /// The next byte wanted.
+        /// The offset of the next expected byte.
         offset: u64,
-        /// It cannot be used.
+        /// The receiver cannot use the snapshot.
         rejected: bool,
-        /// To a replica that does not lead.
+        /// The snapshot's sender is not the leader.
         leaderless: bool,
     },
     /// The leader asks a follower to send its snapshot to another one.
@@ -162,70 +162,69 @@ pub enum Body {
     DelegateReply {
         /// The follower that needs the snapshot.
         to: NodeId,
-        /// Bytes that it has received.
+        /// The number of bytes that the follower has received.
         received: u64,
         /// There is no suitable snapshot, or the transfer has failed.
         failed: bool,
     },
     /// The leader asks the receiver to campaign at once.
     TimeoutNow,
-    /// To the leader: hand over to the sender.
+    /// Asks the leader to transfer leadership to the sender.
     TransferLeader,
-    /// To the leader: up to where must be applied for this read?
+    /// Asks the leader for a read index.
     Read {
-        /// The sender's name for it.
+        /// The sender's ID for the read.
         request: RequestId,
     },
-    /// The answer.
+    /// The response to `Read`.
     ReadReply {
-        /// The sender's name for it.
+        /// The ID from the request.
         request: RequestId,
-        /// Applied up to here, the read sees all that was answered before it.
+        /// The read is linearizable once this index is applied.
         index: Index,
     },
-    /// From a replica that lost the end of its log, or cannot use an append: up to where does the receiver have
-    /// entries?
+    /// Asks how far the receiver's log extends. Sent by a replica that has a suspect tail or cannot use an append.
     SuspectTailQuery {
-        /// Changes of the group are known up to here.
+        /// The sender's applied index, up to which it knows the configuration changes.
         applied: Index,
         /// The sender's last committed entry. The receiver may have it without knowing that it is committed.
         commit: EntryId,
     },
-    /// The answer: unless `may_have_lost`, the sender has never acknowledged an entry behind `last` that can still
-    /// count.
+    /// The response to `SuspectTailQuery`. Unless `may_have_lost` is set, the sender has never acknowledged an entry
+    /// after `last` that could still count toward a commit.
     SuspectTailReply {
-        /// The sender's last entry.
+        /// The index of the sender's last entry.
         last: Index,
-        /// Its term.
+        /// The term of the sender's last entry.
         last_term: Term,
-        /// The sender's last committed entry. The receiver may not know which changes of the group are committed.
+        /// The sender's last committed entry. The receiver may not know which configuration changes are committed.
         commit: EntryId,
-        /// The sender lost the end of its log as well, or all of it: it may have had more.
+        /// The sender has a suspect tail or amnesia, so its log may have been longer.
         may_have_lost: bool,
-        /// The first entry that the receiver has not applied and that may change the group, if there is one. From there
-        /// on a majority may consist of replicas that the receiver does not know.
+        /// The first entry after the receiver's applied index that may be a configuration change. From there on, a
+        /// majority may consist of replicas that the receiver does not know.
         unapplied_change: Option<Index>,
     },
-    /// Send this entry, whose bytes are damaged here.
+    /// Requests a copy of an entry that is corrupt on the sender.
     RepairRequest {
-        /// Which one.
+        /// The entry's index.
         index: Index,
-        /// Its chain value, which identifies it whichever replica sends it.
+        /// The entry's chain value, which identifies it regardless of which replica sends it.
         chain: Chain,
-        /// No replica had the entry, and none leads: a snapshot that stands for it helps as well.
+        /// No peer had the entry and there is no leader, so a snapshot that covers the entry is acceptable too.
         wants_snapshot: bool,
     },
-    /// The entry travels with this.
+    /// The response to `RepairRequest`, with the entry as its payload.
     RepairReply {
-        /// Which one.
+        /// The entry's index.
         index: Index,
-        /// Its chain value.
+        /// The entry's chain value.
         chain: Chain,
     },
 }
 
 impl Body {
-    /// Whether terms matter for it.
+    /// Whether the message carries a term and is subject to term checks.
     pub(crate) fn has_term(&self) -> bool {
         match self {
             Self::Read { .. } | Self::RepairRequest { .. } | Self::RepairReply { .. } => false,

@@ -3,12 +3,12 @@
 
 use std::path::{Path, PathBuf};
 
-/// One command with what it should print.
+/// A command and its expected output.
 #[derive(Debug)]
 pub struct Case {
     pub line: usize,
     pub command: String,
-    /// Bare words and `key=value`, the value's parentheses and commas taken apart.
+    /// Bare words and `key=value` pairs. A parenthesized value is split at its commas.
     pub arguments: Vec<(String, Vec<String>)>,
     pub input: String,
     pub expected: String,
@@ -97,13 +97,14 @@ fn parse_command(line: &str) -> (String, Vec<(String, Vec<String>)>) {
     (command, arguments.collect())
 }
 
-/// The `.txt` files of a folder of the reference's test data, `raft/tests/etcd`.
-pub fn files(folder: &str) -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/etcd").join(folder);
-    let entries = std::fs::read_dir(&folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
+/// Lists the `.txt` files in a subdirectory of `raft/tests/etcd`.
+pub fn files(directory: &str) -> Vec<PathBuf> {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/etcd").join(directory);
+    let entries =
+        std::fs::read_dir(&directory).unwrap_or_else(|error| panic!("{}: {error}", directory.display()));
     let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
     files.retain(|file| file.extension().is_some_and(|extension| extension == "txt"));
-    assert!(!files.is_empty(), "{} has none", folder.display());
+    assert!(!files.is_empty(), "{} has no test files", directory.display());
     files.sort();
     files
 }

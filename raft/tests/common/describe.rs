@@ -1,4 +1,4 @@
-//! Prints messages and entries as the reference does.
+//! Formats messages and entries as etcd/raft does.
 
 use std::fmt::Write;
 
@@ -21,7 +21,7 @@ pub fn name(body: &Body) -> &'static str {
         Body::Snapshot(_) => "MsgSnap",
         Body::TimeoutNow => "MsgTimeoutNow",
         Body::TransferLeader => "MsgTransferLeader",
-        _ => "(not in the reference)",
+        _ => "(not in etcd/raft)",
     }
 }
 

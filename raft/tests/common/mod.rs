@@ -1,4 +1,4 @@
-//! Runs the test data of etcd/raft: its file format, its scripts, and replicas described in its words.
+//! Support for etcd/raft's test data: the file parser, the script runner and the output format.
 
 pub mod datadriven;
 pub mod describe;

@@ -1,5 +1,5 @@
-//! Runs the interaction scripts of etcd/raft on the replicas of this crate. The driver behaves like the
-//! reference's: one turn ("handling Ready") makes durable, applies and sends what has gathered.
+//! Runs etcd/raft's interaction scripts against this crate. The driver mimics etcd's: each "handling Ready" step
+//! persists, applies and sends everything that has accumulated.
 
 use std::fmt::Write;
 
@@ -13,7 +13,7 @@ use super::datadriven::Case;
 use super::describe::{describe, describe_entry, describe_snapshot, name};
 use super::script_node::{Envelope, Node, Snapshot};
 
-/// Several replicas, and messages on their way.
+/// The replicas of a script and the in-flight messages.
 #[derive(Debug, Default)]
 pub struct Environment {
     nodes: Vec<Node>,
@@ -23,7 +23,7 @@ pub struct Environment {
 }
 
 impl Environment {
-    /// Runs one command; what it prints.
+    /// Runs one command and returns its output.
     pub fn run(&mut self, case: &Case) -> String {
         self.output.clear();
         let ids: Vec<usize> = case.numbers().iter().map(|id| *id as usize - 1).collect();
@@ -49,14 +49,14 @@ impl Environment {
             }
             "propose" => {
                 if !self.nodes[ids[0]].propose(&case.arguments[1].0, None) {
-                    self.say("raft proposal dropped");
+                    self.print("raft proposal dropped");
                 }
             }
             "propose-conf-change" => self.propose_change(ids[0], case),
             "process-ready" => {
                 for at in &ids {
                     if ids.len() > 1 {
-                        self.say(&format!("> {} handling Ready", at + 1));
+                        self.print(&format!("> {} handling Ready", at + 1));
                     }
                     self.process_ready(*at);
                 }
@@ -70,7 +70,7 @@ impl Environment {
             "deliver-msgs" => self.deliver_command(case),
             "send-snapshot" => {
                 let envelope = self.nodes[ids[0]].snapshot_for(NodeId::new(case.numbers()[1]));
-                self.say(&describe(&envelope));
+                self.print(&describe(&envelope));
                 self.messages.push(envelope);
             }
             "compact" => {
@@ -88,14 +88,14 @@ impl Environment {
                     }
                     _ => Vec::new(),
                 };
-                lines.iter().for_each(|line| self.say(line));
+                lines.iter().for_each(|line| self.print(line));
             }
             other => panic!("unknown command {other}"),
         }
         self.output.clone()
     }
 
-    fn say(&mut self, line: &str) {
+    fn print(&mut self, line: &str) {
         if !self.silent {
             writeln!(self.output, "{line}").unwrap();
         }
@@ -144,18 +144,18 @@ impl Environment {
         let kind = if case.value("v1") == Some("true") { "EntryConfChange" } else { "EntryConfChangeV2" };
         let text = format!("{kind} {}", case.input.trim());
         if !self.nodes[at].propose_or_blank(text.trim(), Some(change)) {
-            self.say("raft proposal dropped");
+            self.print("raft proposal dropped");
         }
     }
 
     fn stabilize(&mut self, ids: &[usize]) {
         let ids: Vec<usize> = if ids.is_empty() { (0..self.nodes.len()).collect() } else { ids.to_vec() };
         for round in 0.. {
-            assert!(round < 1000, "it never becomes stable");
+            assert!(round < 1000, "the group does not stabilize");
             let mut done = true;
             for at in &ids {
                 if self.nodes[*at].has_ready() {
-                    self.say(&format!("> {} handling Ready", at + 1));
+                    self.print(&format!("> {} handling Ready", at + 1));
                     self.process_ready(*at);
                     done = false;
                 }
@@ -163,7 +163,7 @@ impl Environment {
             for at in &ids {
                 let to = NodeId::new(*at as u64 + 1);
                 if self.messages.iter().any(|envelope| envelope.message.to == to) {
-                    self.say(&format!("> {} receiving messages", at + 1));
+                    self.print(&format!("> {} receiving messages", at + 1));
                     self.deliver(to, None, false);
                     done = false;
                 }
@@ -182,7 +182,7 @@ impl Environment {
             count += self.deliver(NodeId::new(id), case.value("type"), drop);
         }
         if count == 0 {
-            self.say("no messages");
+            self.print("no messages");
         }
     }
 
@@ -195,9 +195,9 @@ impl Environment {
         self.messages = later;
         for envelope in &now {
             let text = describe(envelope);
-            self.say(&if drop { format!("dropped: {text}") } else { text });
+            self.print(&if drop { format!("dropped: {text}") } else { text });
             if !drop && !self.nodes[to.get() as usize - 1].receive(envelope) {
-                self.say("raft: cannot step as peer not found");
+                self.print("raft: cannot step as peer not found");
             }
         }
         now.len()
@@ -261,7 +261,7 @@ impl Environment {
             lines.extend(messages.iter().map(describe));
         }
         self.messages.append(&mut messages);
-        lines.iter().for_each(|line| self.say(line));
+        lines.iter().for_each(|line| self.print(line));
     }
 
     fn raft_log(&mut self, at: usize) {
@@ -270,9 +270,9 @@ impl Environment {
             node.journal.range(..node.unwritten.get()).map(|(_, entry)| describe_entry(entry)).collect();
         let base = node.raft.log().base().index;
         if lines.is_empty() {
-            self.say(&format!("log is empty: first index={}, last index={base}", base.next()));
+            self.print(&format!("log is empty: first index={}, last index={base}", base.next()));
         }
-        lines.iter().for_each(|line| self.say(line));
+        lines.iter().for_each(|line| self.print(line));
     }
 
     fn raft_state(&mut self) {
@@ -283,7 +283,7 @@ impl Environment {
             format!("{}: State{:?} ({voter}) Term:{} Lead:{}", node.raft.id(), is.role, is.term, is.leader)
         };
         let lines: Vec<_> = self.nodes.iter().map(line).collect();
-        lines.iter().for_each(|line| self.say(line));
+        lines.iter().for_each(|line| self.print(line));
     }
 }
 

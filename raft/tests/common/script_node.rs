@@ -1,4 +1,4 @@
-//! A replica of a script, with a driver that never fails.
+//! A replica in an interaction script, with a fault-free driver.
 
 use std::collections::BTreeMap;
 
@@ -27,8 +27,8 @@ pub struct Envelope {
     pub message: Message,
     pub entries: Vec<Entry>,
     pub snapshot: Option<Snapshot>,
-    /// A proposal on its way to the leader; in this crate that is the driver's business, not a message of
-    /// consensus.
+    /// A proposal that is being forwarded to the leader. This crate leaves forwarding to the driver and has no message
+    /// for it.
     pub proposal: Option<(String, Option<ConfigurationChange>)>,
 }
 
@@ -41,9 +41,9 @@ pub struct Node {
     pub soft: (NodeId, Role),
     pub hard: (HardState, Index),
     pub version: u64,
-    /// Entries from here on were not written yet.
+    /// The first entry that has not been written yet.
     pub unwritten: Index,
-    /// Where batches of entries end.
+    /// The last index of each batch of entries.
     pub boundaries: Vec<Index>,
     pub applied: Index,
     pub restored: Option<Snapshot>,
@@ -93,14 +93,14 @@ impl Node {
             return true;
         }
         let body = &envelope.message.body;
-        let answers = matches!(
+        let is_response = matches!(
             body,
             Body::AppendReply(_)
                 | Body::HeartbeatReply { .. }
                 | Body::VoteReply { .. }
                 | Body::ReadReply { .. }
         );
-        if answers && !self.raft.progress().iter().any(|member| member.id == envelope.message.from) {
+        if is_response && !self.raft.progress().iter().any(|member| member.id == envelope.message.from) {
             return false;
         }
         let entries: Vec<_> = envelope.entries.iter().map(|entry| entry.meta).collect();
@@ -109,10 +109,10 @@ impl Node {
         true
     }
 
-    /// Does what the output asks for, until nothing is left.
+    /// Processes the output until it is empty.
     pub fn pump(&mut self, envelope: Option<&Envelope>) {
         for round in 0.. {
-            assert!(round < 100, "it never comes to rest");
+            assert!(round < 100, "the output never drains");
             let output = self.raft.output();
             let messages: Vec<_> = output.messages.drain(..).collect();
             let operations: Vec<_> = output.log.drain(..).collect();
@@ -154,7 +154,7 @@ impl Node {
                     }
                 }
             }
-            LogOperation::Repair { .. } => panic!("nothing is damaged"),
+            LogOperation::Repair { .. } => panic!("scripts have no corrupt entries"),
         }
     }
 
@@ -195,7 +195,7 @@ impl Node {
         }
     }
 
-    /// Where the reference puts an empty entry in its place, this crate refuses the change.
+    /// etcd/raft replaces a refused change with an empty entry, whereas this crate returns an error. Emulates etcd.
     pub fn propose_or_blank(&mut self, text: &str, change: Option<ConfigurationChange>) -> bool {
         let refused = |change| self.raft.check_change(change, 0).is_err();
         if self.raft.leadership().role == Role::Leader && change.as_ref().is_some_and(refused) {
@@ -240,7 +240,7 @@ impl Node {
         assert_eq!(entry.meta.index, self.applied.next(), "each entry is applied once");
         self.applied = entry.meta.index;
         if let Some(change) = &entry.change {
-            self.latest.configuration = self.raft.apply_change(change).expect("it was checked");
+            self.latest.configuration = self.raft.apply_change(change).expect("the change was checked");
             self.pump(None);
         }
         let meta = entry.meta;

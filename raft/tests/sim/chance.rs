@@ -1,10 +1,10 @@
-//! Where a run's decisions come from: one seed.
+//! The seeded random number generator behind all of a run's decisions.
 
 /// SplitMix64 (Steele, Lea, Flood 2014).
 #[derive(Debug, Clone)]
-pub struct Chance(u64);
+pub struct Rng(u64);
 
-impl Chance {
+impl Rng {
     pub fn new(seed: u64) -> Self {
         Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ 0x5851_f42d_4c95_7f2d)
     }
@@ -14,17 +14,17 @@ impl Chance {
         mix(self.0)
     }
 
-    /// Decisions besides, which change none of those that come here.
-    pub fn aside(&self) -> Self {
+    /// Returns a separate generator, without advancing this one.
+    pub fn fork(&self) -> Self {
         Self(mix(self.0))
     }
 
-    /// Below `end`.
+    /// Returns a number in `0..end`.
     pub fn below(&mut self, end: usize) -> usize {
         (self.next() % end as u64) as usize
     }
 
-    /// In so many of a thousand cases.
+    /// Returns `true` with a probability of `count` in 1,000.
     pub fn permille(&mut self, count: u64) -> bool {
         self.next() % 1000 < count
     }

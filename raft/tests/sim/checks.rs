@@ -1,4 +1,4 @@
-//! What must hold after every step.
+//! Safety properties that span replicas, checked after every step.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use tidemill_raft::{Alarm, Chain, NodeId, ReadAnswer, RequestId, Role};
 
 use super::node::Node;
 
-/// What the checks have observed so far.
+/// The history of a run, against which each step is checked.
 #[derive(Debug, Default)]
 pub struct Checks {
     leaders: BTreeMap<u64, NodeId>,
@@ -15,7 +15,7 @@ pub struct Checks {
     digests: Vec<u64>,
     observed: BTreeMap<NodeId, Index>,
     reads: BTreeMap<u64, Index>,
-    /// The highest index that a leader committed: what clients were told.
+    /// The highest index that any leader has committed, and so acknowledged to clients.
     pub acknowledged: Index,
     pub counts: BTreeMap<&'static str, u64>,
 }
@@ -27,25 +27,25 @@ impl Checks {
 
     pub fn note(&mut self, alarm: Alarm) {
         self.count(match alarm {
-            Alarm::BrokenAppend { .. } => "broken appends dropped",
+            Alarm::BrokenAppend { .. } => "inconsistent appends dropped",
             Alarm::Diverged { from, index } => {
-                panic!("committed entries diverged at {index}, says {from}'s peer")
+                panic!("committed entries diverged from those of {from} at {index}")
             }
-            Alarm::TailLost { .. } => "lost tails found by the leader's word",
+            Alarm::TailLost { .. } => "lost tails detected by heartbeats",
             Alarm::PeerLostDisk { .. } => "lost disks noticed",
-            Alarm::SuspectTailDismissed { .. } => panic!("no group has one voter here"),
-            Alarm::Superseded { .. } => panic!("no group is forced here"),
-            Alarm::DiskOutdated => panic!("no disk is replaced by an old copy here"),
+            Alarm::SuspectTailDismissed { .. } => panic!("no simulated group has a single voter"),
+            Alarm::Superseded { .. } => panic!("forced recovery is not simulated"),
+            Alarm::DiskOutdated => panic!("restoring old disk copies is not simulated"),
             Alarm::Outvoted { index } => panic!("a majority replaced entry {index}, which was committed"),
         });
     }
 
-    pub fn ask(&mut self, request: RequestId) {
+    pub fn start_read(&mut self, request: RequestId) {
         self.reads.insert(request.get(), self.acknowledged);
     }
 
-    pub fn reads(&mut self, at: NodeId, answers: &[ReadAnswer]) {
-        for answer in answers {
+    pub fn reads(&mut self, at: NodeId, responses: &[ReadAnswer]) {
+        for answer in responses {
             let expected = self.reads.remove(&answer.request.get());
             if let (Some(index), Some(expected)) = (answer.index, expected) {
                 assert!(index >= expected, "stale read at {at}: {index} < {expected}");
@@ -54,9 +54,9 @@ impl Checks {
         }
     }
 
-    /// One leader a term; committed entries never change.
+    /// Checks that each term has at most one leader, and that committed entries never change.
     pub fn observe(&mut self, node: &Node) {
-        let raft = node.raft.as_ref().expect("it runs");
+        let raft = node.raft.as_ref().expect("the node is running");
         let is = raft.leadership();
         if is.role == Role::Leader {
             if !self.leaders.contains_key(&is.term.get()) {
@@ -87,7 +87,7 @@ impl Checks {
         self.observed.insert(node.id, commit);
     }
 
-    /// Equal states at equal indices.
+    /// Checks that all replicas have the same state at the same index.
     pub fn applied(&mut self, at: NodeId, index: Index, digest: u64) {
         let slot = index.get() as usize - 1;
         if slot >= self.digests.len() {
@@ -99,7 +99,7 @@ impl Checks {
         assert_eq!(self.digests[slot], digest, "states differ at {index} on {at}");
     }
 
-    /// A replica starts anew: what it commits is looked at again.
+    /// Makes `observe` recheck the committed entries of a restarted replica.
     pub fn restarted(&mut self, id: NodeId) {
         self.observed.remove(&id);
     }

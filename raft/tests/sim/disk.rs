@@ -1,4 +1,4 @@
-//! What a replica's disk holds, and what travels between replicas.
+//! The simulated disk contents and network messages.
 
 use tidemill_core::ids::{Index, Term};
 use tidemill_raft::message::Message;
@@ -8,7 +8,7 @@ use tidemill_raft::{
 
 use super::chance::mix;
 
-/// An entry with its bytes.
+/// An entry with its payload.
 #[derive(Debug, Clone, Copy)]
 pub struct Entry {
     pub meta: EntryMeta,
@@ -18,7 +18,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Seals an entry behind `before`.
+    /// Creates an entry that is chained to `before`.
     pub fn sealed(
         index: Index,
         term: Term,
@@ -41,7 +41,7 @@ pub struct Snapshot {
     pub digest: u64,
 }
 
-/// What travels.
+/// A message with its payload.
 #[derive(Debug, Clone)]
 pub struct Envelope {
     pub message: Message,
@@ -49,19 +49,19 @@ pub struct Envelope {
     pub snapshot: Option<Snapshot>,
 }
 
-/// What survives a crash.
+/// The state that survives a crash.
 #[derive(Debug, Clone)]
 pub struct Disk {
     pub hard_state: HardState,
     pub commit: Index,
-    /// The last two changes of the group that were applied.
+    /// The indexes of the last two applied configuration changes.
     pub changes: (Index, Index),
     pub journal: Vec<Entry>,
     pub snapshot: Snapshot,
     pub suspect_tail: Option<SuspectTail>,
 }
 
-/// What a start finds damaged: the entry behind a range tells the chain value of its last one.
+/// The corrupt ranges that startup would find. The entry after a range provides the chain value of its last entry.
 pub fn damages_of(journal: &[Entry]) -> Vec<Damage> {
     let mut damages: Vec<Damage> = Vec::new();
     for pair in journal.windows(2).filter(|pair| pair[0].damaged) {
@@ -70,7 +70,7 @@ pub fn damages_of(journal: &[Entry]) -> Vec<Damage> {
             Some(damage) => damage.last = last,
             None => damages.push(Damage { first: last, last, chain_of_last: Chain::default() }),
         }
-        damages.last_mut().expect("just put").chain_of_last = pair[1].meta.chain_before;
+        damages.last_mut().expect("the list is not empty").chain_of_last = pair[1].meta.chain_before;
     }
     damages
 }

@@ -1,5 +1,5 @@
-//! Crashes, damage and partitions. The fault atlas: as long as one replica is damaged no other one becomes
-//! so, and every entry stays intact somewhere.
+//! Injects crashes, corruption and network partitions. At most one replica has lost data at any time, so every entry
+//! stays intact somewhere.
 
 use tidemill_core::ids::Index;
 use tidemill_raft::{Configuration, HardState, Raft, SuspectTail};
@@ -11,16 +11,16 @@ impl World {
     pub fn inject_faults(&mut self) {
         for at in 0..self.nodes.len() {
             if self.nodes[at].raft.is_none() {
-                if self.chance.permille(self.rates.restart) {
+                if self.rng.permille(self.rates.restart) {
                     self.restart(at);
                 }
-            } else if self.chance.permille(self.rates.crash) {
+            } else if self.rng.permille(self.rates.crash) {
                 self.crash(at);
             } else {
                 self.discard_damaged_tail(at);
             }
         }
-        if self.chance.permille(self.rates.partition) {
+        if self.rng.permille(self.rates.partition) {
             self.partition();
         }
     }
@@ -30,13 +30,13 @@ impl World {
         if self.nodes[at].raft.as_ref().is_some_and(Raft::is_amnesiac) {
             return;
         }
-        let kept = self.chance.below(4);
-        let keep_hard_state = self.chance.permille(300);
+        let kept = self.rng.below(4);
+        let keep_hard_state = self.rng.permille(300);
         self.nodes[at].crash(kept, keep_hard_state);
         let lost_disk = |node: &super::node::Node| node.raft.as_ref().is_some_and(Raft::is_amnesiac);
-        if !self.nodes.iter().any(lost_disk) && self.chance.aside().permille(200) {
-            // Drivers store the commit index when the group has changed, and otherwise at intervals. So the last change
-            // may be forgotten.
+        if !self.nodes.iter().any(lost_disk) && self.rng.fork().permille(200) {
+            // Drivers persist the commit index after a configuration change, and otherwise periodically. A crash may
+            // therefore lose the fact that the last change was committed.
             let disk = &mut self.nodes[at].disk;
             disk.commit = disk.commit.min(disk.changes.0).max(disk.snapshot.last_included.index);
         }
@@ -44,16 +44,16 @@ impl World {
     }
 
     fn restart(&mut self, at: usize) {
-        let others_sound = (0..self.nodes.len()).all(|other| other == at || self.nodes[other].is_sound());
-        let others_sound = others_sound && self.nodes.iter().all(can_spare_one);
+        let others_healthy = (0..self.nodes.len()).all(|other| other == at || self.nodes[other].is_healthy());
+        let others_healthy = others_healthy && self.nodes.iter().all(tolerates_data_loss);
         self.checks.restarted(self.nodes[at].id);
-        if !others_sound || !self.chance.permille(self.rates.damage) {
+        if !others_healthy || !self.rng.permille(self.rates.damage) {
             self.nodes[at].start(false);
             return;
         }
-        match self.chance.below(3) {
+        match self.rng.below(3) {
             0 => self.lose_tail(at),
-            1 => self.lose_middle(at),
+            1 => self.corrupt_middle(at),
             _ => self.lose_disk(at),
         }
     }
@@ -65,39 +65,39 @@ impl World {
             node.start(false);
             return;
         };
-        node.disk.journal.truncate(length - 1 - self.chance.below(length));
-        // Damaged entries before them are lost as well.
-        let whole = node.disk.journal.iter().rposition(|entry| !entry.damaged);
-        node.disk.journal.truncate(whole.map_or(0, |at| at + 1));
-        // Headers may tell the term, or may be gone as well.
-        let last_term = if self.chance.permille(500) { last.term } else { node.disk.hard_state.term };
+        node.disk.journal.truncate(length - 1 - self.rng.below(length));
+        // Corrupt entries that are now at the end of the log are lost too.
+        let last_intact = node.disk.journal.iter().rposition(|entry| !entry.damaged);
+        node.disk.journal.truncate(last_intact.map_or(0, |at| at + 1));
+        // The term is known only if the entry headers survived.
+        let last_term = if self.rng.permille(500) { last.term } else { node.disk.hard_state.term };
         let found = SuspectTail { last_term, last_index: last.index };
         node.disk.suspect_tail = node.disk.suspect_tail.into_iter().chain([found]).reduce(SuspectTail::and);
         node.start(false);
         self.checks.count("tails lost");
     }
 
-    fn lose_middle(&mut self, at: usize) {
+    fn corrupt_middle(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let length = node.disk.journal.len();
         if length < 2 {
             node.start(false);
             return;
         }
-        let first = self.chance.below(length - 1);
-        let last = (first + self.chance.below(4)).min(length - 2);
+        let first = self.rng.below(length - 1);
+        let last = (first + self.rng.below(4)).min(length - 2);
         node.disk.journal[first..=last].iter_mut().for_each(|entry| entry.damaged = true);
         node.start(false);
-        self.checks.count("middles damaged");
+        self.checks.count("ranges corrupted");
     }
 
-    /// Gives up damaged entries that no replica can repair.
+    /// Discards corrupt entries that no peer can repair.
     pub fn discard_damaged_tail(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let Some(suspect_tail) = node.raft.as_ref().and_then(Raft::irreparable_tail) else { return };
         node.disk.suspect_tail = Some(suspect_tail);
         node.input(&mut self.checks, Raft::discard_damaged_tail);
-        self.checks.count("damage given up");
+        self.checks.count("corrupt tails discarded");
     }
 
     fn lose_disk(&mut self, at: usize) {
@@ -116,15 +116,15 @@ impl World {
 
     fn partition(&mut self) {
         let count = self.nodes.len();
-        let kind = self.chance.below(4);
-        let odd = self.chance.below(count);
+        let kind = self.rng.below(4);
+        let isolated = self.rng.below(count);
         for from in 0..count {
             for to in 0..count {
                 self.cut[from][to] = match kind {
-                    // Symmetric, send only, receive only; or none.
-                    0 => (from == odd) != (to == odd),
-                    1 => to == odd,
-                    2 => from == odd,
+                    // Isolate one node in both directions, let it only send, let it only receive, or heal the network.
+                    0 => (from == isolated) != (to == isolated),
+                    1 => to == isolated,
+                    2 => from == isolated,
                     _ => false,
                 };
             }
@@ -136,7 +136,7 @@ impl World {
         for row in &mut self.cut {
             row.fill(false);
         }
-        (self.rates.loss, self.rates.repeat, self.rates.misread) = (0, 0, 0);
+        (self.rates.loss, self.rates.duplicate, self.rates.misread) = (0, 0, 0);
         self.rates.vote_crash = 0;
         for at in 0..self.nodes.len() {
             if self.nodes[at].raft.is_none() {
@@ -149,8 +149,8 @@ impl World {
     }
 }
 
-/// With two voters, or a change under way, no replica can be spared.
-fn can_spare_one(node: &super::node::Node) -> bool {
+/// Whether the group tolerates one replica's data loss. It does not with two voters or during a configuration change.
+fn tolerates_data_loss(node: &super::node::Node) -> bool {
     let configuration = &node.state.configuration;
     let pending = node
         .journal

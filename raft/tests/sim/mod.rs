@@ -1,5 +1,5 @@
-//! A deterministic simulator of a group: one thread, one seed, faults at rates drawn anew for each seed.
-#![allow(clippy::print_stderr, reason = "TRACE=1 tells what happens")]
+//! A deterministic, single-threaded simulation of one Raft group. Each seed chooses its own fault rates.
+#![allow(clippy::print_stderr, reason = "TRACE=1 prints a trace")]
 
 pub mod chance;
 pub mod checks;

@@ -1,5 +1,5 @@
-//! A replica with its driver: a journal and a hard state on a disk that loses what was not flushed, a state
-//! machine that is a digest, snapshots in pieces.
+//! A replica with a simulated driver: a disk that loses unflushed writes in a crash, a state machine that only computes
+//! a digest, and chunked snapshots.
 
 use tidemill_core::ids::Index;
 use tidemill_raft::message::{Body, Message};
@@ -12,13 +12,12 @@ use super::chance::mix;
 use super::checks::Checks;
 use super::disk::{Disk, Entry, Envelope, Snapshot, damages_of};
 
-/// One replica.
 #[derive(Debug)]
 pub struct Node {
     pub id: NodeId,
     pub raft: Option<Raft>,
     pub disk: Disk,
-    /// Behind the snapshot, written or not.
+    /// The entries after the snapshot, flushed or not.
     pub journal: Vec<Entry>,
     pub writes: Vec<(Index, u64)>,
     pub hard_state_write: Option<HardStateWrite>,
@@ -57,9 +56,9 @@ impl Node {
         node
     }
 
-    /// Starts from what is on the disk.
+    /// Starts the replica from its disk.
     pub fn start(&mut self, amnesia: bool) {
-        assert!(self.raft.is_none(), "it does not run");
+        assert!(self.raft.is_none(), "the node is already running");
         self.journal.clone_from(&self.disk.journal);
         self.state = self.disk.snapshot;
         let mut log = Log::new(self.state.last_included, 1 << 12);
@@ -67,7 +66,7 @@ impl Node {
         for entry in &self.journal {
             let mut meta = entry.meta;
             if entry.damaged {
-                // All that is known of it lies in its neighbours.
+                // The metadata of a corrupt entry is unknown, so it gets its predecessor's term.
                 (meta.term, meta.chain, meta.chain_before) = (term, Chain::default(), Chain::default());
             }
             term = meta.term;
@@ -84,17 +83,17 @@ impl Node {
         self.raft = Some(raft);
     }
 
-    /// Stops at once. `kept` unflushed entries and maybe the hard state happen to be on the disk.
+    /// Crashes the replica. `kept` unflushed entries, and optionally the pending hard state, reach the disk anyway.
     pub fn crash(&mut self, kept: usize, keep_hard_state: bool) {
         self.raft = None;
         if keep_hard_state && let Some(write) = self.hard_state_write {
             self.disk.hard_state = write.state;
         }
         let flushed = self.disk.journal.len();
-        let goes_on = self.journal.len() > flushed
+        let continues = self.journal.len() > flushed
             && (flushed == 0
                 || self.journal[flushed - 1].meta.chain == self.disk.journal[flushed - 1].meta.chain);
-        if goes_on {
+        if continues {
             self.disk.journal.extend(self.journal[flushed..].iter().take(kept));
         }
         self.writes.clear();
@@ -103,12 +102,12 @@ impl Node {
         self.lost_peers.clear();
     }
 
-    pub fn is_sound(&self) -> bool {
-        self.is_whole() && self.raft.as_ref().is_some_and(|raft| raft.suspect_tail().is_none())
+    pub fn is_healthy(&self) -> bool {
+        self.is_intact() && self.raft.as_ref().is_some_and(|raft| raft.suspect_tail().is_none())
     }
 
-    /// Whether nothing is missing but the end of its log, maybe.
-    pub fn is_whole(&self) -> bool {
+    /// Whether the replica is running without amnesia or corrupt ranges. It may still have a suspect tail.
+    pub fn is_intact(&self) -> bool {
         self.raft.as_ref().is_some_and(|raft| !raft.is_amnesiac() && raft.damages().is_empty())
     }
 
@@ -117,10 +116,10 @@ impl Node {
     }
 
     fn raft(&mut self) -> &mut Raft {
-        self.raft.as_mut().expect("it runs")
+        self.raft.as_mut().expect("the node is running")
     }
 
-    /// Gives `act` to the replica and does what comes of it.
+    /// Calls `act` on the replica and processes the output.
     pub fn input(&mut self, checks: &mut Checks, act: impl FnOnce(&mut Raft)) {
         act(self.raft());
         self.pump(None, checks);
@@ -134,7 +133,7 @@ impl Node {
 
     fn pump(&mut self, envelope: Option<&Envelope>, checks: &mut Checks) {
         for round in 0.. {
-            assert!(round < 100, "it never comes to rest");
+            assert!(round < 100, "the output never drains");
             let mut output = std::mem::take(self.raft().output());
             for operation in output.log.drain(..) {
                 self.operate(operation, envelope);
@@ -190,15 +189,15 @@ impl Node {
             LogOperation::Store { first, last } => {
                 for entry in &envelope.expect("entries come with a message").entries {
                     if entry.meta.index >= first && entry.meta.index <= last {
-                        assert_eq!(self.offset(entry.meta.index), self.journal.len(), "without a gap");
+                        assert_eq!(self.offset(entry.meta.index), self.journal.len(), "gap in the log");
                         self.journal.push(*entry);
                     }
                 }
             }
             LogOperation::Repair { index, chain } => {
-                let come = &envelope.expect("the entry comes with a message").entries;
+                let received = &envelope.expect("the entry comes with a message").entries;
                 let is_it = |entry: &&Entry| (entry.meta.index, entry.meta.chain) == (index, chain);
-                let entry = *come.iter().find(is_it).expect("the one that was lost");
+                let entry = *received.iter().find(is_it).expect("the message has the repaired entry");
                 let at = self.offset(index);
                 self.journal[at] = entry;
                 if let Some(slot) = self.disk.journal.get_mut(at) {
@@ -214,8 +213,8 @@ impl Node {
         match message.body {
             Body::Append(append) => {
                 let range = append.previous_index.get() + 1..=append.last_index().get();
-                entries.extend(range.map(|index| *self.entry(Index::new(index)).expect("the log has it")));
-                assert!(entries.iter().all(|entry| !entry.damaged), "damaged entries stay here");
+                entries.extend(range.map(|index| *self.entry(Index::new(index)).expect("in the log")));
+                assert!(entries.iter().all(|entry| !entry.damaged), "corrupt entries must not be sent");
             }
             Body::RepairReply { index, .. } => entries.extend(self.entry(index).copied()),
             Body::Snapshot(_) => snapshot = Some(self.disk.snapshot),
@@ -232,9 +231,9 @@ impl Node {
             }
             SnapshotEvent::Install { last_included } => {
                 let snapshot =
-                    envelope.and_then(|envelope| envelope.snapshot).expect("it comes with a message");
+                    envelope.and_then(|envelope| envelope.snapshot).expect("a snapshot comes with a message");
                 if snapshot.last_included != last_included {
-                    // The sender took another one meanwhile: what arrived is of no use.
+                    // The sender has taken a newer snapshot in the meantime, so the received chunks are useless.
                     self.raft().snapshot_refused();
                     return;
                 }
@@ -243,7 +242,7 @@ impl Node {
                 self.journal.retain(|entry| is_kept(entry.meta.index));
                 self.disk.journal.retain(|entry| is_kept(entry.meta.index));
                 self.writes.retain(|(index, _)| is_kept(*index));
-                checks.count(if keeps_log { "snapshots within logs" } else { "snapshots behind logs" });
+                checks.count(if keeps_log { "snapshots within logs" } else { "snapshots beyond logs" });
                 (self.disk.snapshot, self.state) = (snapshot, snapshot);
                 self.raft().snapshot_installed(last_included, &snapshot.configuration);
             }
@@ -251,9 +250,9 @@ impl Node {
         }
     }
 
-    /// The leader appends an entry.
+    /// Appends an entry on the leader.
     pub fn append(&mut self, payload: u64, change: Option<ConfigurationChange>) {
-        let raft = self.raft.as_mut().expect("it runs");
+        let raft = self.raft.as_mut().expect("the node is running");
         let log = raft.log();
         let entry =
             Entry::sealed(log.last().next(), raft.hard_state().term, log.last_chain(), payload, change);
@@ -262,7 +261,7 @@ impl Node {
             Some(change) => raft.propose_change(&entry.meta, change),
             None => raft.propose(&entry.meta),
         }
-        .expect("it was asked before");
+        .expect("the proposal was checked");
     }
 
     pub fn propose(
@@ -306,17 +305,17 @@ impl Node {
         }
     }
 
-    /// A flush begins.
-    pub fn begin_write(&mut self) {
-        let raft = self.raft.as_ref().expect("it runs");
+    /// Starts a flush.
+    pub fn start_write(&mut self) {
+        let raft = self.raft.as_ref().expect("the node is running");
         let write = (raft.log().last(), raft.log_epoch());
         if raft.log().last() > raft.log().durable() && self.writes.last() != Some(&write) {
             self.writes.push(write);
         }
     }
 
-    /// The oldest flush ends.
-    pub fn end_write(&mut self, checks: &mut Checks) {
+    /// Completes the oldest flush.
+    pub fn finish_write(&mut self, checks: &mut Checks) {
         if self.writes.is_empty() {
             return;
         }
@@ -335,17 +334,17 @@ impl Node {
         self.input(checks, |raft| raft.log_durable(index, epoch));
     }
 
-    pub fn end_hard_state_write(&mut self, checks: &mut Checks) {
+    pub fn finish_hard_state_write(&mut self, checks: &mut Checks) {
         if let Some(write) = self.hard_state_write.take() {
             self.disk.hard_state = write.state;
             self.input(checks, |raft| raft.hard_state_durable(write.version));
         }
     }
 
-    /// Takes a snapshot of what is applied, and forgets the log up to there.
+    /// Takes a snapshot at the applied index and compacts the log.
     pub fn compact(&mut self) {
         let (last_included, old) = (self.state.last_included, self.disk.snapshot.last_included.index);
-        let raft = self.raft.as_mut().expect("it runs");
+        let raft = self.raft.as_mut().expect("the node is running");
         if last_included.index <= old
             || raft.log().durable() < last_included.index
             || !raft.damages().is_empty()
@@ -357,9 +356,9 @@ impl Node {
             return;
         }
         raft.compacted(last_included);
-        let gone = last_included.index.distance_from(old) as usize;
-        self.journal.drain(..gone);
-        self.disk.journal.drain(..gone.min(self.disk.journal.len()));
+        let removed = last_included.index.distance_from(old) as usize;
+        self.journal.drain(..removed);
+        self.disk.journal.drain(..removed.min(self.disk.journal.len()));
         self.disk.snapshot = self.state;
     }
 }

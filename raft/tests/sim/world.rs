@@ -1,4 +1,4 @@
-//! The group, the network between, and time.
+//! The simulated group, its network and its clock.
 
 use tidemill_core::ids::Index;
 use tidemill_raft::message::Body;
@@ -6,16 +6,16 @@ use tidemill_raft::{
     Change, Configuration, ConfigurationChange, MemberSet, NodeId, Options, RequestId, Role, Transition,
 };
 
-use super::chance::Chance;
+use super::chance::Rng;
 use super::checks::Checks;
 use super::disk::{Entry, Envelope};
 use super::node::Node;
 
-/// Rates of faults for one seed, per mille.
+/// The fault rates of one run, per mille.
 #[derive(Debug)]
 pub struct Rates {
     pub loss: u64,
-    pub repeat: u64,
+    pub duplicate: u64,
     pub delay: u64,
     pub crash: u64,
     pub restart: u64,
@@ -25,20 +25,20 @@ pub struct Rates {
     pub misread: u64,
     pub flush: u64,
     pub vote_crash: u64,
-    pub duel: u64,
+    pub dueling_campaigns: u64,
 }
 
 /// The whole simulation.
 pub struct World {
     pub nodes: Vec<Node>,
     pub network: Vec<Envelope>,
-    pub chance: Chance,
+    pub rng: Rng,
     pub checks: Checks,
     pub rates: Rates,
     pub round: u64,
     /// Whether messages are printed.
     pub trace: bool,
-    /// The members at the very start.
+    /// The initial configuration.
     pub bootstrap: Configuration,
     /// Links that lose all messages: `cut[from][to]`.
     pub cut: Vec<Vec<bool>>,
@@ -48,26 +48,26 @@ pub struct World {
 
 impl World {
     pub fn new(seed: u64, prepare: impl Fn(&mut Options)) -> Self {
-        let mut chance = Chance::new(seed);
-        let count = chance.pick(&[3usize, 3, 4, 5, 5]);
-        let voters: Vec<u64> = (1..=chance.pick(&[3, count, count]) as u64).collect();
+        let mut rng = Rng::new(seed);
+        let count = rng.pick(&[3usize, 3, 4, 5, 5]);
+        let voters: Vec<u64> = (1..=rng.pick(&[3, count, count]) as u64).collect();
         let configuration = Configuration::of_voters(MemberSet::of(&voters).unwrap());
         let rates = Rates {
-            loss: chance.pick(&[0, 20, 100, 300]),
-            repeat: chance.pick(&[0, 20, 200]),
-            delay: chance.pick(&[0, 300, 700]),
-            crash: chance.pick(&[0, 3, 15, 40]),
-            restart: chance.pick(&[100, 100, 800]),
-            damage: chance.pick(&[0, 300, 700]),
-            partition: chance.pick(&[0, 10, 40]),
-            change: chance.pick(&[0, 10, 40]),
-            misread: chance.pick(&[0, 0, 10]),
-            flush: chance.pick(&[900, 500, 200]),
-            vote_crash: chance.pick(&[0, 100, 500]),
-            duel: chance.pick(&[0, 5, 40]),
+            loss: rng.pick(&[0, 20, 100, 300]),
+            duplicate: rng.pick(&[0, 20, 200]),
+            delay: rng.pick(&[0, 300, 700]),
+            crash: rng.pick(&[0, 3, 15, 40]),
+            restart: rng.pick(&[100, 100, 800]),
+            damage: rng.pick(&[0, 300, 700]),
+            partition: rng.pick(&[0, 10, 40]),
+            change: rng.pick(&[0, 10, 40]),
+            misread: rng.pick(&[0, 0, 10]),
+            flush: rng.pick(&[900, 500, 200]),
+            vote_crash: rng.pick(&[0, 100, 500]),
+            dueling_campaigns: rng.pick(&[0, 5, 40]),
         };
-        let (pre_vote, check_quorum) = (chance.permille(800), chance.permille(800));
-        let window = chance.pick(&[1, 4, 16]);
+        let (pre_vote, check_quorum) = (rng.permille(800), rng.permille(800));
+        let window = rng.pick(&[1, 4, 16]);
         let gathers = seed.is_multiple_of(4);
         let mut options = |id: u64| {
             let mut options = Options::new(NodeId::new(id));
@@ -76,12 +76,12 @@ impl World {
             options.rank = id as u32 - 1;
             options.rank_ticks = 1;
             options.inflight_count_max = window;
-            options.append_entry_count_max = chance.pick(&[1, 3, 8]);
+            options.append_entry_count_max = rng.pick(&[1, 3, 8]);
             options.uncommitted_entry_count_max = 40;
             options.snapshot_chunk_bytes = 100;
             options.snapshot_chunk_count_max = 2;
-            options.seed = chance.next();
-            // As the product does, or as the reference does.
+            options.seed = rng.next();
+            // Either batch like the broker, or send immediately like etcd/raft.
             (options.gather_proposals, options.gather_commits) = (gathers, gathers);
             options.commit_before_transfer = gathers;
             prepare(&mut options);
@@ -92,7 +92,7 @@ impl World {
             cut: vec![vec![false; count]; count],
             nodes,
             network: Vec::new(),
-            chance,
+            rng,
             checks: Checks::default(),
             rates,
             round: 0,
@@ -103,14 +103,14 @@ impl World {
         }
     }
 
-    /// A run: rounds with faults, then rounds without, in which the group has to recover.
+    /// Runs `rounds` rounds with faults, then fault-free rounds in which the group must recover.
     pub fn run(&mut self, rounds: u64) {
         for _ in 0..rounds {
-            self.troubled_round();
+            self.faulty_round();
         }
         self.heal();
         for _ in 0..1200 {
-            self.calm_round();
+            self.fault_free_round();
             if self.is_settled() {
                 self.checks.log_matching(&self.nodes);
                 return;
@@ -120,21 +120,21 @@ impl World {
             let raft = node.raft.as_ref().unwrap();
             let (is, log) = (raft.leadership(), raft.log());
             format!(
-                "{}: {:?} last {} durable {} commit {} applied {} doubt {:?} amnesia {} damages {:?} [{}]\n   {}",
+                "{}: {:?} last {} durable {} commit {} applied {} suspect tail {:?} amnesia {} damages {:?} [{}]\n   {}",
                 node.id, is, log.last(), log.durable(), log.commit(), log.applied(), raft.suspect_tail(),
                 raft.is_amnesiac(), raft.damages(), raft.configuration(),
                 raft.progress().iter().map(|member| format!("{}: {member}", member.id)).collect::<Vec<_>>().join("; ")
             )
         }).collect();
-        panic!("it does not settle:\n{}", lines.join("\n"));
+        panic!("the group does not recover:\n{}", lines.join("\n"));
     }
 
-    fn troubled_round(&mut self) {
+    fn faulty_round(&mut self) {
         self.round += 1;
         self.inject_faults();
-        if self.chance.permille(self.rates.duel) {
+        if self.rng.permille(self.rates.dueling_campaigns) {
             for _ in 0..2 {
-                let at = self.chance.below(self.nodes.len());
+                let at = self.rng.below(self.nodes.len());
                 if self.nodes[at].raft.is_some() {
                     self.nodes[at].input(&mut self.checks, tidemill_raft::Raft::campaign);
                 }
@@ -144,23 +144,23 @@ impl World {
             if self.nodes[at].raft.is_none() {
                 continue;
             }
-            if self.chance.permille(700) {
+            if self.rng.permille(700) {
                 self.nodes[at].input(&mut self.checks, tidemill_raft::Raft::tick);
             }
-            self.turn_disk(at, self.rates.flush);
-            if self.chance.permille(700) {
-                let count = 1 + self.chance.below(5);
+            self.drive_disk(at, self.rates.flush);
+            if self.rng.permille(700) {
+                let count = 1 + self.rng.below(5);
                 self.nodes[at].apply(count, &mut self.checks);
             }
             self.act_as_client(at);
-            self.turn_gathered(at, 300);
-            if self.chance.permille(20) {
+            self.flush_batched(at, 300);
+            if self.rng.permille(20) {
                 self.nodes[at].compact();
             }
         }
         self.collect();
         for envelope in std::mem::take(&mut self.network) {
-            if self.chance.permille(self.rates.delay) {
+            if self.rng.permille(self.rates.delay) {
                 self.network.push(envelope);
             } else {
                 self.deliver(envelope);
@@ -168,10 +168,10 @@ impl World {
         }
         let late = self.network.len().saturating_sub(1000);
         self.network.drain(..late);
-        if self.chance.permille(200) {
-            // Reordered.
+        if self.rng.permille(200) {
+            // Reorder the in-flight messages.
             for at in (1..self.network.len()).rev() {
-                let other = self.chance.below(at + 1);
+                let other = self.rng.below(at + 1);
                 self.network.swap(at, other);
             }
         }
@@ -183,15 +183,15 @@ impl World {
     fn deliver(&mut self, envelope: Envelope) {
         let index = |id: NodeId| id.get() as usize - 1;
         let (from, to) = (index(envelope.message.from), index(envelope.message.to));
-        if self.cut[from][to] || self.chance.permille(self.rates.loss) {
+        if self.cut[from][to] || self.rng.permille(self.rates.loss) {
             return;
         }
-        if self.chance.permille(self.rates.repeat) {
+        if self.rng.permille(self.rates.duplicate) {
             self.network.push(envelope.clone());
         }
         if self.nodes[to].raft.is_some() {
             if self.trace {
-                let raft = self.nodes[to].raft.as_ref().expect("it runs");
+                let raft = self.nodes[to].raft.as_ref().expect("the node is running");
                 let (suspect_tail, damages) = (raft.suspect_tail(), raft.damages());
                 eprintln!(
                     "{} {:?} [{}] {suspect_tail:?} {damages:?}",
@@ -204,36 +204,36 @@ impl World {
         }
     }
 
-    fn turn_disk(&mut self, at: usize, rate: u64) {
+    fn drive_disk(&mut self, at: usize, rate: u64) {
         let node = &mut self.nodes[at];
-        node.begin_write();
-        if self.chance.permille(rate) {
-            node.end_write(&mut self.checks);
+        node.start_write();
+        if self.rng.permille(rate) {
+            node.finish_write(&mut self.checks);
         }
-        if self.chance.permille(rate) {
-            node.end_hard_state_write(&mut self.checks);
+        if self.rng.permille(rate) {
+            node.finish_hard_state_write(&mut self.checks);
         }
     }
 
     fn act_as_client(&mut self, at: usize) {
-        if self.chance.permille(30) {
+        if self.rng.permille(30) {
             self.next_request += 1;
             let request = RequestId::new(self.next_request);
-            self.checks.ask(request);
+            self.checks.start_read(request);
             self.nodes[at].input(&mut self.checks, |raft| raft.read(request));
         }
         if !self.nodes[at].is_leader() {
             return;
         }
-        if self.chance.permille(500) {
+        if self.rng.permille(500) {
             self.propose(at);
         }
-        if self.chance.permille(5) {
-            let to = NodeId::new(1 + self.chance.below(self.nodes.len()) as u64);
+        if self.rng.permille(5) {
+            let to = NodeId::new(1 + self.rng.below(self.nodes.len()) as u64);
             self.nodes[at].input(&mut self.checks, |raft| raft.transfer_leadership(to));
         }
-        if self.chance.permille(3) {
-            let slow = self.chance.permille(500);
+        if self.rng.permille(3) {
+            let slow = self.rng.permille(500);
             self.nodes[at].input(&mut self.checks, |raft| {
                 raft.disk_slow(slow);
                 if slow {
@@ -242,7 +242,7 @@ impl World {
             });
         }
         self.heal_members(at);
-        if self.chance.permille(self.rates.change) {
+        if self.rng.permille(self.rates.change) {
             let change = self.random_change(at);
             if self.nodes[at].propose(0, Some(change), &mut self.checks) {
                 self.checks.count("configuration changes proposed");
@@ -256,8 +256,7 @@ impl World {
         self.nodes[at].propose(payload, None, &mut self.checks)
     }
 
-    /// What the leader's driver does about replicas that lost their disks: learner first, voter when caught
-    /// up.
+    /// Acts as the leader's driver: demotes replicas that lost their disks, and promotes learners that have caught up.
     fn heal_members(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let raft = node.raft.as_ref().unwrap();
@@ -282,37 +281,37 @@ impl World {
         }
     }
 
-    /// Three voters at least stay.
+    /// Returns a random change that leaves at least three voters.
     fn random_change(&mut self, at: usize) -> ConfigurationChange {
         let configuration = *self.nodes[at].raft.as_ref().unwrap().configuration();
         let mut steps = Vec::new();
-        for _ in 0..1 + self.chance.below(2) {
-            let id = NodeId::new(1 + self.chance.below(self.nodes.len()) as u64);
+        for _ in 0..1 + self.rng.below(2) {
+            let id = NodeId::new(1 + self.rng.below(self.nodes.len()) as u64);
             let spare = configuration.voters.len() > 3 && steps.is_empty();
-            steps.push(match self.chance.below(3) {
+            steps.push(match self.rng.below(3) {
                 0 if spare => Change::Remove(id),
                 1 if spare || !configuration.contains(id) => Change::Learner(id),
                 _ => Change::Voter(id),
             });
         }
         let transition =
-            self.chance.pick(&[Transition::Auto, Transition::JointImplicit, Transition::JointExplicit]);
+            self.rng.pick(&[Transition::Auto, Transition::JointImplicit, Transition::JointExplicit]);
         ConfigurationChange::new(transition, &steps).unwrap()
     }
 
-    /// Takes what was sent; now and then the disk gives the leader another entry than it wrote.
+    /// Moves outgoing messages to the network. Occasionally simulates a misread by substituting a different entry.
     fn collect(&mut self) {
         for at in 0..self.nodes.len() {
             let outbox = std::mem::take(&mut self.nodes[at].outbox);
-            if outbox.iter().any(is_vote) && self.chance.permille(self.rates.vote_crash) {
+            if outbox.iter().any(is_vote) && self.rng.permille(self.rates.vote_crash) {
                 self.crash(at);
             }
             for mut envelope in outbox {
-                if !envelope.entries.is_empty() && self.chance.permille(self.rates.misread) {
-                    let which = self.chance.below(envelope.entries.len());
+                if !envelope.entries.is_empty() && self.rng.permille(self.rates.misread) {
+                    let which = self.rng.below(envelope.entries.len());
                     let meta = envelope.entries[which].meta;
                     envelope.entries[which] =
-                        Entry::sealed(meta.index, meta.term, meta.chain_before, self.chance.next(), None);
+                        Entry::sealed(meta.index, meta.term, meta.chain_before, self.rng.next(), None);
                     self.checks.count("misread entries sent");
                 }
                 self.network.push(envelope);
@@ -320,11 +319,11 @@ impl World {
         }
     }
 
-    fn calm_round(&mut self) {
+    fn fault_free_round(&mut self) {
         self.round += 1;
         for at in 0..self.nodes.len() {
             self.nodes[at].input(&mut self.checks, tidemill_raft::Raft::tick);
-            self.turn_disk(at, 1000);
+            self.drive_disk(at, 1000);
             self.nodes[at].apply(100, &mut self.checks);
             self.discard_damaged_tail(at);
             if self.nodes[at].is_leader() {
@@ -333,7 +332,7 @@ impl World {
                     self.propose(at);
                 }
             }
-            self.turn_gathered(at, 1000);
+            self.flush_batched(at, 1000);
         }
         self.collect();
         for envelope in std::mem::take(&mut self.network) {
@@ -341,18 +340,18 @@ impl World {
         }
     }
 
-    /// Sends gathered messages, and deferred ones at `rate`, per mille.
-    fn turn_gathered(&mut self, at: usize, rate: u64) {
+    /// Sends batched proposals, and sends deferred messages with a probability of `rate` per mille.
+    fn flush_batched(&mut self, at: usize, rate: u64) {
         if self.nodes[at].options.gather_proposals {
             self.nodes[at].input(&mut self.checks, tidemill_raft::Raft::replicate);
-            if self.chance.permille(rate) {
+            if self.rng.permille(rate) {
                 self.nodes[at].input(&mut self.checks, tidemill_raft::Raft::send_deferred);
             }
         }
     }
 
-    /// Whether there is one leader that all members know, they have applied its log up to the commit index, and no
-    /// replica is damaged.
+    /// Whether there is a single leader that all members know, they have applied nearly all committed entries, and none
+    /// of them has unrecovered data loss.
     fn is_settled(&mut self) -> bool {
         let leaders: Vec<_> = self.nodes.iter().filter(|node| node.is_leader()).collect();
         let [leader] = leaders.as_slice() else { return false };
@@ -364,7 +363,7 @@ impl World {
             && !configuration.is_joint()
             && self.nodes.iter().filter(|node| configuration.contains(node.id)).all(|node| {
                 let raft = node.raft.as_ref().unwrap();
-                node.is_sound()
+                node.is_healthy()
                     && raft.leadership().leader == leader.id
                     && (raft.leadership().role == Role::Leader || raft.leadership().role == Role::Follower)
                     && raft.log().applied().distance_from(Index::ZERO) + 4 >= commit.get()
