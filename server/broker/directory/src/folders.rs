@@ -1,4 +1,4 @@
-//! Folders of a data directory, each under a name that a crash does not take.
+//! Creates directories durably, so that they survive a crash.
 
 use std::fs::{self, File};
 use std::io;
@@ -9,9 +9,9 @@ use tidemill_shard::partition_path;
 
 use super::{DataDirectoryError, unusable};
 
-/// Makes a folder and those above it that are missing, each name durable: a folder whose name was never flushed is
-/// lost in a crash with everything that was flushed in it. What exists is flushed as well, since an earlier start may
-/// have ended between making and flushing.
+/// Creates a directory and its missing ancestors, and flushes the parent of each. Otherwise, a crash could lose the
+/// directory with all files in it. The parent is flushed even if the directory exists, because an earlier process may
+/// have died before the flush.
 pub fn make_durable(path: &Path) -> io::Result<()> {
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     if !parent.exists() {
@@ -22,33 +22,33 @@ pub fn make_durable(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && path.is_dir() => {}
         Err(error) => return Err(error),
     }
-    match flush_names(parent) {
-        // A parent that may not be read belongs to another user and is older than this directory.
+    match sync_directory(parent) {
+        // An unreadable parent belongs to another user, and is older than this directory.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
         done => done,
     }
 }
 
-/// Makes the names in a folder durable.
-pub(super) fn flush_names(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
+/// Makes the entries of a directory durable.
+pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
+    File::open(path)?.sync_all()
 }
 
-/// Makes the folders of partitions, each name durable, those of an earlier start that was killed as well.
+/// Durably creates the directories of partitions. Existing ones are flushed too, in case an earlier start was killed.
 ///
 /// # Errors
-/// They cannot be made.
-pub fn make_partitions(directory: &Path, partition_ids: &[u32]) -> Result<(), DataDirectoryError> {
-    let folders = || partition_ids.iter().map(|partition_id| partition_path(directory, *partition_id));
-    for folder in folders().map(|folder| folder.join("journal")) {
-        fs::create_dir_all(&folder).map_err(unusable("create", &folder))?;
-        // Of a new directory it has the flag already.
-        disable_copy_on_write(&folder);
+/// A directory cannot be created or flushed.
+pub fn create_partition_dirs(directory: &Path, partition_ids: &[u32]) -> Result<(), DataDirectoryError> {
+    let paths = || partition_ids.iter().map(|partition_id| partition_path(directory, *partition_id));
+    for path in paths().map(|path| path.join("journal")) {
+        fs::create_dir_all(&path).map_err(unusable("create", &path))?;
+        // In a new data directory, it has already inherited the flag.
+        disable_copy_on_write(&path);
     }
-    let above = (!partition_ids.is_empty()).then(|| directory.join("partitions"));
-    let all = folders().chain(above).chain([directory.to_path_buf()]);
-    for folder in all {
-        flush_names(&folder).map_err(unusable("flush", &folder))?;
+    let parent = (!partition_ids.is_empty()).then(|| directory.join("partitions"));
+    let all = paths().chain(parent).chain([directory.to_path_buf()]);
+    for path in all {
+        sync_directory(&path).map_err(unusable("flush", &path))?;
     }
     Ok(())
 }

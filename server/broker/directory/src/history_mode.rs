@@ -13,7 +13,7 @@ use crate::HISTORY;
 
 const FILE: &str = "history.mode";
 
-/// How much is kept.
+/// How much the history retains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum HistoryChoice {

@@ -9,23 +9,23 @@ use tidemill_record::print::print_record;
 
 use crate::{DataDirectory, Wanted};
 
-/// What was found in a journal.
-pub struct Inspected {
-    /// What recovery says of it.
+/// A summary of a journal.
+pub struct Inspection {
+    /// The result of its recovery.
     pub report: RecoveryReport,
-    /// Whole entries.
+    /// The number of complete entries.
     pub entry_count: u64,
-    /// Records in them.
+    /// The number of records in those entries.
     pub record_count: u64,
-    /// Their bytes.
+    /// The stored size of the records.
     pub record_bytes: u64,
 }
 
-/// Recovers a partition's journal without changing it and hands each record to `each` as exporter JSON.
+/// Recovers a partition's journal without changing it, and calls `f` with every record as exporter JSON.
 ///
 /// # Errors
-/// The directory is in use or no data directory, or the journal cannot be read.
-pub fn inspect_journal(path: &Path, partition: u32, mut each: impl FnMut(&str)) -> Result<Inspected, String> {
+/// The directory is in use or is not a data directory, or the journal cannot be read.
+pub fn inspect_journal(path: &Path, partition: u32, mut f: impl FnMut(&str)) -> Result<Inspection, String> {
     if crate::stored_identity(path).is_none() {
         return Err(format!("{} is not a Tidemill data directory", path.display()));
     }
@@ -39,11 +39,11 @@ pub fn inspect_journal(path: &Path, partition: u32, mut each: impl FnMut(&str)) 
         return Err(format!("broker {} has no replica of partition {partition}", identity.node_id));
     }
     let (io, _) = open_io(BackendChoice::Portable, 1).map_err(|error| error.to_string())?;
-    let place = directory.partition_path(partition).join("journal");
+    let journal_path = directory.partition_path(partition).join("journal");
     let owner = Identity { cluster: identity.cluster_id, partition };
-    let opened = Journal::inspect(io.files(), &place, &Options::new(owner, Token::new(0, 0)));
+    let opened = Journal::inspect(io.files(), &journal_path, &Options::new(owner, Token::new(0, 0)));
     let (journal, report) = opened.map_err(|error| error.to_string())?;
-    let mut found = Inspected { report, entry_count: 0, record_count: 0, record_bytes: 0 };
+    let mut found = Inspection { report, entry_count: 0, record_count: 0, record_bytes: 0 };
     let mut reader = journal.reader();
     let mut line = String::new();
     while let Some(entry) = reader.next().map_err(|error| error.to_string())? {
@@ -53,7 +53,7 @@ pub fn inspect_journal(path: &Path, partition: u32, mut each: impl FnMut(&str)) 
             let record = record.map_err(|error| format!("entry {}: {error}", entry.header.index))?;
             line.clear();
             print_record(partition, &record, &mut line).map_err(|error| error.to_string())?;
-            each(&line);
+            f(&line);
             found.record_count += 1;
         }
     }

@@ -1,12 +1,12 @@
-//! A broker's data directory: its lock, the identity of its cluster, and access to its replicas while the broker is stopped.
+//! A broker's data directory: its lock, its cluster identity, and access to its replicas while the broker is stopped.
 //!
 //! ```text
 //! <data-dir>/lock            held by the running broker (flock)
-//!            tidemill.toml   formats, cluster id, partition count, the broker's place in its cluster: written at the
+//!            tidemill.toml   formats, cluster id, partition count, node id and cluster size: written at the
 //!                            first start, while the cluster and its partitions are bootstrapped, and for newer formats
-//!            cluster.toml    how brokers and the places of partitions have changed since
-//!            topics.toml     the topics beside the default one that were brought up
-//!            io-method.toml  the durable step that calibration chose (journal)
+//!            cluster.toml    later changes of the membership and of the partition placement
+//!            topics.toml     the topics that the broker has started, except for the default one
+//!            io-method.toml  the durable write method that the journal's calibration chose
 //!            partitions/<id>/journal/...
 //! ```
 
@@ -36,16 +36,16 @@ use tidemill_cluster::{
     cluster_id_of, topics_file,
 };
 
-pub use folders::{make_durable, make_partitions};
+pub use folders::{create_partition_dirs, make_durable};
 pub use history_mode::{HistoryChoice, choose_mode, store_mode};
-pub use inspect::{Inspected, inspect_journal};
+pub use inspect::{Inspection, inspect_journal};
 pub use survivor::Survivor;
 
-use folders::flush_names;
+use folders::sync_directory;
 
-/// The name of a cluster of several brokers that was given none.
+/// The default name of a cluster with several brokers.
 const CLUSTER_NAME_DEFAULT: &str = "tidemill";
-/// The name of a file that is there while a backup is being restored.
+/// The name of the marker file that exists while a backup is being restored.
 pub const RESTORING: &str = "tidemill-restore-unfinished";
 
 /// The name of the history's directory and of its sink.
@@ -55,121 +55,121 @@ pub const AUDIT: &str = "audit";
 /// The directory of a standby's mirror.
 pub const STANDBY: &str = "standby";
 
-/// Why a data directory cannot be used; each message says what to do.
+/// Why a data directory cannot be used. Each message includes the remedy.
 #[derive(Debug, Error)]
 pub enum DataDirectoryError {
-    /// Not to be created, read or written.
+    /// An I/O operation failed.
     #[error("cannot {action} {path}: {source}; make the directory writable or choose another --data-dir")]
     Unusable {
-        /// What was tried.
+        /// The operation.
         action: &'static str,
-        /// On what.
+        /// The file or directory.
         path: PathBuf,
-        /// Why it failed.
+        /// The cause.
         source: io::Error,
     },
-    /// Another broker runs on it.
+    /// Another broker holds the lock.
     #[error(
         "the data directory {0} is in use by another broker; stop that broker or choose another --data-dir"
     )]
     InUse(PathBuf),
-    /// The notes of the first start cannot be understood.
+    /// `tidemill.toml` is invalid.
     #[error(
         "{path} is corrupt or was written by another version ({message}); restore the file or choose another --data-dir"
     )]
-    Damaged {
+    Corrupt {
         /// The file.
         path: PathBuf,
-        /// What is wrong.
+        /// A description of the problem.
         message: String,
     },
-    /// A restore did not come to its end.
+    /// A restore was interrupted.
     #[error("a backup was not fully restored to {0}; run `tidemill backup restore` again")]
-    HalfRestored(PathBuf),
-    /// A setting differs from the first start's.
+    IncompleteRestore(PathBuf),
+    /// A setting differs from the value with which the directory was created.
     #[error(
         "the data directory {path} was created with --{flag} {stored}, but --{flag} is now {wanted}; start with --{flag} \
          {stored} or choose another --data-dir"
     )]
     Differs {
-        /// Which directory.
+        /// The data directory.
         path: PathBuf,
-        /// Which setting.
+        /// The flag's name, without the leading dashes.
         flag: &'static str,
-        /// What it was made with.
+        /// The stored value.
         stored: String,
-        /// What is asked for now.
+        /// The requested value.
         wanted: String,
     },
-    /// No cluster has these figures.
+    /// The cluster size, partition count or replication factor is invalid.
     #[error(transparent)]
     Distribution(#[from] DistributionError),
-    /// The broker's number is none of the cluster's.
+    /// The node ID is out of range.
     #[error(
         "--node-id is {node_id}, but it must be less than the cluster size of {cluster_size}; to add a broker to a \
          running cluster, start it with --join"
     )]
     NodeId {
-        /// The number.
+        /// The requested node ID.
         node_id: u32,
-        /// How many brokers there are.
+        /// The number of brokers.
         cluster_size: u32,
     },
-    /// The broker can neither request the cluster's initial size nor was it given.
+    /// The broker should join a cluster, but has neither its initial size nor contact points to request it from.
     #[error("--join requires the --contact-points of other brokers")]
-    JoinsNobody,
-    /// Brokers could have different ideas of the partition count.
+    MissingContactPoints,
+    /// The default partition count depends on the machine, so brokers could disagree on it.
     #[error(
         "all brokers of a cluster must have the same number of partitions; set --partitions on the first start"
     )]
-    PartitionsUnsaid,
+    MissingPartitionCount,
 }
 
-/// What is asked for; `None` takes what the directory says, or the default.
+/// The requested settings of a data directory. `None` selects the stored value, or the default in a new directory.
 #[derive(Clone, Debug, Default)]
 pub struct Wanted {
-    /// How many partitions.
+    /// The number of partitions.
     pub partitions: Option<u32>,
-    /// The broker's number.
+    /// The broker's node ID.
     pub node_id: Option<u32>,
-    /// How many brokers.
+    /// The initial number of brokers.
     pub cluster_size: Option<u32>,
-    /// How many copies of each partition.
+    /// The number of replicas per partition.
     pub replication_factor: Option<u32>,
     /// The cluster's name.
     pub cluster_name: Option<String>,
-    /// It is to be added to a cluster that runs.
+    /// Whether the broker joins a running cluster.
     pub joins: bool,
-    /// A single broker opens its peer port.
+    /// Whether a single broker opens its peer port.
     pub accepts_peers: bool,
     /// See [`Identity::promoted`].
     pub promoted: bool,
 }
 
-/// What is fixed at the first start.
+/// The contents of `tidemill.toml`. Most of them are fixed at the first start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Identity {
-    /// The formats of the data.
+    /// The feature level, which determines the formats of the data.
     #[serde(rename = "format", with = "stored_level")]
     pub level: Level,
-    /// The cluster's ID; that of its name while the directory is a candidate.
+    /// The cluster ID. A candidate has the default ID, which is derived from the cluster's name.
     pub cluster_id: u64,
-    /// How many partitions the cluster has.
+    /// The initial number of partitions.
     pub partitions: u32,
-    /// This broker's number, from 0.
+    /// This broker's node ID, from 0.
     #[serde(default)]
     pub node_id: u32,
-    /// How many brokers there are.
+    /// The initial number of brokers.
     #[serde(default = "one")]
     pub cluster_size: u32,
-    /// How many copies of each partition there are.
+    /// The initial number of replicas per partition.
     #[serde(default = "one")]
     pub replication_factor: u32,
-    /// The cluster's name; empty when it was never given one.
+    /// The cluster's name, which may be empty.
     #[serde(default)]
     pub cluster_name: String,
-    /// It was added to a cluster that ran: nothing was bootstrapped with this directory.
+    /// The broker joined a running cluster, so this directory did not bootstrap it.
     #[serde(default)]
     pub joined: bool,
     /// The cluster was restored from a backup.
@@ -188,20 +188,20 @@ fn one() -> u32 {
 }
 
 impl Identity {
-    /// For a first start.
+    /// Creates the identity of a new directory.
     fn new(wanted: &Wanted, fallback: u32, random: u64) -> Result<Self, DataDirectoryError> {
         let cluster_size = wanted.cluster_size.unwrap_or(1);
         if wanted.joins && wanted.cluster_size.is_none() {
-            return Err(DataDirectoryError::JoinsNobody);
+            return Err(DataDirectoryError::MissingContactPoints);
         }
-        let is_one_of_several = cluster_size > 1 || wanted.joins;
-        if is_one_of_several && wanted.partitions.is_none() {
-            return Err(DataDirectoryError::PartitionsUnsaid);
+        let is_clustered = cluster_size > 1 || wanted.joins;
+        if is_clustered && wanted.partitions.is_none() {
+            return Err(DataDirectoryError::MissingPartitionCount);
         }
         let unnamed = if cluster_size > 1 { CLUSTER_NAME_DEFAULT } else { "" };
         let cluster_name = wanted.cluster_name.clone().unwrap_or_else(|| unnamed.to_owned());
         // A broker with peers may have lost its disk, and its cluster may use the formats of any release.
-        let (level, cluster_id, bootstrap) = match is_one_of_several || wanted.accepts_peers {
+        let (level, cluster_id, bootstrap) = match is_clustered || wanted.accepts_peers {
             true => (Level::RELEASE_0_1, cluster_id_of(&cluster_name), BootstrapRecord::of_candidate(random)),
             false => (Level::LATEST, storable(random), BootstrapRecord::of_initial_member()),
         };
@@ -222,10 +222,10 @@ impl Identity {
         Ok(identity)
     }
 
-    /// Validates the numbers.
+    /// Validates the cluster size, partition count, replication factor and node ID.
     ///
     /// # Errors
-    /// No cluster can have them.
+    /// One of them is out of range.
     pub fn check(&self) -> Result<(), DataDirectoryError> {
         Distribution::new(self.cluster_size, self.partitions, self.replication_factor)?;
         if self.node_id >= self.cluster_size && !(self.joined && self.node_id < BROKER_COUNT_MAX) {
@@ -240,13 +240,13 @@ impl Identity {
         self.bootstrap.as_ref().is_some_and(|it| it.candidate.is_some())
     }
 
-    /// Which brokers hold which partitions.
+    /// The initial placement of partitions on brokers.
     pub fn distribution(&self) -> Distribution {
         let distribution = Distribution::new(self.cluster_size, self.partitions, self.replication_factor);
-        distribution.expect("figures are checked when they are read and before they are written")
+        distribution.expect("an identity is validated when it is read or created")
     }
 
-    /// The first setting that is not what it was. How many brokers there are may have changed since.
+    /// The first flag that differs, with its stored and requested values. `has_changed` exempts the cluster size.
     fn difference(&self, wanted: &Wanted, has_changed: bool) -> Option<(&'static str, String, String)> {
         let numbers = [
             ("partitions", self.partitions, wanted.partitions),
@@ -264,7 +264,7 @@ impl Identity {
     }
 }
 
-/// An owned data directory; the lock goes with it.
+/// An open data directory, which is locked until this is dropped.
 #[derive(Debug)]
 pub struct DataDirectory {
     path: PathBuf,
@@ -272,7 +272,6 @@ pub struct DataDirectory {
     /// The current contents of `tidemill.toml`.
     stored: Mutex<Identity>,
     placement: ReplicaPlacement,
-    /// Topics beside the default one that were brought up in an earlier life.
     topics: Vec<Topic>,
     is_new: bool,
     has_peers: bool,
@@ -285,13 +284,12 @@ fn unusable(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Data
 }
 
 impl DataDirectory {
-    /// Takes the directory, making it when it is new.
+    /// Opens and locks the directory, creating it if necessary.
     ///
-    /// `fallback` is the partition count of a new directory when none is asked for, and `random` its source of
-    /// identity.
+    /// For a new directory, `fallback` is the default partition count, and `random` seeds the identity.
     ///
     /// # Errors
-    /// [`DataDirectoryError`]; nothing is changed then.
+    /// [`DataDirectoryError`]. Existing data is left unchanged.
     pub fn open(
         path: &Path,
         wanted: &Wanted,
@@ -301,12 +299,12 @@ impl DataDirectory {
         make_durable(path).map_err(unusable("create the data directory", path))?;
         let lock = Self::lock(path)?;
         if path.join(RESTORING).exists() {
-            return Err(DataDirectoryError::HalfRestored(path.to_path_buf()));
+            return Err(DataDirectoryError::IncompleteRestore(path.to_path_buf()));
         }
         Self::open_locked(path, lock, wanted, fallback, random)
     }
 
-    /// Makes the directory of a broker whose data is about to be restored.
+    /// Initializes the directory of a broker whose data is about to be restored.
     ///
     /// # Errors
     /// [`DataDirectoryError`].
@@ -323,31 +321,31 @@ impl DataDirectory {
         fallback: u32,
         random: u64,
     ) -> Result<Self, DataDirectoryError> {
-        // A killed process may have left files under names that were never flushed. What follows rests on them.
-        flush_names(path).map_err(unusable("flush", path))?;
-        // What is made in here has the flag from it.
+        // A killed process may have left directory entries that are not durable. The steps below depend on them.
+        sync_directory(path).map_err(unusable("flush", path))?;
+        // New files and subdirectories inherit the flag.
         disable_copy_on_write(path);
-        let notes = path.join("tidemill.toml");
-        let is_new = !notes.exists();
-        let identity = match fs::read_to_string(&notes) {
-            Ok(text) => Self::parse(&notes, &text)?,
+        let identity_file = path.join("tidemill.toml");
+        let is_new = !identity_file.exists();
+        let identity = match fs::read_to_string(&identity_file) {
+            Ok(text) => Self::parse(&identity_file, &text)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let identity = Identity::new(wanted, fallback, random)?;
                 Self::write(path, &identity)?;
                 identity
             }
-            Err(error) => return Err(unusable("read", &notes)(error)),
+            Err(error) => return Err(unusable("read", &identity_file)(error)),
         };
         let mut placement = cluster_file::load(path, identity.cluster_size)
             .map_err(unusable("read", &path.join("cluster.toml")))?;
         placement.raise_level(identity.level);
         let has_changed = placement.change() > 0;
-        if let Some(told) = wanted.cluster_size.filter(|told| has_changed && *told != identity.cluster_size) {
+        if let Some(size) = wanted.cluster_size.filter(|size| has_changed && *size != identity.cluster_size) {
             let (founded_by, brokers) = (identity.cluster_size, placement.brokers());
             tracing::warn!(
                 founded_by,
                 ?brokers,
-                "ignoring --cluster-size {told}: the membership has changed since the cluster was created, so the \
+                "ignoring --cluster-size {size}: the membership has changed since the cluster was created, so the \
                  membership stored in the data directory is used"
             );
         }
@@ -361,7 +359,7 @@ impl DataDirectory {
         let (path, stored) = (path.to_path_buf(), Mutex::new(identity.clone()));
         let directory = Self { path, identity, stored, placement, topics, is_new, has_peers, _lock: lock };
         directory.remove_moved();
-        make_partitions(&directory.path, &directory.hosted())?;
+        create_partition_dirs(&directory.path, &directory.hosted())?;
         Ok(directory)
     }
 
@@ -370,20 +368,20 @@ impl DataDirectory {
         self.map().held_by_shard(0)
     }
 
-    /// Who holds what, as far as this broker has acted on it.
+    /// The partition map according to the stored placement and topics.
     pub fn map(&self) -> PartitionMap {
-        let (dealt, placement) = (self.identity.distribution(), self.placement.clone());
-        let map = PartitionMap::with_placement(dealt, placement, self.identity.node_id, 1);
+        let (distribution, placement) = (self.identity.distribution(), self.placement.clone());
+        let map = PartitionMap::with_placement(distribution, placement, self.identity.node_id, 1);
         self.topics.iter().for_each(|topic| map.add(topic));
         map
     }
 
-    /// The brokers and where partitions live, as far as this broker has acted on it.
+    /// The stored membership and partition placement.
     pub fn placement(&self) -> &ReplicaPlacement {
         &self.placement
     }
 
-    /// Topics beside the default one that were brought up in an earlier life.
+    /// The topics that earlier runs have started, except for the default one.
     pub fn topics(&self) -> &[Topic] {
         &self.topics
     }
@@ -403,14 +401,14 @@ impl DataDirectory {
         }
     }
 
-    fn parse(notes: &Path, text: &str) -> Result<Identity, DataDirectoryError> {
-        let damaged = |message: String| DataDirectoryError::Damaged { path: notes.to_path_buf(), message };
+    fn parse(file: &Path, text: &str) -> Result<Identity, DataDirectoryError> {
+        let corrupt = |message: String| DataDirectoryError::Corrupt { path: file.to_path_buf(), message };
         let mut identity: Identity =
-            toml::from_str(text).map_err(|error| damaged(error.message().to_owned()))?;
-        identity.check().map_err(|error| damaged(error.to_string()))?;
+            toml::from_str(text).map_err(|error| corrupt(error.message().to_owned()))?;
+        identity.check().map_err(|error| corrupt(error.to_string()))?;
         let lineage = identity.bootstrap.as_ref().and_then(|it| it.lineage.as_ref());
         if lineage.is_some_and(|it| it.log_id != identity.cluster_id || identity.is_candidate()) {
-            return Err(damaged("its lineage is that of another cluster".to_owned()));
+            return Err(corrupt("its lineage is that of another cluster".to_owned()));
         }
         // Release 0.2 has no flag for this, but only a restore gave its clusters an ID other than that of their name.
         let (name, cluster_id) = (&identity.cluster_name, identity.cluster_id);
@@ -442,7 +440,7 @@ impl DataDirectory {
         self.has_peers
     }
 
-    /// Whether it was made by this start.
+    /// Whether this process created the directory.
     pub fn is_new(&self) -> bool {
         self.is_new
     }
@@ -452,12 +450,12 @@ impl DataDirectory {
         &self.identity
     }
 
-    /// The directory itself.
+    /// The path of the data directory.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Where a partition's files lie.
+    /// The directory of a partition's files.
     pub fn partition_path(&self, partition_id: u32) -> PathBuf {
         partition_path(&self.path, partition_id)
     }

@@ -1,5 +1,5 @@
-//! The key `format` of `tidemill.toml`: 1 for the formats of release 0.1, else a text with the release that they need.
-//! Release 0.1 expects a number, and shows the text in its error.
+//! The key `format` of `tidemill.toml`. It is 1 for the formats of release 0.1, and otherwise a string that names the
+//! required release. Release 0.1 expects a number, and prints the string in its error.
 
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

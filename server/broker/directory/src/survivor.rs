@@ -1,4 +1,4 @@
-//! The data directory of a stopped broker, after others were lost for good: what it has, and orders for its copies.
+//! Offline access to a broker's replicas, for a forced recovery after other brokers were permanently lost.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use crate::{DataDirectory, Wanted};
 use tidemill_cluster::PartitionMap;
 use tidemill_partition::{BrokerSurvey, ReplicaSurvey, StoppedReplica};
 
-/// A broker that does not run, and cannot be started while this exists.
+/// A stopped broker. It cannot start while this value holds the lock of its data directory.
 pub struct Survivor {
     directory: Arc<DataDirectory>,
     map: PartitionMap,
@@ -19,10 +19,10 @@ pub struct Survivor {
 }
 
 impl Survivor {
-    /// Takes its data directory.
+    /// Opens and locks the data directory.
     ///
     /// # Errors
-    /// The broker runs, or there is none.
+    /// The broker is running, or `path` is not a data directory.
     pub fn open(path: &Path) -> Result<Self, String> {
         if crate::stored_identity(path).is_none() {
             return Err(format!("{} is not a Tidemill data directory", path.display()));
@@ -32,23 +32,23 @@ impl Survivor {
         Self::of(Arc::new(directory))
     }
 
-    /// The same for a directory that was taken before.
+    /// Uses a data directory that is already open.
     pub fn of(directory: Arc<DataDirectory>) -> Result<Self, String> {
         let (io, _) = open_io(BackendChoice::Portable, 1).map_err(|error| error.to_string())?;
         Ok(Self { map: directory.map(), directory, files: io.files() })
     }
 
-    /// Which broker it is, from 0.
+    /// The broker's node ID, from 0.
     pub fn broker(&self) -> u32 {
         self.directory.identity().node_id
     }
 
-    /// All partitions of the cluster as this broker knows them, with those that should hold them.
+    /// All partitions that this broker knows, each with its desired members.
     pub fn partitions(&self) -> Vec<(u32, Vec<u32>)> {
         self.map.partitions().map(|partition| (partition, self.map.members(partition))).collect()
     }
 
-    /// What it has.
+    /// Reports the state of each local replica.
     ///
     /// # Errors
     /// The disk cannot be read.
@@ -59,7 +59,7 @@ impl Survivor {
         Ok(BrokerSurvey { broker, cluster_id, replicas: survey.collect::<Result<_, _>>()? })
     }
 
-    /// Orders a copy to go on alone from its next start on.
+    /// Forces a replica to continue as the only voter of its group from its next start on.
     ///
     /// # Errors
     /// The disk failed.
@@ -67,30 +67,30 @@ impl Survivor {
         self.with_replica(survey.partition, |replica| replica.order_force(survey))
     }
 
-    /// Orders a replica that has just been restored to start its group.
+    /// Marks a restored replica, so that its group continues from the restored data at the next start.
     pub fn order_restored(&self, partition: u32) -> Result<(), String> {
         self.with_replica(partition, |replica| {
             replica.order_restored(self.broker(), &self.map.members(partition))
         })
     }
 
-    /// Orders an empty copy to join the others.
+    /// Marks an empty replica, so that it rejoins its group as it would after a disk loss.
     pub fn order_rejoin(&self, partition: u32) -> Result<(), String> {
         self.with_replica(partition, |replica| replica.order_rejoin())
     }
 
-    /// The directory that it is in.
+    /// The broker's data directory.
     pub fn directory(&self) -> &DataDirectory {
         &self.directory
     }
 
-    fn with_replica<T>(&self, partition: u32, ask: impl FnOnce(&StoppedReplica<'_>) -> T) -> T {
+    fn with_replica<T>(&self, partition: u32, action: impl FnOnce(&StoppedReplica<'_>) -> T) -> T {
         let founders: Vec<u64> = self.map.founders(partition).iter().map(|it| u64::from(*it) + 1).collect();
-        ask(&StoppedReplica {
+        action(&StoppedReplica {
             files: Arc::clone(&self.files),
             directory: &self.directory.partition_path(partition),
             identity: Identity { cluster: self.directory.identity().cluster_id, partition },
-            founders: Configuration::of_voters(MemberSet::of(&founders).expect("as many as copies at most")),
+            founders: Configuration::of_voters(MemberSet::of(&founders).expect("a bounded number of voters")),
         })
     }
 }

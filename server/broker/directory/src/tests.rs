@@ -1,4 +1,4 @@
-//! What the first start fixes, and which later starts are refused.
+//! Tests of the settings that the first start stores, and of their validation at later starts.
 
 use super::*;
 use tidemill_cluster::ClusterRow;
@@ -28,15 +28,15 @@ fn identity(cluster_id: u64, partitions: u32) -> Identity {
     }
 }
 
-fn folder(name: &str) -> PathBuf {
+fn temp_dir_path(name: &str) -> PathBuf {
     let path = std::env::temp_dir().join(format!("tidemill-data-{name}-{}", std::process::id()));
     let _ = fs::remove_dir_all(&path);
     path
 }
 
 #[test]
-fn the_partition_count_of_the_first_start_stays() {
-    let path = folder("count");
+fn the_partition_count_is_fixed_at_the_first_start() {
+    let path = temp_dir_path("count");
     let first = open(&path, None, 2, 7).unwrap();
     assert_eq!(first.identity(), &identity(7, 2));
     drop(first);
@@ -49,7 +49,7 @@ fn the_partition_count_of_the_first_start_stays() {
 
 #[test]
 fn a_directory_has_one_owner() {
-    let path = folder("owner");
+    let path = temp_dir_path("owner");
     let first = open(&path, None, 1, 7).unwrap();
     let error = open(&path, None, 1, 7).unwrap_err();
     assert!(matches!(error, DataDirectoryError::InUse(_)), "{error}");
@@ -59,15 +59,15 @@ fn a_directory_has_one_owner() {
 }
 
 #[test]
-fn damaged_notes_are_refused() {
-    let path = folder("damaged");
+fn a_corrupt_identity_file_is_refused() {
+    let path = temp_dir_path("damaged");
     fs::create_dir_all(&path).unwrap();
     for text in
         ["", "format = 9\ncluster-id = 1\npartitions = 1\n", "format = 1\ncluster-id = 1\npartitions = 0\n"]
     {
         fs::write(path.join("tidemill.toml"), text).unwrap();
         let error = open(&path, None, 1, 7).unwrap_err();
-        assert!(matches!(error, DataDirectoryError::Damaged { .. }), "{text}: {error}");
+        assert!(matches!(error, DataDirectoryError::Corrupt { .. }), "{text}: {error}");
     }
     fs::remove_dir_all(&path).unwrap();
 }
@@ -84,8 +84,8 @@ fn of_cluster(node_id: u32, cluster_size: u32, factor: u32, name: &str) -> Wante
 }
 
 #[test]
-fn a_broker_joins_with_a_number_that_the_founders_do_not_have() {
-    let path = folder("joins");
+fn a_broker_joins_with_a_node_id_beyond_the_initial_cluster_size() {
+    let path = temp_dir_path("joins");
     let joining = |size| Wanted { joins: true, ..of_cluster(3, size, 1, "a") };
     let text = |wanted: Wanted| DataDirectory::open(&path, &wanted, 1, 7).unwrap_err().to_string();
     assert!(text(of_cluster(3, 3, 1, "a")).contains("start it with --join"));
@@ -102,7 +102,7 @@ fn a_broker_joins_with_a_number_that_the_founders_do_not_have() {
     placement.learn([roster, moved(2, &[3], &[0])]);
     cluster_file::save(&path, &placement).unwrap();
     drop(joined);
-    // The flags of the first start, or those of today: the stored figures count.
+    // The stored cluster size applies, whether the flag has the initial size or the current one.
     for size in [3, 4] {
         let again = DataDirectory::open(&path, &of_cluster(3, size, 1, "a"), 1, 7).unwrap();
         assert_eq!((again.hosted(), again.identity().cluster_size), (vec![4], 3));
@@ -111,17 +111,17 @@ fn a_broker_joins_with_a_number_that_the_founders_do_not_have() {
     placement.learn([moved(3, &[0], &[3]), moved(4, &[0], &[])]);
     cluster_file::save(&path, &placement).unwrap();
     let left = DataDirectory::open(&path, &of_cluster(3, 3, 1, "a"), 1, 7).unwrap();
-    assert!(left.hosted().is_empty() && !left.partition_path(4).exists(), "what has moved away is removed");
+    assert!(left.hosted().is_empty() && !left.partition_path(4).exists(), "a moved replica is removed");
     fs::remove_dir_all(&path).unwrap();
 }
 
 #[test]
-fn a_brokers_place_in_the_cluster_stays() {
-    let path = folder("place");
+fn cluster_settings_are_fixed_at_the_first_start() {
+    let path = temp_dir_path("place");
     let first = DataDirectory::open(&path, &of_cluster(2, 3, 2, "blue"), 1, 7).unwrap();
     let fixed = first.identity().clone();
     assert_eq!((fixed.node_id, fixed.cluster_size, fixed.replication_factor), (2, 3, 2));
-    assert_eq!(fixed.cluster_id, cluster_id_of("blue"), "all brokers work out the same");
+    assert_eq!(fixed.cluster_id, cluster_id_of("blue"), "all brokers derive the same ID");
     let hosted = |id: u32| first.partition_path(id).exists();
     assert_eq!([1, 2, 3, 4, 5].map(hosted), [false, true, true, false, true], "only its own partitions");
     drop(first);
@@ -133,16 +133,16 @@ fn a_brokers_place_in_the_cluster_stays() {
     check(of_cluster(2, 4, 2, "blue"), "created with --cluster-size 3");
     check(of_cluster(2, 3, 3, "blue"), "created with --replication-factor 2");
     check(of_cluster(2, 3, 2, "green"), "created with --cluster-name blue");
-    // What is not said is what it was.
+    // Omitted settings keep their stored values.
     let again = DataDirectory::open(&path, &Wanted::default(), 1, 9).unwrap();
     assert_eq!(again.identity(), &fixed);
     fs::remove_dir_all(&path).unwrap();
 }
 
 #[test]
-fn places_that_cannot_be_are_refused_before_anything_is_written() {
+fn invalid_cluster_settings_are_refused_before_anything_is_written() {
     let check = |wanted: Wanted, expected: &str| {
-        let path = folder("impossible");
+        let path = temp_dir_path("impossible");
         let error = DataDirectory::open(&path, &wanted, 1, 7).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
         assert!(!path.join("tidemill.toml").exists());
@@ -154,37 +154,37 @@ fn places_that_cannot_be_are_refused_before_anything_is_written() {
 }
 
 #[test]
-fn directories_of_before_are_clusters_of_one() {
-    let path = folder("before");
+fn a_directory_without_cluster_settings_is_a_single_broker() {
+    let path = temp_dir_path("before");
     fs::create_dir_all(&path).unwrap();
     fs::write(path.join("tidemill.toml"), "format = 1\ncluster-id = 7\npartitions = 2\n").unwrap();
-    let of_before = Identity { level: Level::RELEASE_0_1, cluster_id: 7, bootstrap: None, ..identity(7, 2) };
-    assert_eq!(open(&path, None, 1, 8).unwrap().identity(), &of_before);
+    let expected = Identity { level: Level::RELEASE_0_1, cluster_id: 7, bootstrap: None, ..identity(7, 2) };
+    assert_eq!(open(&path, None, 1, 8).unwrap().identity(), &expected);
     fs::remove_dir_all(&path).unwrap();
 }
 
 /// Release 0.1 expects a number, and puts the text into its error.
 #[test]
 fn a_directory_names_the_release_that_it_needs() {
-    let path = folder("level");
+    let path = temp_dir_path("level");
     fs::create_dir_all(&path).unwrap();
-    let notes = path.join("tidemill.toml");
-    fs::write(&notes, "format = 1\ncluster-id = 7\npartitions = 2\n").unwrap();
+    let identity_file = path.join("tidemill.toml");
+    fs::write(&identity_file, "format = 1\ncluster-id = 7\npartitions = 2\n").unwrap();
     open(&path, None, 1, 8).unwrap().update(|it| it.level = Level::LATEST).unwrap();
-    let text = fs::read_to_string(&notes).unwrap();
+    let text = fs::read_to_string(&identity_file).unwrap();
     assert!(text.contains("format = \"needs Tidemill 0.4.0 or later\"\n"), "{text}");
     let again = open(&path, None, 1, 8).unwrap();
     assert_eq!((again.identity().level, again.placement().level()), (Level::LATEST, Level::LATEST));
     drop(again);
-    fs::write(&notes, text.replace("0.4.0", "9.0.0")).unwrap();
+    fs::write(&identity_file, text.replace("0.4.0", "9.0.0")).unwrap();
     let error = open(&path, None, 1, 8).unwrap_err().to_string();
     assert!(error.contains("it needs Tidemill 9.0.0 or later, but this is version"), "{error}");
     fs::remove_dir_all(&path).unwrap();
 }
 
 #[test]
-fn topics_of_earlier_lives_come_up_with_the_directory() {
-    let path = folder("topics");
+fn stored_topics_are_loaded_with_the_directory() {
+    let path = temp_dir_path("topics");
     assert_eq!(open(&path, None, 2, 7).unwrap().hosted(), [1, 2]);
     let topic = Topic {
         name: "orders".to_owned(),

@@ -1,5 +1,5 @@
-//! Passes the broker's own commands to the leader of partition 1. They have no response: the sender repeats a command until
-//! the catalog shows its effect.
+//! Passes the broker's own commands to the leader of partition 1. They have no response: the sender repeats a command
+//! until the catalog shows its effect.
 
 use tidemill_cluster::peer_frames::PeerFrameKind;
 use tidemill_core::level::Level;
@@ -16,7 +16,7 @@ impl BrokerShard {
         self.submit_to_catalog(context, PeerFrameKind::MetadataPut, MetadataIntent::Put.into(), value);
     }
 
-    /// Sends a command to the leader, wherever that is. The kind of frame determines its value type.
+    /// Sends a command to the local or remote leader. The kind of frame determines its value type.
     pub(super) fn submit_to_catalog(
         &mut self,
         context: &Context<'_>,
@@ -70,8 +70,8 @@ impl BrokerShard {
             let known = [ClusterIntent::Change, ClusterIntent::Move, ClusterIntent::Arrive];
             (ValueType::Cluster, known.into_iter().any(|it| Intent::from(it) == intent))
         };
-        let Some(place) = self.serving(CATALOG_PARTITION).filter(|_| is_known) else { return };
-        let partition = &mut self.partitions[place];
+        let Some(index) = self.serving(CATALOG_PARTITION).filter(|_| is_known) else { return };
+        let partition = &mut self.partitions[index];
         if partition.has_room() {
             let command =
                 Command { value_type, intent, key: -1, operation_reference: -1, request_id: -1, value };

@@ -1,4 +1,4 @@
-//! A shard's part in a cluster: what it does once a turn beside its partitions.
+//! A shard's cluster work in each turn of its event loop: peer connections, gossip and leadership transfers.
 
 use std::sync::mpsc::Receiver;
 
@@ -20,23 +20,23 @@ use tidemill_cluster::peer_frames::PeerFrameKind;
 use tidemill_cluster::peer_rpc::PeerRpcPort;
 use tidemill_cluster::{Condition, GossipDriver, GossipSettings, HostNames, HubMetrics, LaggingReplica};
 
-/// How long connections have to close when the broker stops.
+/// How long shutdown waits for the peer connections to close.
 const CLOSING_NS: u64 = 500_000_000;
 
-/// The same with the broker's number, which counts from 0.
+/// Converts the Raft node ID, which counts from 1, to the broker ID, which counts from 0.
 fn with_broker_number(replica: tidemill_partition::LaggingReplica) -> LaggingReplica {
     let tidemill_partition::LaggingReplica { node, missing_entries, is_reachable } = replica;
-    let broker = u32::try_from(node.get() - 1).expect("brokers have small numbers");
+    let broker = u32::try_from(node.get() - 1).expect("broker IDs fit in 32 bits");
     LaggingReplica { broker, missing_entries, is_reachable }
 }
 
-/// What one shard needs beside its connections.
+/// The cluster state of one shard, except for its connections.
 pub struct ShardClusterState {
-    /// Sockets from the peer port.
+    /// Sockets that the peer listener has accepted for this shard.
     adoptions: Receiver<Adoption>,
-    /// Partitions that an operator wants led by a broker (from 1).
+    /// Requested leadership transfers: the partition and the target broker (from 1).
     transfers: Receiver<(u32, u32)>,
-    /// On the first shard until it starts.
+    /// Only the first shard has these, until it starts gossip.
     gossip_settings: Option<(GossipSettings, HostNames)>,
     pub(super) gossip: Option<GossipDriver>,
     metrics: HubMetrics,
@@ -51,7 +51,7 @@ pub struct ShardClusterState {
 }
 
 impl ShardClusterState {
-    /// The first shard gets what gossip is started with.
+    /// Only the first shard is given `gossip`.
     pub fn new(
         adoptions: Receiver<Adoption>,
         transfers: Receiver<(u32, u32)>,
@@ -82,21 +82,21 @@ impl ShardClusterState {
 }
 
 impl BrokerShard {
-    /// The same for one broker of several.
-    pub fn with_cluster(mut self, part: ShardClusterState) -> Self {
-        self.cluster = Some(part);
+    /// Makes the shard part of a cluster.
+    pub fn with_cluster(mut self, cluster: ShardClusterState) -> Self {
+        self.cluster = Some(cluster);
         self
     }
 
     pub(super) fn start_cluster(&mut self, now: Now) {
-        let Some(part) = &mut self.cluster else { return };
-        let Some((settings, host_names)) = part.gossip_settings.take() else { return };
+        let Some(cluster) = &mut self.cluster else { return };
+        let Some((settings, host_names)) = cluster.gossip_settings.take() else { return };
         let remote = self.outbound.remote().expect("a shard of a cluster has connections");
         let now_ms = now.monotonic_ns / 1_000_000;
-        part.gossip = Some(GossipDriver::new(settings, remote.view.clone(), host_names, now_ms));
+        cluster.gossip = Some(GossipDriver::new(settings, remote.view.clone(), host_names, now_ms));
     }
 
-    /// Tells gateway and gossip what the partitions here do; also of a broker alone.
+    /// Publishes the role and health of each local replica to the gateway and to gossip, even in a standalone broker.
     pub(super) fn publish_roles(&mut self) {
         let view = &self.view;
         for partition in &mut self.partitions {
@@ -104,7 +104,7 @@ impl BrokerShard {
                 let lagging = lagging.into_iter().map(with_broker_number).collect();
                 view.set_lagging_replicas(partition.id(), lagging);
             }
-            // A replica that is opened at startup precedes any news of partition 1.
+            // A replica may be opened at startup before the broker knows whether partition 1 was recovered.
             if partition.engine().next_position() == 1 && crate::reconciler::is_recovered(view) == Some(true)
             {
                 partition.mark_restored();
@@ -120,12 +120,12 @@ impl BrokerShard {
                 (false, true) => RoleKind::Follower,
                 (_, false) => RoleKind::Inactive,
             };
-            // A replica whose tables differ from another one's is not to be trusted before it is known which is wrong.
+            // If the states of two replicas have diverged, neither is trusted until it is known which one is wrong.
             let is_trusted = partition.differs_at().is_none() && partition.is_in_sync();
             // An operator must not replace the next disk before this replica has copied its history.
             let is_copying = self.cluster.is_some() && partition.journal().has_recovering_consumer();
-            let is_well = role != RoleKind::Inactive && is_trusted && !is_copying;
-            let condition = match (partition.is_disk_slow(), is_well) {
+            let is_healthy = role != RoleKind::Inactive && is_trusted && !is_copying;
+            let condition = match (partition.is_disk_slow(), is_healthy) {
                 (true, _) => Condition::SlowDisk,
                 (false, true) => Condition::Healthy,
                 (false, false) => Condition::Unhealthy,
@@ -136,14 +136,14 @@ impl BrokerShard {
     }
 
     pub(super) fn cluster_turn(&mut self, context: &mut Context<'_>) {
-        let Some(part) = &mut self.cluster else { return };
+        let Some(cluster) = &mut self.cluster else { return };
         let remote = self.outbound.remote().expect("a shard of a cluster has connections");
         let now_ns = context.now.monotonic_ns;
         remote.hub.set_cluster_id(remote.view.cluster_id());
-        remote.hub.adopt_all(&part.adoptions);
+        remote.hub.adopt_all(&cluster.adoptions);
         let version = remote.view.peers_version();
-        if version != part.peers_version {
-            part.peers_version = version;
+        if version != cluster.peers_version {
+            cluster.peers_version = version;
             remote.reachable.clear();
             let full = remote.view.brokers_with_full_disk().into_iter();
             let full: Vec<NodeId> = full.map(|broker| NodeId::new(u64::from(broker) + 1)).collect();
@@ -158,12 +158,12 @@ impl BrokerShard {
             }
             self.catalog_watch.set_receivers(receivers);
         }
-        if let Some(gossip) = &mut part.gossip
+        if let Some(gossip) = &mut cluster.gossip
             && !context.stopping
         {
             gossip.on_turn(&mut remote.hub, now_ns / 1_000_000);
         }
-        if let Some(port) = &part.rpc_port {
+        if let Some(port) = &cluster.rpc_port {
             for frame in port.outbound() {
                 // Release 0.1 has no history.
                 let is_known = remote.view.known_level(frame.broker.node()) >= Level::RELEASE_0_2;
@@ -175,9 +175,9 @@ impl BrokerShard {
                 }
             }
         }
-        part.metrics.look(&remote.hub, now_ns);
+        cluster.metrics.look(&remote.hub, now_ns);
         remote.preconnect();
-        remote.take_lost(now_ns, &mut part.lost);
+        remote.take_lost(now_ns, &mut cluster.lost);
         self.report_congestion();
         self.refuse_lost_requests();
         self.start_transfers(now_ns);
@@ -185,10 +185,10 @@ impl BrokerShard {
         self.broadcast_topics(now_ns);
     }
 
-    /// Requests whose broker is gone: their outcome is unknown.
+    /// Fails the forwarded requests whose leader was lost. Their outcome is unknown.
     fn refuse_lost_requests(&mut self) {
-        let Some(part) = &mut self.cluster else { return };
-        for (gateway, request_id) in part.lost.drain(..) {
+        let Some(cluster) = &mut self.cluster else { return };
+        for (gateway, request_id) in cluster.lost.drain(..) {
             let message = "The partition's leader was lost after the command was forwarded to it, so its outcome is unknown";
             self.encoded.clear();
             RefusalFrame {
@@ -203,15 +203,15 @@ impl BrokerShard {
         }
     }
 
-    /// The partitions that live here, to have something done by them.
+    /// Mutable access to the shard's partitions.
     pub fn partitions_mut(&mut self) -> &mut [tidemill_partition::Partition] {
         &mut self.partitions
     }
 
     fn start_transfers(&mut self, now_ns: u64) {
-        let Some(part) = &self.cluster else { return };
-        let wanted: Vec<(u32, u32)> = part.transfers.try_iter().collect();
-        for (partition, to) in wanted {
+        let Some(cluster) = &self.cluster else { return };
+        let transfers: Vec<(u32, u32)> = cluster.transfers.try_iter().collect();
+        for (partition, to) in transfers {
             let own = self.outbound.node();
             let remote = self.outbound.remote().expect("a shard of a cluster has connections");
             if to == own {
@@ -226,34 +226,34 @@ impl BrokerShard {
         }
     }
 
-    /// Asks for the leadership of a partition.
+    /// Requests the leadership of a partition for the local replica.
     pub(super) fn take_over(&mut self, partition: u32, now_ns: u64) {
         let own = NodeId::new(u64::from(self.outbound.node()));
-        if let Some(place) = self.place_of(i64::from(partition)) {
-            self.partitions[place].transfer_leadership(own, now_ns);
+        if let Some(index) = self.index_of(i64::from(partition)) {
+            self.partitions[index].transfer_leadership(own, now_ns);
         }
     }
 
-    /// When a turn has something to do, also if no message comes in.
+    /// The next time at which the shard has work, even if no message arrives.
     pub(super) fn next_deadline_ns(&mut self, context: &Context<'_>) -> Option<u64> {
         let (cluster, moves) = (self.cluster_deadline_ns(), self.moves_deadline_ns());
         let of_partitions = self.partitions.iter().filter_map(|partition| partition.next_work_ns(context));
-        let workload = self.workload.as_ref().map(Workload::next_look_ns);
-        let memory = self.memory.as_ref().map(MemoryWatch::next_look_ns);
-        let looks = workload.into_iter().chain(memory).chain([self.disk_space.next_look_ns()]);
-        let looks = looks.chain(self.held.deadline_ns());
-        of_partitions.chain(cluster).chain(moves).chain(looks).min()
+        let workload = self.workload.as_ref().map(Workload::next_poll_ns);
+        let memory = self.memory.as_ref().map(MemoryWatch::next_poll_ns);
+        let polls = workload.into_iter().chain(memory).chain([self.disk_space.next_poll_ns()]);
+        let polls = polls.chain(self.held.deadline_ns());
+        of_partitions.chain(cluster).chain(moves).chain(polls).min()
     }
 
     pub(super) fn cluster_deadline_ns(&mut self) -> Option<u64> {
-        let part = self.cluster.as_ref()?;
-        let gossip = part.gossip.as_ref().map(|gossip| gossip.next_deadline_ms().saturating_mul(1_000_000));
-        let streams = part.streams.next_deadline_ns(!self.own_streams.is_empty());
+        let cluster = self.cluster.as_ref()?;
+        let gossip = cluster.gossip.as_ref().map(|it| it.next_deadline_ms().saturating_mul(1_000_000));
+        let streams = cluster.streams.next_deadline_ns(!self.own_streams.is_empty());
         let hub = self.outbound.remote().and_then(|remote| remote.next_deadline_ns());
         gossip.into_iter().chain(streams).chain(hub).min()
     }
 
-    /// Hands over what this broker leads before it stops. `true` when that is done, or takes too long.
+    /// Transfers all leaderships before shutdown. Returns `true` when that has finished or timed out.
     pub(super) fn hand_over(&mut self, now: Now) -> bool {
         let mut done = true;
         for partition in &mut self.partitions {
@@ -262,22 +262,22 @@ impl BrokerShard {
         done
     }
 
-    /// Says good-bye and closes all connections; `true` when that is done, or takes too long.
+    /// Leaves the gossip group and closes all connections. Returns `true` when that has finished or timed out.
     pub(super) fn has_left_cluster(&mut self, now: Now) -> bool {
-        let Some(part) = &mut self.cluster else { return true };
+        let Some(cluster) = &mut self.cluster else { return true };
         let remote = self.outbound.remote().expect("a shard of a cluster has connections");
         let now_ns = now.monotonic_ns;
-        let since_ns = match part.closing_since_ns {
+        let since_ns = match cluster.closing_since_ns {
             Some(since_ns) => since_ns,
             None => {
-                part.closing_since_ns = Some(now_ns);
-                if let Some(gossip) = &mut part.gossip {
+                cluster.closing_since_ns = Some(now_ns);
+                if let Some(gossip) = &mut cluster.gossip {
                     gossip.leave(&mut remote.hub, now_ns / 1_000_000);
                 }
                 return false;
             }
         };
-        // One turn for the good-bye to leave.
+        // The announcement was sent in the previous turn.
         remote.hub.close_all();
         remote.hub.link_count() == 0 || now_ns >= since_ns + CLOSING_NS
     }

@@ -1,8 +1,8 @@
 //! Keeps a congested connection from being mistaken for a failed broker.
 //!
 //! Heartbeats and gossip share their connection with log entries, so a large entry on a slow link delays them. The
-//! receiver sees that data is still arriving. It extends its own timeouts, and notifies the sender, which is waiting for
-//! responses to the delayed messages.
+//! receiver sees that data is still arriving. It extends its own timeouts, and notifies the sender, which is waiting
+//! for responses to the delayed messages.
 
 use tidemill_cluster::peer_frames::{CONGESTION, PeerFrameKind};
 use tidemill_raft::NodeId;

@@ -1,5 +1,5 @@
-//! A shard's part in the consistent cut of a backup (`docs/internals/backup.md`): commands of other partitions wait for
-//! the moments until each partition has marked its log.
+//! A shard's part in the consistent cut of a backup (`docs/internals/backup.md`). Commands between partitions are held
+//! until every partition has marked its log.
 
 use std::collections::VecDeque;
 
@@ -11,15 +11,15 @@ use tidemill_record::TopicStage;
 use super::BrokerShard;
 use super::topics::CATALOG_PARTITION;
 
-/// Commands wait for this long at most. A cut takes some milliseconds; one that takes longer fails, and is tried again.
+/// The longest time for which commands are held. A cut normally takes milliseconds. A slower one fails and is retried.
 const HOLD_NS_MAX: u64 = 5_000_000_000;
-/// Commands that wait on one shard. What finds no room is dropped, and sent again by its partition.
+/// The most commands that one shard holds. Further ones are dropped, and their partitions resend them.
 const HELD_COUNT_MAX: usize = 4096;
-/// Bytes of those commands.
+/// The limit for the total size of held commands.
 const HELD_BYTES_MAX: usize = 16 << 20;
 
-/// The time at which a command of another partition is processed: not before it was sent. So whoever cuts the logs of all
-/// partitions at one time finds no command without the entry that has sent it.
+/// The time at which to process a command of another partition, which is never before it was sent. A point-in-time cut
+/// of all logs therefore never contains a command without the entry that sent it.
 pub(super) fn not_before(now: Now, sent_ms: i64) -> Now {
     let ahead_ms = sent_ms.saturating_sub(now.wall.ms());
     // A clock that is further ahead is wrong, or was set by a test.
@@ -27,10 +27,10 @@ pub(super) fn not_before(now: Now, sent_ms: i64) -> Now {
     if is_near { Now { wall: Timestamp(sent_ms), ..now } } else { now }
 }
 
-/// Commands that wait.
+/// Commands of other partitions that are held during a cut.
 #[derive(Default)]
 pub struct HeldCommands {
-    /// The cut that they wait for, and for how long, monotonic ns.
+    /// The number of the cut in progress and its deadline, monotonic ns.
     cut: Option<(u64, u64)>,
     records: VecDeque<(u32, Box<[u8]>)>,
     byte_count: usize,
@@ -41,8 +41,8 @@ impl HeldCommands {
         self.cut.is_some_and(|(cut, until_ns)| cut == number && now_ns < until_ns)
     }
 
-    /// Keeps a command while a cut is made; `false` when it is to be processed.
-    pub(super) fn keep(&mut self, partition: u32, record: &[u8]) -> bool {
+    /// Holds a command if a cut is in progress. Returns `false` if the caller should process it now.
+    pub(super) fn hold(&mut self, partition: u32, record: &[u8]) -> bool {
         if self.cut.is_none() {
             return false;
         }
@@ -54,7 +54,7 @@ impl HeldCommands {
         true
     }
 
-    /// When they stop waiting, monotonic ns.
+    /// When the hold expires, monotonic ns.
     pub(super) fn deadline_ns(&self) -> Option<u64> {
         self.cut.map(|(_, until_ns)| until_ns)
     }
@@ -98,8 +98,8 @@ impl BrokerShard {
         statuses
     }
 
-    /// A cut whose maker is gone holds nobody up.
-    pub(super) fn end_hold_in_time(&mut self, context: &mut Context<'_>) {
+    /// Releases the commands after the deadline, so that a failed coordinator cannot block them.
+    pub(super) fn expire_hold(&mut self, context: &mut Context<'_>) {
         if self.held.deadline_ns().is_some_and(|until_ns| until_ns <= context.now.monotonic_ns) {
             self.release_held(context);
         }
@@ -122,18 +122,18 @@ mod tests {
         let now = Now { wall: Timestamp(5000), monotonic_ns: 7 };
         let at = |sent_ms| not_before(now, sent_ms).wall.ms();
         assert_eq!((at(4000), at(5000), at(5003), at(6000)), (5000, 5000, 5003, 6000));
-        assert_eq!((at(6001), at(i64::MAX), at(i64::MIN)), (5000, 5000, 5000), "another clock");
+        assert_eq!((at(6001), at(i64::MAX), at(i64::MIN)), (5000, 5000, 5000), "excessive clock skew");
     }
 
     #[test]
     fn commands_wait_within_bounds_and_only_for_a_cut() {
         let mut held = HeldCommands::default();
-        assert!(!held.keep(1, b"a"), "there is no cut");
+        assert!(!held.hold(1, b"a"), "there is no cut");
         held.cut = Some((7, 100));
         assert!(held.holds_for(7, 99) && !held.holds_for(7, 100) && !held.holds_for(8, 1));
-        assert!(held.keep(1, b"a") && held.keep(2, &vec![0; HELD_BYTES_MAX]), "the second is dropped");
+        assert!(held.hold(1, b"a") && held.hold(2, &vec![0; HELD_BYTES_MAX]), "the second is dropped");
         assert_eq!((held.records.len(), held.byte_count), (1, 1));
-        (0..HELD_COUNT_MAX + 5).for_each(|_| assert!(held.keep(1, b"")));
+        (0..HELD_COUNT_MAX + 5).for_each(|_| assert!(held.hold(1, b"")));
         assert_eq!(held.records.len(), HELD_COUNT_MAX);
     }
 }

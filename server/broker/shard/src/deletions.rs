@@ -6,7 +6,7 @@ use tidemill_core::shard::Context;
 
 use super::BrokerShard;
 
-/// How long a replica's I/O may continue. A retired replica takes no further steps, so some of its work never completes.
+/// How long a replica's I/O may continue. A retired replica takes no further steps, so some work never completes.
 const DRAIN_NS_MAX: u64 = 2_000_000_000;
 
 /// The replicas of one shard that are being deleted.

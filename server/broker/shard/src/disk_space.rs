@@ -1,18 +1,18 @@
-//! Looks now and then how much room the disk of the data directory has, so that commands are refused before it is full.
+//! Polls the free space of the data directory's disk, so that commands are refused before it is full.
 
 use std::path::Path;
 
 use tidemill_core::limits::DISK_FREE_BYTES_MIN;
 use tidemill_core::metrics::{Gauge, Registry};
 
-/// Time between two looks, nanoseconds ...
+/// The time between two checks.
 const INTERVAL_NS: u64 = 1_000_000_000;
-/// ... and while there is not much room left, which a broker under load fills in less than a second.
+/// The time between two checks while space is low. A broker under load can fill the rest in less than a second.
 const INTERVAL_NEAR_NS: u64 = 10_000_000;
-/// Not much room: this many times what has to be free.
+/// Space is low below this multiple of the required free space.
 const NEAR_FACTOR: u64 = 4;
 
-/// Size of the filesystem of `path`, bytes; a very large one where it cannot be asked.
+/// The size of the filesystem of `path`, in bytes. If it cannot be determined, the result is very large.
 pub fn disk_bytes(path: &Path) -> u64 {
     rustix::fs::statvfs(path).map_or(u64::MAX / 2, |found| found.f_blocks * found.f_frsize)
 }
@@ -22,10 +22,10 @@ pub fn free_bytes(path: &Path) -> u64 {
     rustix::fs::statvfs(path).map_or(u64::MAX, |found| found.f_bavail * found.f_frsize)
 }
 
-/// Tells how many bytes are free.
+/// Returns the number of free bytes.
 type FreeBytes = Box<dyn Fn() -> u64 + Send>;
 
-/// What the looks of all shards found, for `/metrics` and `/health`.
+/// The result of the latest check by any shard, for `/metrics` and `/health`.
 #[derive(Debug, Clone, Default)]
 pub struct DiskGauges {
     /// Bytes free.
@@ -35,7 +35,7 @@ pub struct DiskGauges {
 }
 
 impl DiskGauges {
-    /// The gauges of this registry.
+    /// Registers the gauges.
     pub fn register(registry: &Registry) -> Self {
         Self {
             free_bytes: registry.gauge(
@@ -66,33 +66,33 @@ pub struct DiskSpace {
     gauges: DiskGauges,
     free_bytes: FreeBytes,
     free_bytes_min: u64,
-    next_look_ns: u64,
+    next_poll_ns: u64,
     full: bool,
 }
 
 impl DiskSpace {
-    /// Watches the filesystem of `path`. It counts as full below `reserved_bytes`, which the journals need to go
-    /// on, and below a few large segments, or a quarter of a small disk.
+    /// Watches the filesystem of `path`. It is full if less than `reserved_bytes` are free, which the journals need, or
+    /// less than a few large segments (at most a quarter of the disk).
     pub fn new(path: &Path, reserved_bytes: u64) -> Self {
         let usual = (DISK_FREE_BYTES_MIN as u64).min(disk_bytes(path) / 4);
         let path = path.to_path_buf();
         Self::of(usual.max(reserved_bytes), Box::new(move || free_bytes(&path)))
     }
 
-    /// Watches something that tells its free bytes; it counts as full below `free_bytes_min`.
+    /// Watches any source of `free_bytes`. The disk is full below `free_bytes_min`.
     pub fn of(free_bytes_min: u64, free_bytes: FreeBytes) -> Self {
-        Self { gauges: DiskGauges::default(), free_bytes_min, free_bytes, next_look_ns: 0, full: false }
+        Self { gauges: DiskGauges::default(), free_bytes_min, free_bytes, next_poll_ns: 0, full: false }
     }
 
-    /// The same, telling what it finds.
+    /// Reports the results in these gauges.
     pub fn with_gauges(mut self, gauges: DiskGauges) -> Self {
         self.gauges = gauges;
         self
     }
 
-    /// Looks when it is time; gives whether the disk is nearly full when that has changed.
-    pub fn look(&mut self, now_ns: u64) -> Option<bool> {
-        if now_ns < self.next_look_ns {
+    /// Checks the free space if that is due. Returns whether the disk is nearly full, but only if that has changed.
+    pub fn poll(&mut self, now_ns: u64) -> Option<bool> {
+        if now_ns < self.next_poll_ns {
             return None;
         }
         let free = (self.free_bytes)();
@@ -100,7 +100,7 @@ impl DiskSpace {
         self.gauges.free_bytes.set(i64::try_from(free).unwrap_or(i64::MAX));
         self.gauges.is_full.set(i64::from(full));
         let near = free < self.free_bytes_min.saturating_mul(NEAR_FACTOR);
-        self.next_look_ns = now_ns + if near { INTERVAL_NEAR_NS } else { INTERVAL_NS };
+        self.next_poll_ns = now_ns + if near { INTERVAL_NEAR_NS } else { INTERVAL_NS };
         if full != self.full {
             if full {
                 tracing::error!(
@@ -117,18 +117,18 @@ impl DiskSpace {
         None
     }
 
-    /// The journals need so many bytes from now on, or as many as before.
+    /// Raises the required free space to `bytes`. It never decreases.
     pub fn reserve(&mut self, bytes: u64) {
         self.free_bytes_min = self.free_bytes_min.max(bytes);
     }
 
-    /// Whether it was nearly full at the last look.
+    /// Whether the disk was nearly full at the last check.
     pub fn is_full(&self) -> bool {
         self.full
     }
 
-    /// When the next look is due, monotonic nanoseconds.
-    pub fn next_look_ns(&self) -> u64 {
-        self.next_look_ns
+    /// When the next check is due, monotonic ns.
+    pub fn next_poll_ns(&self) -> u64 {
+        self.next_poll_ns
     }
 }

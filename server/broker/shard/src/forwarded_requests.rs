@@ -1,8 +1,8 @@
-//! Requests that were handed to another broker and are not answered yet.
+//! Tracks the requests that were forwarded to another broker and have no response yet.
 //!
-//! The sender hears that the outcome is unknown when a connection between the two is lost, the one for answers
-//! included, or when another broker leads the partition meanwhile and the one that has the request stays silent: a
-//! process that is stopped keeps its connections for seconds, far longer than it takes to replace it.
+//! A request fails with an unknown outcome if the connection in either direction is lost, or if another broker becomes
+//! the leader and the old one does not respond. The second rule is needed because a paused process keeps its
+//! connections for seconds, which is far longer than an election takes.
 
 use std::collections::HashMap;
 
@@ -10,70 +10,70 @@ use tidemill_core::limits::OPEN_REQUEST_COUNT_MAX;
 
 use tidemill_cluster::Leaders;
 
-/// What a leader that lives has to answer once it leads no more: it settles all it has when it learns of it, and the
-/// answer is on its way as long as the news was.
-const ANSWER_NS_MAX: u64 = 100_000_000;
+/// How long to wait for a deposed leader. If it is alive, it responds to all pending requests when it steps down, and
+/// these responses travel as fast as the news of its successor.
+const RESPONSE_NS_MAX: u64 = 100_000_000;
 
-/// A broker, and what [`tidemill_net::PeerHub::losses`] said of it.
+/// The broker to which a request was forwarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Asked {
+pub struct Recipient {
     /// The broker.
     pub node: u32,
-    /// Answers sent before this has grown may not come.
+    /// Its [`tidemill_net::PeerHub::losses`] at that time. If the counter has grown since, the response may be lost.
     pub losses: u64,
 }
 
-/// Who has a request.
+/// A forwarded request that is waiting for its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Holder {
-    asked: Asked,
+struct PendingRequest {
+    recipient: Recipient,
     partition: u32,
-    /// Given up from then on; `u64::MAX` while that broker leads.
+    /// The deadline for the response; `u64::MAX` while the recipient is the leader.
     until_ns: u64,
 }
 
-/// The requests, as the gateway threads know them.
+/// The pending requests, by gateway thread and that thread's request ID.
 #[derive(Debug)]
 pub struct ForwardedRequests {
-    requests: HashMap<(u8, i64), Holder>,
-    /// Brokers that have some.
-    asked: Vec<Asked>,
-    /// Of the leaders that were looked at.
+    requests: HashMap<(u8, i64), PendingRequest>,
+    /// The brokers that may have pending requests.
+    recipients: Vec<Recipient>,
+    /// The version of the leader table at the last scan.
     leaders_version: u64,
     deadline_ns: u64,
 }
 
 impl Default for ForwardedRequests {
     fn default() -> Self {
-        Self { requests: HashMap::new(), asked: Vec::new(), leaders_version: 0, deadline_ns: u64::MAX }
+        Self { requests: HashMap::new(), recipients: Vec::new(), leaders_version: 0, deadline_ns: u64::MAX }
     }
 }
 
 impl ForwardedRequests {
-    /// Whether no more may be forwarded.
+    /// Whether the limit of pending requests has been reached.
     pub fn is_full(&self) -> bool {
         self.requests.len() >= OPEN_REQUEST_COUNT_MAX
     }
 
-    /// A request was handed to the leader of its partition.
-    pub fn add(&mut self, request: (u8, i64), asked: Asked, partition: u32) {
-        self.requests.insert(request, Holder { asked, partition, until_ns: u64::MAX });
-        if !self.asked.contains(&asked) {
-            self.asked.push(asked);
+    /// Records a request that was forwarded to the leader of its partition.
+    pub fn add(&mut self, request: (u8, i64), recipient: Recipient, partition: u32) {
+        self.requests.insert(request, PendingRequest { recipient, partition, until_ns: u64::MAX });
+        if !self.recipients.contains(&recipient) {
+            self.recipients.push(recipient);
         }
     }
 
-    /// It is answered.
+    /// Removes a request whose response has arrived.
     pub fn remove(&mut self, request: (u8, i64)) {
         self.requests.remove(&request);
     }
 
-    /// When [`ForwardedRequests::take_lost`] has something to do, also if nothing else happens.
+    /// The next time at which a request expires in [`ForwardedRequests::take_lost`].
     pub fn next_deadline_ns(&self) -> Option<u64> {
         (self.deadline_ns != u64::MAX).then_some(self.deadline_ns)
     }
 
-    /// Takes out those that no broker can be expected to answer.
+    /// Moves the requests for which no response can be expected to `lost`.
     pub fn take_lost(
         &mut self,
         now_ns: u64,
@@ -84,23 +84,23 @@ impl ForwardedRequests {
         let version = leaders.version();
         let has_changed = version != self.leaders_version;
         let is_due = now_ns >= self.deadline_ns;
-        let may_answer = |asked: &Asked| losses(asked.node) == Some(asked.losses);
-        if !has_changed && !is_due && self.asked.iter().all(may_answer) {
+        let may_respond = |recipient: &Recipient| losses(recipient.node) == Some(recipient.losses);
+        if !has_changed && !is_due && self.recipients.iter().all(may_respond) {
             return;
         }
         self.leaders_version = version;
         self.deadline_ns = u64::MAX;
-        self.asked.retain(may_answer);
-        let (asked, deadline_ns) = (&self.asked, &mut self.deadline_ns);
-        self.requests.retain(|request, holder| {
-            let leads_still =
-                leaders.leader(holder.partition).is_none_or(|(node, _)| node == holder.asked.node);
-            if !leads_still && holder.until_ns == u64::MAX {
-                holder.until_ns = now_ns + ANSWER_NS_MAX;
+        self.recipients.retain(may_respond);
+        let (recipients, deadline_ns) = (&self.recipients, &mut self.deadline_ns);
+        self.requests.retain(|request, pending| {
+            let is_still_leader =
+                leaders.leader(pending.partition).is_none_or(|(node, _)| node == pending.recipient.node);
+            if !is_still_leader && pending.until_ns == u64::MAX {
+                pending.until_ns = now_ns + RESPONSE_NS_MAX;
             }
-            let stays = asked.contains(&holder.asked) && now_ns < holder.until_ns;
+            let stays = recipients.contains(&pending.recipient) && now_ns < pending.until_ns;
             if stays {
-                *deadline_ns = holder.until_ns.min(*deadline_ns);
+                *deadline_ns = pending.until_ns.min(*deadline_ns);
             } else {
                 lost.push(*request);
             }
@@ -117,8 +117,8 @@ mod tests {
 
     const PARTITION: u32 = 1;
 
-    fn asked(node: u32) -> Asked {
-        Asked { node, losses: 0 }
+    fn recipient(node: u32) -> Recipient {
+        Recipient { node, losses: 0 }
     }
 
     fn lost(
@@ -135,42 +135,42 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_connection_loses_what_went_over_it() {
+    fn a_lost_connection_fails_its_requests() {
         let (mut forwarded, leaders) = (ForwardedRequests::default(), Leaders::new(2));
-        forwarded.add((0, 1), asked(2), PARTITION);
-        forwarded.add((0, 2), asked(3), PARTITION);
+        forwarded.add((0, 1), recipient(2), PARTITION);
+        forwarded.add((0, 2), recipient(3), PARTITION);
         assert!(lost(&mut forwarded, 0, &leaders, &[2, 3]).is_empty());
         assert_eq!(lost(&mut forwarded, 0, &leaders, &[3]), [1]);
         assert!(lost(&mut forwarded, 0, &leaders, &[3]).is_empty());
     }
 
-    /// A broker that came back had its answers sent to the process of before, and its clients waited for ever.
+    /// Otherwise, clients of a restarted broker would wait forever for responses that went to its previous process.
     #[test]
-    fn a_lost_connection_for_answers_loses_what_was_asked_before() {
+    fn a_lost_response_connection_fails_earlier_requests() {
         let (mut forwarded, leaders, mut lost) = (ForwardedRequests::default(), Leaders::new(2), Vec::new());
-        forwarded.add((0, 1), Asked { node: 2, losses: 4 }, PARTITION);
-        forwarded.add((0, 2), Asked { node: 2, losses: 5 }, PARTITION);
+        forwarded.add((0, 1), Recipient { node: 2, losses: 4 }, PARTITION);
+        forwarded.add((0, 2), Recipient { node: 2, losses: 5 }, PARTITION);
         forwarded.take_lost(0, &leaders, |_| Some(5), &mut lost);
         assert_eq!(lost, [(0, 1)]);
     }
 
     #[test]
-    fn a_leader_that_was_replaced_and_is_silent_is_not_waited_for() {
+    fn requests_to_a_deposed_leader_time_out() {
         let (mut forwarded, leaders) = (ForwardedRequests::default(), Leaders::new(2));
         leaders.note(PARTITION, 2, 1);
-        forwarded.add((0, 1), asked(2), PARTITION);
-        forwarded.add((0, 2), asked(2), PARTITION);
-        forwarded.add((0, 3), asked(2), PARTITION + 1);
+        forwarded.add((0, 1), recipient(2), PARTITION);
+        forwarded.add((0, 2), recipient(2), PARTITION);
+        forwarded.add((0, 3), recipient(2), PARTITION + 1);
         assert!(lost(&mut forwarded, 5, &leaders, &[2, 3]).is_empty());
         assert_eq!(forwarded.next_deadline_ns(), None);
         leaders.note(PARTITION, 3, 2);
         assert!(lost(&mut forwarded, 10, &leaders, &[2, 3]).is_empty());
-        assert_eq!(forwarded.next_deadline_ns(), Some(10 + ANSWER_NS_MAX));
-        // One is answered in time.
+        assert_eq!(forwarded.next_deadline_ns(), Some(10 + RESPONSE_NS_MAX));
+        // One response arrives in time.
         forwarded.remove((0, 2));
-        forwarded.add((0, 4), asked(3), PARTITION);
-        assert!(lost(&mut forwarded, 9 + ANSWER_NS_MAX, &leaders, &[2, 3]).is_empty());
-        assert_eq!(lost(&mut forwarded, 10 + ANSWER_NS_MAX, &leaders, &[2, 3]), [1]);
+        forwarded.add((0, 4), recipient(3), PARTITION);
+        assert!(lost(&mut forwarded, 9 + RESPONSE_NS_MAX, &leaders, &[2, 3]).is_empty());
+        assert_eq!(lost(&mut forwarded, 10 + RESPONSE_NS_MAX, &leaders, &[2, 3]), [1]);
         assert_eq!(forwarded.next_deadline_ns(), None);
         assert!(lost(&mut forwarded, u64::MAX - 1, &leaders, &[2, 3]).is_empty());
     }

@@ -1,9 +1,9 @@
-//! Job streams: of this broker's gateway threads, on the partitions that the shard is in charge of; and of other
-//! brokers', on partitions that lead here.
+//! Job streams: those of the local gateway threads, on the partitions that this shard serves, and those of other
+//! brokers, on the local leaders.
 //!
-//! A stream is opened on the leader of each partition, and on this broker's own copies in case they come to lead. What
-//! is open on another broker is told again every [`REFRESH_NS`] with the credit that is left, and forgotten there after
-//! [`FORGET_NS`] of silence: so neither lost frames nor a broker that goes away leave anything behind.
+//! A stream is opened on the leader of each partition, and on the local replicas in case they become leaders. A stream
+//! on a remote leader is soft state: it is refreshed every [`REFRESH_NS`] with its remaining credit, and expires after
+//! [`EXPIRY_NS`] of silence. Lost frames and failed brokers therefore leave nothing behind.
 
 use std::collections::BTreeMap;
 
@@ -12,29 +12,29 @@ use super::{
 };
 use tidemill_core::limits::JOB_STREAM_COUNT_MAX;
 
-/// Time between two words about all streams to the leaders elsewhere.
+/// The interval at which all streams are reopened on remote leaders.
 const REFRESH_NS: u64 = 5_000_000_000;
-/// Without a word of a stream for so long, it is gone.
-const FORGET_NS: u64 = 4 * REFRESH_NS;
+/// A stream of another broker expires if it is not refreshed for this long.
+const EXPIRY_NS: u64 = 4 * REFRESH_NS;
 
-/// Streams over the borders of this broker.
+/// The state of job streams between brokers.
 #[derive(Default)]
 pub struct PeerJobStreams {
-    /// Of other brokers: when the stream was last heard of on a partition.
+    /// The time of the last refresh of each stream of another broker, by partition and stream ID.
     peer_streams: BTreeMap<(u32, i64), u64>,
     leaders_version: u64,
     next_refresh_ns: u64,
 }
 
 impl PeerJobStreams {
-    /// When something has to be said or forgotten; never without streams.
+    /// When streams must next be refreshed or expired; `None` if there are no streams.
     pub fn next_deadline_ns(&self, has_own: bool) -> Option<u64> {
         (has_own || !self.peer_streams.is_empty()).then_some(self.next_refresh_ns)
     }
 }
 
 impl BrokerShard {
-    fn partitions_in_charge(&mut self) -> Vec<u32> {
+    fn served_partitions(&mut self) -> Vec<u32> {
         match (&self.cluster, self.outbound.remote()) {
             (Some(_), Some(remote)) => {
                 remote.view.map().served_by_shard(usize::from(remote.hub.settings().shard))
@@ -45,10 +45,10 @@ impl BrokerShard {
         }
     }
 
-    /// Streams are open on all partitions that the shard is in charge of.
+    /// Opens a stream on all partitions that this shard serves and that the stream covers.
     pub(super) fn on_stream_open(&mut self, origin: RequestOrigin, bytes: &[u8]) {
         let frame = StreamOpenFrame::take(bytes).expect("gateway threads encode frames");
-        let mut partitions = self.partitions_in_charge();
+        let mut partitions = self.served_partitions();
         partitions.retain(|partition| frame.covers(self.view.map().initial_partition(*partition)));
         let credit = stream_credits::share(frame.credit, partitions.len());
         let frame = StreamOpenFrame { stream_id: origin.global_id(frame.stream_id), credit, ..frame };
@@ -73,16 +73,14 @@ impl BrokerShard {
         }
     }
 
-    /// A partition that comes here while streams are open gets those that cover it, as it would have had from the
-    /// start.
-    /// A partition that has begun anew knows none.
+    /// Reopens the streams on a partition that has restarted and lost them.
     pub(super) fn reopen_streams(&mut self) {
-        let Some(place) = self.partitions.iter_mut().position(super::Partition::take_lack_of_streams) else {
+        let Some(index) = self.partitions.iter_mut().position(super::Partition::take_lack_of_streams) else {
             return;
         };
-        let mut partition = self.partitions.remove(place);
+        let mut partition = self.partitions.remove(index);
         self.open_streams_of(&mut partition);
-        self.partitions.insert(place, partition);
+        self.partitions.insert(index, partition);
     }
 
     pub(super) fn open_streams_of(&mut self, partition: &mut super::Partition) {
@@ -92,9 +90,9 @@ impl BrokerShard {
             if frame.covers(self.view.map().initial_partition(id)) {
                 let engine = partition.engine_mut();
                 engine.close_stream(frame.stream_id);
-                let under_way = self.credits.pushed_by(frame.stream_id, id);
-                let credit = frame.credit.saturating_sub(under_way).max(0);
-                // One that finds no room is served by polling, as one that is opened.
+                let in_flight = self.credits.pushed_by(frame.stream_id, id);
+                let credit = frame.credit.saturating_sub(in_flight).max(0);
+                // If the partition has too many streams, the client gets its jobs by polling.
                 let _ = engine.open_stream(&StreamOpenFrame { credit, ..frame });
             }
         }
@@ -106,9 +104,9 @@ impl BrokerShard {
         if kind == FrameKind::StreamClose {
             self.credits.close(stream_id);
             self.partitions.iter_mut().for_each(|partition| partition.engine_mut().close_stream(stream_id));
-            // A stream may be closed twice: a leader elsewhere that still pushes has not heard of the first time.
+            // A stream may be closed twice, if a remote leader has missed the first frame and is still pushing.
             self.own_streams.remove(&stream_id);
-            for partition in self.partitions_in_charge() {
+            for partition in self.served_partitions() {
                 self.change_stream_at_leader(partition, FrameKind::StreamClose, stream_id, 0);
             }
             return;
@@ -129,7 +127,7 @@ impl BrokerShard {
         }
     }
 
-    /// The client of a stream takes no jobs. No partition pushes more until the stream is opened again.
+    /// Withdraws the credit of a client that accepts no jobs. No partition pushes more until the stream is reopened.
     fn withdraw_credit(&mut self, stream_id: i64, credit: i32) {
         for partition in &mut self.partitions {
             partition.engine_mut().add_credit(stream_id, credit);
@@ -140,12 +138,12 @@ impl BrokerShard {
             let frame = StreamOpenFrame::take(&opened).expect("encoded by this shard");
             StreamOpenFrame { credit: 0, ..frame }.put(encoded);
         }
-        for partition in self.partitions_in_charge() {
+        for partition in self.served_partitions() {
             self.change_stream_at_leader(partition, FrameKind::StreamCredit, stream_id, credit);
         }
     }
 
-    /// Opens a stream, or opens it anew with the credit that is left, at a leader elsewhere.
+    /// Opens a stream on a remote leader, or reopens it with the remaining credit.
     fn open_stream_at_leader(&mut self, partition: u32, stream_id: i64) {
         let Some(node) = self.outbound.leads_elsewhere(partition) else { return };
         let Some(encoded) = self.own_streams.get(&stream_id) else { return };
@@ -153,17 +151,17 @@ impl BrokerShard {
         if !frame.covers(self.view.map().initial_partition(partition)) {
             return;
         }
-        let under_way = self.credits.pushed_by(stream_id, partition);
-        let credit = frame.credit.saturating_sub(under_way).max(0);
+        let in_flight = self.credits.pushed_by(stream_id, partition);
+        let credit = frame.credit.saturating_sub(in_flight).max(0);
         self.encoded.clear();
         StreamOpenFrame { credit, ..frame }.put(&mut self.encoded);
         let gateway = RequestOrigin::of(stream_id).0.gateway;
-        let remote = self.outbound.remote().expect("somebody leads elsewhere");
-        // A frame that is not sent is made up for by the next refresh.
+        let remote = self.outbound.remote().expect("the leader is remote");
+        // The next refresh replaces a lost frame.
         let _ = remote.forward(node, partition, (gateway, None), FrameKind::StreamOpen as u32, &self.encoded);
     }
 
-    /// `false`: the partition is not led elsewhere.
+    /// Forwards a change of a stream to a remote leader. Returns `false` if the partition has none.
     fn change_stream_at_leader(
         &mut self,
         partition: u32,
@@ -175,44 +173,44 @@ impl BrokerShard {
         self.encoded.clear();
         StreamCreditFrame { stream_id, credit, job_type: "" }.put(&mut self.encoded);
         let gateway = RequestOrigin::of(stream_id).0.gateway;
-        let remote = self.outbound.remote().expect("somebody leads elsewhere");
+        let remote = self.outbound.remote().expect("the leader is remote");
         let _ = remote.forward(node, partition, (gateway, None), kind as u32, &self.encoded);
         true
     }
 
-    /// A frame of another broker's stream, for a partition here. Its ids are global.
+    /// Handles a frame of another broker's stream for a local partition. Its IDs are global.
     pub(super) fn on_peer_stream(&mut self, partition: u32, kind: FrameKind, bytes: &[u8], now_ns: u64) {
-        let Some(place) = self.place_of(i64::from(partition)) else { return };
-        let Some(part) = &mut self.cluster else { return };
-        let engine = self.partitions[place].engine_mut();
+        let Some(index) = self.index_of(i64::from(partition)) else { return };
+        let Some(cluster) = &mut self.cluster else { return };
+        let engine = self.partitions[index].engine_mut();
         if kind == FrameKind::StreamOpen {
             let Ok(frame) = StreamOpenFrame::take(bytes) else { return };
-            let peer_streams = &mut part.streams.peer_streams;
+            let peer_streams = &mut cluster.streams.peer_streams;
             let peer_stream = (partition, frame.stream_id);
             if peer_streams.len() >= JOB_STREAM_COUNT_MAX && !peer_streams.contains_key(&peer_stream) {
                 return;
             }
             if engine.open_remote_stream(&frame) {
                 peer_streams.insert(peer_stream, now_ns);
-                part.streams.next_refresh_ns = part.streams.next_refresh_ns.min(now_ns + REFRESH_NS);
+                cluster.streams.next_refresh_ns = cluster.streams.next_refresh_ns.min(now_ns + REFRESH_NS);
             }
             return;
         }
         let Ok(frame) = StreamCreditFrame::take(bytes) else { return };
         if kind == FrameKind::StreamClose {
             engine.close_stream(frame.stream_id);
-            part.streams.peer_streams.remove(&(partition, frame.stream_id));
+            cluster.streams.peer_streams.remove(&(partition, frame.stream_id));
         } else {
             engine.add_credit(frame.stream_id, frame.credit);
         }
     }
 
-    /// Tells new leaders at once, all leaders now and then; forgets guests that went away.
+    /// Refreshes the streams on remote leaders, periodically and after leader changes. Expires stale peer streams.
     pub(super) fn refresh_streams(&mut self, now_ns: u64) {
-        let Some(part) = &mut self.cluster else { return };
+        let Some(cluster) = &mut self.cluster else { return };
         let Some(remote) = self.outbound.remote() else { return };
         let version = remote.view.leaders().version();
-        let streams = &mut part.streams;
+        let streams = &mut cluster.streams;
         let due = now_ns >= streams.next_refresh_ns;
         if !due && version == streams.leaders_version {
             return;
@@ -221,8 +219,8 @@ impl BrokerShard {
         if due {
             streams.next_refresh_ns = now_ns + REFRESH_NS;
             let partitions = &mut self.partitions;
-            streams.peer_streams.retain(|(partition_id, stream_id), heard_ns| {
-                let stays = *heard_ns + FORGET_NS > now_ns;
+            streams.peer_streams.retain(|(partition_id, stream_id), refreshed_ns| {
+                let stays = *refreshed_ns + EXPIRY_NS > now_ns;
                 let partition = partitions.iter_mut().find(|partition| partition.id() == *partition_id);
                 if let Some(partition) = partition.filter(|_| !stays) {
                     partition.engine_mut().close_stream(*stream_id);
@@ -234,7 +232,7 @@ impl BrokerShard {
         if ids.is_empty() {
             return;
         }
-        for partition in self.partitions_in_charge() {
+        for partition in self.served_partitions() {
             ids.iter().for_each(|stream_id| self.open_stream_at_leader(partition, *stream_id));
         }
     }

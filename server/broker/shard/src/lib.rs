@@ -1,8 +1,8 @@
-//! The work of a shard, which the broker and the simulator share. [`BrokerShard`] drives the shard's partitions and routes
-//! their frames, and the [`reconciler`] decides which partitions each shard has.
+//! The work of a shard, which the broker and the simulator share. [`BrokerShard`] drives the shard's partitions and
+//! routes their frames, and the [`reconciler`] decides which partitions each shard has.
 //!
-//! A shard reads one ring from each gateway thread, and then one from each shard, including itself, for commands between
-//! partitions. A frame for a partition that another broker leads is forwarded to that broker.
+//! A shard reads one ring from each gateway thread, and then one from each shard, including itself, for commands
+//! between partitions. A frame for a partition that another broker leads is forwarded to that broker.
 
 mod catalog_commands;
 mod cluster;
@@ -74,39 +74,39 @@ pub fn partition_path(directory: &Path, partition_id: u32) -> PathBuf {
     directory.join("partitions").join(partition_id.to_string())
 }
 
-/// One shard's application.
+/// The application that runs in one shard's event loop.
 pub struct BrokerShard {
     settings: Vec<PartitionSettings>,
     partitions: Vec<Partition>,
-    /// Partitions whose states are being loaded elsewhere.
+    /// Partitions whose state a loader thread is still reading.
     awaited: Vec<u32>,
     outbound: Outbound,
     cluster: Option<ShardClusterState>,
-    /// Where the gateway learns what the partitions do.
+    /// Where the shard publishes the roles of its partitions for the gateway.
     view: Arc<ClusterView>,
     gateway_count: usize,
     /// Where entries are encoded before they are copied into a journal's write buffer.
     scratch: Scratch,
     encoded: Vec<u8>,
     disk_space: DiskSpace,
-    /// Looks at the memory of the whole broker, unless partitions keep the share that they began with.
+    /// Divides the broker's memory budget. Without it, partitions keep their initial share.
     memory: Option<MemoryWatch>,
-    /// What operators see of the partitions, unless nobody looks.
+    /// Publishes the metrics of the partitions, if enabled.
     workload: Option<Workload>,
     credits: StreamCredits,
-    /// Job streams of this broker's gateway threads by global id, as they were opened.
+    /// The encoded open frames of the local gateway threads' job streams, by global ID.
     own_streams: BTreeMap<i64, Vec<u8>>,
     waits_for_rings: bool,
     /// The index of the partition that works first in a turn. It rotates, so that each one gets to do expensive work.
     first_to_work: usize,
     orders: Option<Receiver<ShardOrder>>,
-    /// There may be more orders.
+    /// Whether the queue of orders may have more entries.
     has_orders: bool,
     catalog_watch: topics::CatalogWatch,
     moves: partition_moves::PartitionMoves,
     /// Commands of other partitions that wait for the cut of a backup.
     held: cut::HeldCommands,
-    /// Replicas that moved away: they do nothing more, until they are needed again or the process ends.
+    /// Replicas that have moved away. They are inactive until they move back or the process exits.
     retired: Vec<Partition>,
     deletions: deletions::Deletions,
 }
@@ -146,48 +146,48 @@ impl BrokerShard {
         }
     }
 
-    /// The same, with its partitions sharing the memory of the broker.
+    /// Makes the partitions share the broker's memory budget.
     pub fn with_memory(mut self, memory: MemoryWatch) -> Self {
         self.memory = Some(memory);
         self
     }
 
-    /// The same, with gauges of what its partitions hold.
+    /// Enables the gauges of the partitions.
     pub fn with_workload(mut self, workload: Workload) -> Self {
         self.workload = Some(workload);
         self
     }
 
-    /// The same, which is told to open these partitions when their states are loaded ([`ShardOrder::Open`]).
+    /// Sets the partitions that are still loading. Each is opened later by a [`ShardOrder::Open`].
     pub fn awaiting(mut self, partitions: Vec<u32>) -> Self {
         self.awaited = partitions;
         self
     }
 
     /// Notifies the partitions when the disk becomes nearly full or has space again.
-    fn look_at_disk(&mut self, now_ns: u64) {
-        if let Some(full) = self.disk_space.look(now_ns) {
+    fn poll_disk_space(&mut self, now_ns: u64) {
+        if let Some(full) = self.disk_space.poll(now_ns) {
             self.partitions.iter_mut().for_each(|partition| partition.set_disk_full(full));
             self.view.set_disk_full(full);
         }
     }
 
-    /// The partitions that live here; none before the start.
+    /// The shard's open partitions. There are none before it starts.
     pub fn partitions(&self) -> &[Partition] {
         &self.partitions
     }
 
-    fn place_of(&self, partition_id: i64) -> Option<usize> {
+    fn index_of(&self, partition_id: i64) -> Option<usize> {
         self.partitions.iter().position(|partition| i64::from(partition.id()) == partition_id)
     }
 
-    /// The partition, when it is here and leads.
+    /// The index of a partition, if its local replica is the leader and accepts commands.
     fn serving(&self, partition_id: i64) -> Option<usize> {
-        self.place_of(partition_id).filter(|place| self.partitions[*place].unavailable().is_none())
+        self.index_of(partition_id).filter(|index| self.partitions[*index].unavailable().is_none())
     }
 
     fn refuse(&mut self, origin: RequestOrigin, partition_id: i32, refusal: &RefusalFrame<'_>) {
-        // Commands without a number have no client that waits.
+        // No client is waiting for a command without a request ID.
         if refusal.request_id >= 0 {
             self.encoded.clear();
             refusal.put(&mut self.encoded);
@@ -202,10 +202,10 @@ impl BrokerShard {
         self.refuse(origin, partition_id, &frame);
     }
 
-    /// Nothing was appended: the sender may ask another broker.
+    /// Refuses a request with UNAVAILABLE. Nothing was appended, so the sender may retry on another broker.
     fn refuse_unavailable(&mut self, origin: RequestOrigin, partition_id: i32, request_id: i64) {
-        let why = self.place_of(i64::from(partition_id));
-        let why = why.and_then(|place| self.partitions[place].unavailable());
+        let why = self.index_of(i64::from(partition_id));
+        let why = why.and_then(|index| self.partitions[index].unavailable());
         let is_loading = self.awaited.iter().any(|awaited| i64::from(*awaited) == i64::from(partition_id));
         let message = match why {
             Some(unavailable) => unavailable.to_string(),
@@ -236,7 +236,7 @@ impl BrokerShard {
             return;
         };
         let (partition_id, request_id) = (frame.partition_id, frame.request_id);
-        let Some(place) = self.serving(i64::from(partition_id)) else {
+        let Some(index) = self.serving(i64::from(partition_id)) else {
             return self.forward(origin, partition_id, request_id, FrameKind::Command, bytes);
         };
         let Some(intent) = frame.intent() else {
@@ -253,16 +253,16 @@ impl BrokerShard {
             request_id: if request_id < 0 { -1 } else { origin.global_id(request_id) },
             value: frame.value,
         };
-        let partition = &mut self.partitions[place];
-        // Rings wait while there is no room; frames of other brokers have waited as far as they may.
+        let partition = &mut self.partitions[index];
+        // Backpressure keeps local frames in their rings. A remote frame gets here if the overflow queue is full.
         let no_room = (!is_here && !partition.has_room()).then_some(Refusal::LEADER_BUSY);
         if let Some(refusal) = no_room.or_else(|| partition.refusal(&command, context.now)) {
             return self.refuse_busy(origin, partition_id, request_id, refusal);
         }
-        // Clocks of two machines do not compare: a command of another broker counts from its arrival.
+        // The clocks of two machines are not comparable, so a remote command's latency counts from its arrival.
         let sent_ns = if is_here { frame.sent_ns } else { context.now.monotonic_ns as i64 };
         partition.process(&command, context.now, sent_ns, &mut self.scratch);
-        self.share_pause(place);
+        self.share_pause(index);
     }
 
     /// Pauses expensive work on all partitions if this one has done so, because they share the thread.
@@ -279,14 +279,14 @@ impl BrokerShard {
             return;
         };
         match self.serving(i64::from(frame.partition_id)) {
-            Some(place) => {
+            Some(index) => {
                 let request_id = origin.global_id(frame.request_id);
                 let now_ns = context.now.monotonic_ns;
-                // The key of what a request waits for is the request, which is known here by its whole number.
+                // The key of an `awaited` query is a request ID, which the engine knows in its global form.
                 let is_of_request = frame.question == "awaited" && frame.key >= 0;
                 let key = if is_of_request { origin.global_id(frame.key) } else { frame.key };
-                let asked = self.partitions[place].query(&QueryFrame { request_id, key, ..frame }, now_ns);
-                if asked.is_err() {
+                let result = self.partitions[index].query(&QueryFrame { request_id, key, ..frame }, now_ns);
+                if result.is_err() {
                     self.refuse_unavailable(origin, frame.partition_id, frame.request_id);
                 }
             }
@@ -294,8 +294,7 @@ impl BrokerShard {
         }
     }
 
-    /// Hands a request of one of this broker's gateway threads to the partition's leader, when that is another broker.
-    /// A request that cannot be sent there is refused.
+    /// Forwards a request of a local gateway thread to the partition's remote leader, or else refuses it.
     fn forward(
         &mut self,
         origin: RequestOrigin,
@@ -305,7 +304,7 @@ impl BrokerShard {
         bytes: &[u8],
     ) {
         let request = (origin.gateway, Some(request_id).filter(|id| *id >= 0));
-        // What came from another broker is not sent further: brokers that disagree would send it in circles.
+        // A request is forwarded only once, or brokers that disagree about the leader would send it in circles.
         let partition = u32::try_from(partition_id).ok().filter(|_| origin.node == self.outbound.node());
         let leader = partition.and_then(|partition| self.outbound.leads_elsewhere(partition));
         let sent = match (partition, leader, self.outbound.remote()) {
@@ -321,7 +320,7 @@ impl BrokerShard {
         }
     }
 
-    /// A command from another partition: a whole record behind the number of the partition it is for.
+    /// Handles a command from another partition. `bytes` contains the target partition, followed by one record.
     fn on_sent(&mut self, context: &mut Context<'_>, bytes: &[u8]) {
         let (partition_id, record) = bytes.split_at(4);
         let partition_id = u32::from_le_bytes(partition_id.try_into().expect("split at four"));
@@ -329,16 +328,16 @@ impl BrokerShard {
     }
 
     fn on_sent_record(&mut self, context: &mut Context<'_>, partition_id: u32, record: &[u8]) {
-        if self.held.keep(partition_id, record) {
+        if self.held.hold(partition_id, record) {
             return;
         }
-        // The sender has it in its log and sends it again.
-        let Some(place) = self.serving(i64::from(partition_id)) else { return };
+        // It is safe to drop the command: the sender has it in its log and resends it.
+        let Some(index) = self.serving(i64::from(partition_id)) else { return };
         let Ok((record, _)) = RecordView::read(record) else {
             tracing::error!(partition_id, "cannot decode a command from another partition");
             return;
         };
-        let partition = &mut self.partitions[place];
+        let partition = &mut self.partitions[index];
         if !partition.has_room() {
             return;
         }
@@ -361,14 +360,14 @@ impl BrokerShard {
         }
         self.waits_for_rings |= !self.outbound.flush();
         while let Some((partition_id, job_key)) = self.outbound.take_undelivered() {
-            if let Some(place) = self.place_of(i64::from(partition_id)) {
-                self.partitions[place].give_back(job_key);
+            if let Some(index) = self.index_of(i64::from(partition_id)) {
+                self.partitions[index].give_back(job_key);
             }
         }
     }
 
-    /// To clients, then to other brokers: what these learn to be committed has left already. New entries go to the own
-    /// disk last, in the same call of the kernel: the way over another broker is the longer one.
+    /// Sends the turn's output to clients and then to other brokers, so the responses have left before a peer learns of
+    /// their commit. New entries go to the local disk last, in the same system call, because replication takes longer.
     fn flush_turn(&mut self, context: &mut Context<'_>) -> Result<(), Fatal> {
         let now = context.now;
         self.partitions.iter_mut().try_for_each(|partition| partition.submit(context.io, now))?;
@@ -385,7 +384,7 @@ impl BrokerShard {
         self.partitions.iter_mut().try_for_each(|partition| partition.write(context.io, now))
     }
 
-    /// Large batches go out while the rest of the turn's frames are processed.
+    /// Submits large batches early, while the remaining frames of the turn are processed.
     fn submit_ahead(&mut self, context: &mut Context<'_>) -> Result<(), Fatal> {
         let now = context.now;
         self.partitions.iter_mut().try_for_each(|partition| partition.submit_ahead(context.io, now))
@@ -417,7 +416,7 @@ impl ShardApp for BrokerShard {
                 self.on_passed(context, frame);
                 return Ok(());
             }
-            assert_eq!(frame.kind(), SEND_FRAME_KIND, "shards send commands and pass frames on");
+            assert_eq!(frame.kind(), SEND_FRAME_KIND, "shards send only commands and passed frames");
             self.on_sent(context, frame);
             return self.submit_ahead(context);
         }
@@ -437,19 +436,19 @@ impl ShardApp for BrokerShard {
     }
 
     fn on_timer(&mut self, _: &mut Context<'_>, token: TimerToken) -> Result<(), Fatal> {
-        panic!("no timer was set, but {token} came");
+        panic!("no timer was set, but {token} fired");
     }
 
     fn on_turn(&mut self, context: &mut Context<'_>) -> Result<Next, Fatal> {
         let now = context.now;
-        if now.monotonic_ns >= self.disk_space.next_look_ns() {
-            self.look_at_disk(now.monotonic_ns);
+        if now.monotonic_ns >= self.disk_space.next_poll_ns() {
+            self.poll_disk_space(now.monotonic_ns);
         }
         if let Some(memory) = &mut self.memory {
-            memory.look(&mut self.partitions, self.view.map().held_count(), now.monotonic_ns);
+            memory.poll(&mut self.partitions, self.view.map().held_count(), now.monotonic_ns);
         }
         if let Some(workload) = &mut self.workload {
-            workload.look(&mut self.partitions, now.monotonic_ns);
+            workload.poll(&mut self.partitions, now.monotonic_ns);
         }
         for partition in &mut self.partitions {
             if partition.next_tick_ns().is_some_and(|tick| tick <= now.monotonic_ns) {
@@ -457,7 +456,7 @@ impl ShardApp for BrokerShard {
             }
         }
         self.has_orders = false;
-        self.end_hold_in_time(context);
+        self.expire_hold(context);
         if !context.stopping {
             self.take_orders(context)?;
         }

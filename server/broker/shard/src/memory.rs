@@ -1,9 +1,8 @@
-//! How much memory the broker takes and what for, so that new work is refused before there is none left.
+//! Measures the broker's memory usage by category, so that new work is refused before memory runs out.
 //!
-//! The measure is the anonymous memory that the kernel counts for this process. When much of the budget is taken, the
-//! tables and the allocator return their free memory to the kernel. Memory that tables keep for further rows counts as
-//! free, up to a limit. Each measurement divides the rest among the partitions, which count their own rows until the
-//! next one.
+//! Usage is the anonymous memory that the kernel reports for this process. When it is high, the tables and the
+//! allocator return their free memory to the kernel. Spare capacity in tables counts as free, up to a limit. Each
+//! measurement divides the rest of the budget among the partitions, which count their own rows until the next one.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,74 +12,73 @@ use tidemill_core::platform::{anonymous_memory_bytes, limit_retained_memory, rel
 use tidemill_engine::{Engine, EngineConfig};
 use tidemill_partition::{MemoryRoom, Partition};
 
-/// Time between two looks, nanoseconds ...
+/// The time between two measurements.
 const INTERVAL_NS: u64 = 1_000_000_000;
-/// ... and while more than half of the budget is taken.
+/// The time between two measurements while more than half of the budget is used.
 const INTERVAL_NEAR_NS: u64 = 50_000_000;
-/// The part of the budget that is left to what runs, in percent: new instances are refused before.
+/// The percentage of the budget that is reserved for running instances. New instances cannot use it.
 const RESERVE_PERCENT: u64 = 10;
-/// The part of the budget that running instances may take at most, before those that wait leave memory: one in so many bytes.
-pub const HOT_ROWS_PART: u64 = 4;
+/// Rows of waiting instances are evicted when all rows in memory exceed the budget divided by this.
+pub const HOT_ROWS_DIVISOR_MIN: u64 = 4;
 /// Rows are also evicted to keep the total below this percentage of the budget, which is less than the limit for new
 /// instances.
 const EVICTION_PERCENT: u64 = 80;
-/// Rows may always take the budget divided by this.
+/// Rows may always use the budget divided by this.
 const HOT_ROWS_DIVISOR_MAX: u64 = 16;
-/// So much more has to be free, in percent, before the broker tells that there is memory again: instances that come and go
-/// at the limit are no news.
-const RELIEF_PERCENT: u64 = 5;
-/// At this part of the budget the memory is exhausted and running instances wait, in percent. It is above the limit for
+/// Hysteresis, in percent of the budget: this much more must be free before memory is no longer reported as full.
+const HYSTERESIS_PERCENT: u64 = 5;
+/// The percentage of the budget at which memory is exhausted and running instances wait. It is above the limit for
 /// messages, so that buffered messages alone do not stop the instances that would consume them.
 const EXHAUSTED_PERCENT: u64 = 105;
-/// The part of the budget that one instance may take without waiting: one in this many bytes. Its cancellation needs as
-/// much again for the undo log.
-const INSTANCE_PART: u64 = 8;
+/// One instance may use the budget divided by this without waiting. Its cancellation needs as much again for the undo
+/// log.
+const INSTANCE_DIVISOR: u64 = 8;
 /// The most memory that counts as free because tables can reuse it, in percent of the budget. It fits only rows of the
 /// same table and size.
 const REUSABLE_PERCENT_MAX: u64 = 10;
-/// Time between two releases of free memory while more than half of the budget is taken, nanoseconds ...
+/// The time between two releases of free memory while more than half of the budget is used.
 const RELEASE_INTERVAL_NS: u64 = 2_000_000_000;
-/// ... and above three quarters.
+/// The time between two releases while more than three quarters of the budget are used.
 const RELEASE_INTERVAL_NEAR_NS: u64 = 250_000_000;
-/// The smallest size of entries that causes a measurement before its time, bytes.
+/// The smallest amount of new log entries that triggers an early measurement.
 const ENTRY_BYTES_STEP_MIN: u64 = 1 << 20;
-/// The allocator keeps free blocks up to this part of the budget: one in this many bytes.
-const RETAINED_PART: u64 = 256;
-/// From this budget on, the allocator's defaults keep only a small part of it.
+/// The allocator retains free blocks up to the budget divided by this.
+const RETAINED_DIVISOR: u64 = 256;
+/// From this budget on, the allocator's default settings retain only a small part of it.
 const DEFAULT_ALLOCATOR_BUDGET: u64 = 2 << 30;
 
-/// What memory is taken for.
+/// The categories of memory usage.
 const USES: [&str; 4] = ["rows", "indexes", "models", "log"];
 
-/// What one shard has.
+/// The memory usage of one shard, in bytes.
 #[derive(Default)]
-struct ShardUse {
+struct ShardUsage {
     by_use: [AtomicU64; USES.len()],
-    /// Rows on the disk by table, and the size of their files.
+    /// The size of the evicted rows by table, and the size of the spill files.
     cold: Vec<AtomicU64>,
     cold_files: AtomicU64,
-    /// Memory of tables without content.
+    /// Spare capacity in tables.
     reusable: AtomicU64,
 }
 
-/// Figures for `/metrics` and `/health`.
+/// The gauges for `/metrics` and `/health`.
 #[derive(Clone)]
 pub struct MemoryGauges {
-    /// What the broker may take, bytes.
+    /// The broker's memory budget, in bytes.
     pub budget: Gauge,
-    /// What it takes, bytes.
+    /// The memory in use, in bytes.
     pub taken: Gauge,
     /// 1 while new instances are refused.
     pub is_full: Gauge,
     by_use: [Gauge; USES.len()],
     other: Gauge,
-    /// Of each table whose rows may be on the disk.
+    /// The size of the evicted rows of each table that supports eviction.
     cold: Vec<(&'static str, Gauge)>,
     cold_files: Gauge,
 }
 
 impl MemoryGauges {
-    /// The gauges of this registry.
+    /// Registers the gauges.
     pub fn register(registry: &Registry) -> Self {
         let gauge = |name, help| registry.gauge(name, help, &[]);
         let of_use =
@@ -108,12 +106,12 @@ impl MemoryGauges {
         }
     }
 
-    /// The tables with rows on the disk, and the bytes of these rows.
+    /// The size of the evicted rows by table, in bytes.
     pub fn cold(&self) -> impl Iterator<Item = (&'static str, i64)> {
         self.cold.iter().map(|(name, gauge)| (*name, gauge.get()))
     }
 
-    /// The uses with their bytes.
+    /// The memory usage by category, in bytes.
     pub fn uses(&self) -> impl Iterator<Item = (&'static str, i64)> {
         let named = USES.into_iter().zip(&self.by_use).map(|(name, gauge)| (name, gauge.get()));
         named.chain([("other", self.other.get())])
@@ -123,33 +121,33 @@ impl MemoryGauges {
 /// The budget of the whole broker, shared by its shards.
 pub struct MemoryBudget {
     bytes: u64,
-    shards: Vec<ShardUse>,
+    shards: Vec<ShardUsage>,
     gauges: MemoryGauges,
     /// When a shard last made the allocator release its free memory, monotonic ns.
     released_ns: AtomicU64,
 }
 
 impl MemoryBudget {
-    /// So many bytes for so many shards.
+    /// A budget of `bytes` that `shard_count` shards share.
     pub fn new(bytes: u64, shard_count: usize, registry: &Registry) -> Arc<Self> {
         let gauges = MemoryGauges::register(registry);
         gauges.budget.set(signed(bytes));
-        let shard = |_| ShardUse {
+        let shard = |_| ShardUsage {
             cold: gauges.cold.iter().map(|_| AtomicU64::default()).collect(),
-            ..ShardUse::default()
+            ..ShardUsage::default()
         };
         let shards = (0..shard_count).map(shard).collect();
         if bytes < DEFAULT_ALLOCATOR_BUDGET {
-            limit_retained_memory((bytes / RETAINED_PART) as usize);
+            limit_retained_memory((bytes / RETAINED_DIVISOR) as usize);
         }
         Arc::new(Self { bytes, shards, gauges, released_ns: AtomicU64::new(0) })
     }
 
-    fn sum(&self, of: impl Fn(&ShardUse) -> &AtomicU64) -> u64 {
+    fn sum(&self, of: impl Fn(&ShardUsage) -> &AtomicU64) -> u64 {
         self.shards.iter().map(|shard| of(shard).load(Ordering::Relaxed)).sum()
     }
 
-    /// What is taken now, as far as all shards have told. Pages that were swapped out count as well.
+    /// The memory in use. It is at least the sum that the shards have reported, so swapped-out pages count as well.
     fn taken(&self, by_process: u64) -> u64 {
         let known = (0..USES.len()).map(|at| self.sum(|shard| &shard.by_use[at])).sum();
         let reusable = self.sum(|shard| &shard.reusable).min(self.bytes / 100 * REUSABLE_PERCENT_MAX);
@@ -162,12 +160,12 @@ fn signed(bytes: u64) -> i64 {
 }
 
 /// Memory that the kernel counts for this process, without mapped files, bytes; 0 where it cannot be read.
-fn taken_by_process() -> u64 {
+fn process_memory_bytes() -> u64 {
     anonymous_memory_bytes().unwrap_or(0)
 }
 
-/// What each of `partition_count` partitions may take of a budget: for new instances, and for what runs beyond that.
-/// `row_bytes` is the part of `taken` that is used by rows.
+/// Computes the limits of each of `partition_count` partitions, for new instances and for running ones. `row_bytes` is
+/// the part of `taken` that is used by rows.
 fn room(budget: u64, taken: u64, row_bytes: u64, partition_count: u64) -> MemoryRoom {
     let for_rows = (budget / 100 * EVICTION_PERCENT).saturating_sub(taken.saturating_sub(row_bytes));
     let for_new = budget / 100 * (100 - RESERVE_PERCENT);
@@ -176,22 +174,22 @@ fn room(budget: u64, taken: u64, row_bytes: u64, partition_count: u64) -> Memory
         for_new: share(for_new.saturating_sub(taken)),
         beyond: share(budget.saturating_sub(taken.max(for_new))),
         for_running: share((budget / 100).saturating_mul(EXHAUSTED_PERCENT).saturating_sub(taken)),
-        for_instance: usize::try_from(budget / INSTANCE_PART).unwrap_or(usize::MAX),
-        hot_rows: share(for_rows.clamp(budget / HOT_ROWS_DIVISOR_MAX, budget / HOT_ROWS_PART)),
+        for_instance: usize::try_from(budget / INSTANCE_DIVISOR).unwrap_or(usize::MAX),
+        hot_rows: share(for_rows.clamp(budget / HOT_ROWS_DIVISOR_MAX, budget / HOT_ROWS_DIVISOR_MIN)),
     }
 }
 
-/// Whether a broker that takes so much counts as full, or still does.
+/// Whether the budget is nearly exhausted, with hysteresis.
 fn is_full(budget: u64, taken: u64, was_full: bool) -> bool {
-    let kept_free = if was_full { RESERVE_PERCENT + RELIEF_PERCENT } else { RESERVE_PERCENT };
+    let kept_free = if was_full { RESERVE_PERCENT + HYSTERESIS_PERCENT } else { RESERVE_PERCENT };
     taken >= budget / 100 * (100 - kept_free)
 }
 
-/// A shard's looks at the budget.
+/// Measures the memory usage for one shard, and sets the limits of its partitions.
 pub struct MemoryWatch {
     budget: Arc<MemoryBudget>,
     shard: usize,
-    next_look_ns: u64,
+    next_poll_ns: u64,
     /// The next measurement is also due when the entries of the shard's partitions have reached this size.
     next_entry_bytes: u64,
     /// When the partitions last released their unused memory, monotonic ns.
@@ -200,43 +198,43 @@ pub struct MemoryWatch {
 }
 
 impl MemoryWatch {
-    /// Of this shard.
+    /// Creates the watch of the shard with this index.
     pub fn new(budget: Arc<MemoryBudget>, shard: usize) -> Self {
-        assert!(shard < budget.shards.len(), "every shard has a place");
-        Self { budget, shard, next_look_ns: 0, next_entry_bytes: 0, released_ns: 0, was_exhausted: false }
+        assert!(shard < budget.shards.len(), "the budget has a slot for every shard");
+        Self { budget, shard, next_poll_ns: 0, next_entry_bytes: 0, released_ns: 0, was_exhausted: false }
     }
 
-    /// When the next look is due, monotonic ns.
-    pub fn next_look_ns(&self) -> u64 {
-        self.next_look_ns
+    /// When the next measurement is due, monotonic ns.
+    pub fn next_poll_ns(&self) -> u64 {
+        self.next_poll_ns
     }
 
-    /// Other partitions are here.
-    pub fn look_soon(&mut self) {
-        self.next_look_ns = 0;
+    /// Requests an immediate measurement, because the shard's partitions have changed.
+    pub fn poll_soon(&mut self) {
+        self.next_poll_ns = 0;
     }
 
-    /// Looks when it is time, and tells the shard's partitions how much is left for each of `partition_count` in this
-    /// broker.
-    pub fn look(&mut self, partitions: &mut [Partition], partition_count: usize, now_ns: u64) {
+    /// Measures the usage if that is due, and gives each of the shard's partitions its share of the remaining budget.
+    /// `partition_count` is the number of replicas on the whole broker.
+    pub fn poll(&mut self, partitions: &mut [Partition], partition_count: usize, now_ns: u64) {
         let entry_bytes: u64 = partitions.iter().map(Partition::entry_bytes).sum();
-        if now_ns < self.next_look_ns && entry_bytes < self.next_entry_bytes {
+        if now_ns < self.next_poll_ns && entry_bytes < self.next_entry_bytes {
             return;
         }
-        let mut by_process = taken_by_process();
+        let mut by_process = process_memory_bytes();
         if self.release(partitions, by_process, now_ns) {
-            by_process = taken_by_process();
+            by_process = process_memory_bytes();
         }
         let budget = &*self.budget;
-        self.tell(partitions);
+        self.publish_usage(partitions);
         let taken = budget.taken(by_process);
         let room = room(budget.bytes, taken, budget.sum(|shard| &shard.by_use[0]), partition_count as u64);
         partitions.iter_mut().for_each(|partition| partition.set_memory_room(room));
         let is_near = taken > budget.bytes / 2;
-        self.next_look_ns = now_ns + if is_near { INTERVAL_NEAR_NS } else { INTERVAL_NS };
-        // Large entries also take memory outside the tables, which only a measurement shows.
+        self.next_poll_ns = now_ns + if is_near { INTERVAL_NEAR_NS } else { INTERVAL_NS };
+        // Large entries also use memory outside the tables, which only a measurement reveals.
         self.next_entry_bytes = entry_bytes + (room.for_running as u64 / 4).max(ENTRY_BYTES_STEP_MIN);
-        self.show(taken);
+        self.update_gauges(taken);
         let is_exhausted = room.for_running == 0;
         if is_exhausted && !self.was_exhausted && self.shard == 0 {
             tracing::error!(
@@ -268,8 +266,8 @@ impl MemoryWatch {
         true
     }
 
-    /// What the partitions have, for the looks of all shards.
-    fn tell(&self, partitions: &[Partition]) {
+    /// Publishes the usage of this shard's partitions to all shards.
+    fn publish_usage(&self, partitions: &[Partition]) {
         let (mut by_use, mut reusable) = ([0; USES.len()], 0);
         let own = &self.budget.shards[self.shard];
         let (mut cold, mut cold_files) = (vec![0; own.cold.len()], 0);
@@ -283,13 +281,13 @@ impl MemoryWatch {
             cold.iter_mut().zip(tables).for_each(|(sum, (_, rows))| *sum += rows.bytes as u64);
             cold_files += memory.cold_file;
         }
-        own.by_use.iter().zip(by_use).for_each(|(place, bytes)| place.store(bytes, Ordering::Relaxed));
+        own.by_use.iter().zip(by_use).for_each(|(slot, bytes)| slot.store(bytes, Ordering::Relaxed));
         own.reusable.store(reusable, Ordering::Relaxed);
-        own.cold.iter().zip(cold).for_each(|(place, bytes)| place.store(bytes, Ordering::Relaxed));
+        own.cold.iter().zip(cold).for_each(|(slot, bytes)| slot.store(bytes, Ordering::Relaxed));
         own.cold_files.store(cold_files, Ordering::Relaxed);
     }
 
-    fn show(&self, taken: u64) {
+    fn update_gauges(&self, taken: u64) {
         let (budget, gauges) = (&*self.budget, &self.budget.gauges);
         let mut known = 0;
         for (at, gauge) in gauges.by_use.iter().enumerate() {
@@ -330,10 +328,10 @@ mod tests {
     }
 
     #[test]
-    fn new_instances_leave_a_part_of_the_budget_to_what_runs() {
+    fn part_of_the_budget_is_reserved_for_running_instances() {
         let check = |taken, for_new, beyond, for_running| {
             let expected = MemoryRoom { for_new, beyond, for_running, for_instance: 125, hot_rows: 125 };
-            assert_eq!(room(1_000, taken, taken, 2), expected, "{taken} are taken");
+            assert_eq!(room(1_000, taken, taken, 2), expected, "{taken} bytes in use");
         };
         check(0, 450, 50, 525);
         check(800, 50, 50, 125);
@@ -347,9 +345,9 @@ mod tests {
 
     #[test]
     fn memory_of_this_process_is_counted() {
-        let before = taken_by_process();
+        let before = process_memory_bytes();
         let buffer = vec![1u8; 64 << 20];
-        let after = taken_by_process();
+        let after = process_memory_bytes();
         assert!(buffer.iter().all(|byte| *byte == 1) && before > 0);
         // Other tests free memory meanwhile.
         assert!(after > before.saturating_sub(32 << 20) && after > 32 << 20, "{before} {after}");

@@ -1,14 +1,13 @@
-//! Where released effects go: the ring of the gateway thread that asked, the shard of another partition, or another
-//! broker.
+//! Routes released effects to the requesting gateway thread, to the shard of another partition, or to another broker.
 //!
-//! Inside partitions, request and stream ids say where they come from, because an awaited result may be answered by
-//! another broker than the one that was asked:
+//! Inside partitions, request and stream IDs encode their origin, because the response with an awaited result may come
+//! from a different broker than the one that received the request:
 //!
 //! ```text
-//!   0 ┊ broker, from 1 (11 bits) ┊ gateway thread (4) ┊ the thread's own (48)
+//!   0 ┊ broker, from 1 (11 bits) ┊ gateway thread (4) ┊ the thread's own ID (48)
 //! ```
 //!
-//! To the thread its ids go back with its number and without the broker's.
+//! An ID that is returned to its gateway thread keeps the thread's number, but not the broker's.
 
 use std::sync::Arc;
 
@@ -24,18 +23,18 @@ use tidemill_cluster::ClusterView;
 use tidemill_cluster::peer_frames::ALL_GATEWAYS;
 use tidemill_partition::EffectKind;
 
-/// Bits of an id that belong to the gateway thread.
+/// The number of bits in an ID that the gateway thread assigns.
 const GATEWAY_SHIFT: u32 = 48;
-/// Bits of an id that belong to the broker, the thread's number included.
+/// The number of bits in an ID that are local to the broker, including the thread's number.
 const NODE_SHIFT: u32 = GATEWAY_SHIFT + 4;
-/// gRPC's INTERNAL: unlike a refusal for want of room, it is never tried again elsewhere.
+/// gRPC's INTERNAL. Unlike a refusal because of backpressure, it is never retried.
 const INTERNAL: i32 = 13;
-/// Frames from shard to shard: `SendFrame`s.
+/// The kind of frame with a command between partitions (`SendFrame`).
 pub const SEND_FRAME_KIND: u32 = 128;
-/// Frames from shard to shard: what another broker sent to the wrong shard, behind broker, partition and kind.
+/// The kind of frame that relays a peer frame to the right shard. The broker, partition and kind precede the body.
 pub const PASSED_FRAME_KIND: u32 = 129;
 
-/// Who sent a frame.
+/// The sender of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestOrigin {
     /// The broker, from 1.
@@ -45,7 +44,7 @@ pub struct RequestOrigin {
 }
 
 impl RequestOrigin {
-    /// An id of the gateway thread as shards and engine see it.
+    /// Converts a gateway thread's ID to the global form that shards and engines use.
     pub fn global_id(self, id: i64) -> i64 {
         assert!(usize::from(self.gateway) < limits::GATEWAY_COUNT_MAX, "{self:?} does not fit into an id");
         assert!(id >= 0 && self.node < 1 << (63 - NODE_SHIFT), "id {id} of {self:?} is too large");
@@ -53,7 +52,7 @@ impl RequestOrigin {
         i64::from(self.node) << NODE_SHIFT | i64::from(self.gateway) << GATEWAY_SHIFT | own
     }
 
-    /// The origin of an id, and the id as the gateway thread knows it.
+    /// Splits a global ID into its origin and the ID that the gateway thread knows.
     pub fn of(id: i64) -> (Self, i64) {
         let local = id & ((1 << NODE_SHIFT) - 1);
         let gateway = (local >> GATEWAY_SHIFT) as u8;
@@ -61,7 +60,7 @@ impl RequestOrigin {
     }
 }
 
-/// What leaves one shard.
+/// The outgoing rings and connections of one shard.
 pub struct Outbound {
     /// This broker, from 1.
     node: u32,
@@ -70,12 +69,12 @@ pub struct Outbound {
     shards: Vec<Outbox>,
     remote: Option<PeerRouting>,
     scratch: Vec<u8>,
-    /// Jobs that did not leave this broker, with their partitions.
+    /// Activated jobs that could not be sent, with their partitions.
     undelivered: Vec<(u32, i64)>,
 }
 
-/// What a client hears whose answer no ring carries, instead of waiting in vain: its command was done, and the key.
-/// `None` for a pushed job: the engine pushes none that is larger than a message.
+/// Encodes the error that replaces a response which is too large for a ring, so that the client does not time out. For
+/// a command, it includes the key. `None` for a pushed job, because the engine never pushes one that is too large.
 #[cold]
 fn too_large(tag: u32, id: i64, bytes: &[u8]) -> Option<Vec<u8>> {
     tracing::warn!(tag, "a response exceeds the maximum message size");
@@ -101,7 +100,7 @@ fn outbox(producer: Producer) -> Outbox {
 }
 
 impl Outbound {
-    /// Rings to all gateway threads and to all shards, this one included.
+    /// Takes the rings to all gateway threads and to all shards, including this one.
     pub fn new(gateways: Vec<Producer>, shards: Vec<Producer>, view: Arc<ClusterView>) -> Self {
         Self {
             node: view.node(),
@@ -114,13 +113,13 @@ impl Outbound {
         }
     }
 
-    /// The same for one broker of several.
+    /// Adds the connections to other brokers.
     pub fn with_remote(mut self, remote: PeerRouting) -> Self {
         self.remote = Some(remote);
         self
     }
 
-    /// What is known of the cluster, and which shard serves which partition.
+    /// The broker's view of the cluster, including which shard serves which partition.
     pub fn view(&self) -> &Arc<ClusterView> {
         &self.view
     }
@@ -130,37 +129,37 @@ impl Outbound {
         self.node
     }
 
-    /// How many gateway threads there are.
+    /// The number of gateway threads.
     pub fn gateway_count(&self) -> usize {
         self.gateways.len()
     }
 
-    /// The way to other brokers, when there may be any.
+    /// The connections to other brokers; `None` in a standalone broker.
     pub fn remote(&mut self) -> Option<&mut PeerRouting> {
         self.remote.as_mut()
     }
 
-    /// The broker that leads a partition, when it is known and another one.
+    /// The leader of a partition, if it is known and is another broker.
     pub fn leads_elsewhere(&self, partition_id: u32) -> Option<u32> {
         self.view.leads_elsewhere(partition_id)
     }
 
-    /// A job that was activated for a client and did not leave this broker; it has to be given back.
+    /// Takes the partition and key of an activated job that could not be sent. The caller must give the job back.
     pub fn take_undelivered(&mut self) -> Option<(u32, i64)> {
         self.undelivered.pop()
     }
 
-    /// Sends a held effect of a partition; false when it has to wait.
+    /// Sends a released effect of a partition. Returns `false` if its ring is full and it must be retried.
     pub fn send(&mut self, partition_id: u32, kind: EffectKind, bytes: &[u8]) -> bool {
         match kind {
             EffectKind::Send(to) => self.send_to_partition(to, bytes),
             EffectKind::Frame(tag) if tag == FrameKind::JobsAvailable as u32 => {
-                // A notice that does not fit is not worth waiting for: pollers look again by themselves.
+                // A notification that does not fit is dropped, because pollers retry anyway.
                 for gateway in &mut self.gateways {
                     let _ = gateway.send(tag, bytes);
                 }
                 if let Some(remote) = &mut self.remote {
-                    remote.tell_all(tag, bytes);
+                    remote.broadcast(tag, bytes);
                 }
                 true
             }
@@ -168,7 +167,7 @@ impl Outbound {
         }
     }
 
-    /// The frame's first field is the id of the request or stream; it is made the gateway's own again.
+    /// Sends a response or a pushed job. Its first field is a global ID, which is converted to the local form.
     fn send_to_gateway(&mut self, partition_id: u32, tag: u32, bytes: &[u8]) -> bool {
         let mut input = Input::new(bytes);
         let id = input.take_signed().expect("frames for gateways begin with an id");
@@ -177,10 +176,10 @@ impl Outbound {
         self.scratch.put_signed(id);
         let rest = &bytes[input.offset()..];
         let scratch = &self.scratch;
-        // Ids of logs from before brokers had numbers name none.
+        // IDs in logs that predate clustering have the broker 0.
         if origin.node != self.node && origin.node != 0 {
             let remote = self.remote.as_mut();
-            // The other broker's ring would not carry it either, and its client would wait in vain.
+            // The frame would not fit in the other broker's ring either, and its client would time out.
             let refusal =
                 if bytes.len() > limits::FRAME_BYTES_MAX { too_large(tag, id, bytes) } else { None };
             let (sent_tag, parts) = match &refusal {
@@ -188,12 +187,12 @@ impl Outbound {
                 None => (tag, [scratch.as_slice(), rest]),
             };
             let sent = remote.is_some_and(|remote| {
-                remote.answer(origin.node, partition_id, origin.gateway, sent_tag, parts)
+                remote.respond(origin.node, partition_id, origin.gateway, sent_tag, parts)
             });
             if !sent {
                 self.note_undelivered(partition_id, tag, bytes);
             }
-            // Requests do not wait for a broker that may be gone.
+            // Never wait for a broker that may have failed.
             return true;
         }
         let gateway = usize::from(origin.gateway);
@@ -212,12 +211,12 @@ impl Outbound {
                 Some(refusal) => self.send_direct(gateway, FrameKind::Refusal, &refusal),
                 None => true,
             },
-            // A gateway thread ends only with the process.
+            // A gateway thread exits only with the process.
             Ok(()) | Err(ClaimError::Closed) => true,
         }
     }
 
-    /// A frame did not leave. Its jobs are activated for a client that does not get them, so they are given back.
+    /// Records the activated jobs in a frame that could not be sent, so that they are given back.
     #[cold]
     fn note_undelivered(&mut self, partition_id: u32, tag: u32, bytes: &[u8]) {
         let job_keys = match FrameKind::from_tag(tag) {
@@ -249,45 +248,45 @@ impl Outbound {
         !matches!(sent, Err(ClaimError::Full))
     }
 
-    /// Sends a frame of this shard's own making, ids being the gateway's own.
+    /// Sends a frame that this shard has created to a gateway thread. Its ID must already be local.
     pub fn send_direct(&mut self, gateway: usize, kind: FrameKind, bytes: &[u8]) -> bool {
         !matches!(self.gateways[gateway].send(kind as u32, bytes), Err(ClaimError::Full))
     }
 
-    /// Sends a frame that this shard made itself to the sender of the request.
+    /// Sends a frame that this shard has created to the origin of a request.
     pub fn reply(&mut self, origin: RequestOrigin, partition_id: u32, kind: FrameKind, bytes: &[u8]) -> bool {
         if origin.node == self.node {
             return self.send_direct(usize::from(origin.gateway), kind, bytes);
         }
         let remote = self.remote.as_mut();
         remote.is_some_and(|remote| {
-            remote.answer(origin.node, partition_id, origin.gateway, kind as u32, [bytes, &[]])
+            remote.respond(origin.node, partition_id, origin.gateway, kind as u32, [bytes, &[]])
         })
     }
 
-    /// Hands another broker's frame to a gateway thread, or to all.
+    /// Passes another broker's frame to one gateway thread, or to all.
     pub fn pass_to_gateway(&mut self, gateway: u8, tag: u32, bytes: &[u8]) {
         let all = gateway == ALL_GATEWAYS;
         for (number, ring) in self.gateways.iter_mut().enumerate() {
             if all || number == usize::from(gateway) {
-                // What does not fit is lost like a frame on the way: the client hears that the outcome is unknown.
+                // If the ring is full, the frame is dropped, and the client gets an unknown outcome.
                 let _ = ring.send(tag, bytes);
             }
         }
     }
 
-    /// Hands another broker's frame to the shard that it is for; it is lost where there is no room.
-    pub fn pass_to_shard(&mut self, shard: usize, head: [u32; 3], body: &[u8]) {
+    /// Passes a peer frame to the responsible shard. It is dropped if the ring is full.
+    pub fn pass_to_shard(&mut self, shard: usize, header: [u32; 3], body: &[u8]) {
         let mut bytes = Vec::with_capacity(12 + body.len());
-        head.iter().for_each(|number| bytes.extend_from_slice(&number.to_le_bytes()));
+        header.iter().for_each(|number| bytes.extend_from_slice(&number.to_le_bytes()));
         bytes.extend_from_slice(body);
         let _ = self.shards[shard].send(PASSED_FRAME_KIND, &bytes);
     }
 
-    /// Wakes readers of what was sent; gives whether everything is out.
+    /// Flushes the outboxes and wakes their readers. Returns whether all are empty.
     pub fn flush(&mut self) -> bool {
         let rings = self.gateways.iter_mut().chain(&mut self.shards);
-        // Every ring is flushed, also behind one that is full.
+        // Do not short-circuit: a full ring must not keep the others from being flushed.
         rings.filter_map(|ring| ring.flush().ok()).filter(|all_out| !all_out).count() == 0
     }
 }
@@ -297,7 +296,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_find_their_way_back() {
+    fn global_ids_round_trip() {
         for (node, gateway, id) in [(1, 0, 0), (2, 0, 5), (1024, 3, 1 << 40), (2047, 15, (1 << 48) - 1)] {
             let origin = RequestOrigin { node, gateway };
             let local = i64::from(gateway) << GATEWAY_SHIFT | id;
@@ -305,7 +304,7 @@ mod tests {
             assert_eq!(
                 RequestOrigin::of(origin.global_id(local)),
                 (origin, local),
-                "as gateway threads number them"
+                "an ID may already include the thread's number"
             );
         }
     }

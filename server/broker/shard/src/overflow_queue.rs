@@ -1,5 +1,5 @@
-//! Commands of other brokers' clients that came while their partition had no room: they wait here, as frames of this
-//! broker's own gateway threads wait in their rings. Over the bounds they are refused.
+//! Queues forwarded requests while their partition applies backpressure, as the rings do for the local gateway threads.
+//! Requests that exceed the queue's limits are refused.
 
 use std::collections::VecDeque;
 
@@ -8,10 +8,10 @@ use tidemill_core::shard::Context;
 
 use super::BrokerShard;
 
-/// Bytes that wait on one shard. All large requests that a gateway thread admits have room.
+/// The size limit of a shard's queue. It fits all large requests that one gateway thread admits.
 const WAITING_BYTES_MAX: usize = LARGE_REQUESTS_BYTES_MAX;
 
-/// What waits, in the order in which it came.
+/// Forwarded frames in arrival order, each with its sender and partition.
 #[derive(Default)]
 pub struct OverflowQueue {
     frames: VecDeque<(u32, u32, Box<[u8]>)>,
@@ -19,13 +19,12 @@ pub struct OverflowQueue {
 }
 
 impl OverflowQueue {
-    /// Whether nothing waits.
     pub fn is_empty(&self) -> bool {
         self.frames.is_empty()
     }
 
-    /// Keeps a frame from a broker for a partition; `false` without room.
-    fn keep(&mut self, node: u32, partition: u32, body: &[u8]) -> bool {
+    /// Appends a frame. Returns `false` if the queue is full.
+    fn push(&mut self, node: u32, partition: u32, body: &[u8]) -> bool {
         let bytes = self.byte_count + body.len();
         if self.frames.len() >= PENDING_COMMAND_COUNT_MAX || bytes > WAITING_BYTES_MAX {
             return false;
@@ -35,7 +34,7 @@ impl OverflowQueue {
         true
     }
 
-    /// The next one whose partition `has_room`; the others wait behind it.
+    /// Removes the first frame if its partition `has_room`. Otherwise, it blocks the frames after it.
     fn take(&mut self, has_room: impl FnOnce(u32) -> bool) -> Option<(u32, u32, Box<[u8]>)> {
         let next = self.frames.pop_front_if(|(_, partition, _)| has_room(*partition))?;
         self.byte_count -= next.2.len();
@@ -44,27 +43,27 @@ impl OverflowQueue {
 }
 
 impl BrokerShard {
-    fn lacks_room(&self, partition: u32) -> bool {
-        self.place_of(i64::from(partition)).is_some_and(|place| !self.partitions[place].has_room())
+    fn is_backpressured(&self, partition: u32) -> bool {
+        self.index_of(i64::from(partition)).is_some_and(|index| !self.partitions[index].has_room())
     }
 
-    /// Keeps a forwarded frame that cannot be taken now; `false` when it can, or when nothing more may wait.
+    /// Queues a forwarded frame that must wait. Returns `false` if it can be processed now, or if the queue is full.
     pub(super) fn enqueue_overflow(&mut self, node: u32, partition: u32, body: &[u8]) -> bool {
-        let lacks_room = self.lacks_room(partition);
-        let Some(part) = &mut self.cluster else { return false };
-        (lacks_room || !part.waiting.is_empty()) && part.waiting.keep(node, partition, body)
+        let is_backpressured = self.is_backpressured(partition);
+        let Some(cluster) = &mut self.cluster else { return false };
+        (is_backpressured || !cluster.waiting.is_empty()) && cluster.waiting.push(node, partition, body)
     }
 
-    /// Takes what waited, as far as there is room.
+    /// Processes queued frames until one has to wait.
     pub(super) fn process_overflow(&mut self, context: &mut Context<'_>) {
         loop {
-            let Some(part) = &mut self.cluster else { return };
-            if part.waiting.is_empty() {
+            let Some(cluster) = &mut self.cluster else { return };
+            if cluster.waiting.is_empty() {
                 return;
             }
-            let mut waiting = std::mem::take(&mut part.waiting);
-            let next = waiting.take(|partition| !self.lacks_room(partition));
-            self.cluster.as_mut().expect("it was there just now").waiting = waiting;
+            let mut waiting = std::mem::take(&mut cluster.waiting);
+            let next = waiting.take(|partition| !self.is_backpressured(partition));
+            self.cluster.as_mut().expect("checked above").waiting = waiting;
             let Some((node, partition, body)) = next else { return };
             self.on_forwarded(context, node, partition, &body);
         }
@@ -78,15 +77,15 @@ mod tests {
     #[test]
     fn frames_wait_in_order_and_within_bounds() {
         let mut waiting = OverflowQueue::default();
-        assert!(waiting.keep(2, 1, b"first") && waiting.keep(3, 2, b"second"));
-        assert!(!waiting.keep(2, 1, &vec![0; WAITING_BYTES_MAX]), "bytes are bounded");
-        assert!(waiting.take(|partition| partition != 1).is_none(), "the first one's partition has no room");
+        assert!(waiting.push(2, 1, b"first") && waiting.push(3, 2, b"second"));
+        assert!(!waiting.push(2, 1, &vec![0; WAITING_BYTES_MAX]), "bytes are bounded");
+        assert!(waiting.take(|partition| partition != 1).is_none(), "the first frame blocks the queue");
         assert_eq!(waiting.take(|_| true), Some((2, 1, b"first"[..].into())));
         assert_eq!(waiting.take(|_| true), Some((3, 2, b"second"[..].into())));
         assert!(waiting.is_empty() && waiting.byte_count == 0);
-        assert!(waiting.keep(2, 1, &vec![0; WAITING_BYTES_MAX]), "room came back");
+        assert!(waiting.push(2, 1, &vec![0; WAITING_BYTES_MAX]), "the capacity is free again");
         let mut waiting = OverflowQueue::default();
-        let kept = (0..PENDING_COMMAND_COUNT_MAX + 1).filter(|_| waiting.keep(2, 1, b"")).count();
+        let kept = (0..PENDING_COMMAND_COUNT_MAX + 1).filter(|_| waiting.push(2, 1, b"")).count();
         assert_eq!(kept, PENDING_COMMAND_COUNT_MAX);
     }
 }

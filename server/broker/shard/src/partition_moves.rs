@@ -1,5 +1,5 @@
-//! A shard's part in changes of the cluster: its replicas learn who should vote in their groups; their leaders tell the
-//! catalog when a group has arrived; and the leader of the catalog's partition decides one move after the other.
+//! A shard's part in moving partitions. It passes the desired voters to its replicas, and reports completed moves to
+//! the catalog. If it leads the catalog's partition, it also starts the moves, one at a time.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::Receiver;
@@ -19,9 +19,9 @@ use tidemill_cluster::{ClusterRow, joined};
 
 /// Time between two checks for moves to start or complete, and between two rounds of a failover.
 pub(super) const POLL_INTERVAL_NS: u64 = 100_000_000;
-/// Others wait so long for a partition that is on its way and has no leader: longer than elections take.
+/// How long other moves wait for a moving partition that has no leader. This is longer than an election takes.
 const LEADERLESS_NS_MAX: u64 = 10_000_000_000;
-/// Requests of operators that are handled in one turn.
+/// The most operator requests that are handled in one turn.
 const REQUEST_COUNT_MAX: usize = 16;
 
 /// An operator's request, for the shard that serves partition 1.
@@ -33,13 +33,13 @@ pub enum ClusterRequest {
     Failover(FailoverHandle),
 }
 
-/// What a shard knows of changes of the cluster.
+/// A shard's state for changes of the cluster.
 #[derive(Debug, Default)]
 pub struct PartitionMoves {
-    /// Up to which change its replicas know who should vote.
+    /// The last change of the placement that was passed to the replicas.
     known_change: u64,
     next_poll_ns: u64,
-    /// Since when partitions on their way have had no leader, where the catalog is led.
+    /// Since when each moving partition has had no leader. Only the leader of the catalog tracks this.
     leaderless_since_ns: BTreeMap<u32, u64>,
     preferred_leaders: PreferredLeaders,
     /// The peers' version, the catalog's change and the feature level with which the zones needed no change.
@@ -49,12 +49,12 @@ pub struct PartitionMoves {
 }
 
 impl PartitionMoves {
-    /// Replicas here have not been told.
+    /// Causes the desired voters to be passed to all replicas again.
     pub(super) fn forget_targets(&mut self) {
         self.known_change = 0;
     }
 
-    /// Takes note of the partitions under way that have no leader; gives those that others no longer wait for.
+    /// Records the moving partitions that have no leader. Returns those for which other moves no longer wait.
     fn stuck(&mut self, leaderless: impl Iterator<Item = u32>, now_ns: u64) -> Vec<u32> {
         let before = std::mem::take(&mut self.leaderless_since_ns);
         let since_ns = |partition: u32| before.get(&partition).copied().unwrap_or(now_ns);
@@ -78,7 +78,7 @@ impl BrokerShard {
         self
     }
 
-    /// Once a turn.
+    /// Called once per turn.
     pub(super) fn move_partitions(&mut self, context: &Context<'_>) {
         if self.cluster.is_none() {
             return;
@@ -109,15 +109,15 @@ impl BrokerShard {
         }
     }
 
-    /// When [`BrokerShard::move_partitions`] wants to be called: never in a cluster without changes and zones.
+    /// The next deadline of [`BrokerShard::move_partitions`]; `None` in a cluster without changes and zones.
     pub(super) fn moves_deadline_ns(&self) -> Option<u64> {
         let changed =
             self.cluster.is_some() && (self.view.catalog().change() > 0 || self.view.zone().is_some());
         changed.then_some(self.moves.next_poll_ns)
     }
 
-    /// Tells the replicas here who should vote, when that is durable in the data directory: a start after a crash then
-    /// knows that the group may no longer be the one that was founded.
+    /// Passes the desired voters to the local replicas once they are durable in the data directory. After a crash, the
+    /// broker therefore knows that a group may no longer consist of its initial members.
     fn update_membership_targets(&mut self) {
         let view = &self.view;
         let map = view.map();
@@ -177,15 +177,15 @@ impl BrokerShard {
         self.submit_to_catalog(context, PeerFrameKind::ClusterChange, ClusterIntent::Change.into(), &value);
     }
 
-    /// The next move, when this is the leader of the catalog and knows all that it holds.
+    /// Starts the next move, if this shard leads the catalog and has published all of its changes.
     fn decide_move(&mut self, context: &Context<'_>) {
         let view = self.view.clone();
-        let Some(place) = self.serving(CATALOG_PARTITION) else {
+        let Some(index) = self.serving(CATALOG_PARTITION) else {
             return self.moves.leaderless_since_ns.clear();
         };
         let known = view.catalog().change();
-        let is_current = self.partitions[place].engine().state().cluster_change() == known as i64;
-        // Its own data directory has to know of the last one as well: it may lead what moves next.
+        let is_current = self.partitions[index].engine().state().cluster_change() == known as i64;
+        // The last change must also be stored locally, because this broker may lead the partition that moves next.
         if known == 0 || !is_current || view.map().placement_change() != known {
             return;
         }
@@ -224,7 +224,7 @@ mod tests {
         let mut moves = PartitionMoves::default();
         assert!(moves.stuck([5, 6].into_iter(), 7).is_empty());
         assert!(moves.stuck([5].into_iter(), 6 + LEADERLESS_NS_MAX).is_empty());
-        assert_eq!(moves.stuck([5, 6].into_iter(), 7 + LEADERLESS_NS_MAX), [5], "6 was led meanwhile");
+        assert_eq!(moves.stuck([5, 6].into_iter(), 7 + LEADERLESS_NS_MAX), [5], "6 had a leader in between");
         assert!(moves.stuck([].into_iter(), 8 + LEADERLESS_NS_MAX).is_empty());
         assert!(moves.leaderless_since_ns.is_empty());
     }

@@ -1,4 +1,4 @@
-//! Frames of other brokers.
+//! Dispatches the frames that arrive from other brokers.
 
 use tidemill_core::exit::Fatal;
 use tidemill_core::io::Completion;
@@ -16,7 +16,7 @@ use tidemill_cluster::peer_frames::{CONGESTION, PeerFrameKind, open_envelope};
 use tidemill_partition::Partition;
 use tidemill_raft::NodeId;
 
-/// Frames that are looked at when the hub is free again.
+/// Copies of received frames, which are handled once the hub is no longer borrowed.
 #[derive(Default)]
 pub struct PeerInbox {
     bytes: Vec<u8>,
@@ -30,7 +30,7 @@ impl PeerInbox {
     }
 }
 
-/// Heartbeats, or answers to them, of several partitions. One that is not here is passed on by itself.
+/// Delivers a batch of heartbeats or heartbeat responses. Those for partitions of other shards go to the inbox.
 fn on_heartbeats(partitions: &mut [Partition], inbox: &mut PeerInbox, frame: &PeerFrame<'_>, now: Now) {
     let from = NodeId::new(u64::from(frame.from));
     let read = batch::decode(frame.body, |id, message| {
@@ -49,15 +49,15 @@ fn on_heartbeats(partitions: &mut [Partition], inbox: &mut PeerInbox, frame: &Pe
 }
 
 impl BrokerShard {
-    /// Takes a completion of a peer connection. Consensus reads its messages in place; what may be answered at once is
-    /// copied, because the connections are busy meanwhile.
+    /// Handles an I/O completion of a peer connection. Replicas read their messages in place. Other frames are copied,
+    /// because their handlers may respond immediately, which is impossible while the hub is borrowed.
     pub(super) fn on_peer_completion(
         &mut self,
         context: &mut Context<'_>,
         completion: Completion,
     ) -> Result<(), Fatal> {
-        let Some(part) = &mut self.cluster else { return Ok(()) };
-        let mut inbox = std::mem::take(&mut part.inbox);
+        let Some(cluster) = &mut self.cluster else { return Ok(()) };
+        let mut inbox = std::mem::take(&mut cluster.inbox);
         let remote = self.outbound.remote().expect("its hub owns the completion");
         let (partitions, now) = (&mut self.partitions, context.clock.now());
         remote.hub.on_completion(context.io, completion, &mut |frame| {
@@ -89,14 +89,14 @@ impl BrokerShard {
             start += length;
         }
         inbox.bytes.clear();
-        self.cluster.as_mut().expect("it was there just now").inbox = inbox;
+        self.cluster.as_mut().expect("checked above").inbox = inbox;
         Ok(())
     }
 
-    /// Connections are made to the shard that is in charge of a partition; one that was made before this broker knew of
-    /// the partition came to another shard, which passes its frames on.
+    /// Passes a frame to the shard that serves its partition. Returns `false` if this shard should handle it. A frame
+    /// can arrive at the wrong shard if its connection was established before this broker knew of the partition.
     fn pass_on(&mut self, from: u32, partition: u32, kind: PeerFrameKind, body: &[u8]) -> bool {
-        if partition == 0 || kind == PeerFrameKind::Answer || self.place_of(i64::from(partition)).is_some() {
+        if partition == 0 || kind == PeerFrameKind::Answer || self.index_of(i64::from(partition)).is_some() {
             return false;
         }
         let Some(remote) = self.outbound.remote() else { return false };
@@ -104,15 +104,15 @@ impl BrokerShard {
         if shard == usize::from(remote.hub.settings().shard) {
             return false;
         }
-        // What finds no room is lost, as on the way between brokers.
+        // If the ring is full, the frame is dropped, as if the network had lost it.
         self.outbound.pass_to_shard(shard, [from, partition, u32::from(kind.number())], body);
         true
     }
 
-    /// A frame of another broker that came to another shard.
+    /// Handles a peer frame that another shard has passed on.
     pub(super) fn on_passed(&mut self, context: &mut Context<'_>, bytes: &[u8]) {
-        let (head, body) = bytes.split_first_chunk::<12>().expect("shards pass whole frames on");
-        let number = |at: usize| u32::from_le_bytes(head[at..at + 4].try_into().expect("four bytes"));
+        let (header, body) = bytes.split_first_chunk::<12>().expect("a passed frame has a header");
+        let number = |at: usize| u32::from_le_bytes(header[at..at + 4].try_into().expect("four bytes"));
         let kind = PeerFrameKind::of_number(number(8) as u16).expect("the other shard knew the kind");
         self.on_broker_frame(context, (number(0), number(4), kind), body);
     }
@@ -124,10 +124,10 @@ impl BrokerShard {
         body: &[u8],
     ) {
         if let Some(replica_frame) = replica_frame(kind) {
-            // The partition may not be here yet, or not any more: the other replica repeats what matters.
-            if let Some(place) = self.place_of(i64::from(partition)) {
+            // The partition may not be open yet, or may have moved away. The sender retransmits if necessary.
+            if let Some(index) = self.index_of(i64::from(partition)) {
                 let now = context.clock.now();
-                self.partitions[place].on_peer(NodeId::new(u64::from(from)), replica_frame, body, now);
+                self.partitions[index].on_peer(NodeId::new(u64::from(from)), replica_frame, body, now);
             }
             return;
         }
@@ -138,10 +138,10 @@ impl BrokerShard {
                     self.on_forwarded(context, from, partition, body);
                 }
             }
-            PeerFrameKind::Answer => self.on_answer(partition, body),
+            PeerFrameKind::Answer => self.on_response_frame(partition, body),
             PeerFrameKind::Gossip => {
                 let now_ms = context.now.monotonic_ns / 1_000_000;
-                if let Some(gossip) = self.cluster.as_mut().and_then(|part| part.gossip.as_mut()) {
+                if let Some(gossip) = self.cluster.as_mut().and_then(|cluster| cluster.gossip.as_mut()) {
                     gossip.on_frame(body, now_ms);
                 }
             }
@@ -154,9 +154,9 @@ impl BrokerShard {
             }
             PeerFrameKind::Failover => self.on_failover_message(context, from, partition, body),
             PeerFrameKind::Question | PeerFrameKind::Reply => {
-                let part = self.cluster.as_ref();
+                let cluster = self.cluster.as_ref();
                 // Other shards and simulated brokers have no port.
-                let Some(port) = part.and_then(|part| part.rpc_port.as_ref()) else { return };
+                let Some(port) = cluster.and_then(|cluster| cluster.rpc_port.as_ref()) else { return };
                 match kind {
                     PeerFrameKind::Question => {
                         port.on_request(tidemill_cluster::BrokerId::of_node(from), body)
@@ -168,11 +168,11 @@ impl BrokerShard {
             | PeerFrameKind::Consensus
             | PeerFrameKind::StateDigests
             | PeerFrameKind::Bootstrap
-            | PeerFrameKind::LagNotice => unreachable!("replicas have taken it"),
+            | PeerFrameKind::LagNotice => unreachable!("replica frames are handled above"),
         }
     }
 
-    /// A gateway thread of another broker wants something of a partition here.
+    /// Handles a request that another broker has forwarded to a local partition.
     pub(super) fn on_forwarded(&mut self, context: &mut Context<'_>, node: u32, partition: u32, body: &[u8]) {
         let Some((gateway, tag, frame)) = open_envelope(body) else { return };
         let origin = RequestOrigin { node, gateway };
@@ -191,19 +191,19 @@ impl BrokerShard {
         }
     }
 
-    /// Another broker answers one of this broker's gateway threads.
-    fn on_answer(&mut self, partition: u32, body: &[u8]) {
+    /// Passes another broker's response to a local gateway thread.
+    fn on_response_frame(&mut self, partition: u32, body: &[u8]) {
         let Some((gateway, tag, frame)) = open_envelope(body) else { return };
-        let answers = |kind: FrameKind| tag == kind as u32;
+        let is_kind = |kind: FrameKind| tag == kind as u32;
         let is_request =
-            answers(FrameKind::Answer) || answers(FrameKind::Refusal) || answers(FrameKind::QueryAnswer);
+            is_kind(FrameKind::Answer) || is_kind(FrameKind::Refusal) || is_kind(FrameKind::QueryAnswer);
         let id = Input::new(frame).take_signed();
         if let (true, Ok(id)) = (is_request, &id)
             && let Some(remote) = self.outbound.remote()
         {
-            remote.answered(gateway, *id);
+            remote.on_response(gateway, *id);
         }
-        if let (true, Ok(id)) = (answers(FrameKind::Push), &id) {
+        if let (true, Ok(id)) = (is_kind(FrameKind::Push), &id) {
             let origin = RequestOrigin { node: self.outbound.node(), gateway };
             self.credits.pushed(origin.global_id(*id), partition);
         }

@@ -1,5 +1,5 @@
-//! The way of a shard's frames to other brokers: commands for partitions, frames of clients for leaders, answers for
-//! gateway threads. What cannot leave is dropped; its sender hears of it, or asks again.
+//! Sends a shard's frames to other brokers: commands between partitions, forwarded requests, and responses. A frame
+//! that cannot be sent is dropped. Its sender gets an error or retries.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use tidemill_raft::NodeId;
 use tidemill_raft::message::Message;
 
 use super::coalesced_heartbeats::CoalescedHeartbeats;
-use super::forwarded_requests::{Asked, ForwardedRequests};
+use super::forwarded_requests::{ForwardedRequests, Recipient};
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::peer_frames::{ALL_GATEWAYS, PeerFrameKind, envelope};
 use tidemill_partition::{Peers, ReplicaFrame};
@@ -22,7 +22,7 @@ fn kind_of(frame: ReplicaFrame) -> PeerFrameKind {
     }
 }
 
-/// What a frame is to a replica of its partition; `None` for frames that are not for replicas.
+/// Converts the kind of a peer frame; `None` if the frame is not addressed to a replica.
 pub(super) fn replica_frame(kind: PeerFrameKind) -> Option<ReplicaFrame> {
     let all = [
         ReplicaFrame::Consensus,
@@ -33,13 +33,13 @@ pub(super) fn replica_frame(kind: PeerFrameKind) -> Option<ReplicaFrame> {
     all.into_iter().find(|frame| kind_of(*frame) == kind)
 }
 
-/// A shard's connections to other brokers, and what is under way on them.
+/// A shard's connections to other brokers, and the requests in flight on them.
 pub struct PeerRouting {
     /// The connections.
     pub hub: PeerHub,
-    /// What is known of the cluster.
+    /// The broker's view of the cluster.
     pub view: Arc<ClusterView>,
-    /// Brokers that notices are for.
+    /// The reachable brokers, which receive broadcasts.
     pub reachable: Vec<u32>,
     forwarded: ForwardedRequests,
     heartbeats: CoalescedHeartbeats,
@@ -50,12 +50,12 @@ pub struct PeerRouting {
 pub enum ForwardError {
     /// There is no leader, or no connection to it.
     Unreachable,
-    /// As many frames wait for that broker as may wait.
+    /// The send queue or the table of pending requests is full.
     Busy,
 }
 
 impl PeerRouting {
-    /// No leader is known yet.
+    /// Starts without reachable brokers.
     pub fn new(hub: PeerHub, view: Arc<ClusterView>) -> Self {
         Self {
             hub,
@@ -66,7 +66,7 @@ impl PeerRouting {
         }
     }
 
-    /// Hands a gateway thread's frame to a partition's leader. With a request, its answer is awaited.
+    /// Forwards a gateway thread's frame to a partition's leader. If it has a request ID, its response is tracked.
     ///
     /// # Errors
     /// Nothing was sent.
@@ -81,7 +81,7 @@ impl PeerRouting {
         if request_id.is_some() && self.forwarded.is_full() {
             return Err(ForwardError::Busy);
         }
-        // What waited for a connection would be lost without a word when the broker is gone for long.
+        // Do not queue it until there is a connection: it would be lost silently if the broker stays down.
         let losses = self.hub.losses(node).ok_or(ForwardError::Unreachable)?;
         let parts: [&[u8]; 2] = [&envelope(gateway, tag), frame];
         self.hub.send(node, partition, PeerFrameKind::ForwardedRequest.number(), &parts).map_err(
@@ -91,48 +91,48 @@ impl PeerRouting {
             },
         )?;
         if let Some(request_id) = request_id {
-            self.forwarded.add((gateway, request_id), Asked { node, losses }, partition);
+            self.forwarded.add((gateway, request_id), Recipient { node, losses }, partition);
         }
         Ok(())
     }
 
-    /// The answer to a forwarded request is here.
-    pub fn answered(&mut self, gateway: u8, request_id: i64) {
+    /// Stops tracking a forwarded request, because its response has arrived.
+    pub fn on_response(&mut self, gateway: u8, request_id: i64) {
         self.forwarded.remove((gateway, request_id));
     }
 
-    /// Hands a frame to a gateway thread of another broker.
-    pub fn answer(&mut self, node: u32, partition: u32, gateway: u8, tag: u32, parts: [&[u8]; 2]) -> bool {
+    /// Sends a frame to a gateway thread of another broker. Returns whether it was queued.
+    pub fn respond(&mut self, node: u32, partition: u32, gateway: u8, tag: u32, parts: [&[u8]; 2]) -> bool {
         let parts: [&[u8]; 3] = [&envelope(gateway, tag), parts[0], parts[1]];
         self.hub.send(node, partition, PeerFrameKind::Answer.number(), &parts).is_ok()
     }
 
-    /// Hands a notice to all gateway threads of all other brokers.
-    pub fn tell_all(&mut self, tag: u32, frame: &[u8]) {
-        let head = envelope(ALL_GATEWAYS, tag);
+    /// Sends a notification to all gateway threads of all reachable brokers.
+    pub fn broadcast(&mut self, tag: u32, frame: &[u8]) {
+        let header = envelope(ALL_GATEWAYS, tag);
         for node in &self.reachable {
-            // Pollers look again by themselves.
-            let _ = self.hub.send(*node, 0, PeerFrameKind::Answer.number(), &[&head, frame]);
+            // It may be lost, because pollers retry anyway.
+            let _ = self.hub.send(*node, 0, PeerFrameKind::Answer.number(), &[&header, frame]);
         }
     }
 
-    /// Hands a partition's command to another partition's leader. Lost, it is sent again from the log.
+    /// Sends a partition's command to another partition's leader. If it is lost, it is resent from the log.
     pub fn send_command(&mut self, node: u32, partition: u32, record: &[u8]) {
         let _ = self.hub.send(node, partition, PeerFrameKind::PartitionCommand.number(), &[record]);
     }
 
-    /// Requests whose broker is gone, or leads no more and does not answer: what became of them is unknown.
+    /// Collects the requests with an unknown outcome: their leader is disconnected, or deposed and silent.
     pub fn take_lost(&mut self, now_ns: u64, lost: &mut Vec<(u8, i64)>) {
         let (hub, leaders) = (&self.hub, self.view.leaders());
         self.forwarded.take_lost(now_ns, leaders, |node| hub.losses(node), lost);
     }
 
-    /// When [`PeerRouting::take_lost`] has something to do.
+    /// The next deadline of the hub or of [`PeerRouting::take_lost`].
     pub fn next_deadline_ns(&self) -> Option<u64> {
         self.hub.next_deadline_ns().into_iter().chain(self.forwarded.next_deadline_ns()).min()
     }
 
-    /// Makes connections to all brokers, so that commands find them.
+    /// Connects to all reachable brokers in advance, because requests are forwarded only on established connections.
     pub fn preconnect(&mut self) {
         for node in &self.reachable {
             if !self.hub.is_connected(*node) && self.hub.waiting_bytes(*node) == 0 {

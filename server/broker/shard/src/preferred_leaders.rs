@@ -1,5 +1,5 @@
-//! Returns leadership to the preferred zones. A healthy replica in a better zone than its leader asks to take over, unless
-//! a healthy replica precedes it in the partition's list of members.
+//! Returns leadership to the preferred zones. A healthy replica in a better zone than its leader asks to take over,
+//! unless a healthy replica precedes it in the partition's list of members.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +8,12 @@ use tidemill_cluster::ClusterView;
 /// A replica must qualify for this long, so that a zone that comes and goes does not cause a series of transfers.
 const QUIET_NS: u64 = 5_000_000_000;
 
-/// The replicas of one shard that qualify, with the time since when they do.
+/// The replicas of one shard that qualify, each with the time at which it began to.
 #[derive(Debug, Default)]
 pub(super) struct PreferredLeaders(BTreeMap<u32, u64>);
 
 impl PreferredLeaders {
-    /// Those of the local `partitions` that should ask for leadership now.
+    /// Returns the local `partitions` that should request leadership now.
     pub(super) fn due(
         &mut self,
         view: &ClusterView,

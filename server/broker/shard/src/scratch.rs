@@ -1,17 +1,17 @@
-//! The memory in which a shard encodes entries. Simulated brokers start hundreds of times in one process: clearing it
-//! anew for each took a tenth of their time.
+//! The buffer in which a shard encodes entries. Buffers are pooled because simulated brokers start hundreds of times in
+//! one process, and would spend a tenth of their time on zeroing new ones.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tidemill_core::limits::BATCH_BYTES_MAX;
 
-/// As many wait for the next shard.
+/// The most buffers that the pool retains.
 const IDLE_COUNT_MAX: usize = 16;
 
 static IDLE: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
 
-/// [`BATCH_BYTES_MAX`] bytes of any content.
+/// A buffer of [`BATCH_BYTES_MAX`] bytes with arbitrary content.
 pub struct Scratch(Vec<u8>);
 
 fn idle() -> MutexGuard<'static, Vec<Vec<u8>>> {
@@ -19,7 +19,7 @@ fn idle() -> MutexGuard<'static, Vec<Vec<u8>>> {
 }
 
 impl Scratch {
-    /// One that a former shard has left, or a new one.
+    /// Takes a buffer from the pool, or allocates one.
     pub fn take() -> Self {
         let former = idle().pop();
         Self(former.unwrap_or_else(|| vec![0; BATCH_BYTES_MAX]))

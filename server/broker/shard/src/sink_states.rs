@@ -1,4 +1,4 @@
-//! The state of partitions for sinks that have missed a part of the log: from snapshots, so that no shard has to tell it.
+//! Backfills sinks that have missed a part of the log. The state is read from snapshots, so no shard is involved.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,37 +12,37 @@ use tidemill_sinks::{Failure, OpenSink, Place, Present, Sink, TakeRecord};
 
 use crate::partition_path;
 
-/// Rows of instances beyond so many bytes are not kept in memory while a state is told.
+/// The memory limit for the rows of instances during a backfill.
 const HOT_BYTES_MAX: usize = 32 << 20;
 
-/// Opens a sink, and knows the state of its partitions.
+/// Wraps a sink, and gives it access to the stored state of its partitions.
 pub struct WithStates {
     sink: Arc<dyn OpenSink>,
     files: Arc<dyn Files>,
     data_dir: PathBuf,
     view: Arc<ClusterView>,
-    /// One state at a time is loaded, because the indexes of each take as much memory as the partition's own.
-    turn: Arc<Mutex<()>>,
+    /// Only one state is loaded at a time, because its indexes use as much memory as those of the live partition.
+    load_lock: Arc<Mutex<()>>,
 }
 
 impl WithStates {
-    /// For the partitions of a cluster that lie in this data directory.
+    /// Reads the snapshots of the partitions in `data_dir`.
     pub fn new(
         sink: Arc<dyn OpenSink>,
         files: Arc<dyn Files>,
         data_dir: &Path,
         view: Arc<ClusterView>,
     ) -> Self {
-        Self { sink, files, data_dir: data_dir.to_owned(), view, turn: Arc::default() }
+        Self { sink, files, data_dir: data_dir.to_owned(), view, load_lock: Arc::default() }
     }
 
-    fn place_of(&self, partition: u32) -> (PathBuf, Identity) {
+    fn snapshot_location(&self, partition: u32) -> (PathBuf, Identity) {
         let identity = Identity { cluster: self.view.cluster_id(), partition };
         (partition_path(&self.data_dir, partition).join("snapshots"), identity)
     }
 }
 
-/// The state after an entry.
+/// A partition's state after a given log entry.
 struct AsOf<'a>(StoredState<'a>);
 
 impl Present for AsOf<'_> {
@@ -73,7 +73,7 @@ impl OpenSink for WithStates {
     }
 
     fn next_state(&self, partition: u32, index: u64) -> Option<u64> {
-        let (directory, _) = self.place_of(partition);
+        let (directory, _) = self.snapshot_location(partition);
         next_on_disk(&*self.files, &directory, index)
     }
 
@@ -83,15 +83,15 @@ impl OpenSink for WithStates {
         place: Place,
         take: &mut dyn FnMut(&mut dyn Present) -> Result<(), Failure>,
     ) -> Result<bool, Failure> {
-        let (directory, identity) = self.place_of(partition);
-        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let (directory, identity) = self.snapshot_location(partition);
+        let _guard = self.load_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let cold = ColdFileSettings::for_readers(&directory, HOT_BYTES_MAX);
         let loaded = StoredState::load(&*self.files, (&directory, identity), place.index, &cold);
         let Some(state) = loaded.map_err(Failure::of)? else { return Ok(false) };
         let meta = state.meta();
         let is_same = place.chain.is_none_or(|chain| chain == meta.chain);
         if !is_same || place.next_position != meta.next_position {
-            // It was taken of entries that others have replaced since.
+            // The snapshot covers entries that have been replaced since.
             return Ok(false);
         }
         take(&mut AsOf(state)).map(|()| true)

@@ -1,52 +1,48 @@
-//! Credit of job streams, shared by the partitions of a shard.
+//! Credit-based flow control for job streams, shared by the partitions of a shard.
 //!
-//! A gateway thread gives a stream's credit to the shard. Each partition gets a share; a pushed job uses up a part
-//! of its
-//! partition's share, and what comes back goes to the partitions in the order of their pushes.
+//! A gateway thread grants a stream's credit to the shard, which divides it among the partitions. Each pushed job uses
+//! one credit of its partition. Returned credit goes to the partitions in the order of their pushes.
 
 use std::collections::{HashMap, VecDeque};
 
-/// The streams of one shard.
 #[derive(Debug, Default)]
 pub struct StreamCredits {
-    /// For each stream, the partitions whose pushes have not come back as credit, oldest first.
+    /// For each stream, the partition of each push whose credit has not been returned, oldest first.
     pushed: HashMap<i64, VecDeque<u32>>,
 }
 
-/// What one of `partition_count` partitions gets of a stream's first credit; at least one, so that none starves.
+/// One partition's share of a stream's initial credit. It is at least 1, so that no partition starves.
 pub fn share(credit: i32, partition_count: usize) -> i32 {
     (credit / partition_count.max(1) as i32).max(1)
 }
 
 impl StreamCredits {
-    /// A stream opens.
     pub fn open(&mut self, stream_id: i64) {
         self.pushed.insert(stream_id, VecDeque::new());
     }
 
-    /// A stream is gone.
     pub fn close(&mut self, stream_id: i64) {
         self.pushed.remove(&stream_id);
     }
 
-    /// A partition's job goes to a stream.
+    /// Records that a partition has pushed a job to a stream.
     pub fn pushed(&mut self, stream_id: i64, partition_id: u32) {
         if let Some(pushed) = self.pushed.get_mut(&stream_id) {
             pushed.push_back(partition_id);
         }
     }
 
-    /// Pushes of a partition whose credit has not come back.
+    /// The number of a partition's pushes whose credit has not been returned.
     pub fn pushed_by(&self, stream_id: i64, partition_id: u32) -> i32 {
         let pushed = self.pushed.get(&stream_id).into_iter().flatten();
         pushed.filter(|pushed| **pushed == partition_id).count() as i32
     }
 
-    /// Hands returned credit to the partitions that used it, one call each.
+    /// Distributes returned credit to the partitions that used it, with one call of `give` per credit.
     pub fn returned(&mut self, stream_id: i64, credit: i32, mut give: impl FnMut(u32)) {
         let Some(pushed) = self.pushed.get_mut(&stream_id) else { return };
         for _ in 0..credit {
-            // More than was used never comes back; the gateway counts the same pushes.
+            // The gateway counts the same pushes, so it never returns more than was used.
             let Some(partition_id) = pushed.pop_front() else { return };
             give(partition_id);
         }
@@ -58,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credit_returns_to_those_who_used_it() {
+    fn credit_returns_to_the_partitions_that_used_it() {
         let mut credits = StreamCredits::default();
         credits.open(7);
         for partition in [1, 3, 1] {

@@ -1,5 +1,5 @@
-//! A shard's part in topics: it opens partitions while it serves others, and the shard of partition 1 tells what the
-//! catalog there holds, once it is committed.
+//! A shard's part in managing topics. It opens and retires partitions while it serves others, and the shard of
+//! partition 1 publishes the committed catalog.
 
 use std::sync::mpsc::{Receiver, Sender};
 
@@ -23,17 +23,17 @@ const BROADCAST_INTERVAL_NS: u64 = 5_000_000_000;
 /// After a broker has started, the interval is halved this many times, and then doubles with each broadcast.
 const EARLY_BROADCAST_COUNT: u32 = 5;
 
-/// What a shard is asked to do besides serving.
+/// A control message for a shard.
 pub enum ShardOrder {
-    /// Open a partition, and tell.
+    /// Open a partition, and report the result.
     Open(Box<PartitionSettings>, Sender<Result<OpenedLog, Fatal>>),
-    /// Let go of a partition that has moved away.
+    /// Retire a partition that has moved away.
     Retire(u32),
     /// Close the replica of a deleted topic, and then drop the sender.
     Delete(u32, Sender<()>),
-    /// More journals share the disk from now on, or fewer.
+    /// Update the disk reserve, because the number of journals has changed.
     Reserve {
-        /// Room on the disk that all journals need to go on, bytes.
+        /// The free disk space that all journals need, in bytes.
         reserved_bytes: u64,
     },
     /// Pass the value of a METADATA PUT command to the leader of partition 1. It may be lost.
@@ -113,13 +113,13 @@ impl CatalogWatch {
 }
 
 impl BrokerShard {
-    /// The same with a way to be asked for more partitions.
+    /// Sets the queue of orders.
     pub fn with_orders(mut self, orders: Receiver<ShardOrder>) -> Self {
         self.orders = Some(orders);
         self
     }
 
-    /// Does what it was asked to do since the last turn.
+    /// Applies changed settings, closes deleted replicas, and executes the next order.
     pub(super) fn take_orders(&mut self, context: &mut Context<'_>) -> Result<(), Fatal> {
         // A replica gets a new engine with each snapshot that it installs.
         let version = self.view.settings().version();
@@ -130,13 +130,13 @@ impl BrokerShard {
             self.close_deleted(context);
         }
         let Some(orders) = &self.orders else { return Ok(()) };
-        // One partition a turn: opening one takes milliseconds, and others are served in between.
+        // One order per turn: opening a partition takes milliseconds, and the others must be served in between.
         let Ok(order) = orders.try_recv() else { return Ok(()) };
         self.has_orders = true;
         match order {
             ShardOrder::Reserve { reserved_bytes } => self.disk_space.reserve(reserved_bytes),
             ShardOrder::Open(settings, done) => {
-                // The client is gone when the broker stops.
+                // The receiver is gone if the broker is stopping.
                 let _ = done.send(self.open(context, *settings));
             }
             ShardOrder::Retire(id) => {
@@ -149,7 +149,7 @@ impl BrokerShard {
             }
             ShardOrder::PutMetadata(value) => self.put_metadata(context, &value),
             ShardOrder::Cut(step, done) => {
-                // Who has asked may have given up.
+                // The requester may have timed out.
                 let _ = done.send(self.on_cut(context, step));
             }
         }
@@ -178,51 +178,51 @@ impl BrokerShard {
     #[cold]
     #[inline(never)]
     fn retire(&mut self, id: u32) {
-        if let Some(place) = self.place_of(i64::from(id)) {
-            let partition = self.partitions.swap_remove(place);
+        if let Some(index) = self.index_of(i64::from(id)) {
+            let partition = self.partitions.swap_remove(index);
             self.retired.push(partition);
         }
     }
 
-    /// Never part of a turn's own code: a partition on the stack makes each call of the function that holds it dear.
+    /// Never inlined, because a `Partition` on the stack would make every call of the enclosing function expensive.
     #[cold]
     #[inline(never)]
     fn open(&mut self, context: &mut Context<'_>, settings: PartitionSettings) -> Result<OpenedLog, Fatal> {
         let id = settings.engine.partition_id;
         let known = self.retired.iter().position(|partition| partition.id() == id);
         let mut partition = match known {
-            // It comes back as what it is: a member of before with a log of before.
-            Some(place) => self.retired.swap_remove(place),
+            // It resumes as a former member, with its old log.
+            Some(index) => self.retired.swap_remove(index),
             None => Partition::open(context.io, settings)?,
         };
         self.awaited.retain(|awaited| *awaited != id);
         let journal = partition.journal().handle();
         let opened = OpenedLog { hold: journal.hold(1, u64::MAX, true), journal };
         if !self.view.map().is_held(id) {
-            // It has moved away while its state was loaded.
+            // It moved away while its state was loading.
             self.retired.push(partition);
             return Ok(opened);
         }
         partition.set_disk_full(self.disk_space.is_full());
         if let Some(memory) = &mut self.memory {
-            memory.look_soon();
+            memory.poll_soon();
         }
         self.open_streams_of(&mut partition);
         self.partitions.push(partition);
         self.apply_overrides();
-        // Who should vote in it may be news.
+        // The new replica may not know its desired voters.
         self.moves.forget_targets();
         Ok(opened)
     }
 
-    /// Publishes the committed catalog. The tables of a leader under load are always ahead of its commit index, so it takes
-    /// a copy and waits until the last entry in that copy is committed.
+    /// Publishes the committed catalog. The tables of a leader under load are always ahead of its commit index, so it
+    /// takes a copy and waits until the last entry in that copy is committed.
     pub(super) fn learn_topics(&mut self) {
         let view = &self.view;
-        let Some(place) = self.place_of(CATALOG_PARTITION) else { return };
-        let partition = &self.partitions[place];
+        let Some(index) = self.index_of(CATALOG_PARTITION) else { return };
+        let partition = &self.partitions[index];
         if partition.has_founded() && view.level().get() < Level::LATEST {
-            // Brokers that found a cluster run the same release. Nothing was written before.
+            // Brokers that bootstrap a cluster run the same release, and there is no older data.
             view.catalog().raise_level(Level::LATEST);
         }
         let state = partition.engine().state();
@@ -256,12 +256,12 @@ impl BrokerShard {
 
     /// The leader of partition 1 sends the catalog to the other brokers, some of which have no replica of it.
     ///
-    /// A leader that cannot commit may be waiting for a broker that has lost its disk, and with it the knowledge that it
+    /// A leader that cannot commit may be waiting for a broker that has lost its disk, and so does not know that it
     /// holds a replica. Its catalog may be outdated, so it is addressed to partition 0, which marks it as unconfirmed.
     pub(super) fn broadcast_topics(&mut self, now_ns: u64) {
-        let Some(place) = self.place_of(CATALOG_PARTITION) else { return };
-        let is_leader = self.partitions[place].leadership().role == tidemill_raft::Role::Leader;
-        let is_confirmed = self.partitions[place].unavailable().is_none();
+        let Some(index) = self.index_of(CATALOG_PARTITION) else { return };
+        let is_leader = self.partitions[index].leadership().role == tidemill_raft::Role::Leader;
+        let is_confirmed = self.partitions[index].unavailable().is_none();
         let Some(remote) = self.outbound.remote().filter(|_| is_leader) else { return };
         let catalog = remote.view.catalog();
         let (level, watch) = (remote.view.level().get(), &mut self.catalog_watch);

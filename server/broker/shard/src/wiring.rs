@@ -1,13 +1,13 @@
-//! The rings between threads, made before any thread runs: gateway to shard, shard to gateway, shard to shard.
+//! Creates the rings before any thread starts: gateway to shard, shard to gateway, and shard to shard.
 
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::limits::{FRAME_BYTES_MAX, RING_BYTES};
 use tidemill_core::ring::{Consumer, Producer, ring};
 use tidemill_core::wake::{Sleeper, Waker, waker, waker_for_io};
 
-/// What one gateway thread gets, indexed by shard.
+/// One gateway thread's ends of the rings, indexed by shard.
 pub struct GatewaySide {
-    /// Where it sleeps.
+    /// Blocks the thread until it is woken.
     pub sleeper: Sleeper,
     /// To each shard.
     pub producers: Vec<Producer>,
@@ -15,9 +15,9 @@ pub struct GatewaySide {
     pub consumers: Vec<Consumer>,
 }
 
-/// What one shard gets.
+/// One shard's ends of the rings.
 pub struct ShardSide {
-    /// Where it sleeps.
+    /// Blocks the shard until it is woken.
     pub sleeper: Sleeper,
     /// From each gateway thread, then from each shard.
     pub consumers: Vec<Consumer>,
@@ -31,7 +31,7 @@ fn new_ring(reader: &Waker, writer: &Waker) -> (Producer, Consumer) {
     ring(RING_BYTES, FRAME_BYTES_MAX, reader.clone(), Some(writer.clone()))
 }
 
-/// Makes all rings.
+/// Creates all rings.
 ///
 /// # Errors
 /// No file descriptors left.
@@ -41,7 +41,7 @@ pub fn wire(gateway_count: usize, shard_count: usize) -> Result<(Vec<GatewaySide
     Ok(wire_to(sleepers.map_err(|error| Fatal::new(ExitCode::Machine, error))?, shard_count))
 }
 
-/// Makes all rings of gateway threads that sleep there.
+/// Creates all rings for gateway threads whose sleepers already exist.
 pub fn wire_to(gateways: Vec<Sleeper>, shard_count: usize) -> (Vec<GatewaySide>, Vec<ShardSide>) {
     let gateway_count = gateways.len();
     let side = |sleeper| GatewaySide { sleeper, producers: Vec::new(), consumers: Vec::new() };
@@ -70,7 +70,7 @@ pub fn wire_to(gateways: Vec<Sleeper>, shard_count: usize) -> (Vec<GatewaySide>,
     }
     assert!(
         shards.iter().all(|shard| shard.consumers.len() == gateway_count + shard_count),
-        "every ring has ends"
+        "every shard has a ring from every thread"
     );
     (gateways, shards)
 }

@@ -1,8 +1,8 @@
-//! Shows what partitions hold and how far they are: `/metrics` for operators, under the names that dashboards for Zeebe
-//! read where there is one.
+//! Gauges for the contents and progress of partitions. They have Zeebe's names where those exist, so that its
+//! dashboards work.
 //!
-//! Nothing is counted while commands are processed. A look once a second reads the tables and indexes as they are.
-//! Waiting jobs are counted in slices, so that a look stays short where millions of them wait.
+//! Nothing is counted while commands are processed. Instead, the tables and indexes are sampled once per second.
+//! Waiting jobs are counted in slices, so that a sample is quick even if there are millions of them.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,14 +13,14 @@ use tidemill_engine::table::{Registry as _, text_hash_wide};
 use tidemill_partition::Partition;
 use tidemill_record::value::Value;
 
-/// Time between two looks, ns ...
+/// The time between two samples.
 const INTERVAL_NS: u64 = 1_000_000_000;
-/// ... and while waiting jobs are being counted.
+/// The time between two samples while a count of waiting jobs is in progress.
 const INTERVAL_COUNTING_NS: u64 = 25_000_000;
-/// Waiting jobs of a partition that are counted in one look. Of a run of one type only the ends are read.
-const COUNTED_IN_LOOK_MAX: usize = 5_000;
-/// Process definitions whose instances are added up in one look.
-const DEFINITIONS_IN_LOOK_MAX: usize = 5_000;
+/// The most waiting jobs that one sample counts per partition. Only the ends of a run of one job type are read.
+const JOBS_PER_SAMPLE_MAX: usize = 5_000;
+/// The most process definitions whose instances one sample adds up.
+const DEFINITIONS_PER_SAMPLE_MAX: usize = 5_000;
 
 const GAUGES: [(&str, &str); 19] = [
     ("atomix_role", "Role of this broker in the partition: 3 for leader, 1 for follower, 0 for inactive."),
@@ -33,7 +33,7 @@ const GAUGES: [(&str, &str); 19] = [
     ("zeebe_snapshot_count_total", "Snapshots taken by this replica since the broker started."),
     ("zeebe_snapshot_size_bytes", "Size of the newest snapshot."),
     ("tidemill_checkpoints_total", "Checkpoints taken by this replica since the broker started."),
-    // What follows only a leader shows, so that sums over brokers are right.
+    // Only the leader reports the remaining gauges, so that sums over brokers are correct.
     ("zeebe_backpressure_requests_limit", "Maximum number of uncommitted entries on the leader."),
     ("zeebe_backpressure_inflight_requests_count", "Uncommitted entries on the leader."),
     ("zeebe_pending_incidents_total", "Open incidents."),
@@ -55,23 +55,23 @@ const GAUGES: [(&str, &str); 19] = [
 pub struct Workload {
     registry: Registry,
     job_types: SeriesLimit,
-    next_look_ns: u64,
-    partitions: BTreeMap<u32, Shown>,
+    next_poll_ns: u64,
+    partitions: BTreeMap<u32, PartitionGauges>,
 }
 
-/// What is shown of one partition.
-struct Shown {
+/// The gauges of one partition.
+struct PartitionGauges {
     tables: Tables,
     gauges: [Gauge; GAUGES.len()],
     instances: Instances,
     jobs: WaitingJobs,
 }
 
-/// Memory by table, of those that are or were large.
+/// The memory usage of each table that is or was large.
 #[derive(Default)]
 struct Tables(BTreeMap<&'static str, Gauge>);
 
-/// Adds up the running instances of all definitions, over several looks where there are many.
+/// Adds up the running instances of all definitions, over several samples if there are many.
 #[derive(Default)]
 struct Instances {
     next_slot: u32,
@@ -79,77 +79,77 @@ struct Instances {
     last_sum: i64,
 }
 
-/// Jobs that wait for a worker, by the label of their type.
+/// Counts the jobs that are waiting for a worker, by the label of their type.
 #[derive(Default)]
 struct WaitingJobs {
-    /// Where the count goes on.
+    /// The index key at which the count resumes.
     next: Option<(u128, i64)>,
     counted: BTreeMap<Box<str>, Waiting>,
-    shown: HashMap<Box<str>, ShownType>,
+    series: HashMap<Box<str>, JobTypeGauges>,
 }
 
 #[derive(Clone, Copy)]
 struct Waiting {
     count: i64,
-    /// Those that wait for a limit or a pause. `count` does not include them.
+    /// The jobs that are waiting for a limit or a pause. `count` does not include them.
     held: i64,
-    /// Key of the oldest one.
+    /// The key of the oldest job.
     oldest: i64,
 }
 
-struct ShownType {
+struct JobTypeGauges {
     count: Gauge,
     held: Gauge,
     seconds: Gauge,
     oldest: i64,
     /// When `oldest` was seen for the first time, monotonic ns.
     since_ns: u64,
-    /// Whether there were any in this round.
+    /// Whether the current round found jobs of this type.
     is_seen: bool,
 }
 
 impl Workload {
-    /// Shows partitions in this registry.
+    /// Registers the gauges in `registry` as partitions appear.
     pub fn new(registry: &Registry, job_types: &SeriesLimit) -> Self {
         let partitions = BTreeMap::new();
-        Self { registry: registry.clone(), job_types: job_types.clone(), next_look_ns: 0, partitions }
+        Self { registry: registry.clone(), job_types: job_types.clone(), next_poll_ns: 0, partitions }
     }
 
-    /// When the next look is due, monotonic ns.
-    pub fn next_look_ns(&self) -> u64 {
-        self.next_look_ns
+    /// When the next sample is due, monotonic ns.
+    pub fn next_poll_ns(&self) -> u64 {
+        self.next_poll_ns
     }
 
-    /// Looks at the partitions when it is time.
-    pub fn look(&mut self, partitions: &mut [Partition], now_ns: u64) {
-        if now_ns < self.next_look_ns {
+    /// Samples the partitions if that is due.
+    pub fn poll(&mut self, partitions: &mut [Partition], now_ns: u64) {
+        if now_ns < self.next_poll_ns {
             return;
         }
-        self.forget_others(partitions);
+        self.remove_moved(partitions);
         let mut is_counting = false;
         for partition in partitions {
             let id = partition.id();
             let registry = &self.registry;
-            let shown = self.partitions.entry(id).or_insert_with(|| Shown::register(registry, id));
-            shown.show(partition);
-            shown.tables.show(partition, registry);
-            is_counting |= shown.jobs.look(partition, (registry, &self.job_types), now_ns);
+            let series = self.partitions.entry(id).or_insert_with(|| PartitionGauges::register(registry, id));
+            series.update(partition);
+            series.tables.update(partition, registry);
+            is_counting |= series.jobs.sample(partition, (registry, &self.job_types), now_ns);
         }
-        self.next_look_ns = now_ns + if is_counting { INTERVAL_COUNTING_NS } else { INTERVAL_NS };
+        self.next_poll_ns = now_ns + if is_counting { INTERVAL_COUNTING_NS } else { INTERVAL_NS };
     }
 
-    /// Takes back what was shown of partitions that have moved away.
-    fn forget_others(&mut self, partitions: &[Partition]) {
+    /// Removes the gauges of partitions that have moved away.
+    fn remove_moved(&mut self, partitions: &[Partition]) {
         let is_gone = |id: &u32| partitions.iter().all(|partition| partition.id() != *id);
-        for (id, shown) in self.partitions.extract_if(.., |id, _| is_gone(id)) {
+        for (id, series) in self.partitions.extract_if(.., |id, _| is_gone(id)) {
             let id = id.to_string();
             for (name, _) in GAUGES {
                 self.registry.remove(name, &labels(name, &id));
             }
-            for table in shown.tables.0.keys() {
+            for table in series.tables.0.keys() {
                 self.registry.remove(TABLE_BYTES, &[("partition", &id), ("table", table)]);
             }
-            for label in shown.jobs.shown.keys() {
+            for label in series.jobs.series.keys() {
                 for name in [WAITING, HELD, WAITING_SECONDS] {
                     self.registry.remove(name, &[("partition", &id), ("type", label)]);
                 }
@@ -158,13 +158,13 @@ impl Workload {
     }
 }
 
-/// Dashboards ask for the group of a role.
+/// The labels of a gauge. Zeebe's dashboards select `atomix_role` by its partition group.
 fn labels<'a>(name: &str, partition: &'a str) -> Vec<(&'static str, &'a str)> {
     let group = (name == "atomix_role").then_some(("partitionGroupName", "raft-partition"));
     [("partition", partition)].into_iter().chain(group).collect()
 }
 
-impl Shown {
+impl PartitionGauges {
     fn register(registry: &Registry, partition: u32) -> Self {
         let partition = partition.to_string();
         let gauge = |(name, help): (&str, &str)| registry.gauge(name, help, &labels(name, &partition));
@@ -176,18 +176,18 @@ impl Shown {
         }
     }
 
-    fn show(&mut self, partition: &Partition) {
+    fn update(&mut self, partition: &Partition) {
         let (journal, snapshots, engine) =
             (partition.journal(), partition.snapshot_status(), partition.engine());
         let state = engine.state();
         let (leads, knows_leader) = (partition.is_serving(), partition.leadership().leader.is_some());
         let role = if leads { 3 } else { i64::from(knows_leader) };
-        let is_well = partition.is_in_sync() && partition.differs_at().is_none() && knows_leader;
+        let is_healthy = partition.is_in_sync() && partition.differs_at().is_none() && knows_leader;
         let waiting = i64::from(partition.waiting_entries());
         let number = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
         let of_all = [
             role,
-            i64::from(is_well),
+            i64::from(is_healthy),
             number(partition.committed_index()),
             number(journal.last_index().get()),
             waiting,
@@ -203,7 +203,7 @@ impl Shown {
             state.incidents.len() as i64,
             state.banned.len() as i64,
             state.messages.len() as i64,
-            self.instances.look(state),
+            self.instances.sample(state),
             state.user_tasks.len() as i64,
             state.repairable_stuck_count() as i64,
             partition.start_rate_limit().unwrap_or(0.0) as i64,
@@ -216,11 +216,11 @@ impl Shown {
 }
 
 impl Tables {
-    fn show(&mut self, partition: &Partition, registry: &Registry) {
+    fn update(&mut self, partition: &Partition, registry: &Registry) {
         let state = partition.engine().state();
         for (id, name) in State::TABLES {
             let bytes = state.store(*id).expect("declared").memory().used;
-            if bytes < SHOWN_TABLE_BYTES && !self.0.contains_key(name) {
+            if bytes < REPORTED_TABLE_BYTES_MIN && !self.0.contains_key(name) {
                 continue;
             }
             let gauge = self.0.entry(name).or_insert_with(|| {
@@ -234,10 +234,10 @@ impl Tables {
 }
 
 impl Instances {
-    /// The sum of the last time that all definitions were added up.
-    fn look(&mut self, state: &State) -> i64 {
+    /// Adds up the next slice of definitions, and returns the total of the last complete pass.
+    fn sample(&mut self, state: &State) -> i64 {
         let mut rows = state.running.rows_from(self.next_slot);
-        for (slot, _, row) in rows.by_ref().take(DEFINITIONS_IN_LOOK_MAX) {
+        for (slot, _, row) in rows.by_ref().take(DEFINITIONS_PER_SAMPLE_MAX) {
             let row = NumberRow::take(row).expect("the engine wrote it");
             self.sum += row.number;
             self.next_slot = slot + 1;
@@ -250,13 +250,13 @@ impl Instances {
 }
 
 const TABLE_BYTES: &str = "tidemill_table_bytes";
-/// Smaller tables are not shown.
-const SHOWN_TABLE_BYTES: usize = 1 << 20;
+/// Smaller tables are not reported.
+const REPORTED_TABLE_BYTES_MIN: usize = 1 << 20;
 const WAITING: &str = "tidemill_waiting_jobs";
 const HELD: &str = "tidemill_held_jobs";
 const WAITING_SECONDS: &str = "tidemill_waiting_jobs_seconds";
 
-/// Cuts a run of keys of jobs where their type changes.
+/// Splits a run of index keys where the job type changes.
 fn by_type(mut run: &[(u128, i64)]) -> impl Iterator<Item = &[(u128, i64)]> {
     std::iter::from_fn(move || {
         let (first, last) = (run.first()?.0, run.last()?.0);
@@ -266,32 +266,32 @@ fn by_type(mut run: &[(u128, i64)]) -> impl Iterator<Item = &[(u128, i64)]> {
 }
 
 impl WaitingJobs {
-    /// Goes on counting; `true` when there is more.
-    fn look(&mut self, partition: &mut Partition, place: (&Registry, &SeriesLimit), now_ns: u64) -> bool {
+    /// Continues the count. Returns `true` if it is not finished.
+    fn sample(&mut self, partition: &mut Partition, metrics: (&Registry, &SeriesLimit), now_ns: u64) -> bool {
         if !partition.is_serving() {
             (self.next, self.counted) = (None, BTreeMap::new());
-            self.publish(partition.id(), place.0, now_ns);
+            self.publish(partition.id(), metrics.0, now_ns);
             return false;
         }
         let state = partition.engine().state();
-        let counted = self.count(state, |job_type| place.1.label(partition.id(), job_type).into());
+        let counted = self.count(state, |job_type| metrics.1.label(partition.id(), job_type).into());
         match counted {
             Ok(false) => {}
-            Ok(true) => self.publish(partition.id(), place.0, now_ns),
+            Ok(true) => self.publish(partition.id(), metrics.0, now_ns),
             Err(job) => _ = partition.look(|state| state.jobs.contains(&job)),
         }
         counted != Ok(true)
     }
 
-    /// Counts a slice; `true` when it was the last one.
+    /// Counts a slice. Returns `true` if it was the last one.
     ///
     /// # Errors
-    /// This job has to be in memory first. The count goes on with it.
+    /// The key of an evicted job that must be loaded first. The count resumes with that job.
     fn count(&mut self, state: &State, label: impl Fn(&str) -> Box<str>) -> Result<bool, i64> {
         let from = self.next.take().unwrap_or((0, i64::MIN));
         let mut current: Option<(u128, Box<str>)> = None;
         let runs = state.activatable.runs_from(from).flat_map(by_type);
-        let mut left_count = COUNTED_IN_LOOK_MAX;
+        let mut left_count = JOBS_PER_SAMPLE_MAX;
         for run in runs {
             let (job_type, key) = run[0];
             let taken = run.len().min(left_count);
@@ -339,14 +339,14 @@ impl WaitingJobs {
         Ok(true)
     }
 
-    /// Shows what was counted, and begins anew.
+    /// Publishes the counts, and starts a new round.
     fn publish(&mut self, partition: u32, registry: &Registry, now_ns: u64) {
         for (label, waiting) in std::mem::take(&mut self.counted) {
-            let shown = self.shown.entry(label).or_insert_with_key(|label| {
+            let series = self.series.entry(label).or_insert_with_key(|label| {
                 let partition = partition.to_string();
                 let gauge =
                     |name, help| registry.gauge(name, help, &[("partition", &partition), ("type", label)]);
-                ShownType {
+                JobTypeGauges {
                     count: gauge(WAITING, "Jobs waiting for a worker."),
                     held: gauge(HELD, "Jobs waiting for a limit of their job policy, or for the end of its pause."),
                     seconds: gauge(
@@ -358,21 +358,21 @@ impl WaitingJobs {
                     is_seen: true,
                 }
             });
-            if shown.oldest != waiting.oldest || waiting.count == 0 {
-                (shown.oldest, shown.since_ns) = (waiting.oldest, now_ns);
+            if series.oldest != waiting.oldest || waiting.count == 0 {
+                (series.oldest, series.since_ns) = (waiting.oldest, now_ns);
             }
-            shown.count.set(waiting.count);
-            shown.held.set(waiting.held);
-            shown.seconds.set(((now_ns - shown.since_ns) / 1_000_000_000) as i64);
-            // Those that are not seen in the next round have none.
-            shown.is_seen = true;
+            series.count.set(waiting.count);
+            series.held.set(waiting.held);
+            series.seconds.set(((now_ns - series.since_ns) / 1_000_000_000) as i64);
+            // The gauges of types that this round did not find are reset below.
+            series.is_seen = true;
         }
-        for shown in self.shown.values_mut() {
-            if !std::mem::take(&mut shown.is_seen) {
-                shown.count.set(0);
-                shown.held.set(0);
-                shown.seconds.set(0);
-                shown.oldest = i64::MIN;
+        for series in self.series.values_mut() {
+            if !std::mem::take(&mut series.is_seen) {
+                series.count.set(0);
+                series.held.set(0);
+                series.seconds.set(0);
+                series.oldest = i64::MIN;
             }
         }
     }

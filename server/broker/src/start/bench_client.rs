@@ -1,6 +1,6 @@
-//! A broker of a cluster that holds no partition and opens no endpoints. The caller acts as its one gateway thread: it
-//! sends frames to partitions led by other brokers and takes their answers. Benchmarks measure with it how long a
-//! command takes between brokers, without the protocol of clients around it.
+//! A cluster member without partitions or client endpoints, for benchmarks. The caller acts as its only gateway thread:
+//! it sends frames to the leaders on other brokers and receives their responses. This measures the latency of a command
+//! between brokers without the overhead of a client protocol.
 
 use std::sync::Arc;
 
@@ -14,10 +14,10 @@ use super::running::Running;
 use super::{advertised_address, bootstrap, logging, machine};
 use crate::config::{Config, Settings};
 
-/// The visiting broker, and the rings to and from its only shard.
+/// The benchmark's broker, and the rings to and from its only shard.
 pub struct BenchClient {
     running: Running,
-    /// Where the caller sleeps.
+    /// Blocks the caller until the shard wakes it.
     pub sleeper: Sleeper,
     /// To the shard.
     pub producer: Producer,
@@ -31,7 +31,7 @@ impl BenchClient {
     /// Joins the cluster.
     ///
     /// # Errors
-    /// As a broker's start; also for settings by which it would hold a partition or have several threads.
+    /// The broker cannot start, or the settings would make it host a partition.
     pub fn join(settings: Settings) -> Result<Self, Fatal> {
         let bad = |error: String| Fatal::new(ExitCode::Configuration, error);
         let settings = Settings { shards: Some(1), gateway_threads: Some(1), ..settings };
@@ -46,18 +46,18 @@ impl BenchClient {
                     .into(),
             ));
         }
-        let config = advertised_address::settle(&config, &directory)?;
+        let config = advertised_address::resolve(&config, &directory)?;
         let directory = Arc::new(directory);
         let machine =
             Arc::new(machine::examine(&config, directory.path(), super::running::shard_count(&config))?);
-        let (running, mut inside) = Running::start_inside(&config, &directory, &machine)?;
-        let mut side = inside.gateways.pop().expect("one gateway thread");
+        let (running, mut parts) = Running::start_without_endpoints(&config, &directory, &machine)?;
+        let mut side = parts.gateways.pop().expect("one gateway thread");
         let producer = side.producers.pop().expect("one shard");
         let consumer = side.consumers.pop().expect("one shard");
-        Ok(Self { running, sleeper: side.sleeper, producer, consumer, clock: inside.clock })
+        Ok(Self { running, sleeper: side.sleeper, producer, consumer, clock: parts.clock })
     }
 
-    /// Who leads a partition, from 0, as far as this broker has heard.
+    /// The last known leader of a partition, from 0.
     pub fn leader(&self, partition: u32) -> Option<u32> {
         self.running.view().leaders().leader(partition).map(|(node, _)| node - 1)
     }
@@ -65,7 +65,7 @@ impl BenchClient {
     /// Leaves the cluster.
     ///
     /// # Errors
-    /// A thread that did not end as it should.
+    /// A shard thread panicked.
     pub fn leave(self) -> Result<(), Fatal> {
         drop((self.producer, self.consumer));
         self.running.stop()

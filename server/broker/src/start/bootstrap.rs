@@ -39,7 +39,7 @@ fn refusal(config: &Config) -> Option<String> {
     ))
 }
 
-/// Keeps a standalone broker that has lost its disk from starting empty. It must be called before the directory is created.
+/// Keeps a standalone broker that has lost its disk from starting empty. Call it before the directory is created.
 pub(super) fn check_new_standalone(config: &Config) -> Result<(), Fatal> {
     let is_new = !config.cluster.has_peers() && !config.data_dir.join("tidemill.toml").exists();
     match is_new.then(|| refusal(config)).flatten() {
@@ -70,14 +70,14 @@ pub(super) fn examine(config: &Config, directory: &DataDirectory) -> Result<Boot
         record,
         joined: identity.joined,
         restored: identity.restored,
-        // This includes partitions that the stored topics lack.
+        // This includes partitions that are missing from the stored topics.
         existing: partitions.filter(has_files).collect(),
         has_peers,
         default_id: cluster_id_of(&identity.cluster_name),
     })
 }
 
-/// A new single broker listens for an existing cluster first. Its clients expect it to serve them once its ports are open.
+/// A new single broker listens for an existing cluster first. Wait for that, so that open ports mean it can serve.
 pub(super) fn wait_for_sole_member(directory: &DataDirectory, view: &ClusterView, clock: &Clock) {
     let identity = directory.identity();
     if !identity.is_candidate() || identity.cluster_size > 1 || identity.joined {

@@ -1,4 +1,4 @@
-//! Making a broker one of several: its connections, its peer port, gossip. A broker alone has none of it.
+//! Sets up a broker's peer connections, peer port and gossip. A standalone broker has none of them.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
@@ -24,26 +24,25 @@ use tidemill_shard::{ClusterRequest, PeerRouting, ShardClusterState};
 use super::errors::no_peer_port;
 use crate::config::Config;
 
-/// The tenant's byte of peer connections in the tokens of a shard's `Io`; partitions count from 0.
+/// The tenant byte of peer connections in the tokens of a shard's `Io`. Those of partitions count from 0.
 pub const HUB_TENANT: u8 = u8::MAX;
 const _: () = {
-    let heard_ns = SILENCE_NS_MAX + CONNECT_NS_MAX + BACK_OFF_NS_MAX;
+    let detection_ns = SILENCE_NS_MAX + CONNECT_NS_MAX + BACK_OFF_NS_MAX;
     assert!(
-        BOOTSTRAP_GRACE_NS > heard_ns,
-        "a broker that runs is heard before a group is founded without it"
+        BOOTSTRAP_GRACE_NS > detection_ns,
+        "a running broker must be detected before a group is bootstrapped without it"
     );
 };
-/// Transfers that wait for one shard.
+/// The capacity of a shard's queues for leadership transfers and for cluster changes.
 const TRANSFER_COUNT_MAX: usize = 64;
 
 /// A shard's peer routing, cluster state and queue of membership changes.
 pub type Part = (PeerRouting, ShardClusterState, Receiver<ClusterRequest>);
 
-/// What the shards and endpoints of one broker get.
+/// The cluster components that are handed to a broker's shards and endpoints.
 pub struct Clustering {
-    /// What is known of the cluster.
     pub view: Arc<ClusterView>,
-    /// By shard; empty for a broker alone.
+    /// Indexed by shard; empty for a standalone broker.
     parts: Vec<Option<Part>>,
     handoffs: Vec<Handoff>,
     to_shards: Vec<ShardControl>,
@@ -52,18 +51,18 @@ pub struct Clustering {
     pub rpc: Option<Arc<PeerRpc>>,
 }
 
-/// Brokers that disagree on the shape of the cluster must not find each other.
+/// A hash of the initial settings. Brokers that disagree on them must not discover each other.
 fn shape_id(identity: &Identity) -> u64 {
     let shape = [identity.cluster_size, identity.partitions, identity.replication_factor];
-    let shape: Vec<u8> = shape.iter().flat_map(|figure| figure.to_le_bytes()).collect();
+    let shape: Vec<u8> = shape.iter().flat_map(|number| number.to_le_bytes()).collect();
     twox_hash::XxHash3_64::oneshot(&shape)
 }
 
 impl Clustering {
-    /// Prepares what the shards of `sides` need.
+    /// Creates the components for the shards in `sides`.
     ///
     /// # Errors
-    /// The system gives no thread.
+    /// A thread cannot be started, or the TLS files cannot be loaded.
     pub fn new(
         config: &Config,
         directory: &DataDirectory,
@@ -72,8 +71,8 @@ impl Clustering {
     ) -> Result<Self, Fatal> {
         let identity = directory.identity();
         let (node, shard_count) = (identity.node_id + 1, sides.len());
-        let (dealt, placement) = (identity.distribution(), directory.placement().clone());
-        let map = PartitionMap::with_placement(dealt, placement, identity.node_id, shard_count);
+        let (distribution, placement) = (identity.distribution(), directory.placement().clone());
+        let map = PartitionMap::with_placement(distribution, placement, identity.node_id, shard_count);
         directory.topics().iter().for_each(|topic| map.add(topic));
         let view = ClusterView::new(node, config.cluster.advertised_grpc_addr.clone(), map);
         let discovery = Discovery::new(cluster_id_of(&identity.cluster_name) ^ shape_id(identity));
@@ -94,7 +93,7 @@ impl Clustering {
         let seed = identity.cluster_id ^ started_ms << 16 ^ u64::from(node);
         let me = Member {
             node,
-            // Higher than in any life before, as long as clocks go forward; gossip outlives those that do not.
+            // Higher than in any earlier run, unless the clock went back. Gossip recovers from that case.
             incarnation: started_ms,
             state: MemberState::Alive,
             peer_address: config.cluster.advertised_peer_addr.clone(),
@@ -117,13 +116,13 @@ impl Clustering {
             let hub = HubSettings { discovery: clustering.view.discovery().clone(), ..hub };
             let wake = waker.clone();
             let (handoff, adoptions) = Handoff::new(move || wake.wake());
-            let (transfers, wanted) = sync_channel(TRANSFER_COUNT_MAX);
+            let (transfers, transfer_queue) = sync_channel(TRANSFER_COUNT_MAX);
             let hub = PeerHub::new(hub).with_tls(clustering.tls.clone());
             let hub = hub.with_level(clustering.view.level().clone());
             let remote = PeerRouting::new(hub, clustering.view.clone());
             let part = ShardClusterState::new(
                 adoptions,
-                wanted,
+                transfer_queue,
                 gossip.take(),
                 HubMetrics::register(registry, shard),
             );
@@ -142,7 +141,7 @@ impl Clustering {
         Ok(clustering)
     }
 
-    /// What one shard needs, once; `None` for a broker alone.
+    /// Takes the components of one shard; `None` for a standalone broker.
     pub fn take_part(&mut self, shard: usize) -> Option<Part> {
         self.parts.get_mut(shard)?.take()
     }
@@ -155,7 +154,7 @@ impl Clustering {
     /// Opens the peer port, unless the broker is standalone. `submit` sends a command to the metadata store.
     ///
     /// # Errors
-    /// The address cannot be had.
+    /// The address cannot be bound.
     pub fn open_peer_port(
         &mut self,
         config: &Config,

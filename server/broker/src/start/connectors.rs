@@ -18,8 +18,8 @@ use crate::config::Config;
 
 /// The name of the built-in connectors in the audit log.
 const CALLER_NAME: &str = "tidemill-connectors";
-/// A job can account for an active and an idle connection. Together they get a sixteenth of the file descriptors, so that
-/// journals and snapshots never run out.
+/// A job can account for an active and an idle connection. Together they get a sixteenth of the file descriptors, so
+/// that journals and snapshots never run out.
 const FILES_PER_JOB: u64 = 32;
 const PERMISSIONS: [Permission; 6] = [
     Permission::ProcessRead,

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 
 use tidemill_core::exit::{ExitCode, Fatal};
 
-/// A thread cannot be started.
 pub(super) fn no_thread(name: &str, error: &std::io::Error) -> Fatal {
     let reason = format!(
         "cannot start a thread ({name}): {error}; raise `ulimit -u`, or LimitNPROC and TasksMax in the systemd unit"
@@ -13,12 +12,10 @@ pub(super) fn no_thread(name: &str, error: &std::io::Error) -> Fatal {
     Fatal::new(ExitCode::Machine, reason)
 }
 
-/// The data directory cannot be used.
 pub(super) fn unusable(reason: impl ToString) -> Fatal {
     Fatal::new(ExitCode::DataDirectory, reason.to_string())
 }
 
-/// The peer port cannot be opened.
 pub(super) fn no_peer_port(address: SocketAddr, error: impl Display) -> Fatal {
     Fatal::new(
         ExitCode::Port,

@@ -13,7 +13,7 @@ use tidemill_directory::Wanted;
 use tidemill_net::PeerTls;
 use tidemill_net::inquiry::inquire;
 
-use super::advertised_address::settle_peer;
+use super::advertised_address::resolve_peer;
 use super::errors::{interrupted, no_peer_port};
 use super::supervisor::Supervisor;
 use crate::config::{ClusterConfig, Config, PeerTlsFiles};
@@ -36,7 +36,7 @@ pub(super) fn request_admission(
 ) -> Result<Admission, NotAdmitted> {
     let (mut cluster, mut has_cluster) = (cluster.clone(), false);
     if needs_node_id {
-        settle_peer(&mut cluster, std::iter::empty())
+        resolve_peer(&mut cluster, std::iter::empty())
             .map_err(|it| NotAdmitted { reason: it.reason, has_cluster })?;
     }
     let (peer_address, defaults_to_first) = (&cluster.advertised_peer_addr, cluster.cluster_size.is_some());
@@ -106,8 +106,8 @@ pub(super) fn accept(config: &Config, admission: Admission) -> Result<Wanted, Fa
     })
 }
 
-/// Waits for admission if the data directory is new and the flags do not describe the cluster. Returns `None` if the flags
-/// apply as they are.
+/// Waits for admission if the data directory is new and the flags do not describe the cluster. Returns `None` if the
+/// flags apply as they are.
 pub(super) fn join_if_new(
     config: &Config,
     signals: &StopSignals,

@@ -1,4 +1,4 @@
-//! The endpoints of a broker: gRPC and HTTP, on gateway threads.
+//! Opens a broker's gRPC and HTTP endpoints, which run on the gateway threads.
 
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use super::errors::no_thread;
 use super::errors::unusable;
 use super::loading::Loading;
 use super::machine::Machine;
-use super::sinks::Following;
+use super::sinks::LogConsumers;
 use super::{loggers, open_doors};
 use crate::config::{Config, ConnectorKind};
 
@@ -48,13 +48,13 @@ pub fn choose_free_ports(config: &mut Config) -> Result<(), Fatal> {
     Ok(())
 }
 
-/// Makes sure that no other process listens at the addresses, before anything is replayed. The
-/// gateway's own sockets share their port between threads and would not notice.
+/// Checks that no other process is listening on the addresses, before the log is replayed. The gateway's own sockets
+/// share their port between threads, and would not detect a conflict.
 ///
 /// # Errors
-/// One line that says which flag to change.
+/// An address is unavailable. The message names the flag to change.
 pub fn check_addresses(config: &Config) -> Result<(), Fatal> {
-    let wanted = wanted_addresses(config);
+    let required = required_addresses(config);
     let handed = &config.handed_sockets;
     if let Some(address) = handed.unwanted(&served_addresses(config)) {
         let reason = format!(
@@ -63,14 +63,14 @@ pub fn check_addresses(config: &Config) -> Result<(), Fatal> {
         );
         return Err(Fatal::new(ExitCode::Port, reason));
     }
-    for (place, (flag, address)) in wanted.iter().enumerate() {
+    for (index, (flag, address)) in required.iter().enumerate() {
         let is_same = |(_, other): &&(&str, SocketAddr)| other == address && address.port() != 0;
-        if let Some((other, _)) = wanted[..place].iter().find(is_same) {
+        if let Some((other, _)) = required[..index].iter().find(is_same) {
             let reason = format!("{other} and {flag} are both set to {address}; use different addresses");
             return Err(Fatal::new(ExitCode::Port, reason));
         }
     }
-    for (flag, address) in wanted.into_iter().filter(|(_, address)| !handed.has(*address)) {
+    for (flag, address) in required.into_iter().filter(|(_, address)| !handed.has(*address)) {
         TcpListener::bind(address).map_err(|error| {
             let reason = format!(
                 "cannot listen on {address}: {error}; free the port or choose another address with {flag}"
@@ -81,7 +81,7 @@ pub fn check_addresses(config: &Config) -> Result<(), Fatal> {
     Ok(())
 }
 
-/// Where clients are served.
+/// The addresses on which the gateway serves clients.
 fn served_addresses(config: &Config) -> Vec<SocketAddr> {
     let rest = match config.rest_addr {
         RestAddress::Chosen(address) | RestAddress::IfFree(address) => Some(address),
@@ -92,28 +92,28 @@ fn served_addresses(config: &Config) -> Vec<SocketAddr> {
 }
 
 /// The addresses without which the broker does not start, each with its flag.
-fn wanted_addresses(config: &Config) -> Vec<(&'static str, SocketAddr)> {
-    let mut wanted = vec![("--grpc-addr", config.grpc_addr), ("--http-addr", config.http_addr)];
+fn required_addresses(config: &Config) -> Vec<(&'static str, SocketAddr)> {
+    let mut required = vec![("--grpc-addr", config.grpc_addr), ("--http-addr", config.http_addr)];
     if let RestAddress::Chosen(address) = config.rest_addr {
-        wanted.push(("--rest-addr", address));
+        required.push(("--rest-addr", address));
     }
-    wanted.extend(config.metrics_addr.map(|address| ("--metrics-addr", address)));
+    required.extend(config.metrics_addr.map(|address| ("--metrics-addr", address)));
     if config.connectors.has(ConnectorKind::Webhook) {
-        wanted.push(("--webhook-addr", config.connectors.webhook.address));
+        required.push(("--webhook-addr", config.connectors.webhook.address));
     }
     if config.cluster.has_peers() {
-        wanted.push(("--peer-addr", config.cluster.peer_addr));
+        required.push(("--peer-addr", config.cluster.peer_addr));
     }
-    wanted
+    required
 }
 
 /// The backends of routes and searches.
-type Parts = (Records, Following, Option<Arc<PeerRpc>>, Arc<Participant>, MaybeDocuments);
+type Parts = (Records, LogConsumers, Option<Arc<PeerRpc>>, Arc<Participant>, MaybeDocuments);
 
 /// Opens the endpoints.
 ///
 /// # Errors
-/// An address was taken in the meantime, or the system gives no thread.
+/// An address is no longer free, or a thread cannot be started.
 pub fn open(
     config: &Config,
     (machine, directory): (&Machine, &DataDirectory),
@@ -121,7 +121,7 @@ pub fn open(
     view: &Arc<ClusterView>,
     (cluster, loading): (ClusterRoutes, &Loading),
     (clock, registry): (&Clock, &Registry),
-    (records, following, rpc, backup, documents): Parts,
+    (records, consumers, rpc, backup, documents): Parts,
 ) -> Result<GatewayHandle, Fatal> {
     let map = view.map();
     let partition_count = map.distribution().partition_count();
@@ -136,7 +136,7 @@ pub fn open(
     setup.memory_bytes = config.memory_bytes;
     setup.zone = config.time_zone.zone;
     setup.security = config.security.open_replicated(&config.data_dir, &setup.topics, clock)?;
-    if let (Some(identity), Some(audit)) = (&setup.security.identity, &following.audit) {
+    if let (Some(identity), Some(audit)) = (&setup.security.identity, &consumers.audit) {
         identity.set_audit_writer(audit.local.clone());
     }
     setup.trusted_proxies = config.security.trusted_proxies.clone();
@@ -146,7 +146,7 @@ pub fn open(
     setup.has_mcp = config.has_mcp;
     setup.masks = config.history.masks.clone();
     setup.secrets = config.secrets.clone();
-    // An eighth of the files is never for clients: journals, snapshots and other brokers must always get theirs.
+    // Reserve an eighth of the file descriptors for journals, snapshots and peer connections.
     let files = usize::try_from(descriptors::raise_limit()).unwrap_or(usize::MAX);
     setup.client_count_max = files - files / 8;
     let per_thread = files / 2 / gateways.len();
@@ -166,13 +166,13 @@ pub fn open(
     let settings = ClusterSettings::start(
         (config.given.clone(), directory.identity().is_candidate()),
         (view.clone(), rpc.clone()),
-        following.metadata.clone(),
+        consumers.metadata.clone(),
     )
     .map_err(|error| no_thread("settings", &error))?;
     let coordinator = Coordinator::new(backup, view.clone(), rpc.clone(), registry);
     if config.backup.is_some() {
         coordinator
-            .start_automatic(following.archive_gaps.clone())
+            .start_automatic(consumers.archive_gaps.clone())
             .and_then(|()| coordinator.start_monitor(registry))
             .map_err(|error| no_thread("backup", &error))?;
     }
@@ -183,10 +183,10 @@ pub fn open(
         .map_err(unusable)?;
     loggers::declare(&mut routes);
     tidemill_admin::config::declare(&mut routes, &settings);
-    sinks::declare(&mut routes, &following.exporters, &following.history);
+    sinks::declare(&mut routes, &consumers.exporters, &consumers.history);
     stages::declare(&mut routes, view.clone(), registry.clone());
 
-    let Following { sinks, history, audit, search_client, .. } = following;
+    let LogConsumers { sinks, history, audit, search_client, .. } = consumers;
     let copying = history.clone();
     let history = history.map(|history| BrokerHistory {
         sinks,

@@ -1,11 +1,11 @@
-//! Loads the states of a broker's partitions when it starts, on threads of their own. Their shards open them then.
+//! Loads the state of a broker's partitions on loader threads at startup. The shards then open them.
 //!
 //! ```text
-//! small ones ─▶ all served before the endpoints open      large ones ─▶ served one by one, while others load
+//! small partitions ─▶ served before the endpoints open      large ones ─▶ served one by one, while others load
 //! ```
 //!
-//! A broker with little to load thus serves everything from its first answer on. One with millions of instances answers
-//! as soon as the first partition is there, and tells how far the others are.
+//! A broker with little data therefore serves all partitions from its first response on. One with millions of instances
+//! responds as soon as the first partition is loaded, and reports the progress of the others.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -25,15 +25,14 @@ use tidemill_shard::{OpenedLog, ShardOrder};
 
 use super::errors::{interrupted, no_thread};
 use super::machine::Machine;
-use super::sinks::Following;
+use super::sinks::LogConsumers;
 use crate::config::core_count;
 
-/// A partition with larger snapshots is served later than the endpoints open. Less is loaded in a fraction of a second.
+/// The endpoints do not wait for a partition with larger snapshots. Smaller ones load in a fraction of a second.
 const SMALL_BYTES: u64 = 64 << 20;
-/// Time between two looks for a signal while partitions load.
-const SIGNAL_LOOK: Duration = Duration::from_millis(50);
+/// The time between two checks for a stop signal while partitions load.
+const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A partition to be opened.
 struct Task {
     shard: usize,
     settings: PartitionSettings,
@@ -41,7 +40,7 @@ struct Task {
 }
 
 /// A partition that is not served yet.
-struct Absent {
+struct PendingPartition {
     partition: u32,
     is_small: bool,
     ahead: LoadAhead,
@@ -49,23 +48,23 @@ struct Absent {
 
 #[derive(Default)]
 struct Shared {
-    absent: Mutex<Vec<Absent>>,
+    pending: Mutex<Vec<PendingPartition>>,
     changed: Condvar,
 }
 
-/// The partitions that are not served yet. Clones know the same.
+/// The partitions that are not served yet. Clones share the state.
 #[derive(Clone, Default)]
 pub struct Loading(Arc<Shared>);
 
-/// What opened partitions are handed to.
+/// The shards that open partitions, and the consumers of their logs.
 #[derive(Clone)]
 pub(super) struct Receivers {
     pub(super) shards: Vec<OrderSender>,
     pub(super) records: Records,
-    pub(super) following: Following,
+    pub(super) consumers: LogConsumers,
 }
 
-/// Bytes of the files in a directory; 0 without one.
+/// The total size of the files in a directory; 0 if it does not exist.
 fn directory_bytes(path: &Path) -> u64 {
     let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
     entries.filter_map(|entry| entry.metadata().ok()).map(|file| file.len()).sum()
@@ -75,7 +74,7 @@ impl Loading {
     /// Starts to open the partitions of each shard; small ones come first.
     ///
     /// # Errors
-    /// The system gives no thread.
+    /// A thread cannot be started.
     pub(super) fn start(
         partitions: Vec<(usize, PartitionSettings)>,
         receivers: &Receivers,
@@ -88,13 +87,13 @@ impl Loading {
         };
         let mut tasks: Vec<Task> = partitions.into_iter().map(task).collect();
         tasks.sort_by_key(|task| (!task.is_small, task.settings.engine.partition_id));
-        let absent = |task: &Task| Absent {
+        let pending = |task: &Task| PendingPartition {
             partition: task.settings.engine.partition_id,
             is_small: task.is_small,
             ahead: task.settings.snapshots.ahead.clone(),
         };
         let loading = Self::default();
-        loading.absent().extend(tasks.iter().map(absent));
+        loading.pending().extend(tasks.iter().map(pending));
         let thread_count = core_count().min(tasks.len());
         let tasks = Arc::new(Mutex::new(VecDeque::from(tasks)));
         for number in 0..thread_count {
@@ -107,8 +106,8 @@ impl Loading {
         Ok(loading)
     }
 
-    fn absent(&self) -> MutexGuard<'_, Vec<Absent>> {
-        self.0.absent.lock().unwrap_or_else(PoisonError::into_inner)
+    fn pending(&self) -> MutexGuard<'_, Vec<PendingPartition>> {
+        self.0.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn work(
@@ -121,7 +120,7 @@ impl Loading {
         let io = machine.io.open_small().map_err(|error| Fatal::new(ExitCode::Machine, error))?;
         let files = io.files();
         while let Some(Task { shard, settings, is_small }) = next() {
-            let (id, began_ns) = (settings.engine.partition_id, clock.monotonic_ns());
+            let (id, started_ns) = (settings.engine.partition_id, clock.monotonic_ns());
             if !is_small {
                 tracing::info!(partition = id, "loading the partition's state, which may take a while");
             }
@@ -129,22 +128,22 @@ impl Loading {
             let (done, opened) = channel();
             let sent = receivers.shards[shard].send(ShardOrder::Open(Box::new(settings), done));
             let Some(opened) = sent.ok().and_then(|()| opened.recv().ok()) else {
-                // The broker stops.
+                // The broker is stopping.
                 return Ok(());
             };
             let OpenedLog { journal, hold } = opened?;
             let journals = vec![(id, journal)];
-            receivers.following.add(&journals);
+            receivers.consumers.add(&journals);
             drop(hold);
             receivers.records.add(journals);
             if !is_small {
                 tracing::info!(
                     partition = id,
-                    ms = (clock.monotonic_ns() - began_ns) / 1_000_000,
+                    ms = (clock.monotonic_ns() - started_ns) / 1_000_000,
                     "partition loaded"
                 );
             }
-            self.absent().retain(|absent| absent.partition != id);
+            self.pending().retain(|pending| pending.partition != id);
             self.0.changed.notify_all();
         }
         Ok(())
@@ -153,28 +152,28 @@ impl Loading {
     /// Waits until all small partitions are served.
     ///
     /// # Errors
-    /// A signal to stop came.
+    /// A stop signal was received.
     pub(super) fn wait_for_small(&self) -> Result<(), Fatal> {
-        self.wait(|absent| absent.iter().all(|absent| !absent.is_small))
+        self.wait(|pending| pending.iter().all(|pending| !pending.is_small))
     }
 
     /// Waits until one of `held_count` partitions is served.
     ///
     /// # Errors
-    /// A signal to stop came.
+    /// A stop signal was received.
     pub(super) fn wait_for_first(&self, held_count: usize) -> Result<(), Fatal> {
-        self.wait(|absent| absent.is_empty() || absent.len() < held_count)
+        self.wait(|pending| pending.is_empty() || pending.len() < held_count)
     }
 
-    /// What was loaded when a signal comes is as safe as after a crash.
-    fn wait(&self, is_enough: impl Fn(&[Absent]) -> bool) -> Result<(), Fatal> {
-        let mut absent = self.absent();
-        while !is_enough(&absent) {
+    /// A signal may interrupt the loading at any point, which is as safe as a crash.
+    fn wait(&self, is_enough: impl Fn(&[PendingPartition]) -> bool) -> Result<(), Fatal> {
+        let mut pending = self.pending();
+        while !is_enough(&pending) {
             if signal::received().is_some() {
                 return Err(interrupted());
             }
-            let waited = self.0.changed.wait_timeout(absent, SIGNAL_LOOK);
-            absent = waited.unwrap_or_else(PoisonError::into_inner).0;
+            let waited = self.0.changed.wait_timeout(pending, SIGNAL_POLL_INTERVAL);
+            pending = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
         Ok(())
     }
@@ -182,7 +181,7 @@ impl Loading {
     /// The partitions that are not served yet, and how much of their snapshots is loaded, in percent.
     pub fn percents(&self) -> Vec<(u32, u64)> {
         let mut percents: Vec<_> =
-            self.absent().iter().map(|absent| (absent.partition, absent.ahead.percent())).collect();
+            self.pending().iter().map(|pending| (pending.partition, pending.ahead.percent())).collect();
         percents.sort_unstable();
         percents
     }

@@ -3,7 +3,7 @@
 //! ```text
 //!   GET /actuator/loggers            {"levels":["OFF",...],"loggers":{"ROOT":{"configuredLevel":"INFO",...},...}}
 //!   GET /actuator/loggers/NAME       {"configuredLevel":null,"effectiveLevel":"INFO"}
-//!   POST /actuator/loggers/NAME      {"configuredLevel":"DEBUG"}; without a level, NAME has none of its own any more
+//!   POST /actuator/loggers/NAME      {"configuredLevel":"DEBUG"}; without a level, NAME inherits it again
 //! ```
 //!
 //! NAME is `ROOT` or a module such as `tidemill_raft`.

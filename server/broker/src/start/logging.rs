@@ -1,4 +1,4 @@
-//! Structured log lines on stderr, and the levels that decide which there are.
+//! Structured logging to stderr, with a filter that can change at run time.
 
 use std::fmt;
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -11,7 +11,7 @@ use tracing_subscriber::registry::LookupSpan;
 
 use crate::config::{LogFilter, LogFormat};
 
-/// Puts another filter in force.
+/// Replaces the subscriber's filter.
 type Apply = Box<dyn Fn(EnvFilter) -> Result<(), String> + Send + Sync>;
 
 /// The filter of the process's log. It can change while the process runs.
@@ -20,24 +20,23 @@ pub(crate) struct LogLevels {
     apply: Apply,
 }
 
-/// The log belongs to the process, as its subscriber does.
+/// Global, like the subscriber.
 static LEVELS: OnceLock<LogLevels> = OnceLock::new();
 
-/// The levels of the log; `None` before it is installed.
+/// The log levels; `None` before [`install`].
 pub(crate) fn levels() -> Option<&'static LogLevels> {
     LEVELS.get()
 }
 
 impl LogLevels {
-    /// What is logged now.
     pub(crate) fn filter(&self) -> LogFilter {
         self.filter.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Changes what is logged from now on.
+    /// Replaces the filter with the result of `change`.
     ///
     /// # Errors
-    /// `change` refuses, or the filter cannot be understood.
+    /// `change` fails, or the new filter is invalid.
     pub(crate) fn change(
         &self,
         change: impl FnOnce(&LogFilter) -> Result<LogFilter, String>,
@@ -57,18 +56,18 @@ fn parsed(filter: &LogFilter) -> Result<EnvFilter, String> {
     EnvFilter::try_new(format!("rmcp=off,{text}")).map_err(|error| format!("--log {text}: {error}"))
 }
 
-/// Installs the log for the whole process.
+/// Installs the global subscriber.
 ///
 /// # Errors
-/// The filter cannot be understood.
+/// The filter is invalid, or a subscriber is already installed.
 pub fn install(filter: &LogFilter, format: LogFormat) -> Result<(), String> {
-    // A line that cannot be written is lost. To tell of it on stderr would panic where stderr is what is broken.
+    // Write errors are ignored, because reporting them on a broken stderr would panic.
     let lines = tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
         .with_ansi(false)
         .log_internal_errors(false)
         .with_env_filter(parsed(filter)?);
-    // The builders are of three types.
+    // A macro, because the three builders have different types.
     macro_rules! install {
         ($lines:expr) => {{
             let lines = $lines.with_filter_reloading();
@@ -88,19 +87,19 @@ pub fn install(filter: &LogFilter, format: LogFormat) -> Result<(), String> {
         LogFormat::Json => install!(lines.json()),
     };
     installed.map_err(|error| error.to_string())?;
-    // Whoever installed a log before has the levels as well.
+    // This cannot fail, because only one subscriber can be installed.
     let _ = LEVELS.set(LogLevels { filter: Mutex::new(filter.clone()), apply });
     Ok(())
 }
 
-/// Whether stderr goes to systemd's journal, which names the file in the environment.
+/// Whether stderr is connected to systemd's journal. `JOURNAL_STREAM` has the device and inode of that stream.
 fn is_journal() -> bool {
     let Ok(stream) = std::env::var("JOURNAL_STREAM") else { return false };
     rustix::fs::fstat(std::io::stderr())
         .is_ok_and(|found| stream == format!("{}:{}", found.st_dev, found.st_ino))
 }
 
-/// Lines for systemd's journal: with a priority in front, and without the time, which it knows.
+/// The format for systemd's journal: with a priority prefix, and without a timestamp, which the journal adds.
 struct ForJournal(Format<Full, ()>);
 
 impl<S, N> FormatEvent<S, N> for ForJournal
@@ -119,7 +118,7 @@ where
     }
 }
 
-/// The priority of syslog.
+/// The syslog priority of a level.
 fn priority(level: Level) -> u8 {
     match level {
         Level::ERROR => 3,

@@ -1,4 +1,4 @@
-//! What this machine allows: the io backend, and the durable step that suits its disk.
+//! Selects the I/O backend and the durable write method for this machine and its disk.
 
 use std::path::Path;
 
@@ -10,30 +10,30 @@ use tidemill_journal::calibrate::{Calibration, load_or_calibrate, unmeasured};
 
 use crate::config::{Config, FlushDelay, IoChoice};
 
-/// What was found and chosen.
+/// The selected I/O settings.
 pub struct Machine {
-    /// The backend, for each shard.
+    /// Creates the I/O backend of each shard.
     pub io: IoFactory,
-    /// The durable step.
+    /// The durable write method and its parameters.
     pub calibration: Calibration,
 }
 
 impl Machine {
-    /// The backend's name, as in health.
+    /// The backend's name, as reported by `/health`.
     pub fn backend_name(&self) -> &'static str {
         self.io.backend().name()
     }
 
-    /// The durable step of writes.
+    /// The method that makes writes durable.
     pub fn method(&self) -> DurableMethod {
         self.calibration.method
     }
 }
 
-/// Looks at the machine that is to run so many shards; a clear line for everything that is not as it should be.
+/// Probes the I/O backend for `shard_count` shards and calibrates the disk. Logs a warning for each fallback.
 ///
 /// # Errors
-/// io_uring was demanded and does not work, or the data directory cannot be written.
+/// io_uring was requested and does not work, or the data directory is not writable.
 pub fn examine(config: &Config, directory: &Path, shard_count: usize) -> Result<Machine, Fatal> {
     let io = IoFactory::new(config.io.into(), shard_count, IO_DEPTH)
         .map_err(|reason| Fatal::new(ExitCode::Machine, reason))?;
@@ -74,10 +74,10 @@ pub fn examine(config: &Config, directory: &Path, shard_count: usize) -> Result<
     Ok(Machine { io, calibration })
 }
 
-/// The backend for the calling thread; a line when it is another one than was to be expected.
+/// Opens the backend for the calling thread. Logs a warning if it falls back to portable I/O.
 ///
 /// # Errors
-/// None is to be had.
+/// No backend is available.
 pub fn open(factory: &IoFactory) -> Result<Box<dyn Io>, Fatal> {
     let (io, refusal) = factory.open().map_err(|error| Fatal::new(ExitCode::Machine, error))?;
     if let Some(error) = refusal {

@@ -1,4 +1,4 @@
-//! Names under which dashboards for Zeebe look for metrics that have a name of their own here.
+//! Aliases that expose Tidemill's metrics under the names that Zeebe's dashboards query.
 
 use tidemill_core::metrics::Alias;
 
@@ -10,7 +10,6 @@ const fn same(name: &'static str, of: &'static str) -> Alias {
     Alias { name, of, only: None, renamed: &[] }
 }
 
-/// All of them.
 pub(super) const ALIASES: &[Alias] = &[
     stage("zeebe_log_appender_append_latency", "durable"),
     stage("zeebe_log_appender_commit_latency", "committed"),

@@ -1,8 +1,8 @@
-//! Starting and stopping a broker: from settings to threads, and back in order.
+//! Starts a broker's threads from its settings, and shuts them down in order.
 //!
 //! ```text
-//! data directory ─ lock, identity ─▶ machine: io backend, durable step ─▶ rings ─▶ shards replay ─▶ endpoints open
-//! SIGTERM ─▶ endpoints refuse new work and answer what they hold ─▶ shards flush ─▶ exit 0
+//! data directory ─ lock, identity ─▶ machine: I/O backend, calibration ─▶ rings ─▶ shards replay ─▶ endpoints open
+//! SIGTERM ─▶ endpoints refuse new work and finish pending requests ─▶ shards flush ─▶ exit 0
 //! ```
 
 mod advertised_address;
@@ -61,8 +61,8 @@ pub fn run(settings: Settings, warnings: &[String], on_ready: impl FnOnce(Endpoi
     start_and_wait(&config, on_ready)
 }
 
-/// An upgrade that nobody finishes keeps clients from what is new.
-fn tell_old_formats(directory: &DataDirectory) {
+/// Warns about an unfinished upgrade, which keeps new features from clients.
+fn warn_of_old_formats(directory: &DataDirectory) {
     let level = directory.identity().level;
     if level < Level::LATEST && !directory.is_new() && !directory.identity().is_candidate() {
         tracing::warn!(
@@ -72,7 +72,7 @@ fn tell_old_formats(directory: &DataDirectory) {
     }
 }
 
-/// Timers that come hours late would be hard to explain without it.
+/// Without this warning, timers that are off by hours would be hard to explain.
 fn warn_of_unknown_zone(config: &Config) {
     let found = &config.time_zone;
     if found.is_unknown {
@@ -101,14 +101,14 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
         .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
     // Before anything else can fail: the next start would not know that the directory is new.
     sinks::history_mode(config, &directory)?;
-    // Also where the figures come from the directory alone.
-    let is_one_of_several = directory.has_peers();
-    let checked = config.may_lose.check(is_one_of_several);
+    // Check again, because only the data directory may show that the broker has peers.
+    let is_clustered = directory.has_peers();
+    let checked = config.may_lose.check(is_clustered);
     checked.map_err(|error| Fatal::new(ExitCode::Configuration, error))?;
-    let config = &advertised_address::settle(config, &directory)?;
+    let config = &advertised_address::resolve(config, &directory)?;
     let directory = Arc::new(directory);
-    open_doors::warn(config, is_one_of_several);
-    tell_old_formats(&directory);
+    open_doors::warn(config, is_clustered);
+    warn_of_old_formats(&directory);
     warn_of_unknown_zone(config);
     supervisor.status("replaying the log");
     let machine = Arc::new(machine::examine(config, directory.path(), running::shard_count(config))?);
@@ -130,7 +130,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     let endpoints = Endpoints::new(config, running.rest_address(), running.webhook_url());
     tracing::info!("the console is at {}/", endpoints.url(endpoints.http));
     on_ready(endpoints);
-    let signal = supervisor.wait(&signals, &running.pulse());
+    let signal = supervisor.wait(&signals, &running.turn_counters());
     supervisor.stopping();
     tracing::info!(?signal, "shutting down; refusing new requests and finishing pending ones");
     running.stop()?;
@@ -138,8 +138,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     Ok(())
 }
 
-/// File descriptors without which a broker cannot be trusted to go on: rings, journals and snapshots of its partitions,
-/// its endpoints and a few clients.
+/// The minimum limit of open files. It covers the rings, journals, snapshots and endpoints, and a few clients.
 const DESCRIPTOR_COUNT_MIN: u64 = 256;
 
 fn check_descriptors() -> Result<(), Fatal> {

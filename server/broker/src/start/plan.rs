@@ -1,5 +1,4 @@
-//! What shards are started with: the settings of each partition, from the configuration, the data directory and what
-//! this machine can do.
+//! Derives the settings of each partition from the configuration, the data directory and the machine's capabilities.
 
 use std::sync::Arc;
 
@@ -17,22 +16,21 @@ use tidemill_partition::{
     ComparisonMetrics, ConsensusSettings, LagMetrics, PartitionSettings, QueryMetrics, RecordMetrics,
 };
 use tidemill_shard::disk_space::{disk_bytes, journal_lacks_space};
-use tidemill_shard::memory::{HOT_ROWS_PART, MemoryBudget};
+use tidemill_shard::memory::{HOT_ROWS_DIVISOR_MIN, MemoryBudget};
 use tidemill_shard::reconciler::ReplicaSpec;
 
 use super::clustering::HUB_TENANT;
 use super::machine::Machine;
 use crate::config::Config;
 
-/// Segments of each partition that the disk has to have room for before commands are taken: the one that is
-/// prepared and
-/// the one after it.
+/// The number of segments per partition that must fit on the disk for commands to be accepted: the one that is being
+/// prepared, and the next one.
 const SEGMENTS_RESERVED: u64 = 2;
-/// The part of the broker's memory that compiled processes and decisions may take: all that running instances need, but
-/// not every version that there has been.
-const COMPILED_MEMORY_PART: u64 = 4;
+/// Compiled processes and decisions may use the broker's memory divided by this. That should fit all models that
+/// running instances need, but not every version that was ever deployed.
+const COMPILED_MEMORY_DIVISOR: u64 = 4;
 
-/// What shards need to know.
+/// The inputs from which the settings of shards and partitions are derived.
 pub(super) struct Plan {
     pub(super) config: Config,
     pub(super) directory: Arc<DataDirectory>,
@@ -48,28 +46,27 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// Partitions of which this broker holds copies; at least one, so that there is something to share.
+    /// The number of replicas on this broker. It is at least 1, because it is used as a divisor.
     fn held_count(&self) -> usize {
         self.view.map().held_count().max(1)
     }
 
-    /// What one of them has of the broker's memory until a shard has looked how much is taken, bytes.
+    /// A replica's share of the broker's memory until the first measurement, in bytes.
     pub(super) fn state_bytes_max(&self) -> usize {
         self.memory_share(1)
     }
 
-    /// What one of them has of a part of the broker's memory, bytes.
-    fn memory_share(&self, part: u64) -> usize {
-        let bytes = self.config.memory_bytes / part / self.held_count() as u64;
+    /// A replica's share of the broker's memory divided by `divisor`, in bytes.
+    fn memory_share(&self, divisor: u64) -> usize {
+        let bytes = self.config.memory_bytes / divisor / self.held_count() as u64;
         usize::try_from(bytes).unwrap_or(usize::MAX)
     }
 
-    /// Room on the disk that the journals of all of them need to go on, bytes.
+    /// The free disk space that the journals of all replicas need, in bytes.
     pub(super) fn reserved_bytes(&self) -> u64 {
         SEGMENTS_RESERVED * segment_bytes_max(self) * self.held_count() as u64
     }
 
-    /// The data directory.
     pub(super) fn path(&self) -> &std::path::Path {
         self.directory.path()
     }
@@ -79,7 +76,7 @@ impl Plan {
 pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
     let ReplicaSpec { partition, tenant, engine, consensus, .. } = replica;
     let identity = plan.directory.identity();
-    assert!(tenant != HUB_TENANT || !plan.directory.has_peers(), "a shard has room for its connections");
+    assert!(tenant != HUB_TENANT || !plan.directory.has_peers(), "the hub's tenant byte is reserved");
     let journal_identity = Identity { cluster: plan.view.cluster_id(), partition };
     let mut journal = Options::new(journal_identity, Token::new(tenant, 0));
     journal.method = plan.machine.method();
@@ -102,7 +99,7 @@ pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
             retention_bytes: retention_bytes(plan),
             ahead: LoadAhead::default(),
             last_spill_file: Arc::default(),
-            hot_bytes_max: plan.memory_share(HOT_ROWS_PART),
+            hot_bytes_max: plan.memory_share(HOT_ROWS_DIVISOR_MIN),
             checkpoints: CheckpointSettings {
                 log_factor: plan.config.checkpoint_log_factor,
                 ..CheckpointSettings::USUAL
@@ -146,22 +143,22 @@ fn seed_of(plan: &Plan, partition: u32) -> u64 {
     plan.clock.wall().ms() as u64 ^ u64::from(partition) << 48 ^ u64::from(node_id) << 32
 }
 
-/// Largest segment of a journal: small on a small disk, so that the room kept for the next ones stays a small part.
+/// The maximum size of a journal segment. It is smaller on a small disk, to limit the space that is reserved.
 fn segment_bytes_max(plan: &Plan) -> u64 {
     let share = disk_bytes(plan.directory.path()) / (plan.held_count() as u64) / 64;
     let power = share.max(1).ilog2();
     (1 << power).clamp(limits::SEGMENT_BYTES_MIN as u64, limits::SEGMENT_BYTES_MAX as u64)
 }
 
-/// Log of one partition kept for readers of records: at most an eighth of the disk over all partitions, unless an
-/// operator says otherwise.
+/// The size of the log that a partition retains for record readers. By default, all partitions together retain at most
+/// an eighth of the disk.
 fn retention_bytes(plan: &Plan) -> u64 {
     let share = disk_bytes(plan.directory.path()) / 8 / plan.held_count() as u64;
     let usual = share.min(limits::LOG_RETENTION_BYTES_DEFAULT as u64);
     plan.config.log_retention_bytes.unwrap_or(usual)
 }
 
-/// What a partition may keep of compiled processes and decisions, bytes.
+/// The size limit of a partition's cache of compiled processes and decisions, in bytes.
 fn compiled_bytes_max(plan: &Plan) -> usize {
-    plan.memory_share(COMPILED_MEMORY_PART).min(tidemill_engine::limits::COMPILED_BYTES)
+    plan.memory_share(COMPILED_MEMORY_DIVISOR).min(tidemill_engine::limits::COMPILED_BYTES)
 }

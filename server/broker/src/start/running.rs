@@ -1,4 +1,4 @@
-//! A running broker: its threads, and how they end.
+//! Starts and stops the threads of a broker.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -36,8 +36,8 @@ use super::loading::{Loading, Receivers};
 use super::machine::{self, Machine};
 use super::metric_names::ALIASES;
 use super::plan::{Plan, settings};
-use super::sinks::Following;
-use super::supervisor::Pulse;
+use super::sinks::LogConsumers;
+use super::supervisor::TurnCounters;
 use super::topics::start_reconciler;
 use super::{bootstrap, listeners};
 use crate::config::{Config, core_count};
@@ -46,7 +46,7 @@ use crate::config::{Config, core_count};
 pub struct Running {
     registry: Registry,
     shards: Vec<(StopHandle, JoinHandle<()>)>,
-    /// None for a broker that only visits.
+    /// `None` for a benchmark client.
     endpoints: Option<GatewayHandle>,
     connectors: Option<Connectors>,
     view: Arc<ClusterView>,
@@ -54,23 +54,23 @@ pub struct Running {
     peer_port: Option<ListenerThread>,
     /// The reconciler and the switch of the log archiver.
     tasks: Vec<Task>,
-    following: Following,
+    consumers: LogConsumers,
 }
 
-/// One shard a core unless told otherwise; one without a partition waits for topics.
+/// The default is one shard per core. A shard without partitions is idle until topics are created.
 pub(super) fn shard_count(config: &Config) -> usize {
     config.shards.unwrap_or(core_count()).clamp(1, limits::SHARD_COUNT_MAX)
 }
 
-/// What the endpoints are made of.
-pub(super) struct Inside {
-    /// What each gateway thread gets.
+/// The components that the endpoints need.
+pub(super) struct Wiring {
+    /// The rings of each gateway thread.
     pub(super) gateways: Vec<GatewaySide>,
     routes: ClusterRoutes,
     pub(super) clock: Clock,
     registry: Registry,
     records: Records,
-    following: Following,
+    consumers: LogConsumers,
     rpc: Option<Arc<PeerRpc>>,
     loading: Loading,
     backup: Arc<Participant>,
@@ -78,18 +78,17 @@ pub(super) struct Inside {
 }
 
 impl Running {
-    /// What is known of the cluster.
     pub(super) fn view(&self) -> &Arc<ClusterView> {
         &self.view
     }
 
-    /// What grows while the shards do their turns.
-    pub(super) fn pulse(&self) -> Pulse {
+    /// The shards' turn counters, for the watchdog.
+    pub(super) fn turn_counters(&self) -> TurnCounters {
         let shards = (0..self.shards.len()).filter_map(ShardId::new);
-        Pulse(shards.map(|shard| ShardMetrics::register(&self.registry, shard).turns).collect())
+        TurnCounters(shards.map(|shard| ShardMetrics::register(&self.registry, shard).turns).collect())
     }
 
-    /// Where the REST API is served beside the HTTP address.
+    /// The separate address of the REST API, if it has one.
     pub(super) fn rest_address(&self) -> Option<SocketAddr> {
         self.endpoints.as_ref().and_then(GatewayHandle::rest_address)
     }
@@ -99,19 +98,19 @@ impl Running {
         self.connectors.as_ref()?.webhook_url().map(str::to_owned)
     }
 
-    /// Starts everything; comes back when the endpoints are open and partitions are served: all of them, unless some
-    /// have much to load.
+    /// Starts the broker. Returns when the endpoints are open and partitions are served. Large ones may still be
+    /// loading.
     ///
     /// # Errors
-    /// What keeps the broker from serving, with what to do about it.
+    /// The broker cannot serve clients. The message includes the remedy.
     pub fn start(
         config: &Config,
         directory: &Arc<DataDirectory>,
         machine: &Arc<Machine>,
     ) -> Result<Self, Fatal> {
-        let (mut running, inside) = Self::start_inside(config, directory, machine)?;
-        let Inside { gateways, routes, clock, registry, records, following, rpc, loading, backup, documents } =
-            inside;
+        let (mut running, parts) = Self::start_without_endpoints(config, directory, machine)?;
+        let Wiring { gateways, routes, clock, registry, records, consumers, rpc, loading, backup, documents } =
+            parts;
         bootstrap::wait_for_sole_member(directory, &running.view, &clock);
         let common = (&clock, &registry);
         let endpoints = listeners::open(
@@ -121,7 +120,7 @@ impl Running {
             &running.view,
             (routes, &loading),
             common,
-            (records, following, rpc, backup, documents),
+            (records, consumers, rpc, backup, documents),
         )?;
         running.connectors = super::connectors::start(config, &endpoints, &running.view, common)?;
         running.endpoints = Some(endpoints);
@@ -130,12 +129,12 @@ impl Running {
         Ok(running)
     }
 
-    /// Starts all but the endpoints.
-    pub(super) fn start_inside(
+    /// Starts everything except for the endpoints and the connectors.
+    pub(super) fn start_without_endpoints(
         config: &Config,
         directory: &Arc<DataDirectory>,
         machine: &Arc<Machine>,
-    ) -> Result<(Self, Inside), Fatal> {
+    ) -> Result<(Self, Wiring), Fatal> {
         let (shard_count, bootstrap) = (shard_count(config), bootstrap::examine(config, directory)?);
         let (clock, registry) = (Clock::system(), Registry::with_aliases(ALIASES));
         let (gateways, shard_sides) = wire(config.gateway_threads, shard_count)?;
@@ -169,11 +168,11 @@ impl Running {
         // The writer repeats a command that is lost.
         let submit = move |command| drop(to_catalog.send(ShardOrder::PutMetadata(command)));
         let metadata = MetadataWriter::new(view.clone(), submit.clone(), clock.clone());
-        let (following, sink_tasks) =
-            Following::start(config, directory, (peers, metadata), (&clock, &registry))?;
+        let (consumers, sink_tasks) =
+            LogConsumers::start(config, directory, (peers, metadata), (&clock, &registry))?;
         let records = Records::new(Vec::new(), view.clone(), &registry);
         let receivers =
-            Receivers { shards: orders.clone(), records: records.clone(), following: following.clone() };
+            Receivers { shards: orders.clone(), records: records.clone(), consumers: consumers.clone() };
         let loading = Loading::start(partitions, &receivers, machine, &clock)?;
         loading.wait_for_small()?;
         let (journals, documents) =
@@ -184,7 +183,7 @@ impl Running {
             orders,
             (directory.clone(), view.clone()),
             Box::new(move |partition| journals.journal(partition)),
-            HistoryBackup::new(following.history.clone(), following.audit.clone(), view.level().clone()),
+            HistoryBackup::new(consumers.history.clone(), consumers.audit.clone(), view.level().clone()),
             documents.clone(),
             clock.clone(),
         )?;
@@ -193,26 +192,27 @@ impl Running {
         let peer_port = clustering.open_peer_port(config, directory.identity(), submit)?;
         let routes = ClusterRoutes::new(view.clone(), clustering.take_controls());
         let rpc = clustering.rpc.take();
-        let following_too = following.clone();
-        let inside =
-            Inside { gateways, routes, clock, registry, records, following, rpc, loading, backup, documents };
+        let own_consumers = consumers.clone();
+        let parts =
+            Wiring { gateways, routes, clock, registry, records, consumers, rpc, loading, backup, documents };
         let running = Self {
-            registry: inside.registry.clone(),
+            registry: parts.registry.clone(),
             shards,
             endpoints: None,
             connectors: None,
             view,
             peer_port,
             tasks: [reconciler].into_iter().chain(sink_tasks).collect(),
-            following: following_too,
+            consumers: own_consumers,
         };
-        Ok((running, inside))
+        Ok((running, parts))
     }
 
-    /// Stops in order: endpoints first, so that nothing new comes, then shards when all is flushed and answered.
+    /// Shuts down gracefully. The endpoints stop first, so that no new work arrives. The shards stop when they have
+    /// flushed their logs and sent all responses.
     ///
     /// # Errors
-    /// A thread that did not end as it should.
+    /// A shard thread panicked.
     pub fn stop(self) -> Result<(), Fatal> {
         self.view.set_ready(false);
         if let Some(connectors) = self.connectors {
@@ -222,7 +222,7 @@ impl Running {
         if let Some(Err(error)) = self.endpoints.map(GatewayHandle::shutdown) {
             tracing::warn!("the client endpoints did not shut down cleanly: {error}");
         }
-        if let Some(audit) = &self.following.audit {
+        if let Some(audit) = &self.consumers.audit {
             audit.local.flush();
         }
         drop(self.peer_port);
@@ -233,7 +233,7 @@ impl Running {
             thread.join().map_err(|_| Fatal::new(ExitCode::Panic, "a shard thread panicked"))?;
         }
         self.tasks.into_iter().for_each(Task::stop);
-        self.following.exporters.stop();
+        self.consumers.exporters.stop();
         Ok(())
     }
 }
@@ -261,7 +261,7 @@ fn start_shard(
     let stop = config.stop.clone();
     let machine = Arc::clone(&plan.machine);
     let cpus = allowed_cpus().unwrap_or_default();
-    // Brokers that share a machine begin with different cores, or all first shards would share one.
+    // Brokers on the same machine start at different cores, so that their first shards do not share one.
     let first = clustering.view.node() as usize - 1;
     // Development brokers often run side by side, and would all choose the same cores.
     let is_pinned = plan.shard_count <= cpus.len() && !plan.config.is_development;

@@ -1,4 +1,4 @@
-//! Starts the sinks that follow the log of each partition (the history, the log archiver and the exporters), and the audit log.
+//! Starts the audit log and the sinks of each partition's log: the history, the log archiver and the exporters.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -29,27 +29,27 @@ use tidemill_sinks::{OnLag, Setup, Sinks};
 use super::errors::no_thread;
 use crate::config::{Config, HISTORY_BYTES_MIN, HistoryChoice};
 
-/// The history is written at this pace while there are no searches. An instance that ends sooner costs little.
+/// The flush interval of the history while there are no searches. Instances that finish sooner cost little.
 const HISTORY_FLUSH_AFTER: Duration = Duration::from_secs(1);
-/// The part of the disk that log may take while it waits for a sink.
-const LOG_SHARE: u64 = 10;
+/// The log that is retained for a lagging sink may use the disk's size divided by this.
+const LOG_DISK_DIVISOR: u64 = 10;
 
 /// The sinks of a broker, the history among them, and the audit log.
 #[derive(Clone)]
-pub(crate) struct Following {
+pub(crate) struct LogConsumers {
     pub(crate) sinks: Sinks,
     pub(crate) history: Option<History>,
     pub(crate) exporters: Arc<Exporters>,
-    /// Who changed what, where clients log in.
+    /// Present only if clients must log in.
     pub(crate) audit: Option<Arc<AuditReplication<AuditLog>>>,
     pub(crate) search_client: Arc<PeerClient>,
     pub(crate) metadata: MetadataWriter,
     pub(crate) archive_gaps: ArchiveGaps,
 }
 
-/// Log of a partition that may wait for one of those who follow it, bytes.
+/// The size of the log that a partition may retain for a lagging sink, in bytes.
 fn log_share(config: &Config, held_count: usize) -> u64 {
-    disk_bytes(&config.data_dir) / LOG_SHARE / held_count.max(1) as u64
+    disk_bytes(&config.data_dir) / LOG_DISK_DIVISOR / held_count.max(1) as u64
 }
 
 /// Determines and stores the mode of the history.
@@ -59,7 +59,7 @@ pub(super) fn history_mode(config: &Config, directory: &DataDirectory) -> Result
     })
 }
 
-/// Closes a directory to other users. Release 0.3 left it readable.
+/// Removes the permissions of other users from a directory. Release 0.3 left it readable.
 fn restrict(path: &Path) {
     if let Ok(mode) = path.metadata().map(|metadata| metadata.permissions().mode())
         && mode & 0o007 != 0
@@ -69,33 +69,33 @@ fn restrict(path: &Path) {
     }
 }
 
-impl Following {
-    /// Starts sinks for partitions that are added later. The tasks turn the log archiver on and off, and update the
-    /// metrics of processes.
+impl LogConsumers {
+    /// Starts the sinks, to which partitions are added later. The returned tasks turn the log archiver on and off, and
+    /// update the metrics of processes.
     ///
     /// # Errors
-    /// The system gives no thread.
+    /// A thread cannot be started, or the stored settings cannot be read.
     pub(super) fn start(
         config: &Config,
         directory: &DataDirectory,
         (peers, metadata): (HistoryPeers, MetadataWriter),
         (clock, registry): (&Clock, &Registry),
     ) -> Result<(Self, Vec<Task>), Fatal> {
-        let (wanted, held_count) = (&config.history, peers.view.map().held_count());
+        let (options, held_count) = (&config.history, peers.view.map().held_count());
         let choice = history_mode(config, directory)?;
         for name in [HISTORY, AUDIT] {
             restrict(&config.data_dir.join(name));
         }
         let is_doubtful = |mask: &&String| mask.contains(['.', '?', '[', '^', '$', '|', ';', ' ', '"', '\'']);
-        for mask in wanted.masks.masked.iter().chain(&wanted.masks.left_out).filter(is_doubtful) {
+        for mask in options.masks.masked.iter().chain(&options.masks.left_out).filter(is_doubtful) {
             tracing::warn!(
                 "the mask '{mask}' may hide nothing: it must match the whole name of a variable, and only * is a wildcard"
             );
         }
         let history = choice.mode().map(|mode| {
             let default_bytes = (disk_bytes(&config.data_dir) / HISTORY_DISK_DIVISOR).max(HISTORY_BYTES_MIN);
-            let (folder, bytes) = (config.data_dir.join(HISTORY), wanted.bytes.unwrap_or(default_bytes));
-            let mut settings = Settings::new(&folder, mode, bytes, wanted.days, wanted.masks.clone());
+            let (path, bytes) = (config.data_dir.join(HISTORY), options.bytes.unwrap_or(default_bytes));
+            let mut settings = Settings::new(&path, mode, bytes, options.days, options.masks.clone());
             settings.memory_bytes = config.memory_bytes;
             settings.set_partition_count(held_count as u64);
             History::new(settings, clock.clone()).with_cluster(Arc::new(peers.clone()))
@@ -149,7 +149,7 @@ impl Following {
             directory: config.data_dir.join("sinks"),
             configured: config.sinks.clone(),
             allowed_directories: config.sink_directories.clone(),
-            masks: wanted.masks.clone(),
+            masks: options.masks.clone(),
             history: history.clone(),
             is_promoted: super::standby::is_promoted(&config.data_dir)?,
             metadata: metadata.clone(),
@@ -168,7 +168,7 @@ impl Following {
         Ok((Self { sinks, history, exporters, audit, search_client, metadata, archive_gaps }, tasks))
     }
 
-    /// Follows the logs of partitions. A sink that gets no thread is told and missed; the partition goes on.
+    /// Connects the sinks to the logs of partitions. A failure is logged, and the partition continues without the sink.
     pub(super) fn add(&self, journals: &[(u32, JournalHandle)]) {
         for (partition, journal) in journals {
             if let Err(error) = self.sinks.add_partition(*partition, journal.clone()) {

@@ -1,4 +1,4 @@
-//! The life of a broker that was started with `--standby-of`, until its promotion has made its data directory.
+//! Runs a broker that was started with `--standby-of`, until its promotion has created its data directory.
 //!
 //! No partition, sink or connector exists during that time. The files in the data directory determine where a start
 //! continues:
@@ -9,7 +9,7 @@
 //! standby/promotion.json after a finished restore  start as a normal broker
 //! ```
 //!
-//! A promoted broker that has lost its disk starts as a standby again, until it finds its cluster at its contact points.
+//! A promoted broker that has lost its disk starts as a standby again, until it finds its cluster at a contact point.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -41,8 +41,8 @@ const INQUIRY_INTERVAL: Duration = Duration::from_secs(2);
 /// How often the main thread checks for a promotion.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Resets the service manager's watchdog until it is dropped. The watchdog has been armed since the standby was ready, and
-/// would otherwise kill the promoted broker while it loads its partitions.
+/// Resets the service manager's watchdog until it is dropped. The watchdog has been armed since the standby was ready,
+/// and would otherwise kill the promoted broker while it loads its partitions.
 pub(super) type Watchdog = Option<Task>;
 
 fn start_watchdog() -> Result<Watchdog, Fatal> {

@@ -1,4 +1,4 @@
-//! Tells the service manager that started this process how it is (sd_notify), where there is one.
+//! Reports the state of the process to the service manager (sd_notify), if there is one.
 
 use std::time::Duration;
 
@@ -8,60 +8,60 @@ use tidemill_core::signal::{StopSignal, StopSignals};
 
 /// The service manager, if there is one.
 pub struct Supervisor {
-    /// It ends this process when it hears nothing for so long.
-    patience: Option<Duration>,
+    /// The service manager kills the process if the watchdog is not reset within this time.
+    watchdog_timeout: Option<Duration>,
 }
 
-/// Counters that grow while the shards do their turns; an idle shard does at least one a second.
-pub struct Pulse(pub Vec<Counter>);
+/// The number of event loop turns of each shard. Even an idle shard runs at least one per second.
+pub struct TurnCounters(pub Vec<Counter>);
 
 impl Supervisor {
-    /// The one that the environment names.
+    /// Reads the watchdog settings from the environment.
     pub fn from_environment() -> Self {
-        Self { patience: sd_notify::watchdog_enabled() }
+        Self { watchdog_timeout: sd_notify::watchdog_enabled() }
     }
 
-    fn tell(&self, states: &[NotifyState<'_>]) {
+    fn send(&self, states: &[NotifyState<'_>]) {
         if let Err(error) = sd_notify::notify(states) {
             tracing::debug!("cannot notify the service manager: {error}");
         }
     }
 
-    /// What the process does, for people.
+    /// Sets the human-readable status.
     pub fn status(&self, text: &str) {
-        self.tell(&[NotifyState::Status(text)]);
+        self.send(&[NotifyState::Status(text)]);
     }
 
-    /// Clients are served from now on.
+    /// Reports that the broker is serving clients.
     pub fn ready(&self, text: &str) {
-        self.tell(&[NotifyState::Ready, NotifyState::Status(text)]);
+        self.send(&[NotifyState::Ready, NotifyState::Status(text)]);
     }
 
     /// Resets the watchdog while the process is not in [`Supervisor::wait`].
     pub fn keep_alive(&self) {
-        if self.patience.is_some() {
-            self.tell(&[NotifyState::Watchdog]);
+        if self.watchdog_timeout.is_some() {
+            self.send(&[NotifyState::Watchdog]);
         }
     }
 
-    /// The process has begun to stop.
+    /// Reports that the shutdown has started.
     pub fn stopping(&self) {
-        self.tell(&[NotifyState::Stopping, NotifyState::Status("transferring leadership and shutting down")]);
+        self.send(&[NotifyState::Stopping, NotifyState::Status("transferring leadership and shutting down")]);
     }
 
-    /// Waits for a signal to stop. Meanwhile the service manager hears of the process as long as every shard does its
-    /// turns: one that hangs is not mended by waiting.
-    pub fn wait(&self, signals: &StopSignals, pulse: &Pulse) -> StopSignal {
-        let Some(patience) = self.patience else { return signals.wait() };
-        let mut seen: Vec<u64> = vec![u64::MAX; pulse.0.len()];
+    /// Waits for a stop signal. Resets the watchdog only while every shard makes progress, so that the service manager
+    /// kills a broker with a hung shard.
+    pub fn wait(&self, signals: &StopSignals, turn_counters: &TurnCounters) -> StopSignal {
+        let Some(watchdog_timeout) = self.watchdog_timeout else { return signals.wait() };
+        let mut seen: Vec<u64> = vec![u64::MAX; turn_counters.0.len()];
         loop {
-            let turns: Vec<u64> = pulse.0.iter().map(Counter::get).collect();
+            let turns: Vec<u64> = turn_counters.0.iter().map(Counter::get).collect();
             if turns.iter().zip(&seen).all(|(turns, seen)| turns != seen) {
-                self.tell(&[NotifyState::Watchdog]);
+                self.send(&[NotifyState::Watchdog]);
                 seen = turns;
             }
-            // Often enough to be heard although one look in two finds a shard in a long turn.
-            if let Some(signal) = signals.wait_for(patience / 4) {
+            // Check often enough to meet the timeout even if every other check finds a shard in a long turn.
+            if let Some(signal) = signals.wait_for(watchdog_timeout / 4) {
                 return signal;
             }
         }

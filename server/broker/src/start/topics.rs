@@ -7,7 +7,7 @@ use tidemill_cluster::{ReplicaPlacement, Topic, cluster_file, topics_file};
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::level::Level;
 use tidemill_core::task::{Next, Task};
-use tidemill_directory::{Identity, make_partitions};
+use tidemill_directory::{Identity, create_partition_dirs};
 use tidemill_journal::JournalHandle;
 use tidemill_partition::PartitionSettings;
 use tidemill_shard::ShardOrder;
@@ -97,7 +97,7 @@ impl Environment for Broker {
     }
 
     fn prepare(&mut self, replica: ReplicaSpec) -> Result<PartitionSettings, String> {
-        make_partitions(self.plan.path(), &[replica.partition]).map_err(|error| error.to_string())?;
+        create_partition_dirs(self.plan.path(), &[replica.partition]).map_err(|error| error.to_string())?;
         Ok(settings(&self.plan, replica))
     }
 
@@ -107,13 +107,13 @@ impl Environment for Broker {
 
     fn attach(&mut self, partition: u32, journal: JournalHandle) {
         let journals = vec![(partition, journal)];
-        self.receivers.following.add(&journals);
+        self.receivers.consumers.add(&journals);
         self.receivers.records.add(journals);
     }
 
     fn detach(&mut self, partition: u32) {
         self.receivers.records.remove(partition);
-        self.receivers.following.sinks.remove_partition(partition);
+        self.receivers.consumers.sinks.remove_partition(partition);
     }
 
     fn delete_files(&mut self, partition: u32) -> Result<(), String> {

@@ -20,7 +20,6 @@ const _: () =
 /// The coordinator gives up after this many rounds, so that a forgotten request cannot take effect much later.
 const ROUND_COUNT_MAX: u32 = 600;
 
-/// One failover.
 #[derive(Debug)]
 pub(crate) struct Coordinator {
     id: u64,

@@ -71,8 +71,8 @@ impl Bootstrap {
             && (self.if_empty(view, partition) != EmptyReplica::Asks || self.may_ask(view, partition))
     }
 
-    /// A sole initial member has nobody to ask. With an empty directory, it therefore waits until it has either stored
-    /// the changes of the cluster, or heard of a majority of the initial brokers and of no change.
+    /// A sole initial member has no other replica to query. With an empty directory, it therefore waits until it has
+    /// stored the changes of the cluster, or until gossip shows a majority of the initial brokers and no change.
     fn may_ask(&self, view: &ClusterView, partition: u32) -> bool {
         let (map, initial) = (view.map(), view.map().distribution());
         let is_sole_founder =
@@ -87,7 +87,7 @@ impl Bootstrap {
             && !peers.iter().any(|peer| Release::of(&peer.member).has_changes)
     }
 
-    /// The initial members and members that a replica opens with. The caller sets the random seed and the timeouts.
+    /// The initial and current members of a replica. The caller sets the random seed and the timeouts.
     pub fn consensus(&self, view: &ClusterView, partition: u32) -> ConsensusSettings {
         let node = |broker: u32| NodeId::new(u64::from(broker) + 1);
         let map = view.map();
@@ -97,8 +97,8 @@ impl Bootstrap {
             if_empty: self.if_empty(view, partition),
             ..ConsensusSettings::new(node(view.node() - 1), &founders, 0)
         };
-        // Only the initial partitions are opened without the catalog. A broker that has joined is still an initial member
-        // of later ones.
+        // Only the initial partitions are opened without the catalog. A broker that has joined is still an initial
+        // member of later ones.
         let may_have_moved = self.joined && partition <= map.distribution().partition_count();
         let has_moved = may_have_moved || map.placement().has_moved(partition);
         if has_moved { settings.moved_to(&members) } else { settings }

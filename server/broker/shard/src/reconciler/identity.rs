@@ -104,7 +104,7 @@ impl Reconciler {
         Ok(Progress::Advanced)
     }
 
-    /// Brokers of earlier releases may still be bootstrapping a cluster with the default ID, and may need this broker for it.
+    /// Brokers of earlier releases may still be bootstrapping a cluster with the default ID, and may need this one.
     fn membership_in(&self, cluster_id: u64) -> Membership {
         let is_default = cluster_id == self.bootstrap.default_id;
         let peers = if is_default { self.view.peers() } else { Vec::new() };
@@ -124,7 +124,7 @@ impl Reconciler {
         let id_of = |id: u64| if id == NOT_UPGRADED_TAG { self.bootstrap.default_id } else { id };
         self.foreign.extend(seen.map(|(node, id)| (node - 1, (id_of(id), now_ns))));
         self.foreign.retain(|_, (_, seen_ns)| now_ns - *seen_ns < FOREIGN_NS_MAX);
-        // Other initial settings look like a tag.
+        // A broker with different initial settings is indistinguishable from one with a different tag.
         let hint = match view.cluster_id() == self.bootstrap.default_id {
             true => ", and check its --cluster-size, --partitions and --replication-factor",
             false => "",

@@ -75,7 +75,7 @@ pub struct ReplicaSpec {
     pub shard: usize,
     /// Distinguishes the replica's I/O tokens from the others of its shard.
     pub tenant: u8,
-    /// Its initial members and members, with default timeouts and without a random seed.
+    /// Its initial and current members, with default timeouts and without a random seed.
     pub consensus: ConsensusSettings,
     /// Its topic and the agreed formats, with defaults for everything else.
     pub engine: EngineConfig,
@@ -112,7 +112,7 @@ pub struct Reconciler {
     placement: ReplicaPlacement,
     /// The topics in the data directory.
     topics: Vec<Topic>,
-    /// The number of those that the gateway knows.
+    /// The number of stored topics that have been published to the gateway.
     published_count: usize,
     /// Replicas that are open, or that the broker loads as part of its startup.
     open: BTreeSet<u32>,
@@ -192,8 +192,8 @@ impl Reconciler {
         if !self.opening.is_empty() {
             return Ok(Progress::Waiting);
         }
-        // Read in this order, the placement and the metadata are at least as recent as the topics, whose initial members they
-        // determine.
+        // Read in this order, the placement and the metadata are at least as recent as the topics, whose initial
+        // members they determine.
         let catalog = self.view.catalog();
         self.is_confirmed = catalog.is_confirmed();
         let (mut topics, metadata, placement) = (catalog.topics(), catalog.metadata(), catalog.placement());

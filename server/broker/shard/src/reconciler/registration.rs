@@ -7,8 +7,8 @@ use tidemill_core::level::Level;
 use super::{Environment, Reconciler};
 use crate::ShardOrder;
 
-/// The [tag](tidemill_net::discovery) of a directory that has the ID of its cluster's name and the formats of release 0.3 or
-/// earlier. A cluster gets its random ID only when none of its members is in that state.
+/// The [tag](tidemill_net::discovery) of a directory that has the ID of its cluster's name and the formats of release
+/// 0.3 or earlier. A cluster gets its random ID only when none of its members is in that state.
 pub(super) const NOT_UPGRADED_TAG: u64 = 1;
 
 impl Reconciler {
@@ -70,7 +70,7 @@ impl Reconciler {
         Ok(())
     }
 
-    /// Sends the next entry that the store lacks. Returns whether it has all of them.
+    /// Sends the next entry that is missing from the store. Returns whether the store has all of them.
     pub(super) fn register(
         &mut self,
         metadata: &Metadata,
