@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use tidemill_core::invariant::{Violation, ensure};
 use tidemill_core::limits::LARGE_REQUESTS_BYTES_MAX;
 use tidemill_core::time::Now;
 use tidemill_engine::Command;
@@ -41,6 +42,15 @@ pub(crate) fn has_room(queues: &[CommandQueue], command: &Command<'_>, count_max
     let count: usize = queues.iter().map(|queue| queue.commands.len()).sum();
     let byte_count: usize = queues.iter().map(|queue| queue.byte_count).sum();
     count < count_max && byte_count + command.value.len() <= LARGE_REQUESTS_BYTES_MAX
+}
+
+/// Checks that queues which share their bounds are within them.
+pub(crate) fn validate_queues(queues: &[CommandQueue], count_max: usize) -> Result<(), Violation> {
+    let count: usize = queues.iter().map(|queue| queue.commands.len()).sum();
+    let byte_count: usize = queues.iter().map(|queue| queue.byte_count).sum();
+    ensure!(count <= count_max, count, count_max);
+    ensure!(byte_count <= LARGE_REQUESTS_BYTES_MAX && (count > 0 || byte_count == 0), count, byte_count);
+    Ok(())
 }
 
 impl CommandQueue {

@@ -135,6 +135,11 @@ impl ConsistencyCheck {
         self.equal_count
     }
 
+    /// The index of the newest local digests, or 0 if there are none.
+    pub(crate) fn last_index(&self) -> u64 {
+        self.own.back().map_or(0, |own| own.index)
+    }
+
     /// Whether replicas compare their tables as of entry `index`.
     pub(crate) fn compares(&self, index: u64) -> bool {
         index.is_multiple_of(self.interval)

@@ -5,12 +5,13 @@
 //! feedback queue; preempted follow-up commands wait as throttled leftovers. Only the order of entries changes, so
 //! replicas know nothing of this.
 
+use tidemill_core::invariant::Violation;
 use tidemill_core::time::Now;
 use tidemill_engine::Command;
 use tidemill_engine::limits::{NS_PER_STEP, RECORD_BYTES_PER_STEP, STEPS_IN_BATCH_SOFT};
 use tidemill_record::ValueType;
 
-use crate::command_queue::{CommandQueue, Queued, has_room};
+use crate::command_queue::{CommandQueue, Queued, has_room, validate_queues};
 use crate::{Partition, Refusal};
 
 /// The cost above which a batch is expensive, in evaluation steps: about 1 ms.
@@ -110,6 +111,11 @@ impl Fairness {
     /// Whether a deferred command may be processed.
     pub(crate) fn has_ready(&self) -> bool {
         !self.is_paused() && self.levels.iter().any(|level| !level.is_empty())
+    }
+
+    /// Checks that the queue is within its bounds, and empty unless this replica is the leader.
+    pub(crate) fn validate(&self, is_leader: bool) -> Result<(), Violation> {
+        validate_queues(&self.levels, if is_leader { DEFERRED_COUNT_MAX } else { 0 })
     }
 
     /// Takes the next command and its level. The first level has priority, but does not starve the second.

@@ -42,6 +42,8 @@
 //! - A replica that loses leadership rolls its tables back to the commit index and responds to uncommitted commands
 //!   with `ABORTED`.
 //! - The response to a query is sent only after all of the state that it reflects is committed.
+//!
+//! [`Partition::validate`] checks the invariants that relate the components' states.
 
 mod cold_work;
 mod command_queue;
@@ -64,6 +66,7 @@ pub mod snapshot;
 mod spill;
 mod state_machine;
 mod stop;
+mod validate;
 
 pub use consensus::{LagMetrics, LaggingReplica, NoPeers, Peers, ReplicaFrame};
 pub use consistency_check::ComparisonMetrics;

@@ -46,6 +46,8 @@ pub(crate) struct Consensus {
     outgoing: Outgoing,
     /// The error with which the process exits once the last messages are sent.
     failed: Option<Fatal>,
+    /// Whether that error has been returned to the shard.
+    is_failure_taken: bool,
 }
 
 impl Consensus {
@@ -63,6 +65,7 @@ impl Consensus {
             received: ReceivedEntries::default(),
             outgoing: Outgoing::default(),
             failed: None,
+            is_failure_taken: false,
         }
     }
 
@@ -123,7 +126,13 @@ impl Consensus {
         self.failed.is_some()
     }
 
+    /// Unlike [`Self::has_failed`], this remains `true` after [`Self::take_failure`].
+    pub(crate) fn has_ever_failed(&self) -> bool {
+        self.has_failed() || self.is_failure_taken
+    }
+
     pub(crate) fn take_failure(&mut self) -> Option<Fatal> {
+        self.is_failure_taken |= self.has_failed();
         self.failed.take()
     }
 

@@ -101,6 +101,10 @@ impl ReplicaLog {
         self.journal.last_index().get()
     }
 
+    pub(crate) fn base_index(&self) -> u64 {
+        self.base.index
+    }
+
     pub(crate) fn committed(&self) -> u64 {
         self.committed
     }

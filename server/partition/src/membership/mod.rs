@@ -10,6 +10,7 @@ mod seed;
 use std::collections::VecDeque;
 
 use tidemill_core::ids::Index;
+use tidemill_core::invariant::{Violation, ensure};
 use tidemill_raft::{Configuration, ConfigurationChange, MemberSet, NodeId, Raft};
 
 pub use bootstrap::BOOTSTRAP_GRACE_NS;
@@ -164,6 +165,18 @@ impl Membership {
             self.changes.clear();
         }
         (self.configuration, self.configured_at) = (configuration, index);
+    }
+
+    /// Checks that Raft has the same configuration, and that the pending changes are ordered and in `(settled, last]`.
+    pub(crate) fn validate(&self, raft: &Raft, settled: u64, last: u64) -> Result<(), Violation> {
+        ensure!(self.configuration == *raft.configuration(), self.configuration, raft.configuration());
+        ensure!(self.configured_at <= settled, self.configured_at, settled);
+        let mut previous = settled;
+        for &(index, _) in &self.changes {
+            ensure!(previous < index && index <= last, previous, index, last);
+            previous = index;
+        }
+        Ok(())
     }
 
     /// Appends the configuration as of entry `applied`, which may be ahead of the commit index.

@@ -11,12 +11,13 @@ mod sink_throttle;
 
 use std::collections::VecDeque;
 
+use tidemill_core::invariant::Violation;
 use tidemill_core::time::Now;
 use tidemill_engine::Command;
 use tidemill_record::value::{JobBatchValue, Value};
 use tidemill_record::{JobBatchIntent, RawRecord, ValueType};
 
-use crate::command_queue::{CommandQueue, Queued};
+use crate::command_queue::{CommandQueue, Queued, validate_queues};
 use crate::{Partition, Refusal};
 use controller::{Controller, Sample};
 use sink_throttle::SinkThrottle;
@@ -133,6 +134,13 @@ impl Pacing {
             let delay_ms = now_ms.saturating_sub(due_ms.max(self.caught_up_ms));
             self.interval.timer_delay_s.add(delay_ms.max(0) as f64 / 1e3);
         }
+    }
+
+    /// Checks that the queues are within their bounds, and empty unless this replica is the leader.
+    pub(crate) fn validate(&self, is_leader: bool) -> Result<(), Violation> {
+        let count_max = if is_leader { QUEUE_LENGTH_MAX } else { 0 };
+        validate_queues(std::slice::from_ref(&self.creations), count_max)?;
+        validate_queues(std::slice::from_ref(&self.activations), count_max)
     }
 
     fn take_permit(&mut self, now_ns: u64) -> bool {

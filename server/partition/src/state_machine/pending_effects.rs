@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use tidemill_core::invariant::{Violation, ensure};
 use tidemill_engine::{Effect, Effects};
 
 /// The kind and destination of an effect.
@@ -104,6 +105,15 @@ impl PendingEffects {
 
     pub fn is_empty(&self) -> bool {
         self.items.is_empty()
+    }
+
+    /// Checks that the effects are in log order, fill the buffer exactly, and wait for no entry after `index_max`.
+    pub(crate) fn validate(&self, index_max: u64) -> Result<(), Violation> {
+        ensure!(self.items.iter().is_sorted_by_key(|item| item.index));
+        ensure!(self.last_index().is_none_or(|last| last <= index_max), self.last_index(), index_max);
+        let length: usize = self.items.iter().map(|item| item.length).sum();
+        ensure!(self.released + length == self.bytes.len(), self.released, length, self.bytes.len());
+        Ok(())
     }
 }
 
