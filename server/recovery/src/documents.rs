@@ -23,8 +23,8 @@ fn failed(error: DocumentError) -> BackupError {
     BackupError::Local(error.to_string())
 }
 
-/// Adds all documents to a manifest. It runs after the cut, so it includes every document that the backed-up state refers
-/// to, unless that was deleted meanwhile.
+/// Adds all documents to a manifest. It runs after the cut, so it includes every document that the backed-up state
+/// refers to, unless that was deleted meanwhile.
 pub(crate) fn back_up(
     documents: &MaybeDocuments,
     manifest: &mut PartitionManifest,
@@ -54,8 +54,8 @@ pub(crate) fn restore(
     import.finish().map_err(failed)
 }
 
-/// Fails if a shared store belongs to a cluster that is unrelated to the one in the backup. Errors of the store itself are
-/// left to the broker that writes the documents.
+/// Fails if a shared store belongs to a cluster that is unrelated to the one in the backup. Errors of the store itself
+/// are left to the broker that writes the documents.
 pub(crate) fn check_owner(target: &Location, original: &Lineage) -> Result<(), String> {
     let users = DocumentStore::open(target).and_then(|store| store.users()).unwrap_or_default();
     // The restored cluster has no ID yet.

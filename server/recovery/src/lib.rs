@@ -1,5 +1,5 @@
-//! Everything that brings data back: the [`coordinator`] of backups, the [`Restore`] of a data directory, the [`Standby`],
-//! and copies of a history from another broker. `tidemill-backup` has the format of the store.
+//! Backup and recovery: the [`coordinator`] of backups, the [`Restore`] of a data directory, the [`Standby`], and
+//! copies of a history from another broker. `tidemill-backup` defines the format of the store.
 
 pub mod coordinator;
 pub mod documents;

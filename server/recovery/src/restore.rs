@@ -1,12 +1,12 @@
-//! Makes the data directory of a broker from a backup, for a new cluster.
+//! Restores a broker's data directory from a backup, as part of a new cluster.
 //!
-//! One broker gets the data of each partition: its first member, the *seed*. It starts the group when all other members
-//! have confirmed that they are unused, in a new generation of terms and after a gap in the keys
-//! (`server/partition/src/membership/seed.rs`). The others know that they have to join it, so they never bootstrap the
-//! partition.
+//! Only the first member of each partition, the *seed*, receives its data. Once all other members have confirmed that
+//! they are unused, it starts the Raft group in a new generation and skips ahead in the keys
+//! (`server/partition/src/membership/seed.rs`). The other members are marked as having to rejoin, so they never
+//! bootstrap the partition.
 //!
-//! `tidemill-restore-unfinished` is in the directory until all is there. No broker starts with it, and the next try begins
-//! anew.
+//! The file `tidemill-restore-unfinished` exists until the restore is complete. A broker refuses to start while it
+//! exists, and the next restore starts from scratch.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -16,7 +16,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tidemill_backup::standby::Layout;
 use tidemill_backup::{
-    BackupId, Begun, KeptTopic, Location, Moment, Progress, Store, Verified, Wanted, join_copy, restore_token,
+    BackupId, Begun, Location, Moment, Progress, Store, StoredTopic, Verified, Wanted, join_copy,
+    restore_token,
 };
 use tidemill_cluster::bootstrap::BootstrapRecord;
 use tidemill_cluster::{
@@ -36,45 +37,45 @@ use crate::{StoreSettings, documents};
 /// The maximum number of partitions that are restored at the same time.
 const THREAD_COUNT_MAX: usize = 8;
 
-/// What is to be restored, and for whom.
+/// The options of a restore.
 #[derive(Clone, Debug)]
 pub struct Restore {
-    /// Where the backup is.
+    /// The store that contains the backup.
     pub store: StoreSettings,
-    /// Which state.
+    /// The state to restore.
     pub wanted: Wanted,
-    /// Which of several clusters that get this state; as the store has noted it unless said otherwise.
+    /// Distinguishes clusters that are restored to the same state. By default, a number is claimed in the store.
     pub copy: Option<u32>,
-    /// The directory to be made.
+    /// The data directory to create.
     pub data_dir: PathBuf,
-    /// The broker's number in the new cluster.
+    /// The broker's node ID in the new cluster.
     pub node_id: u32,
-    /// Brokers of the new cluster; as many as founded the old one unless said otherwise.
+    /// The number of brokers in the new cluster. Defaults to the initial size of the original cluster.
     pub cluster_size: Option<u32>,
-    /// Copies of each partition of the default topic; as many as before, or as there are brokers.
+    /// The replication factor of the default topic. Defaults to the original one, capped at the cluster size.
     pub replication_factor: Option<u32>,
-    /// The new cluster's name; the old one's unless said otherwise.
+    /// The new cluster's name. Defaults to that of the original cluster.
     pub cluster_name: Option<String>,
     /// The new cluster's document store; `None` for the data directory of a standalone broker.
     pub document_store: Option<Location>,
 }
 
-/// What was restored.
+/// The result of a restore.
 #[derive(Clone, Debug)]
 pub struct Restored {
-    /// The new cluster, as its brokers are to be started.
+    /// The identity with which the broker must be started.
     pub identity: Identity,
-    /// The backup that it comes from.
+    /// The backup that was restored.
     pub backup: BackupId,
-    /// The moment whose state it is, epoch ms; `None` for that of the backup.
+    /// The point in time that was restored, epoch ms; `None` if no archived log was used.
     pub time_ms: Option<i64>,
-    /// Which of several clusters with this state it is; 0 for a broker alone.
+    /// The copy number of the new cluster; 0 for a standalone broker.
     pub copy: u32,
     /// The node IDs of the new cluster.
     pub brokers: Vec<u32>,
     /// Partitions whose data this broker has.
     pub with_data: Vec<u32>,
-    /// Partitions that it gets from the others.
+    /// Partitions that it will replicate from other brokers.
     pub without_data: Vec<u32>,
     /// The topics besides the default one, and added ranges. Their replication factors are part of the restored state.
     pub topics: Vec<Topic>,
@@ -84,7 +85,7 @@ pub struct Restored {
     pub warnings: Vec<String>,
 }
 
-fn told<'a>(path: &'a Path) -> impl Fn(io::Error) -> String + 'a {
+fn path_error<'a>(path: &'a Path) -> impl Fn(io::Error) -> String + 'a {
     move |error| format!("{}: {error}", path.display())
 }
 
@@ -93,7 +94,7 @@ fn contents(path: &Path) -> Result<Vec<PathBuf>, String> {
     let names = fs::read_dir(path)
         .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>());
     let is_data = |name: &PathBuf| !name.ends_with("lost+found") && !name.ends_with(STANDBY);
-    Ok(names.map_err(told(path))?.into_iter().filter(is_data).collect())
+    Ok(names.map_err(path_error(path))?.into_iter().filter(is_data).collect())
 }
 
 /// Fails if a directory has data that a restore would overwrite.
@@ -103,16 +104,16 @@ pub fn require_empty(path: &Path) -> Result<(), String> {
     Err(format!("the data directory {} is not empty (it contains {name})", path.display()))
 }
 
-/// Makes sure that nothing is lost: the directory is new, empty, or was left by a restore that did not finish. Gives the
-/// number by which the store knows this restore, also after an interruption.
-fn take_empty(path: &Path) -> Result<u64, String> {
-    make_durable(path).map_err(told(path))?;
+/// Prepares a directory that is new, empty or left by an unfinished restore, and refuses any other. Returns the token
+/// that identifies this restore in the store, which survives an interruption.
+fn prepare_directory(path: &Path) -> Result<u64, String> {
+    make_durable(path).map_err(path_error(path))?;
     let marker = path.join(RESTORING);
     let names = contents(path)?;
     if !marker.exists() {
         require_empty(path).map_err(|reason| format!("{reason}; restore into an empty directory"))?;
     }
-    // A kill may have left it without its number. Then nothing else is there.
+    // A crash may have left the marker without its token. In that case nothing else was written yet.
     let known = fs::read_to_string(&marker).ok().and_then(|text| text.trim().parse().ok());
     let token = match known {
         Some(token) => token,
@@ -122,23 +123,23 @@ fn take_empty(path: &Path) -> Result<u64, String> {
                 file.write_all(token.to_string().as_bytes())?;
                 file.sync_all()
             });
-            written.map_err(told(&marker))?;
-            File::open(path).and_then(|directory| directory.sync_all()).map_err(told(path))?;
+            written.map_err(path_error(&marker))?;
+            File::open(path).and_then(|directory| directory.sync_all()).map_err(path_error(path))?;
             token
         }
     };
     for name in names.iter().filter(|name| **name != marker) {
         let removed = if name.is_dir() { fs::remove_dir_all(name) } else { fs::remove_file(name) };
-        removed.map_err(told(name))?;
+        removed.map_err(path_error(name))?;
     }
     Ok(token)
 }
 
 impl Restore {
-    /// The new cluster, but for its id.
+    /// The identity of the new cluster, without its ID.
     fn identity(&self, begun: &Begun) -> Result<Identity, String> {
         let cluster_size = self.cluster_size.unwrap_or(begun.founder_count);
-        let kept = begun.replication_factor.min(cluster_size);
+        let default_factor = begun.replication_factor.min(cluster_size);
         let cluster_name = self.cluster_name.clone().unwrap_or_else(|| begun.cluster_name.clone());
         if !begun.changes.is_empty() && cluster_size != begun.founder_count {
             return Err(format!(
@@ -154,7 +155,7 @@ impl Restore {
             partitions: begun.partition_count,
             node_id: self.node_id,
             cluster_size,
-            replication_factor: self.replication_factor.unwrap_or(kept),
+            replication_factor: self.replication_factor.unwrap_or(default_factor),
             cluster_name: if cluster_size > 1 && cluster_name.is_empty() {
                 "tidemill".to_owned()
             } else {
@@ -183,9 +184,9 @@ impl Restore {
         }
     }
 
-    /// Gives the new cluster its id: the same for all brokers that are restored for it, and for nobody else. Gives the
-    /// number of the copy.
-    fn name(
+    /// Assigns the new cluster's ID, which is unique to the cluster but equal on all of its brokers. Returns the copy
+    /// number.
+    fn assign_cluster_id(
         &self,
         identity: &mut Identity,
         (store, moment): (&Store, &Moment),
@@ -236,7 +237,7 @@ impl Restore {
         moment: &mut Moment,
         progress: &Progress,
     ) -> Result<Layout, String> {
-        learn_changes(store, moment, progress)?;
+        apply_catalog_changes(store, moment, progress)?;
         let begun = &moment.begun;
         let identity = self.identity(begun)?;
         let has_documents = moment.has_documents(store).map_err(|error| error.to_string())?;
@@ -264,17 +265,17 @@ impl Restore {
         let (path, begun) = (&self.data_dir, &moment.begun);
         let mut identity = self.identity(begun)?;
         let has_documents = moment.has_documents(store).map_err(|error| error.to_string())?;
-        let token = take_empty(path)?;
-        let copy = self.name(&mut identity, (store, &moment), token)?;
+        let token = prepare_directory(path)?;
+        let copy = self.assign_cluster_id(&mut identity, (store, &moment), token)?;
         let lineage = begun.lineage().child(identity.cluster_id, begun.id.get(), standby_of);
         let overrides = begun.overrides.clone();
         identity.bootstrap =
             Some(BootstrapRecord { lineage: Some(lineage), overrides, ..BootstrapRecord::default() });
         if !begun.changes.is_empty() {
-            cluster_file::save(path, &placement(begun)?).map_err(told(path))?;
+            cluster_file::save(path, &placement(begun)?).map_err(path_error(path))?;
         }
         let topics: Vec<Topic> = begun.topics.iter().map(topic).collect();
-        topics_file::save(path, &topics).map_err(told(path))?;
+        topics_file::save(path, &topics).map_err(path_error(path))?;
         let directory = DataDirectory::create(path, &identity).map_err(|error| error.to_string())?;
         if directory.topics() != topics {
             return Err(format!("the topics of backup {} are inconsistent", begun.id));
@@ -284,10 +285,10 @@ impl Restore {
         let restores_documents = has_documents && with_data.contains(&1);
         let documents =
             restores_documents.then(|| self.write_documents(store, &moment, progress)).transpose()?;
-        store_mode(path, HistoryChoice::Full).map_err(told(path))?;
+        store_mode(path, HistoryChoice::Full).map_err(path_error(path))?;
         let marker = path.join(RESTORING);
-        fs::remove_file(&marker).map_err(told(&marker))?;
-        File::open(path).and_then(|directory| directory.sync_all()).map_err(told(path))?;
+        fs::remove_file(&marker).map_err(path_error(&marker))?;
+        File::open(path).and_then(|directory| directory.sync_all()).map_err(path_error(path))?;
         let (backup, time_ms) = (begun.id, moment.time_ms());
         let brokers = layout(&identity, begun)?.brokers;
         let warnings = moment.warnings;
@@ -340,9 +341,9 @@ impl Restore {
         }
         in_parallel(&with_data, |partition| {
             let directory = survivor.directory();
-            let (place, cluster_id) = (directory.partition_path(partition), directory.identity().cluster_id);
+            let (path, cluster_id) = (directory.partition_path(partition), directory.identity().cluster_id);
             moment
-                .restore_partition(store, partition, &place, cluster_id, progress)
+                .restore_partition(store, partition, &path, cluster_id, progress)
                 .map_err(|error| error.to_string())?;
             restore_history((store, moment), partition, &self.data_dir, progress)?;
             survivor.order_restored(partition)
@@ -369,7 +370,7 @@ pub fn verify_backup(settings: StoreSettings, id: BackupId, progress: &Progress)
         document_store: None,
     };
     let plan = |moment: &mut Moment| {
-        learn_changes(&store, moment, progress)?;
+        apply_catalog_changes(&store, moment, progress)?;
         restore.identity(&moment.begun)?;
         placement(&moment.begun).map(drop)
     };
@@ -377,12 +378,12 @@ pub fn verify_backup(settings: StoreSettings, id: BackupId, progress: &Progress)
 }
 
 /// Applies the changes of topics and brokers between the backup and the moment.
-fn learn_changes(store: &Store, moment: &mut Moment, progress: &Progress) -> Result<(), String> {
+fn apply_catalog_changes(store: &Store, moment: &mut Moment, progress: &Progress) -> Result<(), String> {
     let (mut topics, mut changes) = (Vec::new(), Vec::new());
     let mut learn = |record: &RecordView<'_>| match record.header.value_type {
         ValueType::Topic => {
             let topic = TopicValue::take(record.body).ok();
-            topics.extend(topic.and_then(|topic| Topic::of_record(&topic)).map(|topic| kept_topic(&topic)));
+            topics.extend(topic.and_then(|topic| Topic::of_record(&topic)).map(|topic| stored_topic(&topic)));
         }
         ValueType::Cluster => {
             let row = ClusterValue::take(record.body).ok().and_then(|row| ClusterRow::of_record(&row));
@@ -407,7 +408,7 @@ fn layout(identity: &Identity, begun: &Begun) -> Result<Layout, String> {
     let placement =
         if is_original { ReplicaPlacement::founded_by(identity.cluster_size) } else { placement(begun)? };
     let map = PartitionMap::with_placement(identity.distribution(), placement.clone(), identity.node_id, 1);
-    begun.topics.iter().for_each(|kept| map.add(&topic(kept)));
+    begun.topics.iter().for_each(|stored| map.add(&topic(stored)));
     // A broker that is being removed is still needed for the partitions that have not moved yet.
     let mut brokers: Vec<u32> = map.partitions().flat_map(|partition| map.members(partition)).collect();
     brokers.extend(placement.brokers());
@@ -452,9 +453,9 @@ fn placement(begun: &Begun) -> Result<ReplicaPlacement, String> {
     Ok(placement)
 }
 
-/// A topic as backups keep it.
-pub(crate) fn kept_topic(topic: &Topic) -> KeptTopic {
-    KeptTopic {
+/// Converts a topic to its stored form.
+pub(crate) fn stored_topic(topic: &Topic) -> StoredTopic {
+    StoredTopic {
         name: topic.name.clone(),
         first_partition: topic.first_partition,
         partition_count: topic.partition_count,
@@ -466,16 +467,16 @@ pub(crate) fn kept_topic(topic: &Topic) -> KeptTopic {
     }
 }
 
-fn topic(kept: &KeptTopic) -> Topic {
+fn topic(stored: &StoredTopic) -> Topic {
     Topic {
-        name: kept.name.clone(),
-        first_partition: kept.first_partition,
-        partition_count: kept.partition_count,
-        replication_factor: kept.replication_factor,
-        tenant: kept.tenant.clone(),
-        placement: Policy::named(&kept.placement),
-        extends: kept.extends,
-        stage: kept.stage,
+        name: stored.name.clone(),
+        first_partition: stored.first_partition,
+        partition_count: stored.partition_count,
+        replication_factor: stored.replication_factor,
+        tenant: stored.tenant.clone(),
+        placement: Policy::named(&stored.placement),
+        extends: stored.extends,
+        stage: stored.stage,
         ..Topic::default()
     }
 }
@@ -488,13 +489,13 @@ mod tests {
     fn a_restore_overwrites_only_its_own_unfinished_files() {
         let path = std::env::temp_dir().join(format!("tidemill-restore-{}", std::process::id()));
         fs::create_dir_all(path.join(STANDBY)).unwrap();
-        let token = take_empty(&path).unwrap();
+        let token = prepare_directory(&path).unwrap();
         fs::write(path.join("partial"), "").unwrap();
-        assert_eq!(take_empty(&path), Ok(token));
+        assert_eq!(prepare_directory(&path), Ok(token));
         assert!(!path.join("partial").exists() && path.join(STANDBY).exists());
 
         fs::rename(path.join(RESTORING), path.join("data")).unwrap();
-        assert!(take_empty(&path).unwrap_err().contains("it contains data"));
+        assert!(prepare_directory(&path).unwrap_err().contains("it contains data"));
         assert!(path.join("data").exists());
         fs::remove_dir_all(&path).unwrap();
     }

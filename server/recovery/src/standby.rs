@@ -189,8 +189,8 @@ impl Standby {
         }
     }
 
-    /// Finds a point in the source store. A broker needs this if its mirror is corrupt, or was created after other brokers
-    /// had accepted the promotion.
+    /// Finds a point in the source store. A broker needs this if its mirror is corrupt, or was created after other
+    /// brokers had accepted the promotion.
     fn find_in_source(&self, point: RecoveryPoint) -> Result<(Arc<Store>, Moment), String> {
         let store = self.settings.source.open().map_err(|error| error.to_string())?;
         let moment = Moment::find(&store, point.wanted()).map_err(|error| error.to_string())?;
@@ -242,8 +242,8 @@ impl Standby {
         self.mirror.accept(promotion).map_err(|error| error.to_string())
     }
 
-    /// Starts the task that writes the data directory for the accepted promotion. Other brokers may depend on it, so it never
-    /// gives up.
+    /// Starts the task that writes the data directory for the accepted promotion. Other brokers may depend on it, so it
+    /// never gives up.
     ///
     /// # Errors
     /// Its thread cannot be started.

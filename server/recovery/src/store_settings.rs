@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tidemill_backup::{BackupError, Key, Location, Store};
 
-/// Where backups go.
+/// The location and encryption key of a backup store.
 #[derive(Clone, Debug)]
 pub struct StoreSettings {
     /// The directory or bucket.
@@ -18,7 +18,7 @@ impl StoreSettings {
     /// Opens the store.
     ///
     /// # Errors
-    /// It cannot be reached, or the key is not its own.
+    /// The store is unreachable, or the key is unreadable or wrong.
     pub fn open(&self) -> Result<Arc<Store>, BackupError> {
         let key = self.key_file.as_deref().map(Key::read).transpose()?;
         Store::open(&self.location, key.as_ref()).map(Arc::new)

@@ -1,23 +1,22 @@
-//! What others tell a follower and learn from it.
+//! State that a sink's runner shares with other threads.
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::{Duty, Gap, Place, SinkState};
 
-/// Shared between a follower's thread, the registry and those who wait for it.
+/// Shared between the runner's thread, the registry and readers that wait for the sink.
 #[derive(Debug)]
 pub struct Control {
     state: Mutex<State>,
     changed: Condvar,
 }
 
-/// What is shared.
 #[derive(Debug)]
 pub struct State {
-    /// The thread is to end.
+    /// The runner has been asked to exit.
     pub is_stopped: bool,
-    /// Paused until then, monotonic ns.
+    /// The end of the current pause, monotonic ns.
     pub paused_until_ns: Option<u64>,
     /// An operator has chosen to lose records rather than to apply backpressure.
     pub skips: bool,
@@ -29,17 +28,16 @@ pub struct State {
     pub wanted_at_ns: Option<u64>,
     /// When a reader last waited for the sink, or its lag was large, monotonic ns.
     pub urgent_at_ns: Option<u64>,
-    /// What the sink has acknowledged.
     pub acknowledged: Place,
     /// When the running sink was last seen to have acknowledged the whole log, monotonic ns.
     pub caught_up_ns: Option<u64>,
-    /// Why it does not go on; empty when it does.
+    /// Why the sink is failing; empty if it is not.
     pub failure: String,
-    /// What it has missed since the start.
+    /// Records that the sink has skipped since the broker started.
     pub skipped_records: u64,
     /// Skipped records that a repair may still restore: their number, and their first and last position.
     pub unreported_skip: Option<(u64, i64, i64)>,
-    /// The last thing that it has missed.
+    /// The most recent gap that the sink has skipped.
     pub last_gap: Option<Gap>,
     /// This replica's role in the runner's last iteration.
     pub duty: Duty,
@@ -76,16 +74,16 @@ impl Control {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes something and wakes the threads that wait for it.
+    /// Modifies the state and wakes all waiting threads.
     pub fn update<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         let changed = change(&mut self.lock());
         self.changed.notify_all();
         changed
     }
 
-    /// Waits while `holds` does, at most so long; `false` when it still does.
-    pub fn wait_while(&self, timeout: Duration, holds: impl Fn(&State) -> bool) -> bool {
-        let waited = self.changed.wait_timeout_while(self.lock(), timeout, |state| holds(state));
+    /// Blocks while `condition` is true. Returns `false` on timeout.
+    pub fn wait_while(&self, timeout: Duration, condition: impl Fn(&State) -> bool) -> bool {
+        let waited = self.changed.wait_timeout_while(self.lock(), timeout, |state| condition(state));
         let (_state, result) = waited.unwrap_or_else(PoisonError::into_inner);
         !result.timed_out()
     }
@@ -102,17 +100,17 @@ impl Control {
     }
 
     /// Waits until the sink has acknowledged entry `index`; `false` when that takes longer than `timeout`.
-    pub fn reach(&self, index: u64, timeout: Duration) -> bool {
-        // Who does not go on is not waited for.
-        let goes_on =
+    pub fn wait_for_index(&self, index: u64, timeout: Duration) -> bool {
+        // Do not wait for a sink that is stopped, failing or paused.
+        let is_running =
             |state: &State| !state.is_stopped && state.failure.is_empty() && state.paused_until_ns.is_none();
-        let is_behind = |state: &State| state.acknowledged.index < index && goes_on(state);
+        let is_behind = |state: &State| state.acknowledged.index < index && is_running(state);
         self.wait_while(timeout, is_behind) && self.lock().acknowledged.index >= index
     }
 }
 
 impl State {
-    /// How the sink is, now.
+    /// The state that is reported to operators.
     pub fn sink_state(&self, now_ns: u64) -> SinkState {
         if matches!(self.duty, Duty::Standby(_) | Duty::Excluded) {
             SinkState::Standby

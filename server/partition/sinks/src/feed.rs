@@ -6,45 +6,45 @@ use tidemill_record::{Malformed, RawRecord, RecordView, compact};
 use crate::limits::SINK_BATCH_BYTES;
 use crate::{Gap, Place};
 
-/// Records that follow each other.
+/// The records of consecutive log entries.
 #[derive(Debug, Default)]
 pub struct Batch {
     bytes: Vec<u8>,
-    /// Where the records of the last entry begin.
+    /// The offset in `bytes` of the last entry that has records.
     last_entry: usize,
     place: Option<Place>,
 }
 
 impl Batch {
-    /// Records of entries up to `place`, in their encoding.
+    /// Creates a batch from the encoded records of the entries up to `place`.
     pub fn new(bytes: Vec<u8>, place: Place) -> Self {
         Self { bytes, last_entry: 0, place: Some(place) }
     }
 
-    /// Where a sink stands that has taken it.
+    /// The position of a sink after it has consumed this batch.
     pub fn place(&self) -> Place {
         self.place.expect("a batch that is delivered has a place")
     }
 
-    /// Its records in order; ends behind a malformed one.
+    /// Iterates over the records in order, and stops after a malformed one.
     pub fn records(&self) -> impl Iterator<Item = Result<RecordView<'_>, Malformed>> {
         tidemill_record::records(&self.bytes)
     }
 
-    /// Those of its records that are wanted; ends behind a malformed one. Others cost next to nothing.
+    /// Like [`Self::records`], but skips the records that `is_wanted` rejects without decoding them.
     pub fn records_where(
         &self,
         is_wanted: impl Fn(RawRecord<'_>) -> bool,
     ) -> impl Iterator<Item = Result<RecordView<'_>, Malformed>> {
         let mut left = &self.bytes[..];
         std::iter::from_fn(move || {
-            while let Some((record, behind)) = RawRecord::split_first(left)
+            while let Some((record, rest)) = RawRecord::split_first(left)
                 && !is_wanted(record)
             {
-                left = behind;
+                left = rest;
             }
             let read = tidemill_record::records(left).next()?;
-            left = RawRecord::split_first(left).map_or(&[], |(_, behind)| behind);
+            left = RawRecord::split_first(left).map_or(&[], |(_, rest)| rest);
             Some(read)
         })
     }
@@ -71,7 +71,7 @@ impl Batch {
         &self.bytes
     }
 
-    /// Bytes of its records.
+    /// The size of the encoded records.
     pub fn byte_count(&self) -> usize {
         self.bytes.len()
     }
@@ -86,22 +86,22 @@ impl Batch {
     }
 }
 
-/// What comes next for a sink.
+/// The result of reading the log after a sink's position.
 #[derive(Debug)]
 pub enum Next {
-    /// Nothing is committed behind its place.
+    /// The sink has read all committed entries.
     End,
-    /// Records, in the batch that was handed in.
+    /// The caller's batch was filled with records.
     Records,
-    /// Log that is gone.
+    /// The next entries are no longer in the log. The sink can resume at the given position.
     Gap(Gap, Place),
-    /// Log that cannot be read now, and the entry behind it.
-    Damage { reason: String, next_index: u64 },
-    /// The log does not go on from the sink's place.
-    OtherLog,
+    /// The next entries are corrupt or unreadable. Reading can resume at `next_index`.
+    Unreadable { reason: String, next_index: u64 },
+    /// The log has diverged from the one that the sink was reading.
+    Diverged,
 }
 
-/// Fills `batch` with what is committed behind `place`, up to entry `last` if there is such a bound.
+/// Fills `batch` with the committed records after `place`, up to entry `last` if it is given.
 pub fn next(journal: &JournalHandle, place: Place, last: Option<u64>, batch: &mut Batch) -> Next {
     batch.bytes.clear();
     // A batch grows to the size of the largest entry.
@@ -109,10 +109,10 @@ pub fn next(journal: &JournalHandle, place: Place, last: Option<u64>, batch: &mu
     batch.last_entry = 0;
     batch.place = None;
     if journal.readable_index() <= place.index {
-        // A log that has lost its end goes on with other entries.
-        return if journal.durable_index() < place.index { Next::OtherLog } else { Next::End };
+        // A log that has lost its tail will reuse those indexes for different entries.
+        return if journal.durable_index() < place.index { Next::Diverged } else { Next::End };
     }
-    // A new reader each time: one that waits would hold its segment.
+    // A long-lived reader would pin its segment while the sink is idle.
     let mut reader = journal.reader();
     match fill(&mut reader, place, last, batch) {
         Ok(next) => next,
@@ -124,7 +124,7 @@ pub fn next(journal: &JournalHandle, place: Place, last: Option<u64>, batch: &mu
     }
 }
 
-/// The committed records after `place`, up to entry `last` if it is given. Returns `None` if this log does not have them.
+/// The committed records after `place`, up to entry `last` if it is given; `None` if this log does not have them.
 pub fn read_batch(journal: &JournalHandle, place: Place, last: Option<u64>) -> Option<Batch> {
     let mut batch = Batch::default();
     matches!(next(journal, place, last, &mut batch), Next::Records).then_some(batch)
@@ -148,8 +148,8 @@ pub(crate) fn first_timestamp_after(journal: &JournalHandle, index: u64) -> Opti
     Some(RecordView::read(&bytes).ok()?.0.header.timestamp)
 }
 
-/// The position after entry `index`, without a chain value. Its `next_position` is only an estimate if no committed record
-/// follows, so it is suitable for the status of a sink, but not for reading.
+/// The position after entry `index`, without a chain value. Its `next_position` is only an estimate if no committed
+/// record follows, so it is suitable for the status of a sink, but not for reading.
 pub fn place_after(journal: &JournalHandle, index: u64) -> Place {
     let next_position = || {
         let mut reader = journal.reader();
@@ -177,13 +177,13 @@ fn fill(reader: &mut Reader, place: Place, last: Option<u64>, batch: &mut Batch)
         let header = entry.header;
         let is_first = batch.place.is_none();
         if is_first && place.chain.is_some_and(|chain| chain != header.chain_before) {
-            return Ok(Next::OtherLog);
+            return Ok(Next::Diverged);
         }
         if header.record_count > 0 && header.first_position != next_position {
-            // Behind damage that was passed.
+            // Positions jump forward after corrupt entries were skipped.
             return Ok(match (is_first, header.first_position > next_position) {
-                (true, true) => behind(place, header.index, header.first_position),
-                (true, false) => Next::OtherLog,
+                (true, true) => gap_to(place, header.index, header.first_position),
+                (true, false) => Next::Diverged,
                 (false, _) => Next::Records,
             });
         }
@@ -200,17 +200,17 @@ fn failed(place: Place, error: &ReadError) -> Next {
     match error {
         // Positions only grow within one log.
         ReadError::Compacted { first_position, .. } if *first_position < place.next_position => {
-            Next::OtherLog
+            Next::Diverged
         }
-        ReadError::Compacted { first_index, first_position } => behind(place, *first_index, *first_position),
+        ReadError::Compacted { first_index, first_position } => gap_to(place, *first_index, *first_position),
         ReadError::Damaged(range) => {
-            Next::Damage { reason: error.to_string(), next_index: range.last_index + 1 }
+            Next::Unreadable { reason: error.to_string(), next_index: range.last_index + 1 }
         }
-        ReadError::Io(_) => Next::Damage { reason: error.to_string(), next_index: place.index + 1 },
+        ReadError::Io(_) => Next::Unreadable { reason: error.to_string(), next_index: place.index + 1 },
     }
 }
 
-fn behind(place: Place, first_index: u64, first_position: i64) -> Next {
+fn gap_to(place: Place, first_index: u64, first_position: i64) -> Next {
     let gap = Gap { first_position: place.next_position, last_position: first_position - 1 };
     Next::Gap(gap, Place { index: first_index - 1, next_position: first_position, chain: None })
 }

@@ -1,8 +1,8 @@
 //! Delivers the committed log of each partition to sinks, such as the history.
 //!
 //! A consumer implements [`Sink`] and is registered with [`Sinks`]. Each sink runs on a helper thread and has its own
-//! reader and log position. This crate does not depend on what a sink does with the records. A [`JournalSink`], such as the
-//! archiver of the backup log, reads whole entries itself.
+//! reader and log position. This crate does not depend on what a sink does with the records. A [`JournalSink`], such as
+//! the archiver of the backup log, reads whole entries itself.
 //!
 //! ```text
 //! journal ─▶ Feed: batches of records ─▶ Sink::deliver ─▶ Sink::flush: position and data are durable together
@@ -34,6 +34,6 @@ pub use feed::{Batch, oldest_place, place_after, read_batch};
 pub use place::{Gap, Place};
 pub use present::{Present, TakeRecord};
 pub use registry::{Sinks, UnknownSink};
-pub use runner::{Rest, SinkRunner};
+pub use runner::{Delay, SinkRunner};
 pub use sink::{Duty, Failure, JournalSink, OnLag, OpenSink, Setup, Sink};
 pub use status::{SinkState, SinkStatus};

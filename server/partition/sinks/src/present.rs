@@ -1,19 +1,19 @@
-//! What exists at a place in the log, for sinks that have missed how it came to be.
+//! Backfill: a sink that has missed records reads the partition's state instead.
 
 use crate::Failure;
 
-/// Takes encoded records, one at a time.
+/// A callback that receives one encoded record per call.
 pub type TakeRecord<'t> = &'t mut dyn FnMut(&[u8]);
 
-/// The state of a partition after an entry, told as the events that would make it.
+/// The state of a partition after an entry, expressed as the events that would recreate it.
 pub trait Present {
-    /// What is deployed.
+    /// Emits the events for all deployed resources.
     fn deployed(&self, take: TakeRecord<'_>);
-    /// Keys of the process instances that run, those that call before those that they have called.
+    /// The keys of the running process instances, parents before their children.
     fn instances(&self) -> &[i64];
-    /// What exists of one of them.
+    /// Emits the events for one process instance.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// The instance cannot be read.
     fn instance(&mut self, key: i64, take: TakeRecord<'_>) -> Result<(), Failure>;
 }

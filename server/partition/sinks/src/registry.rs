@@ -1,4 +1,4 @@
-//! All sinks of a broker on all of its partitions.
+//! Starts, controls and monitors the sinks of all partitions on a broker.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -15,23 +15,23 @@ use tidemill_journal::{JournalHandle, LogHold};
 
 use crate::control::Control;
 use crate::feed::first_timestamp_after;
-use crate::limits::{SINK_END_WAIT, SINK_PAUSE_MAX};
+use crate::limits::{SINK_PAUSE_MAX, SINK_SHUTDOWN_TIMEOUT};
 use crate::place::records_in;
 use crate::runner::SinkRunner;
 use crate::status::SinkMetrics;
 use crate::{Duty, OnLag, Setup, SinkStatus};
 
-/// Time between two looks at the lag of all sinks.
-const WATCH_EVERY: Duration = Duration::from_secs(1);
-/// Time between two looks whether a sink has ended.
-const LOOK_FOR_END: Duration = Duration::from_millis(2);
+/// How often the metrics of all sinks are updated.
+const METRICS_INTERVAL: Duration = Duration::from_secs(1);
+/// How often shutdown checks whether a sink's thread has exited.
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// There is no sink of that name.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[error("sink '{0}' does not exist; run `tidemill sinks` to list the sinks")]
 pub struct UnknownSink(pub String);
 
-/// The sinks. Cheap to clone.
+/// The registry of a broker's sinks. Cheap to clone.
 #[derive(Clone)]
 pub struct Sinks(Arc<Inner>);
 
@@ -44,7 +44,7 @@ struct Inner {
 #[derive(Default)]
 struct Running {
     setups: Vec<Setup>,
-    followers: Vec<Following>,
+    runners: Vec<RunnerHandle>,
     journals: Vec<(u32, JournalHandle)>,
     watcher: Option<Task>,
     overrides: HashMap<String, Overrides>,
@@ -77,14 +77,14 @@ impl Running {
     fn change(&mut self, name: &str, change: impl FnOnce(&mut Overrides)) {
         let overrides = self.overrides.entry(name.to_owned()).or_default();
         change(overrides);
-        for following in self.followers.iter().filter(|following| *following.sink == *name) {
-            overrides.apply(&following.control, &following.hold, following.on_lag);
+        for runner in self.runners.iter().filter(|runner| *runner.sink == *name) {
+            overrides.apply(&runner.control, &runner.hold, runner.on_lag);
         }
     }
 }
 
-/// A sink on a partition, as others see it.
-struct Following {
+/// A handle to the runner of one sink on one partition.
+struct RunnerHandle {
     sink: Arc<str>,
     partition: u32,
     on_lag: OnLag,
@@ -99,10 +99,10 @@ struct Following {
 }
 
 impl Sinks {
-    /// Sinks for the partitions that are added later.
+    /// Creates the registry. The sinks start when partitions are added.
     ///
     /// # Errors
-    /// The system gives no thread.
+    /// A thread cannot be started.
     pub fn start(setups: Vec<Setup>, clock: Clock, metrics: Registry) -> std::io::Result<Self> {
         let running = Mutex::default();
         let sinks = Self(Arc::new(Inner { clock, metrics, running }));
@@ -123,8 +123,8 @@ impl Sinks {
         }
         running.setups.push(setup.clone());
         for (partition, journal) in running.journals.clone() {
-            let following = self.0.follow(setup.clone(), partition, journal, &running)?;
-            running.followers.push(following);
+            let runner = self.0.start_runner(setup.clone(), partition, journal, &running)?;
+            running.runners.push(runner);
         }
         Ok(())
     }
@@ -144,34 +144,34 @@ impl Sinks {
         self.add(setup)
     }
 
-    /// Follows the log of a partition with every sink.
+    /// Starts every sink on a partition.
     ///
     /// # Errors
-    /// The system gives no thread.
+    /// A thread cannot be started.
     pub fn add_partition(&self, partition: u32, journal: JournalHandle) -> std::io::Result<()> {
         let mut running = self.0.lock();
         assert!(running.journals.iter().all(|(other, _)| *other != partition), "a partition is added once");
         running.journals.push((partition, journal.clone()));
         for setup in running.setups.clone() {
-            let following = self.0.follow(setup, partition, journal.clone(), &running)?;
-            running.followers.push(following);
+            let runner = self.0.start_runner(setup, partition, journal.clone(), &running)?;
+            running.runners.push(runner);
         }
         Ok(())
     }
 
-    /// Lets go of a partition that has moved away. What sinks have kept of it stays.
+    /// Stops all sinks on a partition that has moved to another broker. Their data is not deleted.
     pub fn remove_partition(&self, partition: u32) {
         let mut running = self.0.lock();
         running.journals.retain(|(other, _)| *other != partition);
-        let gone: Vec<_> =
-            running.followers.extract_if(.., |following| following.partition == partition).collect();
+        let removed: Vec<_> =
+            running.runners.extract_if(.., |runner| runner.partition == partition).collect();
         let setups = running.setups.clone();
         drop(running);
-        self.0.end(gone);
+        self.0.stop_runners(removed);
         setups.iter().for_each(|setup| setup.sink.close(partition));
     }
 
-    /// Whether the log of a partition is followed.
+    /// Whether the partition has been added to this registry.
     pub fn follows(&self, partition: u32) -> bool {
         self.journal(partition).is_some()
     }
@@ -186,15 +186,14 @@ impl Sinks {
             .map(|(_, journal)| journal.clone())
     }
 
-    /// How each sink is on each partition.
+    /// The status of each sink on each partition that it covers.
     pub fn list(&self) -> Vec<SinkStatus> {
         let running = self.0.lock();
-        let covered =
-            running.followers.iter().filter(|following| following.control.lock().duty != Duty::Excluded);
-        covered.map(|following| following.status(&self.0.clock)).collect()
+        let covered = running.runners.iter().filter(|runner| runner.control.lock().duty != Duty::Excluded);
+        covered.map(|runner| runner.status(&self.0.clock)).collect()
     }
 
-    /// Pauses a sink for a bounded time. Log waits for it up to its bound.
+    /// Pauses a sink for at most [`SINK_PAUSE_MAX`]. The log is retained for it, up to its limit.
     ///
     /// # Errors
     /// There is no such sink.
@@ -219,14 +218,14 @@ impl Sinks {
         self.0.change(name, |overrides| *overrides = Overrides::default())
     }
 
-    /// Sets the remaining pause of a sink, and whether it skips records. Call it before [`Self::add`] for a paused sink.
+    /// Sets the remaining pause of a sink and whether it skips. Call it before [`Self::add`] for a paused sink.
     pub fn control(&self, name: &str, pause: Option<Duration>, skips: bool) {
         let until_ns =
             pause.map(|time| self.0.clock.monotonic_ns() + time.min(SINK_PAUSE_MAX).as_nanos() as u64);
         self.0.lock().change(name, |overrides| *overrides = Overrides { paused_until_ns: until_ns, skips });
     }
 
-    /// Ends a sink, removes what it has kept and frees the log, until the broker starts again with it.
+    /// Stops a sink, deletes its data and releases the retained log. A restart adds a configured sink again.
     ///
     /// # Errors
     /// There is no such sink, it refuses to be removed, or some of its data cannot be deleted.
@@ -248,42 +247,42 @@ impl Sinks {
         let mut running = self.0.lock();
         running.setups.retain(|setup| *setup.name != *name);
         running.overrides.remove(name);
-        let gone: Vec<_> = running.followers.extract_if(.., |following| *following.sink == *name).collect();
+        let removed: Vec<_> = running.runners.extract_if(.., |runner| *runner.sink == *name).collect();
         drop(running);
-        let partitions = gone.iter().map(|following| following.partition).collect();
-        self.0.end(gone);
+        let partitions = removed.iter().map(|runner| runner.partition).collect();
+        self.0.stop_runners(removed);
         partitions
     }
 
-    /// Waits until a sink has everything that is committed now on these partitions. Gives those on which that takes
-    /// longer than `timeout` in all.
+    /// Waits until a sink has acknowledged everything that is currently committed on these partitions. Returns the
+    /// partitions that did not catch up; `timeout` is shared by all of them.
     pub fn catch_up(&self, name: &str, partitions: &[u32], timeout: Duration) -> Vec<u32> {
-        let wanted: Vec<_> = {
+        let targets: Vec<_> = {
             let running = self.0.lock();
-            let meant = running
-                .followers
+            let selected = running
+                .runners
                 .iter()
-                .filter(|following| *following.sink == *name && partitions.contains(&following.partition));
-            meant.map(|it| (it.partition, it.journal.readable_index(), Arc::clone(&it.control))).collect()
+                .filter(|runner| *runner.sink == *name && partitions.contains(&runner.partition));
+            selected.map(|it| (it.partition, it.journal.readable_index(), Arc::clone(&it.control))).collect()
         };
         let end_ns = self.0.clock.monotonic_ns() + timeout.as_nanos() as u64;
-        for (_, index, control) in &wanted {
+        for (_, index, control) in &targets {
             control.want(*index, self.0.clock.monotonic_ns());
         }
         let is_late = |(_, index, control): &(u32, u64, Arc<Control>)| {
             let left_ns = end_ns.saturating_sub(self.0.clock.monotonic_ns());
-            !control.reach(*index, Duration::from_nanos(left_ns))
+            !control.wait_for_index(*index, Duration::from_nanos(left_ns))
         };
-        wanted.into_iter().filter(is_late).map(|(partition, ..)| partition).collect()
+        targets.into_iter().filter(is_late).map(|(partition, ..)| partition).collect()
     }
 
-    /// Flushes and ends all sinks.
+    /// Flushes and stops all sinks.
     pub fn stop(&self) {
-        let (followers, watcher) = {
+        let (runners, watcher) = {
             let mut running = self.0.lock();
-            (std::mem::take(&mut running.followers), running.watcher.take())
+            (std::mem::take(&mut running.runners), running.watcher.take())
         };
-        self.0.end(followers);
+        self.0.stop_runners(runners);
         watcher.into_iter().for_each(Task::stop);
     }
 }
@@ -293,20 +292,20 @@ impl Inner {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn follow(
+    fn start_runner(
         &self,
         setup: Setup,
         partition: u32,
         journal: JournalHandle,
         running: &Running,
-    ) -> std::io::Result<Following> {
+    ) -> std::io::Result<RunnerHandle> {
         let (sink, on_lag) = (Arc::clone(&setup.name), setup.on_lag);
-        let follower = SinkRunner::new(setup, partition, journal.clone(), self.clock.clone());
-        let (hold, control) = (Arc::clone(&follower.hold), Arc::clone(&follower.control));
+        let runner = SinkRunner::new(setup, partition, journal.clone(), self.clock.clone());
+        let (hold, control) = (Arc::clone(&runner.hold), Arc::clone(&runner.control));
         running.overrides.get(&*sink).copied().unwrap_or_default().apply(&control, &hold, on_lag);
-        let thread = background::spawn(&format!("{sink}-{partition}"), move || follower.run())?;
+        let thread = background::spawn(&format!("{sink}-{partition}"), move || runner.run())?;
         let metrics = Some(SinkMetrics::register(&self.metrics, &sink, partition));
-        Ok(Following {
+        Ok(RunnerHandle {
             sink,
             partition,
             on_lag,
@@ -328,32 +327,32 @@ impl Inner {
         Ok(())
     }
 
-    /// Looks at lag also where a sink hangs.
+    /// Runs on its own thread, so that the lag of a sink that hangs is still reported.
     fn update_metrics(&self) -> Next {
-        for following in &mut self.lock().followers {
-            if following.control.lock().duty != Duty::Excluded {
-                let status = following.status(&self.clock);
-                following.metrics.iter().for_each(|metrics| metrics.show(&status));
-            } else if following.metrics.take().is_some() {
-                SinkMetrics::remove(&self.metrics, &following.sink, following.partition);
+        for runner in &mut self.lock().runners {
+            if runner.control.lock().duty != Duty::Excluded {
+                let status = runner.status(&self.clock);
+                runner.metrics.iter().for_each(|metrics| metrics.update(&status));
+            } else if runner.metrics.take().is_some() {
+                SinkMetrics::remove(&self.metrics, &runner.sink, runner.partition);
             }
         }
-        Next::After(WATCH_EVERY)
+        Next::After(METRICS_INTERVAL)
     }
 
-    fn end(&self, followers: Vec<Following>) {
-        for following in &followers {
-            following.control.update(|state| state.is_stopped = true);
+    fn stop_runners(&self, runners: Vec<RunnerHandle>) {
+        for runner in &runners {
+            runner.control.update(|state| state.is_stopped = true);
         }
-        let end_ns = self.clock.monotonic_ns() + SINK_END_WAIT.as_nanos() as u64;
-        for Following { sink, partition, thread, hold, .. } in followers {
+        let end_ns = self.clock.monotonic_ns() + SINK_SHUTDOWN_TIMEOUT.as_nanos() as u64;
+        for RunnerHandle { sink, partition, thread, hold, .. } in runners {
             SinkMetrics::remove(&self.metrics, &sink, partition);
             while !thread.is_finished() && self.clock.monotonic_ns() < end_ns {
-                std::thread::sleep(LOOK_FOR_END);
+                std::thread::sleep(EXIT_POLL_INTERVAL);
             }
             if !thread.is_finished() || thread.join().is_err() {
                 tracing::warn!(sink = &*sink, partition, "a sink did not shut down cleanly");
-                // A thread that hangs still owns the hold, which must not retain log or refuse new instances any longer.
+                // A thread that hangs still owns the hold, which must no longer retain log or apply backpressure.
                 hold.move_to(u64::MAX);
                 hold.set_strict(false);
                 hold.set_recovering(false);
@@ -362,7 +361,7 @@ impl Inner {
     }
 }
 
-impl Following {
+impl RunnerHandle {
     /// The age of the oldest record that the sink has not acknowledged.
     fn lag_seconds(&self, clock: &Clock) -> f64 {
         let (index, caught_up_ns) = {

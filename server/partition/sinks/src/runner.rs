@@ -1,4 +1,4 @@
-//! Feeds one sink from one log, a turn at a time. A thread rests between turns; the simulator lets time pass.
+//! Feeds one sink from one log in steps. A thread sleeps between steps; the simulator advances its clock instead.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
@@ -16,37 +16,37 @@ use crate::limits::{
 use crate::place::records_in;
 use crate::{Duty, Failure, Gap, OnLag, Place, Setup, Sink};
 
-/// Time between two looks for new records while some come. The journal keeps them in memory meanwhile.
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
-/// The same when there were none for a while. Those who ask the sink wake it at once.
-const IDLE_LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// Looks without a record after which a log counts as idle.
-const IDLE_LOOK_COUNT: u32 = 100;
-/// Time between two looks for a state that a sink lacks.
-const STATE_LOOK: Duration = Duration::from_secs(1);
-/// The first pause after a failure; it doubles.
+/// How often an active log is polled. The journal caches new records in memory meanwhile.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// How often an idle log is polled. A waiting reader wakes the runner immediately.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The number of consecutive empty polls after which a log counts as idle.
+const IDLE_POLL_COUNT: u32 = 100;
+/// How often a sink that needs a backfill checks for a usable snapshot.
+const BACKFILL_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The initial delay of the exponential backoff after a failure.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// A sink keeps its normal priority for this long after a reader has waited for it, or it has fallen behind, ns.
 const URGENT_NS: u64 = 30_000_000_000;
 /// Further readers are expected for this long after one, ns.
 const READERS_EXPECTED_NS: u64 = 2_000_000_000;
-/// While readers are expected, a sink that has caught up publishes this many records without being asked. The next reader then
-/// waits only for the few that follow.
+/// While readers are expected, a sink that has caught up publishes this many records without being asked. The next
+/// reader then waits only for the few that follow.
 const PUBLISH_AHEAD_RECORDS: i64 = 1_000;
-/// A shorter part of the log says little about the size of its records.
+/// The minimum amount of log from which the average record size is estimated.
 const MEASURED_BYTES_MIN: u64 = 8 << 20;
 
-/// Has nothing to do for a while.
+/// How long the runner should sleep before its next step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Rest {
-    /// For so long.
+pub struct Delay {
+    /// The maximum time to sleep.
     pub time: Duration,
-    /// Less when an entry behind this one is wanted.
+    /// The last entry that was read. A reader that waits for a later one ends the sleep early.
     read: u64,
 }
 
-impl Rest {
+impl Delay {
     const NONE: Self = Self::of(Duration::ZERO);
 
     const fn of(time: Duration) -> Self {
@@ -54,7 +54,7 @@ impl Rest {
     }
 }
 
-/// A sink on a partition.
+/// Drives one sink on one partition.
 pub struct SinkRunner {
     partition: u32,
     setup: Setup,
@@ -62,27 +62,26 @@ pub struct SinkRunner {
     pub(crate) hold: Arc<LogHold>,
     pub(crate) control: Arc<Control>,
     clock: Clock,
-    /// None before the first turn and after a failure.
-    feeding: Option<Feeding>,
-    /// The next pause after a failure.
+    /// `None` before the first step and after a failure.
+    session: Option<Session>,
     backoff: Backoff,
-    /// The term of the last turn; `None` if the sink did not run in it.
+    /// The term of the last step; `None` if the sink did not run in it.
     term: Option<u64>,
 }
 
-/// An opened sink and how far it was fed.
-struct Feeding {
+/// An open sink and its read position.
+struct Session {
     sink: Box<dyn Sink>,
     place: Place,
-    /// What it had acknowledged when it was opened.
+    /// The position that the sink had acknowledged when it was opened.
     opened_at: Place,
     batch: Batch,
     /// When the oldest record that is not flushed was delivered, monotonic ns.
     unflushed_since_ns: Option<u64>,
-    looks_without_record: u32,
-    damaged_since_ns: Option<u64>,
-    /// When a state was looked for, monotonic ns, and the entry that it is of.
-    state_wanted: Option<(u64, Option<u64>)>,
+    empty_poll_count: u32,
+    unreadable_since_ns: Option<u64>,
+    /// When a backfill snapshot was last searched for, monotonic ns, and its index if one was found.
+    backfill_target: Option<(u64, Option<u64>)>,
     /// The lowest lag since it was opened or resumed, in records. Only the lag beyond it causes backpressure.
     excess_lag: i64,
     /// Whether the sink was copied from a replica, whose log may be longer than the local one.
@@ -90,20 +89,20 @@ struct Feeding {
 }
 
 impl SinkRunner {
-    /// Of a sink that opens with the first turn. The log is kept for it from now on.
+    /// Creates a runner and starts retaining the log. The sink is opened in the first step.
     pub fn new(setup: Setup, partition: u32, journal: JournalHandle, clock: Clock) -> Self {
-        // All that there is, until the sink has said where it stands.
+        // Retain the whole log until the sink has reported its position.
         let hold = Arc::new(journal.hold(1, setup.log_bytes, setup.on_lag == OnLag::Refuse));
         setup.sink.attach(partition, &journal);
-        let (control, feeding, backoff) = (
+        let (control, session, backoff) = (
             Arc::new(Control::new((journal.durable_index() == 0).then(|| clock.monotonic_ns()))),
             None,
             Backoff::new(RETRY_PAUSE, SINK_RETRY_PAUSE_MAX),
         );
-        Self { partition, setup, journal, hold, control, clock, feeding, backoff, term: None }
+        Self { partition, setup, journal, hold, control, clock, session, backoff, term: None }
     }
 
-    /// Behind which entry the sink has everything.
+    /// The position up to which the sink has acknowledged all records.
     pub fn acknowledged(&self) -> Place {
         self.control.lock().acknowledged
     }
@@ -113,13 +112,13 @@ impl SinkRunner {
         self.control.want(self.journal.readable_index(), self.clock.monotonic_ns());
     }
 
-    /// Why it does not go on; empty when it does.
+    /// Why the sink is failing; empty if it is not.
     pub fn failure(&self) -> String {
         self.control.lock().failure.clone()
     }
 
-    /// Takes turns until it is stopped. An unprivileged thread cannot raise its priority again, so the turns that nobody
-    /// waits for run on a second thread.
+    /// Runs until the sink is stopped. An unprivileged thread cannot raise its priority again, so the steps that no
+    /// reader waits for run on a second, low-priority thread.
     pub(crate) fn run(mut self) {
         loop {
             let in_background = || {
@@ -136,31 +135,31 @@ impl SinkRunner {
         }
     }
 
-    /// Takes turns while its urgency is as given. Returns `false` once it is stopped.
+    /// Runs steps until the sink's urgency differs from `is_urgent`. Returns `false` once it is stopped.
     fn run_while(&mut self, is_urgent: bool) -> bool {
         loop {
             let now_ns = self.clock.monotonic_ns();
             if self.control.lock().urgent_at_ns.is_some_and(|at_ns| now_ns < at_ns + URGENT_NS) != is_urgent {
                 return true;
             }
-            let Some(rest) = self.turn() else { return false };
-            if !rest.time.is_zero() {
-                let is_left_alone = |state: &State| !state.is_stopped && state.wanted_index <= rest.read;
-                self.control.wait_while(rest.time, is_left_alone);
+            let Some(delay) = self.turn() else { return false };
+            if !delay.time.is_zero() {
+                let may_sleep = |state: &State| !state.is_stopped && state.wanted_index <= delay.read;
+                self.control.wait_while(delay.time, may_sleep);
             }
         }
     }
 
-    /// Takes a step and says how long to rest behind it; `None` once it is stopped.
-    pub fn turn(&mut self) -> Option<Rest> {
+    /// Runs one step and returns how long to sleep after it; `None` once the sink is stopped.
+    pub fn turn(&mut self) -> Option<Delay> {
         let is_last = self.control.lock().is_stopped;
-        let opened_at = self.feeding.as_ref().map(|feeding| feeding.opened_at);
-        let failure = match catch_unwind(AssertUnwindSafe(|| self.do_duty())) {
-            Ok(Ok(rest)) => return rest,
+        let opened_at = self.session.as_ref().map(|session| session.opened_at);
+        let failure = match catch_unwind(AssertUnwindSafe(|| self.try_turn())) {
+            Ok(Ok(delay)) => return delay,
             Ok(Err(failure)) => failure.0,
             Err(_) => "the sink panicked; see the broker's log".to_owned(),
         };
-        self.feeding = None;
+        self.session = None;
         // From now on only the limit of the retained log applies, which leaves an operator time.
         self.hold.admit_up_to(i64::MAX);
         let (sink, partition) = (&*self.setup.name, self.partition);
@@ -174,29 +173,29 @@ impl SinkRunner {
         if opened_at.is_some_and(|opened_at| opened_at != acknowledged) {
             self.backoff.reset();
         }
-        (!is_last).then_some(Rest::of(self.backoff.next_delay()))
+        (!is_last).then_some(Delay::of(self.backoff.next_delay()))
     }
 
-    fn do_duty(&mut self) -> Result<Option<Rest>, Failure> {
+    fn try_turn(&mut self) -> Result<Option<Delay>, Failure> {
         let duty = self.setup.sink.duty(self.partition);
         let term = if let Duty::Run { term } = duty { Some(term) } else { None };
         if std::mem::replace(&mut self.term, term) != term {
             // Records that were not flushed are delivered again, by whichever broker leads now.
-            self.feeding = None;
+            self.session = None;
             self.backoff.reset();
         }
         self.control.lock().duty = duty;
         if term.is_none() {
             return Ok(self.stand_by(duty));
         }
-        let feeding = self.feeding.take();
-        let Some((feeding, rest)) = self.feed(feeding)? else { return Ok(None) };
-        self.feeding = Some(feeding);
-        Ok(Some(rest))
+        let session = self.session.take();
+        let Some((session, delay)) = self.feed(session)? else { return Ok(None) };
+        self.session = Some(session);
+        Ok(Some(delay))
     }
 
     /// Retains the log that this replica would need as the leader.
-    fn stand_by(&self, duty: Duty) -> Option<Rest> {
+    fn stand_by(&self, duty: Duty) -> Option<Delay> {
         let (place, next_index) = match duty {
             Duty::Standby(Some(place)) => (place, place.index + 1),
             Duty::Standby(None) => (Place::START, self.journal.first_index()),
@@ -209,12 +208,12 @@ impl SinkRunner {
         self.control.update(|state| {
             (state.acknowledged, state.caught_up_ns) = (place, None);
             state.failure.clear();
-            (!state.is_stopped).then_some(Rest::of(IDLE_LOOK_AGAIN))
+            (!state.is_stopped).then_some(Delay::of(IDLE_POLL_INTERVAL))
         })
     }
 
-    /// Opens the sink where that has not happened, and takes the next step with it.
-    fn feed(&self, feeding: Option<Feeding>) -> Result<Option<(Feeding, Rest)>, Failure> {
+    /// Opens the sink if necessary, and runs its next step.
+    fn feed(&self, session: Option<Session>) -> Result<Option<(Session, Delay)>, Failure> {
         // After a restart, entries are durable before they are known to be committed.
         let (now_ns, last_index) =
             (self.clock.monotonic_ns(), self.journal.readable_index().max(self.journal.durable_index()));
@@ -227,211 +226,211 @@ impl SinkRunner {
             (state.is_stopped, state.is_paused(now_ns), state.skips)
         };
         let polls = self.setup.sink.reads_journal() && !is_paused;
-        let mut feeding = match feeding {
+        let mut session = match session {
             None if is_stopped && !polls => return Ok(None),
             None => self.open()?,
-            Some(feeding) => feeding,
+            Some(session) => session,
         };
         if polls {
-            self.poll(&mut feeding, is_stopped)?;
-            return Ok((!is_stopped).then_some((feeding, Rest::of(IDLE_LOOK_AGAIN))));
+            self.poll(&mut session, is_stopped)?;
+            return Ok((!is_stopped).then_some((session, Delay::of(IDLE_POLL_INTERVAL))));
         }
-        feeding.sink.accept_gaps(skips);
+        session.sink.accept_gaps(skips);
         if is_stopped || is_paused {
-            self.flush(&mut feeding)?;
+            self.flush(&mut session)?;
         }
         if is_stopped {
             return Ok(None);
         }
-        if !is_paused && feeding.sink.needs_repair() {
-            feeding = self.repair(feeding)?;
+        if !is_paused && session.sink.needs_repair() {
+            session = self.repair(session)?;
         }
-        self.report_skip(&feeding);
+        self.report_skip(&session);
         if is_paused {
             self.hold.admit_up_to(i64::MAX);
-            feeding.excess_lag = i64::MAX;
-            return Ok(Some((feeding, Rest::of(IDLE_LOOK_AGAIN))));
+            session.excess_lag = i64::MAX;
+            return Ok(Some((session, Delay::of(IDLE_POLL_INTERVAL))));
         }
-        self.limit_lag(&mut feeding);
-        let rest = self.step(&mut feeding)?;
-        Ok(Some((feeding, rest)))
+        self.limit_lag(&mut session);
+        let delay = self.step(&mut session)?;
+        Ok(Some((session, delay)))
     }
 
-    /// Gives a turn to a sink that reads the journal itself.
-    fn poll(&self, feeding: &mut Feeding, is_last: bool) -> Result<(), Failure> {
-        let blocked = feeding.sink.poll(is_last)?;
-        feeding.place = feeding.sink.acknowledged();
-        self.hold_log(feeding);
+    /// Runs one step of a sink that reads the journal itself.
+    fn poll(&self, session: &mut Session, is_last: bool) -> Result<(), Failure> {
+        let blocked = session.sink.poll(is_last)?;
+        session.place = session.sink.acknowledged();
+        self.hold_log(session);
         self.control.update(|state| {
-            (state.acknowledged, state.failure) = (feeding.place, blocked.unwrap_or_default())
+            (state.acknowledged, state.failure) = (session.place, blocked.unwrap_or_default())
         });
         Ok(())
     }
 
-    fn repair(&self, mut feeding: Feeding) -> Result<Feeding, Failure> {
-        self.flush(&mut feeding)?;
+    fn repair(&self, mut session: Session) -> Result<Session, Failure> {
+        self.flush(&mut session)?;
         self.hold.move_to(self.journal.first_index());
         self.hold.admit_up_to(i64::MAX);
-        if !feeding.sink.repair(self.journal.first_index()) {
-            self.acknowledge(&mut feeding);
-            return Ok(feeding);
+        if !session.sink.repair(self.journal.first_index()) {
+            self.acknowledge(&mut session);
+            return Ok(session);
         }
-        drop(feeding);
-        self.open().map(|feeding| Feeding { may_be_ahead: true, ..feeding })
+        drop(session);
+        self.open().map(|session| Session { may_be_ahead: true, ..session })
     }
 
     /// Applies backpressure before the lag of a working sink grows. A lag that is already large may only shrink.
-    fn limit_lag(&self, feeding: &mut Feeding) {
+    fn limit_lag(&self, session: &mut Session) {
         let is_strict = self.is_strict();
-        let lag = self.journal.record_count_from(feeding.place.next_position);
+        let lag = self.journal.record_count_from(session.place.next_position);
         // The journal compares positions, so the limit in bytes is converted with the size of the unread records.
-        let lag_bytes = self.journal.written_bytes_from(feeding.place.index + 1);
+        let lag_bytes = self.journal.written_bytes_from(session.place.index + 1);
         let record_bytes =
             if lag_bytes < MEASURED_BYTES_MIN { 1 } else { (lag_bytes / lag.unsigned_abs().max(1)).max(1) };
         let limit = SINK_LAG_RECORDS_MAX.min((SINK_LAG_BYTES_MAX / record_bytes).max(1) as i64);
-        feeding.excess_lag = feeding.excess_lag.min(lag);
+        session.excess_lag = session.excess_lag.min(lag);
         self.hold.limit_lag(limit);
-        if is_strict && lag > feeding.excess_lag + limit / 8 {
+        if is_strict && lag > session.excess_lag + limit / 8 {
             self.control.lock().urgent_at_ns = Some(self.clock.monotonic_ns());
         }
         self.hold.admit_up_to(if is_strict {
-            feeding.place.next_position + feeding.excess_lag + limit
+            session.place.next_position + session.excess_lag + limit
         } else {
             i64::MAX
         });
     }
 
-    fn open(&self) -> Result<Feeding, Failure> {
+    fn open(&self) -> Result<Session, Failure> {
         let sink = self.setup.sink.open(self.partition)?;
         let place = sink.acknowledged();
         // The repair that it expected has restored the records.
         if !sink.is_recovering() {
             self.control.lock().unreported_skip = None;
         }
-        let feeding = Feeding {
+        let session = Session {
             sink,
             place,
             opened_at: place,
             batch: Batch::default(),
             unflushed_since_ns: None,
-            looks_without_record: 0,
-            damaged_since_ns: None,
-            state_wanted: None,
+            empty_poll_count: 0,
+            unreadable_since_ns: None,
+            backfill_target: None,
             excess_lag: i64::MAX,
             may_be_ahead: false,
         };
         // The failure is over only when the sink makes progress, or has nothing to do.
-        self.hold_log(&feeding);
+        self.hold_log(&session);
         self.control.update(|state| state.acknowledged = place);
-        Ok(feeding)
+        Ok(session)
     }
 
-    /// Takes what comes next in the log.
-    fn step(&self, feeding: &mut Feeding) -> Result<Rest, Failure> {
-        let last = if feeding.sink.lacks_state() { self.bring_state(feeding)? } else { None };
-        let next = feed::next(&self.journal, feeding.place, last, &mut feeding.batch);
-        let read = if matches!(next, Next::Records) { feeding.batch.place() } else { feeding.place };
+    /// Reads the next batch and delivers it, or handles a gap, corruption or a diverged log.
+    fn step(&self, session: &mut Session) -> Result<Delay, Failure> {
+        let last = if session.sink.lacks_state() { self.backfill(session)? } else { None };
+        let next = feed::next(&self.journal, session.place, last, &mut session.batch);
+        let read = if matches!(next, Next::Records) { session.batch.place() } else { session.place };
         self.hold.read_on_from(read.index + 1);
         match next {
-            Next::End => return self.rest(feeding),
-            Next::Records => self.deliver(feeding)?,
+            Next::End => return self.wait_for_records(session),
+            Next::Records => self.deliver(session)?,
             // No replica is needed if the deleted entries had no records.
-            Next::Gap(gap, next) if gap.record_count() == 0 => self.skip(feeding, gap, next)?,
+            Next::Gap(gap, next) if gap.record_count() == 0 => self.skip(session, gap, next)?,
             Next::Gap(gap, next) => {
-                if !self.deliver_from_replica(feeding)? {
-                    self.skip(feeding, gap, next)?;
+                if !self.deliver_from_replica(session)? {
+                    self.skip(session, gap, next)?;
                 }
             }
-            Next::Damage { reason, next_index } => {
-                if !self.deliver_from_replica(feeding)? {
-                    return self.pass_damage(feeding, reason, next_index);
+            Next::Unreadable { reason, next_index } => {
+                if !self.deliver_from_replica(session)? {
+                    return self.skip_corrupt(session, reason, next_index);
                 }
             }
-            Next::OtherLog if feeding.may_be_ahead && self.journal.durable_index() < feeding.place.index => {
-                return self.rest(feeding);
+            Next::Diverged if session.may_be_ahead && self.journal.durable_index() < session.place.index => {
+                return self.wait_for_records(session);
             }
-            Next::OtherLog => {
+            Next::Diverged => {
                 let (sink, partition) = (&*self.setup.name, self.partition);
                 tracing::warn!(
                     sink,
                     partition,
                     "the sink's position does not match the log; restarting the sink from the beginning"
                 );
-                feeding.sink.restart()?;
-                feeding.place = feeding.sink.acknowledged();
-                assert_eq!(feeding.place, Place::START, "a sink that begins anew has seen nothing");
-                self.acknowledge(feeding);
+                session.sink.restart()?;
+                session.place = session.sink.acknowledged();
+                assert_eq!(session.place, Place::START, "a restarted sink is at the start of the log");
+                self.acknowledge(session);
             }
         }
-        Ok(Rest::NONE)
+        Ok(Delay::NONE)
     }
 
     /// Returns whether another replica had the next records. Only a sink that must not lose records waits for a replica
     /// that is unavailable.
-    fn deliver_from_replica(&self, feeding: &mut Feeding) -> Result<bool, Failure> {
-        let batch = match self.setup.sink.fetch(self.partition, feeding.place) {
+    fn deliver_from_replica(&self, session: &mut Session) -> Result<bool, Failure> {
+        let batch = match self.setup.sink.fetch(self.partition, session.place) {
             Ok(Some(batch)) => batch,
             Err(failure) if self.is_strict() => {
                 // Otherwise, each retry would deliver the same records again.
-                self.flush(feeding)?;
+                self.flush(session)?;
                 return Err(failure);
             }
             Ok(None) | Err(_) => return Ok(false),
         };
-        assert!(batch.place().index > feeding.place.index, "a replica returns later entries");
-        feeding.batch = batch;
-        self.deliver(feeding).map(|()| true)
+        assert!(batch.place().index > session.place.index, "a replica returns later entries");
+        session.batch = batch;
+        self.deliver(session).map(|()| true)
     }
 
     fn is_strict(&self) -> bool {
         self.setup.on_lag == OnLag::Refuse && !self.control.lock().skips
     }
 
-    /// Hands over the state once the sink stands where one can be had; gives the entry to stop at until then.
-    fn bring_state(&self, feeding: &mut Feeding) -> Result<Option<u64>, Failure> {
-        let (now_ns, place) = (self.clock.monotonic_ns(), feeding.place);
-        let is_old = |looked_ns: u64| now_ns - looked_ns >= STATE_LOOK.as_nanos() as u64;
-        let wanted = match feeding.state_wanted {
+    /// Backfills the sink if it is at a snapshot. Otherwise returns the next snapshot's index, where reading must stop.
+    fn backfill(&self, session: &mut Session) -> Result<Option<u64>, Failure> {
+        let (now_ns, place) = (self.clock.monotonic_ns(), session.place);
+        let is_old = |checked_ns: u64| now_ns - checked_ns >= BACKFILL_POLL_INTERVAL.as_nanos() as u64;
+        let wanted = match session.backfill_target {
             Some((_, Some(index))) if index >= place.index => Some(index),
-            Some((looked_ns, None)) if !is_old(looked_ns) => None,
+            Some((checked_ns, None)) if !is_old(checked_ns) => None,
             _ => {
                 let index = self.setup.sink.next_state(self.partition, place.index);
-                feeding.state_wanted = Some((now_ns, index));
+                session.backfill_target = Some((now_ns, index));
                 index
             }
         };
         if wanted != Some(place.index) {
             return Ok(wanted);
         }
-        self.flush(feeding)?;
-        let sink = &mut feeding.sink;
+        self.flush(session)?;
+        let sink = &mut session.sink;
         let is_done =
             self.setup.sink.with_state(self.partition, place, &mut |state| sink.take_state(state))?;
-        // One that is gone has given way to a later one, which the sink must not pass meanwhile.
+        // If the snapshot was replaced by a later one, the sink must not read past that one.
         let later = (!is_done).then(|| self.setup.sink.next_state(self.partition, place.index + 1));
-        feeding.state_wanted = later.map(|index| (now_ns, index));
+        session.backfill_target = later.map(|index| (now_ns, index));
         Ok(later.flatten())
     }
 
-    fn deliver(&self, feeding: &mut Feeding) -> Result<(), Failure> {
-        feeding.sink.deliver(&feeding.batch)?;
-        feeding.place = feeding.batch.place();
-        (feeding.looks_without_record, feeding.damaged_since_ns) = (0, None);
+    fn deliver(&self, session: &mut Session) -> Result<(), Failure> {
+        session.sink.deliver(&session.batch)?;
+        session.place = session.batch.place();
+        (session.empty_poll_count, session.unreadable_since_ns) = (0, None);
         let now_ns = self.clock.monotonic_ns();
-        feeding.unflushed_since_ns.get_or_insert(now_ns);
-        self.flush_when_due(feeding)
+        session.unflushed_since_ns.get_or_insert(now_ns);
+        self.flush_when_due(session)
     }
 
     /// Flushes when it is time, and publishes the records that a reader is waiting for.
-    fn flush_when_due(&self, feeding: &mut Feeding) -> Result<(), Failure> {
+    fn flush_when_due(&self, session: &mut Session) -> Result<(), Failure> {
         let now_ns = self.clock.monotonic_ns();
-        // After damage was passed, the sink learns its place only with the next record.
-        let needs_flush = || feeding.sink.acknowledged() == feeding.place && feeding.sink.needs_flush();
-        if feeding.unflushed_since_ns.is_none() && !needs_flush() {
+        // After corrupt entries were skipped, the sink's position catches up only with the next record.
+        let needs_flush = || session.sink.acknowledged() == session.place && session.sink.needs_flush();
+        if session.unflushed_since_ns.is_none() && !needs_flush() {
             return Ok(());
         }
-        let waited_ns = now_ns.saturating_sub(*feeding.unflushed_since_ns.get_or_insert(now_ns));
-        let acknowledged = feeding.sink.acknowledged().index;
+        let waited_ns = now_ns.saturating_sub(*session.unflushed_since_ns.get_or_insert(now_ns));
+        let acknowledged = session.sink.acknowledged().index;
         let wanted = {
             let mut state = self.control.lock();
             if state.first_wanted_index <= acknowledged {
@@ -439,46 +438,46 @@ impl SinkRunner {
             }
             state.first_wanted_index
         };
-        if acknowledged < wanted && wanted <= feeding.place.index {
-            self.publish(feeding)?;
+        if acknowledged < wanted && wanted <= session.place.index {
+            self.publish(session)?;
         }
         if u128::from(waited_ns) >= self.setup.flush_after.as_nanos() {
-            self.flush(feeding)?;
+            self.flush(session)?;
         }
         Ok(())
     }
 
-    fn publish(&self, feeding: &mut Feeding) -> Result<(), Failure> {
-        feeding.sink.publish()?;
-        assert_eq!(feeding.sink.acknowledged(), feeding.place, "all delivered records are published");
-        feeding.unflushed_since_ns.take_if(|_| !feeding.sink.needs_flush());
-        self.acknowledge(feeding);
+    fn publish(&self, session: &mut Session) -> Result<(), Failure> {
+        session.sink.publish()?;
+        assert_eq!(session.sink.acknowledged(), session.place, "all delivered records are published");
+        session.unflushed_since_ns.take_if(|_| !session.sink.needs_flush());
+        self.acknowledge(session);
         Ok(())
     }
 
-    fn should_publish_ahead(&self, feeding: &Feeding) -> bool {
-        let unpublished = feeding.place.next_position - feeding.sink.acknowledged().next_position;
+    fn should_publish_ahead(&self, session: &Session) -> bool {
+        let unpublished = session.place.next_position - session.sink.acknowledged().next_position;
         let is_recent = |at_ns: u64| self.clock.monotonic_ns() < at_ns + READERS_EXPECTED_NS;
         unpublished >= PUBLISH_AHEAD_RECORDS && self.control.lock().wanted_at_ns.is_some_and(is_recent)
     }
 
-    fn flush(&self, feeding: &mut Feeding) -> Result<(), Failure> {
-        if feeding.unflushed_since_ns.take().is_some() {
-            feeding.sink.flush()?;
+    fn flush(&self, session: &mut Session) -> Result<(), Failure> {
+        if session.unflushed_since_ns.take().is_some() {
+            session.sink.flush()?;
             assert_eq!(
-                feeding.sink.acknowledged(),
-                feeding.place,
+                session.sink.acknowledged(),
+                session.place,
                 "a flush acknowledges all that was delivered"
             );
         }
-        self.acknowledge(feeding);
+        self.acknowledge(session);
         Ok(())
     }
 
-    fn acknowledge(&self, feeding: &mut Feeding) {
-        let place = feeding.sink.acknowledged();
-        self.hold_log(feeding);
-        let dead_letter_count = feeding.sink.take_dead_letter_count();
+    fn acknowledge(&self, session: &mut Session) {
+        let place = session.sink.acknowledged();
+        self.hold_log(session);
+        let dead_letter_count = session.sink.take_dead_letter_count();
         self.control.update(|state| {
             state.failure.clear();
             state.acknowledged = place;
@@ -486,40 +485,40 @@ impl SinkRunner {
         });
     }
 
-    fn hold_log(&self, feeding: &Feeding) {
-        let is_recovering = feeding.sink.is_recovering();
+    fn hold_log(&self, session: &Session) {
+        let is_recovering = session.sink.is_recovering();
         // The copy of another replica may be at an earlier position.
         let next_index =
-            if is_recovering { self.journal.first_index() } else { feeding.sink.persisted().index + 1 };
+            if is_recovering { self.journal.first_index() } else { session.sink.persisted().index + 1 };
         self.hold.move_to(next_index);
         self.hold.set_recovering(is_recovering);
     }
 
     /// Returns how long to wait for more records.
-    fn rest(&self, feeding: &mut Feeding) -> Result<Rest, Failure> {
-        self.flush_when_due(feeding)?;
-        if self.should_publish_ahead(feeding) {
-            self.publish(feeding)?;
+    fn wait_for_records(&self, session: &mut Session) -> Result<Delay, Failure> {
+        self.flush_when_due(session)?;
+        if self.should_publish_ahead(session) {
+            self.publish(session)?;
         }
-        if feeding.unflushed_since_ns.is_none() {
+        if session.unflushed_since_ns.is_none() {
             self.control.lock().failure.clear();
         }
-        self.hold_log(feeding);
-        feeding.looks_without_record = feeding.looks_without_record.saturating_add(1);
-        let is_idle = feeding.looks_without_record > IDLE_LOOK_COUNT;
+        self.hold_log(session);
+        session.empty_poll_count = session.empty_poll_count.saturating_add(1);
+        let is_idle = session.empty_poll_count > IDLE_POLL_COUNT;
         if is_idle {
-            feeding.batch = Batch::default();
+            session.batch = Batch::default();
         }
-        let time = if is_idle { IDLE_LOOK_AGAIN } else { LOOK_AGAIN };
-        Ok(Rest { time, read: feeding.place.index })
+        let time = if is_idle { IDLE_POLL_INTERVAL } else { POLL_INTERVAL };
+        Ok(Delay { time, read: session.place.index })
     }
 
-    fn skip(&self, feeding: &mut Feeding, gap: Gap, next: Place) -> Result<(), Failure> {
-        self.flush(feeding)?;
-        let records = records_in(gap.record_count(), next.index.saturating_sub(feeding.place.index));
-        feeding.sink.skip(gap, next)?;
-        feeding.place = feeding.sink.acknowledged();
-        assert_eq!(feeding.place, next, "a sink goes on behind what it misses");
+    fn skip(&self, session: &mut Session, gap: Gap, next: Place) -> Result<(), Failure> {
+        self.flush(session)?;
+        let records = records_in(gap.record_count(), next.index.saturating_sub(session.place.index));
+        session.sink.skip(gap, next)?;
+        session.place = session.sink.acknowledged();
+        assert_eq!(session.place, next, "a sink resumes after the gap");
         self.control.update(|state| {
             if records > 0 {
                 let (count, first, _) = state.unreported_skip.unwrap_or((0, gap.first_position, 0));
@@ -527,14 +526,14 @@ impl SinkRunner {
             }
             state.last_gap = Some(gap);
         });
-        self.report_skip(feeding);
-        self.acknowledge(feeding);
+        self.report_skip(session);
+        self.acknowledge(session);
         Ok(())
     }
 
     /// Counts and logs skipped records, unless the sink still expects to restore them.
-    fn report_skip(&self, feeding: &Feeding) {
-        if feeding.sink.is_recovering() {
+    fn report_skip(&self, session: &Session) {
+        if session.sink.is_recovering() {
             return;
         }
         let Some((count, first, last)) = self.control.lock().unreported_skip.take() else { return };
@@ -549,20 +548,20 @@ impl SinkRunner {
         self.control.update(|state| state.skipped_records += count);
     }
 
-    /// Gives repair its time, then goes on behind the damage.
-    fn pass_damage(&self, feeding: &mut Feeding, reason: String, next_index: u64) -> Result<Rest, Failure> {
+    /// Waits up to [`SINK_REPAIR_WAIT`] for corrupt entries to be repaired, and then skips them.
+    fn skip_corrupt(&self, session: &mut Session, reason: String, next: u64) -> Result<Delay, Failure> {
         let now_ns = self.clock.monotonic_ns();
-        let since_ns = *feeding.damaged_since_ns.get_or_insert(now_ns);
-        let is_hopeless = u128::from(now_ns - since_ns) >= SINK_REPAIR_WAIT.as_nanos();
-        if is_hopeless && next_index > feeding.place.index + 1 {
-            self.flush(feeding)?;
-            feeding.damaged_since_ns = None;
-            // How many records are missing is known when the next one is read.
-            feeding.place = Place { index: next_index - 1, chain: None, ..feeding.place };
-            return Ok(Rest::NONE);
+        let since_ns = *session.unreadable_since_ns.get_or_insert(now_ns);
+        let has_timed_out = u128::from(now_ns - since_ns) >= SINK_REPAIR_WAIT.as_nanos();
+        if has_timed_out && next > session.place.index + 1 {
+            self.flush(session)?;
+            session.unreadable_since_ns = None;
+            // The size of the gap becomes known when the next record is read.
+            session.place = Place { index: next - 1, chain: None, ..session.place };
+            return Ok(Delay::NONE);
         }
-        self.flush(feeding)?;
+        self.flush(session)?;
         self.control.update(|state| state.failure = reason);
-        Ok(Rest::of(RETRY_PAUSE * 10))
+        Ok(Delay::of(RETRY_PAUSE * 10))
     }
 }

@@ -1,4 +1,4 @@
-//! What a sink has to be able to do, and how one is set up.
+//! The traits that a sink implements, and its configuration.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use tidemill_journal::JournalHandle;
 
 use crate::{Batch, Gap, Place, Present};
 
-/// Why a sink could not do something now. It is tried again, with growing pauses.
+/// An error of a sink. The operation is retried with exponential backoff.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[error("{0}")]
 pub struct Failure(pub String);
@@ -20,9 +20,9 @@ impl Failure {
     }
 }
 
-/// Takes the records of one partition.
+/// Consumes the records of one partition.
 ///
-/// After a failure the sink is dropped and opened anew: it goes on behind what it has acknowledged.
+/// After a failure the sink is dropped and reopened, and resumes after its acknowledged position.
 pub trait Sink: Send {
     /// The position up to which the target has the records. A sink that is opened continues here.
     fn acknowledged(&self) -> Place;
@@ -37,20 +37,20 @@ pub trait Sink: Send {
         0
     }
 
-    /// Takes records. They need not be durable before [`Sink::flush`].
+    /// Consumes a batch of records. They need not be durable before [`Sink::flush`].
     ///
     /// # Errors
-    /// The target does not take them now.
+    /// The target is unavailable.
     fn deliver(&mut self, batch: &Batch) -> Result<(), Failure>;
 
-    /// Makes durable what was delivered, together with the place of the last batch.
+    /// Makes the delivered records durable, together with the position of the last batch.
     ///
     /// # Errors
-    /// The target does not take it now.
+    /// The target is unavailable.
     fn flush(&mut self) -> Result<(), Failure>;
 
-    /// Acknowledges the delivered records for a reader that is waiting. They need not be durable before [`Sink::flush`], if
-    /// [`Sink::persisted`] and [`Sink::needs_flush`] say so.
+    /// Acknowledges the delivered records for a reader that is waiting. They need not be durable before
+    /// [`Sink::flush`], if [`Sink::persisted`] and [`Sink::needs_flush`] say so.
     ///
     /// # Errors
     /// The target is unavailable.
@@ -63,16 +63,16 @@ pub trait Sink: Send {
         false
     }
 
-    /// Notes records that it will never see, durably, and that it goes on at `next`.
+    /// Durably records that the sink has missed `gap` and resumes at `next`.
     ///
     /// # Errors
-    /// The target does not take it now.
+    /// The target is unavailable.
     fn skip(&mut self, gap: Gap, next: Place) -> Result<(), Failure>;
 
-    /// Forgets everything: the log is not the one that it has followed.
+    /// Resets the sink to the start of the log, because the log has diverged from the one that it was reading.
     ///
     /// # Errors
-    /// The target does not take it now.
+    /// The target is unavailable.
     fn restart(&mut self) -> Result<(), Failure>;
 
     /// Whether [`Sink::repair`] should be called now.
@@ -85,8 +85,8 @@ pub trait Sink: Send {
         false
     }
 
-    /// Restores what it has lost or missed. The log is kept from `first_index` on meanwhile. Returns whether the sink must be
-    /// opened again; it may then continue at another place.
+    /// Restores the records that the sink has lost or missed. The log from `first_index` on is retained meanwhile.
+    /// Returns whether the sink must be reopened, which may change its position.
     fn repair(&mut self, _first_index: u64) -> bool {
         false
     }
@@ -94,15 +94,15 @@ pub trait Sink: Send {
     /// Sets whether the operator accepts gaps. If so, the sink must not expect a repair.
     fn accept_gaps(&mut self, _accepts: bool) {}
 
-    /// Whether it has missed records and wants to know what exists.
+    /// Whether the sink has missed records and needs a backfill from the partition's state.
     fn lacks_state(&self) -> bool {
         false
     }
 
-    /// Takes what exists behind the last record that was delivered.
+    /// Backfills the sink from the partition's state as of the last delivered record.
     ///
     /// # Errors
-    /// The target does not take it now.
+    /// The target is unavailable.
     fn take_state(&mut self, _state: &mut dyn Present) -> Result<(), Failure> {
         Ok(())
     }
@@ -116,14 +116,14 @@ pub trait Sink: Send {
     }
 }
 
-/// A sink that reads the journal itself, because it needs whole entries instead of records. The runner provides its thread,
-/// retains the log after its position, and handles pauses and retries.
+/// A sink that reads the journal itself, because it needs whole entries instead of records. The runner provides its
+/// thread, retains the log after its position, and handles pauses and retries.
 pub trait JournalSink: Send {
     /// The log up to here is no longer needed. The target decides it, so it can move in either direction.
     fn position(&self) -> Place;
 
-    /// Copies new entries to the target if it is time to. It is called ten times per second even if the log is idle, and
-    /// with `is_last` before the sink stops. If the sink cannot continue without help, it returns the reason.
+    /// Copies new entries to the target if it is time to. It is called ten times per second even if the log is idle,
+    /// and with `is_last` before the sink stops. If the sink cannot continue without help, it returns the reason.
     ///
     /// # Errors
     /// The target is unavailable.
@@ -194,13 +194,13 @@ pub trait OpenSink: Send + Sync {
         false
     }
 
-    /// Opens it where it stopped.
+    /// Opens the sink at its last persisted position.
     ///
     /// # Errors
-    /// The target is not there.
+    /// The target is unavailable.
     fn open(&self, partition: u32) -> Result<Box<dyn Sink>, Failure>;
 
-    /// The partition has moved to another broker. Its data stays.
+    /// Called when the partition has moved to another broker. The sink's data is not deleted.
     fn close(&self, _partition: u32) {}
 
     /// Checks that an operator may remove the sink.
@@ -211,21 +211,21 @@ pub trait OpenSink: Send + Sync {
         Ok(())
     }
 
-    /// Removes what it has kept of a partition.
+    /// Deletes the sink's data for a partition.
     ///
     /// # Errors
-    /// Something stays.
+    /// Some of the data cannot be deleted.
     fn remove(&self, partition: u32) -> Result<(), Failure>;
 
-    /// The first entry from this one on behind which the state of a partition can be had.
+    /// The index of the first snapshot at or after `index` that can be used for a backfill.
     fn next_state(&self, _partition: u32, _index: u64) -> Option<u64> {
         None
     }
 
-    /// Hands on the state of a partition behind an entry; `false` when it cannot be had any more.
+    /// Passes the partition's state at `place` to the callback. Returns `false` if that snapshot no longer exists.
     ///
     /// # Errors
-    /// It cannot be read, or was not taken.
+    /// The snapshot cannot be read, or the callback fails.
     fn with_state(
         &self,
         _partition: u32,
@@ -236,25 +236,25 @@ pub trait OpenSink: Send + Sync {
     }
 }
 
-/// What happens when more log waits for a sink than may.
+/// What happens when a sink's lag exceeds its log retention limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnLag {
-    /// The log goes on without the sink, which notes what it has missed.
+    /// The log is compacted, and the sink records the gap.
     Skip,
-    /// The partition takes no new instances, and the sink misses nothing.
+    /// Backpressure: the partition refuses new instances, and the sink misses no records.
     Refuse,
 }
 
-/// A sink and what it may cost.
+/// The configuration of a sink.
 #[derive(Clone)]
 pub struct Setup {
     /// The name that operators use.
     pub name: Arc<str>,
-    /// Opens it.
+    /// Opens the sink for each partition.
     pub sink: Arc<dyn OpenSink>,
-    /// Log of a partition that may wait for it, bytes.
+    /// The maximum size of the log that each partition retains for the sink.
     pub log_bytes: u64,
-    /// What happens beyond that.
+    /// What happens when the lag exceeds `log_bytes`.
     pub on_lag: OnLag,
     /// Delivered records become durable after this time at the latest.
     pub flush_after: Duration,

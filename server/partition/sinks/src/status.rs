@@ -1,33 +1,33 @@
-//! What operators see of sinks.
+//! The status and metrics of sinks.
 
 use serde::{Deserialize, Serialize};
 use tidemill_core::metrics::{Counter, Gauge, Registry};
 
-/// How a sink is.
+/// The state of a sink on one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SinkState {
-    /// It takes records.
+    /// It is consuming records.
     Running,
     /// An operator has paused it.
     Paused,
-    /// It tries again and again.
+    /// Its last attempt failed, and it is retrying.
     Failing,
     /// It runs on the partition's leader, which is another broker.
     Standby,
 }
 
-/// A sink on one partition.
+/// The status of a sink on one partition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SinkStatus {
-    /// Its name.
+    /// The sink's name.
     pub sink: String,
     /// The partition.
     pub partition: u32,
-    /// How it is.
+    /// The sink's current state.
     pub state: SinkState,
-    /// Why it does not go on; empty when it does.
+    /// Why the sink is failing; empty if it is not.
     pub reason: String,
     /// Position of the next record that it needs.
     pub next_position: i64,
@@ -35,7 +35,7 @@ pub struct SinkStatus {
     pub lag_records: u64,
     /// The age of the oldest record that it has not acknowledged, in seconds.
     pub lag_seconds: f64,
-    /// Log that waits for it, bytes.
+    /// The size of the log that is retained for it.
     pub held_log_bytes: u64,
     /// Whether the partition refuses new instances because of this sink.
     pub applies_backpressure: bool,
@@ -47,7 +47,7 @@ pub struct SinkStatus {
     pub dead_letters: u64,
 }
 
-/// The same for Prometheus.
+/// The Prometheus metrics that correspond to a [`SinkStatus`].
 pub struct SinkMetrics {
     gauges: [Gauge; 5],
     counters: [Counter; 3],
@@ -84,12 +84,12 @@ impl SinkMetrics {
         }
     }
 
-    pub fn show(&self, status: &SinkStatus) {
-        let whole = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+    pub fn update(&self, status: &SinkStatus) {
+        let saturate = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
         let values = [
-            whole(status.lag_records),
+            saturate(status.lag_records),
             status.lag_seconds as i64,
-            whole(status.held_log_bytes),
+            saturate(status.held_log_bytes),
             status.applies_backpressure.into(),
             matches!(status.state, SinkState::Paused | SinkState::Failing).into(),
         ];

@@ -17,7 +17,7 @@ use crate::target::{Target, setup, start, until};
 
 const LEADER: Duty = Duty::Run { term: 1 };
 
-/// The cluster as a test describes it.
+/// A mock cluster whose role and peer the test controls.
 struct Cluster {
     sink: Arc<dyn OpenSink>,
     /// With `None`, the call panics.
@@ -29,7 +29,7 @@ struct Cluster {
 impl OpenSink for Cluster {
     fn duty(&self, _partition: u32) -> Duty {
         let duty = *self.duty.lock().unwrap();
-        duty.expect("the test wants a panic")
+        duty.expect("injected panic")
     }
 
     fn fetch(&self, _partition: u32, place: Place) -> Result<Option<Batch>, Failure> {
@@ -85,7 +85,7 @@ impl Replica {
     }
 
     fn gaps(&self) -> Vec<Gap> {
-        self.target.kept.lock().unwrap().gaps.clone()
+        self.target.durable.lock().unwrap().gaps.clone()
     }
 }
 
@@ -119,7 +119,7 @@ fn a_standby_retains_the_log_after_the_leaders_position_and_takes_over_there() {
     assert!(log.compact() > 0 && log.handle().first_index() <= 51);
     assert!(replica.target.positions().is_empty());
 
-    replica.target.kept.lock().unwrap().place = place;
+    replica.target.durable.lock().unwrap().place = place;
     replica.set_duty(LEADER);
     replica.run();
     assert_eq!((replica.target.positions(), replica.gaps()), (all()[100..].to_vec(), vec![]));
@@ -140,7 +140,7 @@ fn a_new_term_discards_unflushed_records_and_continues_at_the_targets_position()
     replica.runner.turn();
     assert!(replica.target.positions().is_empty(), "the records are delivered, but not flushed");
     // Another broker has led the partition in between.
-    replica.target.kept.lock().unwrap().place =
+    replica.target.durable.lock().unwrap().place =
         read_batch(&log.handle(), Place::START, Some(50)).unwrap().place();
     replica.set_duty(Duty::Run { term: 3 });
     replica.run();
@@ -218,7 +218,7 @@ fn no_replica_is_needed_for_deleted_entries_without_records() {
 #[test]
 fn corrupt_entries_are_read_from_another_replica() {
     let (mut log, peer) = (full_log(), full_log());
-    log.damage(1, 4096 + 150);
+    log.corrupt(1, 4096 + 150);
     let mut replica = Replica::new(&log, OnLag::Refuse, LEADER);
     replica.set_peer(&peer);
     replica.run();
@@ -230,7 +230,7 @@ fn corrupt_entries_are_read_from_another_replica() {
 fn a_compacted_log_with_lower_positions_is_another_log() {
     let log = compacted_log();
     let mut replica = Replica::new(&log, OnLag::Skip, LEADER);
-    replica.target.kept.lock().unwrap().place = Place { index: 1, next_position: 5_000, chain: Some(1) };
+    replica.target.durable.lock().unwrap().place = Place { index: 1, next_position: 5_000, chain: Some(1) };
     replica.run();
     assert_eq!(replica.target.restarts.load(Ordering::Acquire), 1);
 }
@@ -318,7 +318,7 @@ fn a_journal_sink_decides_its_position_and_gets_one_last_call_even_while_it_fail
     let (sinks, _) = start(vec![Setup { sink, ..setup("a", &Target::new(), u64::MAX, OnLag::Skip) }]);
     sinks.add_partition(1, log.handle()).unwrap();
     let status = || sinks.list().remove(0);
-    until("the reason is shown", || status().reason == "it needs a backup");
+    until("the reason is reported", || status().reason == "it needs a backup");
     assert_eq!((status().state, status().errors, log.compact()), (SinkState::Failing, 0, 0));
 
     *copied.lock().unwrap() =

@@ -1,4 +1,4 @@
-//! A sink that fails, hangs or is too slow harms itself alone.
+//! A sink that fails, hangs or lags does not affect other sinks.
 
 use std::sync::atomic::Ordering;
 
@@ -10,7 +10,7 @@ use crate::log::Log;
 use crate::target::{Target, caught_up, setup, start, until};
 
 #[test]
-fn failures_and_panics_lose_and_double_nothing() {
+fn failures_and_panics_neither_lose_nor_duplicate_records() {
     let (mut log, target) = (Log::new(1), Target::new());
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
     sinks.add_partition(1, log.handle()).unwrap();
@@ -19,7 +19,7 @@ fn failures_and_panics_lose_and_double_nothing() {
         log.append(7, 100);
         until("it has failed", || target.failures.load(Ordering::Acquire) == 0);
         let expected: Vec<i64> = (1..=14 * i64::from(failures)).collect();
-        until("it has gone on", || target.positions() == expected);
+        until("it has resumed", || target.positions() == expected);
     }
     sinks.stop();
 }
@@ -35,14 +35,14 @@ fn a_hanging_sink_neither_fills_the_disk_nor_holds_up_another_one() {
     for _ in 0..40 {
         log.append(20, 1_000);
         caught_up(&sinks, "fast");
-        // A segment stays while it is being read.
+        // A segment is not deleted while it is being read.
         until("the log is within the bound", || {
             log.compact();
             log.handle().segment_bytes() <= bound + 2 * 64 * 1024
         });
     }
     assert_eq!(fast.positions(), (1..=1_600).collect::<Vec<_>>());
-    until("the lag is shown", || {
+    until("the lag is reported", || {
         let mut text = String::new();
         registry.render(&mut text);
         text.contains("tidemill_sink_held_log_bytes{sink=\"slow\",partition=\"1\"} ")
@@ -50,16 +50,16 @@ fn a_hanging_sink_neither_fills_the_disk_nor_holds_up_another_one() {
     });
     slow.hangs.store(false, Ordering::Release);
     caught_up(&sinks, "slow");
-    let kept = slow.kept.lock().unwrap().clone();
-    // How many gaps there are depends on when the log was cut: each cut may meet the sink once.
-    assert!(!kept.gaps.is_empty(), "a sink this far behind misses something");
+    let got = slow.durable.lock().unwrap().clone();
+    // The number of gaps depends on timing: each compaction may overtake the sink once.
+    assert!(!got.gaps.is_empty(), "a sink this far behind misses records");
     let missed = |position: &i64| {
-        kept.gaps.iter().filter(|gap| (gap.first_position..=gap.last_position).contains(position)).count()
+        got.gaps.iter().filter(|gap| (gap.first_position..=gap.last_position).contains(position)).count()
     };
     let seen = (1..=1_600).filter(|position| missed(position) == 0).collect::<Vec<_>>();
-    assert_eq!(kept.positions, seen, "what is missing was told, and nothing else is missing");
-    assert!((1..=1_600).all(|position| missed(&position) <= 1), "no record is told as missing twice");
-    let missed = kept.gaps.iter().map(|gap| (gap.last_position - gap.first_position + 1) as u64).sum::<u64>();
+    assert_eq!(got.positions, seen, "exactly the reported records are missing");
+    assert!((1..=1_600).all(|position| missed(&position) <= 1), "no record is reported as missing twice");
+    let missed = got.gaps.iter().map(|gap| (gap.last_position - gap.first_position + 1) as u64).sum::<u64>();
     let status = sinks.list().into_iter().find(|status| status.sink == "slow").unwrap();
     assert_eq!((status.skipped_records, status.state), (missed, SinkState::Running));
     sinks.stop();
@@ -75,10 +75,10 @@ fn a_sink_that_must_miss_nothing_holds_the_log_and_refuses_new_work() {
     log.append(1, 1_000);
     until("the sink hangs", || target.is_hanging.load(Ordering::Acquire));
     log.append(299, 1_000);
-    assert_eq!(log.compact(), 0, "nothing is let go");
+    assert_eq!(log.compact(), 0, "the whole log is retained");
     until("new work is refused", || log.is_hold_exceeded());
     target.hangs.store(false, Ordering::Release);
-    until("work is taken again", || !log.is_hold_exceeded());
+    until("new work is accepted again", || !log.is_hold_exceeded());
     caught_up(&sinks, "books");
     assert_eq!(target.positions(), (1..=600).collect::<Vec<_>>());
     assert!(log.compact() > 0);
@@ -120,23 +120,23 @@ fn a_slow_sink_applies_backpressure_early_unless_it_is_paused_or_told_to_skip() 
 fn a_strict_sink_counts_as_recovering_until_it_has_been_opened() {
     let (log, target) = (Log::new(6), Target::new());
     let setup = setup("books", &target, u64::MAX, OnLag::Refuse);
-    let mut follower = SinkRunner::new(setup, 1, log.handle(), Clock::system());
+    let mut runner = SinkRunner::new(setup, 1, log.handle(), Clock::system());
     assert!(log.has_recovering_consumer());
-    follower.turn();
+    runner.turn();
     assert!(!log.has_recovering_consumer());
 }
 
 #[test]
-fn damaged_log_is_waited_for() {
+fn a_sink_waits_for_the_repair_of_a_corrupt_log() {
     let (mut log, target) = (Log::new(4), Target::new());
     log.append(100, 1_000);
-    log.damage(1, 4096 + 150);
+    log.corrupt(1, 4096 + 150);
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
     sinks.add_partition(1, log.handle()).unwrap();
-    until("the reason is shown", || sinks.list()[0].reason.contains("corrupt"));
-    assert!(target.positions().is_empty(), "nothing behind it comes before it");
+    until("the reason is reported", || sinks.list()[0].reason.contains("corrupt"));
+    assert!(target.positions().is_empty(), "no later record is delivered out of order");
     assert_eq!(sinks.list()[0].state, SinkState::Failing);
-    log.damage(1, 4096 + 150);
-    until("it goes on once that is repaired", || target.positions().len() == 200);
+    log.corrupt(1, 4096 + 150);
+    until("it resumes after the repair", || target.positions().len() == 200);
     sinks.stop();
 }

@@ -1,4 +1,4 @@
-//! Sinks see everything once and in order, also over restarts.
+//! Sinks receive every record once and in order, including across restarts.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,7 +18,7 @@ fn all(count: i64) -> Vec<i64> {
 }
 
 #[test]
-fn a_sink_sees_all_records_in_order_and_goes_on_after_a_restart() {
+fn a_sink_sees_all_records_in_order_and_resumes_after_a_restart() {
     let (mut log, target) = (Log::new(1), Target::new());
     log.append(50, 3_000);
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
@@ -27,7 +27,7 @@ fn a_sink_sees_all_records_in_order_and_goes_on_after_a_restart() {
     assert_eq!(target.positions(), all(100));
     log.append(1, 10);
     caught_up(&sinks, "a");
-    assert_eq!(target.positions(), all(102), "an answer that was given can be asked for at once");
+    assert_eq!(target.positions(), all(102), "a reader sees its own writes");
     sinks.stop();
     log.append(10, 10);
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
@@ -57,7 +57,7 @@ fn records_are_published_ahead_only_while_readers_are_expected() {
     check(&mut runner, 1_000, 2_000);
 }
 
-/// An empty log, and the sink "a" on it, which is paused.
+/// An empty log with the paused sink "a".
 fn paused() -> (Log, Arc<Target>, Sinks) {
     let (log, target) = (Log::new(2), Target::new());
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
@@ -68,7 +68,7 @@ fn paused() -> (Log, Arc<Target>, Sinks) {
 }
 
 #[test]
-fn lag_is_counted_behind_blocks_that_are_too_large_to_stay_in_memory() {
+fn lag_includes_blocks_that_are_too_large_to_stay_in_memory() {
     let (mut log, _, sinks) = paused();
     log.append(3, 600 << 10);
     assert_eq!(sinks.list()[0].lag_records, 6);
@@ -90,10 +90,10 @@ fn lag_in_seconds_grows_while_a_sink_hangs_fails_or_is_paused() {
         stop(&target, &sinks);
         sinks.add_partition(1, log.handle()).unwrap();
         time.advance_ns(2_000_000_000);
-        assert_eq!(sinks.list()[0].lag_seconds, 0.0, "nothing waits");
+        assert_eq!(sinks.list()[0].lag_seconds, 0.0, "there are no unread records");
         log.append(5, 10);
         time.advance_ns(7_000_000_000);
-        // It takes some turns meanwhile, which must not make the lag begin anew.
+        // The runner takes several steps meanwhile, which must not reset the lag.
         std::thread::sleep(Duration::from_millis(400));
         let lag_seconds = sinks.list()[0].lag_seconds;
         assert!((7.0..=9.0).contains(&lag_seconds), "{lag_seconds}");
@@ -103,10 +103,10 @@ fn lag_in_seconds_grows_while_a_sink_hangs_fails_or_is_paused() {
 }
 
 #[test]
-fn a_paused_sink_rests_and_misses_nothing() {
+fn a_paused_sink_misses_no_records() {
     let (mut log, target, sinks) = paused();
     log.append(5, 10);
-    assert_eq!(sinks.catch_up("a", &[1], LONG), vec![1_u32], "nobody waits for a paused sink");
+    assert_eq!(sinks.catch_up("a", &[1], LONG), vec![1_u32], "catch_up does not wait for a paused sink");
     assert_eq!(sinks.list()[0].lag_records, 10);
     sinks.resume("a").unwrap();
     caught_up(&sinks, "a");
@@ -118,14 +118,14 @@ fn a_paused_sink_rests_and_misses_nothing() {
 }
 
 #[test]
-fn another_log_is_followed_from_its_beginning() {
+fn a_diverged_log_is_read_from_the_start() {
     let (mut log, target) = (Log::new(3), Target::new());
     log.append(20, 10);
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
     sinks.add_partition(1, log.handle()).unwrap();
     caught_up(&sinks, "a");
     sinks.stop();
-    // As after a crash of the machine that took the end of the log.
+    // Simulates a power failure that lost the tail of the log.
     for (entries, body) in [(5, 10), (40, 20)] {
         let mut other = Log::new(4);
         other.append(entries, body);

@@ -35,7 +35,7 @@ impl Log {
         self.journal.handle()
     }
 
-    /// Appends so many entries of two records each, with a body of so many bytes.
+    /// Appends `entry_count` entries with two records each.
     pub fn append(&mut self, entry_count: u32, body_bytes: usize) {
         self.append_records(entry_count, 2, body_bytes);
     }
@@ -47,7 +47,7 @@ impl Log {
             for position in first.get()..first.get() + i64::from(record_count) {
                 put_record(&mut bytes, &header(position), "", |out| out.resize(out.len() + body_bytes, 7));
             }
-            self.journal.append(Term::new(1), first, &bytes, record_count).expect("room");
+            self.journal.append(Term::new(1), first, &bytes, record_count).expect("the journal is not full");
             self.settle();
         }
     }
@@ -68,7 +68,7 @@ impl Log {
         }
     }
 
-    /// Cuts the log as a snapshot of everything allows it.
+    /// Compacts the log as if a snapshot covered all of it.
     pub fn compact(&mut self) -> usize {
         let last = self.journal.last_index().get();
         self.journal.compact_keeping(Index::new(last), 0)
@@ -82,8 +82,8 @@ impl Log {
         self.journal.is_hold_exceeded()
     }
 
-    /// Damages a byte of the segment with this number, from 1; the second time it is repaired.
-    pub fn damage(&mut self, segment: u64, offset: usize) {
+    /// Flips a bit in the segment with this number (from 1). A second call repairs it.
+    pub fn corrupt(&mut self, segment: u64, offset: usize) {
         self.disk.corrupt(&Path::new("/log").join(format!("{segment:016x}.segment")), offset, 1);
     }
 }

@@ -1,4 +1,4 @@
-//! Sinks over a real journal on a simulated disk: order, crashes, bounds, and that none disturbs another.
+//! Sinks on a real journal and a simulated disk: ordering, crashes, retention limits and isolation.
 
 mod log;
 mod states;

@@ -1,4 +1,4 @@
-//! A sink that lacks records takes what exists instead, from where a state can be had.
+//! A sink that has missed records is backfilled from the next available snapshot.
 
 use std::sync::{Arc, Mutex};
 
@@ -7,20 +7,20 @@ use tidemill_sinks::{Batch, Failure, Gap, OnLag, OpenSink, Place, Present, Setup
 use crate::log::Log;
 use crate::target::{Target, caught_up, setup, start};
 
-/// Entries behind which there is a state.
+/// The indexes at which snapshots exist.
 const STATES: [u64; 2] = [10, 20];
 
-/// Behind which entry a state was taken.
-type Taken = Arc<Mutex<Option<u64>>>;
+/// The index of the snapshot that the sink was backfilled from.
+type BackfillIndex = Arc<Mutex<Option<u64>>>;
 
 struct WithStates {
     sink: Arc<dyn OpenSink>,
-    taken: Taken,
+    backfill: BackfillIndex,
 }
 
-struct Lacking {
+struct NeedsBackfill {
     sink: Box<dyn Sink>,
-    taken: Taken,
+    backfill: BackfillIndex,
 }
 
 struct Empty;
@@ -39,8 +39,8 @@ impl Present for Empty {
 
 impl OpenSink for WithStates {
     fn open(&self, partition: u32) -> Result<Box<dyn Sink>, Failure> {
-        let taken = Arc::clone(&self.taken);
-        self.sink.open(partition).map(|sink| Box::new(Lacking { sink, taken }) as Box<dyn Sink>)
+        let backfill = Arc::clone(&self.backfill);
+        self.sink.open(partition).map(|sink| Box::new(NeedsBackfill { sink, backfill }) as Box<dyn Sink>)
     }
 
     fn remove(&self, partition: u32) -> Result<(), Failure> {
@@ -51,7 +51,7 @@ impl OpenSink for WithStates {
         STATES.into_iter().find(|state| *state >= index)
     }
 
-    /// The first one is gone when the sink has come to it.
+    /// The first snapshot has been deleted by the time that the sink reaches it.
     fn with_state(
         &self,
         _partition: u32,
@@ -62,12 +62,12 @@ impl OpenSink for WithStates {
             return Ok(false);
         }
         take(&mut Empty)?;
-        *self.taken.lock().unwrap() = Some(place.index);
+        *self.backfill.lock().unwrap() = Some(place.index);
         Ok(true)
     }
 }
 
-impl Sink for Lacking {
+impl Sink for NeedsBackfill {
     fn acknowledged(&self) -> Place {
         self.sink.acknowledged()
     }
@@ -89,20 +89,20 @@ impl Sink for Lacking {
     }
 
     fn lacks_state(&self) -> bool {
-        self.taken.lock().unwrap().is_none()
+        self.backfill.lock().unwrap().is_none()
     }
 }
 
 #[test]
-fn a_state_that_is_gone_gives_way_to_the_next_one() {
-    let (mut log, target, taken) = (Log::new(1), Target::new(), Taken::default());
+fn a_backfill_uses_the_next_snapshot_if_the_first_was_deleted() {
+    let (mut log, target, backfill) = (Log::new(1), Target::new(), BackfillIndex::default());
     log.append(30, 100);
     let setup = setup("a", &target, u64::MAX, OnLag::Skip);
-    let sink = Arc::new(WithStates { sink: Arc::clone(&setup.sink), taken: Arc::clone(&taken) });
+    let sink = Arc::new(WithStates { sink: Arc::clone(&setup.sink), backfill: Arc::clone(&backfill) });
     let (sinks, _) = start(vec![Setup { sink, ..setup }]);
     sinks.add_partition(1, log.handle()).unwrap();
     caught_up(&sinks, "a");
-    assert_eq!(*taken.lock().unwrap(), Some(STATES[1]));
+    assert_eq!(*backfill.lock().unwrap(), Some(STATES[1]));
     assert_eq!(target.positions(), (1..=60).collect::<Vec<_>>());
     sinks.stop();
 }

@@ -1,4 +1,4 @@
-//! A sink that remembers what it got, and fails as it is told.
+//! A mock sink that stores the positions it receives, with fault injection.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
@@ -8,9 +8,9 @@ use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
 use tidemill_sinks::{Batch, Failure, Gap, OnLag, OpenSink, Place, Setup, Sink, Sinks};
 
-/// What is durable at the target.
+/// The data that the target has stored durably.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Kept {
+pub struct Durable {
     pub positions: Vec<i64>,
     pub gaps: Vec<Gap>,
     pub place: Place,
@@ -18,24 +18,24 @@ pub struct Kept {
 
 /// Shared by a target and its test.
 pub struct Target {
-    pub kept: Mutex<Kept>,
+    pub durable: Mutex<Durable>,
     /// Deliveries block while it is set.
     pub hangs: AtomicBool,
     pub is_hanging: AtomicBool,
-    /// So many calls fail, then one panics.
+    /// The number of calls that will fail. The last of them panics.
     pub failures: AtomicU32,
     pub restarts: AtomicU32,
 }
 
 impl Target {
     pub fn new() -> Arc<Self> {
-        let kept = Kept { positions: Vec::new(), gaps: Vec::new(), place: Place::START };
+        let durable = Durable { positions: Vec::new(), gaps: Vec::new(), place: Place::START };
         let (hangs, failures, restarts) = (false.into(), 0.into(), 0.into());
-        Arc::new(Self { kept: Mutex::new(kept), hangs, is_hanging: false.into(), failures, restarts })
+        Arc::new(Self { durable: Mutex::new(durable), hangs, is_hanging: false.into(), failures, restarts })
     }
 
     pub fn positions(&self) -> Vec<i64> {
-        self.kept.lock().unwrap().positions.clone()
+        self.durable.lock().unwrap().positions.clone()
     }
 
     fn fail(&self) -> Result<(), Failure> {
@@ -49,27 +49,27 @@ impl Target {
         }
         self.failures.store(left - 1, Ordering::Release);
         assert!(left > 1, "the last failure is a panic");
-        Err(Failure("the target is away".into()))
+        Err(Failure("the target is unavailable".into()))
     }
 }
 
 struct Open(Arc<Target>);
 
-/// What was delivered and is not durable yet is lost with it.
+/// An open sink. Dropping it loses the records that were not flushed.
 struct Opened {
     target: Arc<Target>,
-    kept: Kept,
+    durable: Durable,
     place: Place,
 }
 
 impl OpenSink for Open {
     fn open(&self, _partition: u32) -> Result<Box<dyn Sink>, Failure> {
-        let kept = self.0.kept.lock().unwrap().clone();
-        Ok(Box::new(Opened { target: Arc::clone(&self.0), place: kept.place, kept }))
+        let durable = self.0.durable.lock().unwrap().clone();
+        Ok(Box::new(Opened { target: Arc::clone(&self.0), place: durable.place, durable }))
     }
 
     fn remove(&self, _partition: u32) -> Result<(), Failure> {
-        self.0.kept.lock().unwrap().positions.clear();
+        self.0.durable.lock().unwrap().positions.clear();
         Ok(())
     }
 }
@@ -81,27 +81,27 @@ impl Sink for Opened {
 
     fn deliver(&mut self, batch: &Batch) -> Result<(), Failure> {
         self.target.fail()?;
-        self.kept.positions.extend(batch.records().map(|record| record.unwrap().header.position));
-        self.kept.place = batch.place();
+        self.durable.positions.extend(batch.records().map(|record| record.unwrap().header.position));
+        self.durable.place = batch.place();
         Ok(())
     }
 
     fn flush(&mut self) -> Result<(), Failure> {
         self.target.fail()?;
-        *self.target.kept.lock().unwrap() = self.kept.clone();
-        self.place = self.kept.place;
+        *self.target.durable.lock().unwrap() = self.durable.clone();
+        self.place = self.durable.place;
         Ok(())
     }
 
     fn skip(&mut self, gap: Gap, next: Place) -> Result<(), Failure> {
-        self.kept.gaps.push(gap);
-        self.kept.place = next;
+        self.durable.gaps.push(gap);
+        self.durable.place = next;
         self.flush()
     }
 
     fn restart(&mut self) -> Result<(), Failure> {
         self.target.restarts.fetch_add(1, Ordering::AcqRel);
-        self.kept = Kept { positions: Vec::new(), gaps: Vec::new(), place: Place::START };
+        self.durable = Durable { positions: Vec::new(), gaps: Vec::new(), place: Place::START };
         self.flush()
     }
 }
@@ -116,16 +116,16 @@ pub fn start(setups: Vec<Setup>) -> (Sinks, Registry) {
     (Sinks::start(setups, Clock::system(), registry.clone()).expect("threads"), registry)
 }
 
-/// Waits until something holds; fails the test when it never does.
-pub fn until(what: &str, mut holds: impl FnMut() -> bool) {
+/// Polls until `condition` is true, and fails the test after 30 seconds.
+pub fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
-    while !holds() {
-        assert!(start.elapsed() < Duration::from_secs(30), "never: {what}");
+    while !condition() {
+        assert!(start.elapsed() < Duration::from_secs(30), "timed out waiting until {what}");
         std::thread::sleep(Duration::from_millis(2));
     }
 }
 
-/// Waits until a sink has all that is committed now.
+/// Waits until a sink has acknowledged everything that is currently committed.
 pub fn caught_up(sinks: &Sinks, name: &str) {
     let late = sinks.catch_up(name, &[1], Duration::from_secs(30));
     assert!(late.is_empty(), "{name} is late on {late:?}: {:?}", sinks.list());

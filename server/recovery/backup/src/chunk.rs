@@ -1,7 +1,7 @@
-//! Cuts a stream of rows or entries into chunks, and sends those that the store does not have.
+//! Splits a stream of rows or entries into chunks, and uploads those that are not in the store yet.
 //!
-//! Where a chunk ends depends on its content alone: on the hash of its last item. So two streams that are alike for the
-//! most part have most chunks in common, although rows were added or removed in between.
+//! Chunking is content-defined: the hash of an item decides whether a chunk ends after it. Two similar streams
+//! therefore share most of their chunks, even if rows were inserted or removed.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -10,18 +10,18 @@ use std::sync::{Mutex, PoisonError};
 use tidemill_core::background::give_way;
 
 use crate::key::content_hash;
-use crate::limits::{CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, CHUNK_BYTES_USUAL, SENDER_COUNT};
+use crate::limits::{CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, CHUNK_EXTRA_BYTES_MEAN, SENDER_COUNT};
 use crate::manifest::Chunk;
 use crate::{BackupError, Store};
 
-/// What others see of a backup that is being made, and how they end it.
+/// Progress counters and the cancellation flag of a backup or restore.
 #[derive(Debug, Default)]
 pub struct Progress {
     /// Bytes of snapshots and logs that were read.
     pub read_bytes: AtomicU64,
-    /// Bytes of the objects that were sent.
+    /// Bytes of the objects that were uploaded.
     pub sent_bytes: AtomicU64,
-    /// Ends the backup soon.
+    /// Set this to cancel the operation.
     pub is_cancelled: AtomicBool,
 }
 
@@ -31,30 +31,30 @@ impl Progress {
     }
 }
 
-/// Gathers items until a chunk is full.
+/// Buffers items until it reaches a chunk boundary.
 #[derive(Default)]
-pub(crate) struct Cutter {
-    gathered: Vec<u8>,
+pub(crate) struct Chunker {
+    buffer: Vec<u8>,
 }
 
-impl Cutter {
-    /// Adds an item with its hash; gives a chunk when one ends with it.
+impl Chunker {
+    /// Appends an item with its hash, and returns a chunk if the item ends one.
     pub(crate) fn push(&mut self, parts: &[&[u8]], hash: u64) -> Option<Vec<u8>> {
-        let before = self.gathered.len();
-        parts.iter().for_each(|part| self.gathered.extend_from_slice(part));
-        let length = self.gathered.len();
-        let is_end = hash % CHUNK_BYTES_USUAL as u64 <= (length - before) as u64;
+        let before = self.buffer.len();
+        parts.iter().for_each(|part| self.buffer.extend_from_slice(part));
+        let length = self.buffer.len();
+        let is_end = hash % CHUNK_EXTRA_BYTES_MEAN as u64 <= (length - before) as u64;
         (length >= CHUNK_BYTES_MAX || (length >= CHUNK_BYTES_MIN && is_end))
-            .then(|| std::mem::take(&mut self.gathered))
+            .then(|| std::mem::take(&mut self.buffer))
     }
 
-    /// What is left.
-    pub(crate) fn rest(&mut self) -> Option<Vec<u8>> {
-        Some(std::mem::take(&mut self.gathered)).filter(|rest| !rest.is_empty())
+    /// Returns the final, partial chunk.
+    pub(crate) fn finish(&mut self) -> Option<Vec<u8>> {
+        Some(std::mem::take(&mut self.buffer)).filter(|rest| !rest.is_empty())
     }
 }
 
-/// Sends chunks on threads of its own, a few at a time.
+/// Queues chunks for a small pool of upload threads.
 pub(crate) struct Sender<'s> {
     queue: SyncSender<(usize, Vec<u8>)>,
     count: usize,
@@ -62,68 +62,68 @@ pub(crate) struct Sender<'s> {
 }
 
 impl Sender<'_> {
-    /// Hands a chunk over. Waits while too many are on their way.
+    /// Queues a chunk. Blocks while all upload threads are busy.
     pub(crate) fn send(&mut self, chunk: Vec<u8>) -> Result<(), BackupError> {
         self.count += 1;
         match self.queue.send((self.count - 1, chunk)) {
             Ok(()) => Ok(()),
-            // Those who send are gone, after an error.
-            Err(_) => Err(taken(self.failed).unwrap_or(BackupError::Cancelled)),
+            // An upload thread has closed the queue after an error.
+            Err(_) => Err(take_error(self.failed).unwrap_or(BackupError::Cancelled)),
         }
     }
 }
 
-fn taken(failed: &Mutex<Option<BackupError>>) -> Option<BackupError> {
+fn take_error(failed: &Mutex<Option<BackupError>>) -> Option<BackupError> {
     failed.lock().unwrap_or_else(PoisonError::into_inner).take()
 }
 
-/// Sends what `give` hands over; the list of chunks, in order.
+/// Uploads the chunks that `produce` queues, and returns their descriptions in order.
 pub(crate) fn send_all(
     store: &Store,
     progress: &Progress,
-    give: impl FnOnce(&mut Sender<'_>) -> Result<(), BackupError>,
+    produce: impl FnOnce(&mut Sender<'_>) -> Result<(), BackupError>,
 ) -> Result<Vec<Chunk>, BackupError> {
-    let (queue, waiting) = sync_channel(0);
-    let (waiting, sent, failed) = (Mutex::new(Some(waiting)), Mutex::new(Vec::new()), Mutex::new(None));
-    let given = std::thread::scope(|scope| {
+    let (queue, receiver) = sync_channel(0);
+    let (receiver, sent, failed) = (Mutex::new(Some(receiver)), Mutex::new(Vec::new()), Mutex::new(None));
+    let produced = std::thread::scope(|scope| {
         for _ in 0..SENDER_COUNT {
             scope.spawn(|| {
                 give_way();
-                while let Some((number, chunk)) = next(&waiting) {
-                    match progress.check().and_then(|()| keep(store, &chunk, progress)) {
+                while let Some((number, chunk)) = next(&receiver) {
+                    match progress.check().and_then(|()| upload_chunk(store, &chunk, progress)) {
                         Ok(chunk) => {
                             sent.lock().unwrap_or_else(PoisonError::into_inner).push((number, chunk))
                         }
                         Err(error) => {
                             failed.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(error);
-                            // Without anybody who waits, whoever hands over hears of it.
-                            waiting.lock().unwrap_or_else(PoisonError::into_inner).take();
+                            // Dropping the receiver makes the producer's next `send` fail.
+                            receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
                             return;
                         }
                     }
                 }
             });
         }
-        give(&mut Sender { queue, count: 0, failed: &failed })
+        produce(&mut Sender { queue, count: 0, failed: &failed })
     });
-    if let Some(error) = taken(&failed) {
+    if let Some(error) = take_error(&failed) {
         return Err(error);
     }
-    given?;
+    produced?;
     let mut sent = sent.into_inner().unwrap_or_else(PoisonError::into_inner);
     sent.sort_unstable_by_key(|(number, _)| *number);
     Ok(sent.into_iter().map(|(_, chunk)| chunk).collect())
 }
 
-/// Chunks with their numbers; nothing after an error.
-type Waiting = Mutex<Option<Receiver<(usize, Vec<u8>)>>>;
+/// The queue of numbered chunks; `None` after an error.
+type ChunkQueue = Mutex<Option<Receiver<(usize, Vec<u8>)>>>;
 
-fn next(waiting: &Waiting) -> Option<(usize, Vec<u8>)> {
-    waiting.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.recv().ok()
+fn next(receiver: &ChunkQueue) -> Option<(usize, Vec<u8>)> {
+    receiver.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.recv().ok()
 }
 
-/// Makes sure that the store has a chunk.
-fn keep(store: &Store, bytes: &[u8], progress: &Progress) -> Result<Chunk, BackupError> {
+/// Uploads a chunk unless the store already has it.
+fn upload_chunk(store: &Store, bytes: &[u8], progress: &Progress) -> Result<Chunk, BackupError> {
     let chunk = Chunk { hash: content_hash(store.key(), bytes), bytes: bytes.len() as u64 };
     let name = chunk.object();
     if store.find(&name)?.is_none() {
@@ -142,20 +142,20 @@ mod tests {
     use super::*;
 
     fn cut(items: impl Iterator<Item = u32>) -> Vec<Vec<u8>> {
-        let mut cutter = Cutter::default();
+        let mut chunker = Chunker::default();
         let item = |number: u32| number.wrapping_mul(2_654_435_761).to_le_bytes().repeat(50);
         let mut chunks: Vec<_> =
-            items.map(item).filter_map(|item| cutter.push(&[&item], checksum(&item))).collect();
-        chunks.extend(cutter.rest());
+            items.map(item).filter_map(|item| chunker.push(&[&item], checksum(&item))).collect();
+        chunks.extend(chunker.finish());
         chunks
     }
 
     #[test]
-    fn a_change_in_one_place_changes_the_chunks_there() {
+    fn a_local_change_affects_only_nearby_chunks() {
         let before = cut(0..200_000);
         assert!((5..40).contains(&before.len()), "{} chunks of 40 MB", before.len());
         assert!(before.iter().all(|chunk| chunk.len() <= CHUNK_BYTES_MAX + 200));
-        assert_eq!(before.concat().len(), 200_000 * 200, "all is there");
+        assert_eq!(before.concat().len(), 200_000 * 200, "no bytes are lost");
         let after = cut((0..200_000).filter(|number| *number != 77_777).chain([1_000_000]));
         let known: HashSet<&Vec<u8>> = before.iter().collect();
         let new = after.iter().filter(|chunk| !known.contains(chunk)).count();

@@ -1,16 +1,16 @@
-//! Removes chunks that no backup holds any more.
+//! Garbage collection of chunks that no backup refers to.
 
 use std::collections::HashSet;
 
 use crate::manifest::{PartitionManifest, read};
 use crate::{BackupError, Store, StoreLock};
 
-/// The first half of a chunk's hash: enough to tell chunks apart.
-fn short(hash: &str) -> Option<u128> {
+/// The first 128 bits of a chunk's hash, which are enough to identify it.
+fn prefix(hash: &str) -> Option<u128> {
     u128::from_str_radix(hash.get(..32)?, 16).ok()
 }
 
-/// Removes what is left over; the lock keeps others from relying on it meanwhile. Gives the bytes that are free again.
+/// Deletes unreferenced chunks and partial uploads, and returns the bytes freed. The lock prevents concurrent reuse.
 pub(crate) fn collect(lock: &StoreLock) -> Result<u64, BackupError> {
     let store = lock.store();
     let (unused, freed) = unused_chunks(store)?;
@@ -33,14 +33,14 @@ pub(crate) fn unused_chunks(store: &Store) -> Result<(Vec<String>, u64), BackupE
                 }
             };
             used.extend(
-                manifest.iter().flat_map(PartitionManifest::chunks).filter_map(|chunk| short(&chunk.hash)),
+                manifest.iter().flat_map(PartitionManifest::chunks).filter_map(|chunk| prefix(&chunk.hash)),
             );
         }
     }
     let mut freed = 0;
     let mut unused = Vec::new();
     for object in store.list("chunks")? {
-        let hash = object.name.rsplit('/').next().and_then(short);
+        let hash = object.name.rsplit('/').next().and_then(prefix);
         if hash.is_some_and(|hash| !used.contains(&hash)) {
             freed += object.bytes;
             unused.push(object.name);

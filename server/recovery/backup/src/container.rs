@@ -1,4 +1,4 @@
-//! The form of every object in a store: compressed where that helps, with a checksum or encrypted.
+//! The envelope of every stored object: compressed if that saves space, and either checksummed or encrypted.
 //!
 //! ```text
 //! 0 magic "TMBK"   4 version u8 (1)   5 flags u8: 1 compressed, 2 encrypted   6 zero u16   8 plain length u64
@@ -29,9 +29,9 @@ fn compressed(plain: &[u8]) -> Option<Vec<u8>> {
     encoder.finish().ok().filter(|packed| packed.len() < plain.len())
 }
 
-/// Packs an object.
+/// Compresses an object, and adds a checksum or encrypts it.
 pub(crate) fn pack(name: &str, plain: &[u8], key: Option<&Key>) -> Result<Vec<u8>, BackupError> {
-    assert!(plain.len() <= OBJECT_BYTES_MAX, "an object that could not be read again");
+    assert!(plain.len() <= OBJECT_BYTES_MAX, "the object is too large to be read back");
     let packed = compressed(plain);
     let content = packed.as_deref().unwrap_or(plain);
     let flags = if packed.is_some() { COMPRESSED } else { 0 } | if key.is_some() { ENCRYPTED } else { 0 };
@@ -49,33 +49,33 @@ pub(crate) fn pack(name: &str, plain: &[u8], key: Option<&Key>) -> Result<Vec<u8
     Ok(out)
 }
 
-/// Unpacks an object, and checks it.
+/// Verifies, decrypts and decompresses an object.
 pub(crate) fn unpack(name: &str, bytes: &[u8], key: Option<&Key>) -> Result<Vec<u8>, BackupError> {
-    let damaged = |what: &str| BackupError::damaged(name, what);
+    let corrupt = |what: &str| BackupError::corrupt(name, what);
     let (header, content) =
-        bytes.split_first_chunk::<HEADER_BYTES>().ok_or_else(|| damaged("it is truncated"))?;
+        bytes.split_first_chunk::<HEADER_BYTES>().ok_or_else(|| corrupt("it is truncated"))?;
     if header[..4] != *MAGIC {
-        return Err(damaged("it is not a Tidemill backup object"));
+        return Err(corrupt("it is not a Tidemill backup object"));
     }
     if header[4] != VERSION || header[5] & !(COMPRESSED | ENCRYPTED) != 0 || header[6..8] != [0, 0] {
         return Err(BackupError::Unusable(format!("{name} was written by a later version of Tidemill")));
     }
     let length = u64::from_le_bytes(header[8..].try_into().expect("eight bytes"));
     let length = usize::try_from(length).ok().filter(|length| *length <= OBJECT_BYTES_MAX);
-    let length = length.ok_or_else(|| damaged("its length is invalid"))?;
+    let length = length.ok_or_else(|| corrupt("its length is invalid"))?;
     let content = match (header[5] & ENCRYPTED != 0, key) {
         (true, None) => {
             return Err(BackupError::Setting(format!("{name} is encrypted, but no key was given")));
         }
         (true, Some(key)) => key
             .open(name, content)
-            .ok_or_else(|| damaged("it was modified, or encrypted with a different key"))?,
-        (false, Some(_)) => return Err(damaged("it is not encrypted, although the store is")),
+            .ok_or_else(|| corrupt("it was modified, or encrypted with a different key"))?,
+        (false, Some(_)) => return Err(corrupt("it is not encrypted, although the store is")),
         (false, None) => {
             let (sum, content) =
-                content.split_at_checked(CHECKSUM_BYTES).ok_or_else(|| damaged("it is cut off"))?;
+                content.split_at_checked(CHECKSUM_BYTES).ok_or_else(|| corrupt("it is cut off"))?;
             if digest::digest(&digest::SHA256, content).as_ref() != sum {
-                return Err(damaged("its checksum does not match"));
+                return Err(corrupt("its checksum does not match"));
             }
             content.to_vec()
         }
@@ -84,12 +84,12 @@ pub(crate) fn unpack(name: &str, bytes: &[u8], key: Option<&Key>) -> Result<Vec<
         content
     } else {
         let mut plain = Vec::with_capacity(length);
-        // One byte more than there should be, to notice it.
+        // Read one extra byte to detect content that is too long.
         let read = DeflateDecoder::new(&content[..]).take(length as u64 + 1).read_to_end(&mut plain);
-        read.map_err(|error| damaged(&error.to_string()))?;
+        read.map_err(|error| corrupt(&error.to_string()))?;
         plain
     };
-    if plain.len() == length { Ok(plain) } else { Err(damaged("its length does not match")) }
+    if plain.len() == length { Ok(plain) } else { Err(corrupt("its length does not match")) }
 }
 
 #[cfg(test)]
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn objects_come_back_whole_or_not_at_all() {
+    fn objects_round_trip_and_corruption_is_detected() {
         let key = Key::parse(&"5".repeat(64)).unwrap();
         let noise: Vec<u8> = (0..999_u32).map(|at| (at.wrapping_mul(2_654_435_761) >> 11) as u8).collect();
         for plain in [&b""[..], b"x", &[7; 5000], &noise] {
@@ -105,7 +105,7 @@ mod tests {
                 let packed = pack("a", plain, key).unwrap();
                 assert_eq!(unpack("a", &packed, key).unwrap(), plain);
                 let half = unpack("a", &packed[..packed.len() / 2], key);
-                assert!(half.is_err(), "half of it");
+                assert!(half.is_err(), "truncation is detected");
                 for at in (0..packed.len()).step_by(3) {
                     let mut changed = packed.clone();
                     changed[at] ^= 0x10;
@@ -115,7 +115,7 @@ mod tests {
         }
         assert!(pack("a", &[7; 5000], None).unwrap().len() < 200, "it is compressed");
         let open = pack("a", b"x", None).unwrap();
-        assert!(unpack("a", &open, Some(&key)).is_err(), "nothing open is smuggled into an encrypted store");
+        assert!(unpack("a", &open, Some(&key)).is_err(), "an encrypted store rejects plaintext objects");
         let sealed = pack("a", b"x", Some(&key)).unwrap();
         assert!(matches!(unpack("a", &sealed, None), Err(BackupError::Setting(_))));
     }

@@ -1,9 +1,9 @@
-//! Reads what a backup holds, and checks all of it: the hash of each chunk, the sums that the tables had, and the chain
-//! of the log from the snapshot's entry up to the cut.
+//! Reads and verifies the contents of a backup: the hash of each chunk, the checksum of each table, and the checksum
+//! chain of the log from the snapshot to the cut.
 //!
 //! ```text
-//! entry   0 term u64   8 first position i64   16 record count u32   20 length u32   24 records or data of consensus
-//!         little-endian; the rest of an entry's header follows from the entry before
+//! entry   0 term u64   8 first position i64   16 record count u32   20 length u32   24 records or Raft data
+//!         little-endian; the rest of an entry's header is derived from the previous entry
 //! ```
 
 use std::sync::atomic::Ordering;
@@ -18,12 +18,12 @@ use tidemill_record::{RecordView, compact};
 
 use crate::chunk::Progress;
 use crate::key::content_hash;
-use crate::manifest::{Chunk, Complete, FORMAT, KeptSnapshot, read};
+use crate::manifest::{Chunk, Complete, FORMAT, StoredSnapshot, read};
 use crate::{BackupError, BackupId, Begun, PartitionManifest, Store};
 
-pub(crate) const ENTRY_HEAD_BYTES: usize = 24;
+pub(crate) const STORED_HEADER_BYTES: usize = 24;
 
-/// Appends what of an entry's header does not follow from the entry before.
+/// Appends the header fields that cannot be derived from the previous entry.
 pub(crate) fn put_entry(header: &EntryHeader, out: &mut Vec<u8>) {
     out.extend_from_slice(&header.term.to_le_bytes());
     out.extend_from_slice(&header.first_position.to_le_bytes());
@@ -31,22 +31,22 @@ pub(crate) fn put_entry(header: &EntryHeader, out: &mut Vec<u8>) {
     out.extend_from_slice(&(header.payload_bytes() as u32).to_le_bytes());
 }
 
-/// An entry as it comes out of a backup.
+/// A log entry as it is stored in a backup.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct KeptEntry<'a> {
+pub(crate) struct StoredEntry<'a> {
     pub(crate) term: u64,
     pub(crate) first_position: i64,
     pub(crate) record_count: u32,
     pub(crate) payload: &'a [u8],
 }
 
-impl<'a> KeptEntry<'a> {
+impl<'a> StoredEntry<'a> {
     pub(crate) fn of(header: &EntryHeader, payload: &'a [u8]) -> Self {
         let EntryHeader { term, first_position, record_count, .. } = *header;
         Self { term, first_position, record_count, payload }
     }
 
-    /// The header that it had as entry `index` behind the one with the chain value `chain_before`.
+    /// Rebuilds the full header from the entry's index and the chain value of the previous entry.
     pub(crate) fn header(&self, identity: Identity, index: u64, chain_before: u64) -> EntryHeader {
         let mut header = EntryHeader {
             length: 0,
@@ -62,7 +62,7 @@ impl<'a> KeptEntry<'a> {
         header
     }
 
-    /// Calls `visit` with each of its records. An entry of consensus has none.
+    /// Calls `visit` with each of its records. Raft's own entries have none.
     pub(crate) fn for_each_record(&self, visit: impl FnMut(&RecordView<'_>)) {
         if self.record_count > 0 {
             for_each_record(self.payload, visit);
@@ -80,48 +80,48 @@ pub(crate) fn for_each_record(payload: &[u8], mut visit: impl FnMut(&RecordView<
     tidemill_record::records(&compact::expand(payload)).flatten().for_each(|record| visit(&record));
 }
 
-/// The entries of a chunk; `None` at its end where it holds something else.
-pub(crate) fn entries(mut bytes: &[u8]) -> impl Iterator<Item = Option<KeptEntry<'_>>> {
+/// Decodes the entries of a chunk. Yields `None` and stops if it finds invalid data.
+pub(crate) fn entries(mut bytes: &[u8]) -> impl Iterator<Item = Option<StoredEntry<'_>>> {
     std::iter::from_fn(move || {
         if bytes.is_empty() {
             return None;
         }
-        let taken = take_entry(bytes).filter(|(entry, _)| is_possible(entry));
+        let taken = take_entry(bytes).filter(|(entry, _)| has_valid_size(entry));
         bytes = taken.map_or(&[], |(_, rest)| rest);
         Some(taken.map(|(entry, _)| entry))
     })
 }
 
-/// Takes the first entry; `None` when the bytes hold no whole one.
-fn take_entry(bytes: &[u8]) -> Option<(KeptEntry<'_>, &[u8])> {
-    let (head, rest) = bytes.split_first_chunk::<ENTRY_HEAD_BYTES>()?;
+/// Splits off the first entry; `None` if it is truncated.
+fn take_entry(bytes: &[u8]) -> Option<(StoredEntry<'_>, &[u8])> {
+    let (head, rest) = bytes.split_first_chunk::<STORED_HEADER_BYTES>()?;
     let word = |at: usize| u32::from_le_bytes(head[at..at + 4].try_into().expect("four bytes"));
     let long = |at: usize| u64::from_le_bytes(head[at..at + 8].try_into().expect("eight bytes"));
     let (payload, rest) = rest.split_at_checked(word(20) as usize)?;
     let first_position = long(8).cast_signed();
-    Some((KeptEntry { term: long(0), first_position, record_count: word(16), payload }, rest))
+    Some((StoredEntry { term: long(0), first_position, record_count: word(16), payload }, rest))
 }
 
-fn is_possible(entry: &KeptEntry<'_>) -> bool {
+fn has_valid_size(entry: &StoredEntry<'_>) -> bool {
     ENTRY_HEADER_BYTES + entry.payload.len() < JOURNAL_WRITE_BYTES_MAX
 }
 
-/// Takes what a backup holds of a partition, in this order.
+/// Receives the contents of a backed-up partition. The methods are called in the order of their declaration.
 pub(crate) trait Target {
-    /// The snapshot, if there is one.
+    /// Starts the snapshot, if there is one.
     fn snapshot(&mut self, meta: &SnapshotMeta) -> Result<(), BackupError>;
-    /// Whole rows of it.
+    /// Adds complete rows to the snapshot.
     fn rows(&mut self, slice: &[u8]) -> Result<(), BackupError>;
-    /// The log begins behind this.
+    /// Starts the log after `position`.
     fn log(&mut self, position: LogPosition) -> Result<(), BackupError>;
-    /// The next entry.
-    fn entry(&mut self, entry: KeptEntry<'_>) -> Result<(), BackupError>;
+    /// Appends an entry to the log.
+    fn entry(&mut self, entry: StoredEntry<'_>) -> Result<(), BackupError>;
 }
 
-/// Takes nothing.
-pub(crate) struct Nowhere;
+/// Discards all data.
+pub(crate) struct Discard;
 
-impl Target for Nowhere {
+impl Target for Discard {
     fn snapshot(&mut self, _: &SnapshotMeta) -> Result<(), BackupError> {
         Ok(())
     }
@@ -131,14 +131,14 @@ impl Target for Nowhere {
     fn log(&mut self, _: LogPosition) -> Result<(), BackupError> {
         Ok(())
     }
-    fn entry(&mut self, _: KeptEntry<'_>) -> Result<(), BackupError> {
+    fn entry(&mut self, _: StoredEntry<'_>) -> Result<(), BackupError> {
         Ok(())
     }
 }
 
 pub(crate) fn check_chunk(store: &Store, chunk: &Chunk, bytes: &[u8]) -> Result<(), BackupError> {
     if content_hash(store.key(), bytes) != chunk.hash || bytes.len() as u64 != chunk.bytes {
-        return Err(BackupError::damaged(&chunk.object(), "its content does not match its hash"));
+        return Err(BackupError::corrupt(&chunk.object(), "its content does not match its hash"));
     }
     Ok(())
 }
@@ -146,7 +146,7 @@ pub(crate) fn check_chunk(store: &Store, chunk: &Chunk, bytes: &[u8]) -> Result<
 pub(crate) fn chunk(store: &Store, chunk: &Chunk, progress: &Progress) -> Result<Vec<u8>, BackupError> {
     progress.check()?;
     let name = chunk.object();
-    let bytes = store.get(&name)?.ok_or_else(|| BackupError::damaged(&name, "it is missing"))?;
+    let bytes = store.get(&name)?.ok_or_else(|| BackupError::corrupt(&name, "it is missing"))?;
     check_chunk(store, chunk, &bytes)?;
     progress.read_bytes.fetch_add(chunk.bytes, Ordering::Relaxed);
     Ok(bytes)
@@ -160,23 +160,23 @@ pub(crate) fn of_hex(text: &str) -> Option<Vec<u8>> {
 fn read_snapshot(
     store: &Store,
     name: &str,
-    snapshot: &KeptSnapshot,
+    snapshot: &StoredSnapshot,
     target: &mut dyn Target,
     progress: &Progress,
 ) -> Result<LogPosition, BackupError> {
-    let damaged = |what: String| BackupError::damaged(name, what);
+    let corrupt = |what: String| BackupError::corrupt(name, what);
     let meta = of_hex(&snapshot.head).and_then(|head| SnapshotMeta::take(snapshot.index, &head));
-    let meta = meta.ok_or_else(|| damaged("the snapshot header is invalid".to_owned()))?;
+    let meta = meta.ok_or_else(|| corrupt("the snapshot header is invalid".to_owned()))?;
     target.snapshot(&meta)?;
     let mut check = StateCheck::default();
     for listed in &snapshot.rows {
         let rows = chunk(store, listed, progress)?;
-        check.take(&rows).map_err(|error| damaged(format!("{}: {error}", listed.object())))?;
+        check.take(&rows).map_err(|error| corrupt(format!("{}: {error}", listed.object())))?;
         target.rows(&rows)?;
     }
     let difference = meta.has_comparable_digests().then(|| meta.first_difference(check.sums())).flatten();
     match difference {
-        Some(table) => Err(damaged(format!("the snapshot does not match the checksum of table {table}"))),
+        Some(table) => Err(corrupt(format!("the snapshot does not match the checksum of table {table}"))),
         None => Ok(meta.log_position()),
     }
 }
@@ -190,12 +190,12 @@ pub(crate) fn check_formats(name: &str, manifest: &PartitionManifest) -> Result<
     Ok(())
 }
 
-/// Before the first entry of a log.
+/// The position before the first entry of a log.
 pub(crate) fn log_start(identity: Identity) -> LogPosition {
     LogPosition { index: 0, chain: Some(chain_start(identity)), term: 0, next_position: 1 }
 }
 
-/// Reads a partition out of a backup, and checks all of it. Gives the end of its log.
+/// Reads and verifies one partition of a backup. Returns the end of its log.
 pub(crate) fn read_partition(
     store: &Store,
     name: &str,
@@ -217,13 +217,13 @@ pub(crate) fn read_partition(
             let found =
                 found.filter(|entry| entry.first_position == at.next_position && entry.term >= at.term);
             let entry = found.ok_or_else(|| {
-                BackupError::damaged(&listed.object(), "it does not continue the preceding log")
+                BackupError::corrupt(&listed.object(), "it does not continue the preceding log")
             })?;
-            let chain = at.chain.expect("it is known from the start on");
+            let chain = at.chain.expect("the chain value is known from the start");
             let header = entry.header(identity, at.index + 1, chain);
             let next_position = header.next_position();
             let next_position =
-                next_position.ok_or_else(|| BackupError::damaged(name, "its record positions overflow"))?;
+                next_position.ok_or_else(|| BackupError::corrupt(name, "its record positions overflow"))?;
             at = LogPosition {
                 index: header.index,
                 chain: Some(header.checksum),
@@ -234,10 +234,10 @@ pub(crate) fn read_partition(
         }
     }
     if (at.index, at.term, at.chain) != (cut.index, cut.term, Some(cut.chain)) {
-        let (found, wanted) = (at.index, cut.index);
-        return Err(BackupError::damaged(
+        let (found, expected) = (at.index, cut.index);
+        return Err(BackupError::corrupt(
             name,
-            format!("the log ends at entry {found}, which does not match the expected entry {wanted}"),
+            format!("the log ends at entry {found}, which does not match the expected entry {expected}"),
         ));
     }
     Ok(at)
@@ -252,29 +252,29 @@ pub(crate) fn manifest_of(
 ) -> Result<PartitionManifest, BackupError> {
     let name = id.partition(partition);
     let hash = complete.partitions.iter().find(|(known, _)| *known == partition).map(|(_, hash)| hash);
-    let text = store.get(&name)?.ok_or_else(|| BackupError::damaged(&name, "it is missing"))?;
+    let text = store.get(&name)?.ok_or_else(|| BackupError::corrupt(&name, "it is missing"))?;
     if hash != Some(&content_hash(store.key(), &text)) {
-        return Err(BackupError::damaged(
+        return Err(BackupError::corrupt(
             &name,
             "it does not match the hash recorded when the backup completed",
         ));
     }
     let manifest: PartitionManifest =
-        serde_json::from_slice(&text).map_err(|error| BackupError::damaged(&name, error.to_string()))?;
+        serde_json::from_slice(&text).map_err(|error| BackupError::corrupt(&name, error.to_string()))?;
     if manifest.cut.partition == partition {
         Ok(manifest)
     } else {
-        Err(BackupError::damaged(&name, "it belongs to another partition"))
+        Err(BackupError::corrupt(&name, "it belongs to another partition"))
     }
 }
 
-/// What marks a backup as complete.
+/// Reads the `complete` object of a backup, and fails if there is none.
 pub(crate) fn complete_of(store: &Store, id: BackupId) -> Result<Complete, BackupError> {
     if let Some(complete) = read::<Complete>(store, &id.object("complete"))? {
         return Ok(complete);
     }
-    let is_there = read::<Begun>(store, &id.object("begun"))?.is_some();
-    let why = if is_there { "is not complete" } else { "does not exist" };
+    let exists = read::<Begun>(store, &id.object("begun"))?.is_some();
+    let why = if exists { "is not complete" } else { "does not exist" };
     Err(BackupError::Unusable(format!(
         "backup {id} {why}; run `tidemill backup list` to see the available backups"
     )))

@@ -1,21 +1,21 @@
-//! Which of several clusters that are restored from one backup a broker belongs to.
+//! Assigns copy numbers, which distinguish the clusters that are restored from the same backup.
 //!
-//! The brokers of a new cluster are restored one by one, and have to agree on what names their cluster. So each notes in
-//! the store that it was restored: the first time it belongs to copy 1, the second time to copy 2.
+//! The brokers of a new cluster are restored separately, but must derive the same cluster ID. Each of them therefore
+//! records its restores in the store: its first restore belongs to copy 1, its second to copy 2, and so on.
 
 use crate::limits::COPY_COUNT_MAX;
 use crate::lock::random_number;
 use crate::{BackupError, BackupId, Store};
 
-/// A number by which a restore knows what it has noted before it was interrupted.
+/// A random token by which an interrupted restore recognizes its own record in the store.
 ///
 /// # Errors
-/// The system gives no random numbers.
+/// The system random number generator fails.
 pub fn restore_token() -> Result<u64, BackupError> {
     random_number().map(|number| number.max(1))
 }
 
-/// Joins the first copy that broker `node_id` is not in yet. `cluster` tells clusters of other names and sizes apart.
+/// Claims the lowest copy number that broker `node_id` has not used. `cluster` keeps other names and sizes apart.
 ///
 /// # Errors
 /// The store cannot be written.
@@ -29,7 +29,7 @@ pub fn join_copy(
     for copy in 1..=COPY_COUNT_MAX {
         let name = id.object(&format!("restored-{cluster:016x}-{copy}-{node_id}"));
         let text = token.to_string();
-        // A corrupt note counts as that of another restore.
+        // A corrupt record is treated as that of another restore.
         let is_own = |note: Result<Option<Vec<u8>>, _>| {
             note.is_ok_and(|note| note.as_deref() == Some(text.as_bytes()))
         };

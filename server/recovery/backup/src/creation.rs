@@ -1,4 +1,4 @@
-//! Making a backup, from the lock to the object that completes it.
+//! Creates a backup, from taking the lock to writing the `complete` object.
 
 use std::sync::Arc;
 
@@ -9,28 +9,28 @@ use crate::manifest::{Complete, Failed, read, write};
 use crate::overview::{complete_ids, purpose_of};
 use crate::{BackupError, BackupId, Begun, PartitionManifest, Store, StoreLock, remove_unfinished};
 
-/// A backup that is being made. Dropped, it stays unfinished.
+/// A backup in progress. Dropping it leaves the backup unfinished.
 pub struct Creation {
     lock: StoreLock,
     id: BackupId,
-    /// Tells this one from others that were begun with its id.
+    /// Distinguishes this attempt from others with the same backup ID.
     pub nonce: u64,
 }
 
-/// A backup that is complete.
+/// The sizes of a completed backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Completed {
-    /// Bytes of snapshots and logs, as they are without compression.
+    /// The uncompressed size of its snapshots, logs and files.
     pub bytes: u64,
-    /// Bytes that were sent, because the store did not have them.
+    /// Bytes that were uploaded because the store did not have them yet.
     pub sent_bytes: u64,
 }
 
 impl Creation {
-    /// Takes the store's lock, and removes what earlier backups have left unfinished.
+    /// Locks the store, and deletes any unfinished backups.
     ///
     /// # Errors
-    /// There is a backup of this number, somebody else changes the store, or the store fails.
+    /// A backup with this ID exists, another process holds the lock, or the store fails.
     pub fn begin(store: &Arc<Store>, id: BackupId, who: &str) -> Result<Self, BackupError> {
         store.prepare()?;
         let lock = StoreLock::take(store, who, &purpose_of(id))?;
@@ -44,7 +44,7 @@ impl Creation {
         Ok(Self { lock, id, nonce: random_number()? })
     }
 
-    /// Writes down what the backup is of.
+    /// Writes the backup's metadata.
     ///
     /// # Errors
     /// The store fails.
@@ -53,7 +53,7 @@ impl Creation {
         write(self.lock.store(), &self.id.object("begun"), begun)
     }
 
-    /// Completes the backup when all partitions are there.
+    /// Checks the manifests of all partitions, and marks the backup as complete.
     ///
     /// # Errors
     /// A partition is missing, or the store fails.
@@ -62,11 +62,11 @@ impl Creation {
         let (mut partitions, mut completed) = (Vec::new(), Completed { bytes: 0, sent_bytes: 0 });
         for cut in &begun.cuts {
             let name = self.id.partition(cut.partition);
-            let text = store.get(&name)?.ok_or_else(|| BackupError::damaged(&name, "it is missing"))?;
+            let text = store.get(&name)?.ok_or_else(|| BackupError::corrupt(&name, "it is missing"))?;
             let manifest: PartitionManifest = serde_json::from_slice(&text)
-                .map_err(|error| BackupError::damaged(&name, error.to_string()))?;
+                .map_err(|error| BackupError::corrupt(&name, error.to_string()))?;
             if manifest.cut != *cut {
-                return Err(BackupError::damaged(&name, "it belongs to another backup"));
+                return Err(BackupError::corrupt(&name, "it belongs to another backup"));
             }
             completed.bytes += manifest.bytes();
             completed.sent_bytes += manifest.sent_bytes;
@@ -91,7 +91,7 @@ impl Creation {
         Ok(completed)
     }
 
-    /// Notes why it will never be complete.
+    /// Records why the backup failed.
     pub fn fail(&self, reason: &str) {
         let failed = Failed { reason: reason.to_owned() };
         if let Err(error) = write(self.lock.store(), &self.id.object("failed"), &failed) {
@@ -100,7 +100,7 @@ impl Creation {
     }
 }
 
-/// What a backup is of, when it was begun with this number; brokers make sure by it that they see the same store.
+/// Reads the metadata of the backup with this nonce. Brokers use it to confirm that they share the same store.
 ///
 /// # Errors
 /// The store fails, or has no such backup.
@@ -114,7 +114,7 @@ pub fn begun(store: &Store, id: BackupId, nonce: u64) -> Result<Begun, BackupErr
     })
 }
 
-/// Keeps the manifest of a partition that was sent.
+/// Writes the manifest of a partition whose chunks have been uploaded.
 ///
 /// # Errors
 /// The store fails.
@@ -122,7 +122,7 @@ pub fn keep_partition(store: &Store, id: BackupId, manifest: &PartitionManifest)
     write(store, &id.partition(manifest.cut.partition), manifest)
 }
 
-/// The partition as the latest complete backup has it: for what did not change since.
+/// The partition's manifest in the complete backup with the highest ID, which is used to skip unchanged data.
 pub fn earlier_manifest(store: &Store, partition: u32) -> Option<PartitionManifest> {
     let id = complete_ids(store).ok()?.pop()?;
     manifest_of(store, id, &complete_of(store, id).ok()?, partition).ok()

@@ -8,13 +8,13 @@ use tidemill_cluster::{ClusterView, ReplicaPlacement, Topic};
 
 use crate::Cut;
 
-/// Tries of a cut: an election, a move of a partition or a change of the topics spoils one.
-const TRY_COUNT_MAX: u32 = 20;
-const TRY_AGAIN: Duration = Duration::from_millis(250);
-/// Time for the marks to be committed.
+/// The maximum number of attempts. An election, a partition move or a topic change invalidates an attempt.
+const ATTEMPT_COUNT_MAX: u32 = 20;
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// How long to wait for the marks to be committed.
 const COMMIT_NS_MAX: u64 = 5_000_000_000;
-const LOOK_AGAIN: Duration = Duration::from_millis(2);
-/// Marks that a partition without room is asked for.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// How often the mark is retried on a partition that cannot append another entry.
 const MARK_COUNT_MAX: u32 = 100;
 
 /// Each partition with the broker (from 1) that led it at the cut.
@@ -30,29 +30,30 @@ pub struct ClusterCut {
     pub placement: ReplicaPlacement,
 }
 
-type Led = BTreeMap<u32, (u32, LeaderStatus)>;
+/// The leader of each partition and its status, in one phase of a cut.
+type Phase = BTreeMap<u32, (u32, LeaderStatus)>;
 
 /// The brokers of a cluster, as seen by the one that coordinates a cut. The simulator implements this as well.
 pub trait Brokers {
     /// The coordinator's view of the cluster.
     fn view(&self) -> &ClusterView;
-    /// Runs a step on all reachable brokers. Returns the status of each partition leader, with its broker's number (from 1).
+    /// Runs a step on all reachable brokers. Returns each partition leader's status, with its broker's number (from 1).
     fn step(&mut self, step: CutStep) -> Vec<(u32, LeaderStatus)>;
     /// The coordinator's monotonic clock.
     fn now_ns(&self) -> u64;
-    /// Lets time pass.
+    /// Blocks for `time`, or advances the simulated clock.
     fn sleep(&mut self, time: Duration);
 }
 
-/// Cuts all partitions.
+/// Takes a consistent cut of all partitions, with retries.
 ///
 /// # Errors
 /// The reason why the last attempt failed.
 pub fn cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
     let mut why = String::new();
-    for number in 0..TRY_COUNT_MAX {
+    for number in 0..ATTEMPT_COUNT_MAX {
         if number > 0 {
-            brokers.sleep(TRY_AGAIN);
+            brokers.sleep(RETRY_DELAY);
         }
         match try_cut(brokers) {
             Ok(cuts) => return Ok(cuts),
@@ -62,14 +63,14 @@ pub fn cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
     Err(why)
 }
 
-fn take_step(brokers: &mut dyn Brokers, step: CutStep) -> Led {
-    let mut led = Led::new();
+fn take_step(brokers: &mut dyn Brokers, step: CutStep) -> Phase {
+    let mut phase = Phase::new();
     for (node, status) in brokers.step(step) {
-        if led.get(&status.partition).is_none_or(|(_, known)| known.term < status.term) {
-            led.insert(status.partition, (node, status));
+        if phase.get(&status.partition).is_none_or(|(_, known)| known.term < status.term) {
+            phase.insert(status.partition, (node, status));
         }
     }
-    led
+    phase
 }
 
 fn try_cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
@@ -81,10 +82,10 @@ fn try_cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
     let catalog = ((topics.len() + deleted.len()) as u64, placement.change());
     let number = brokers.now_ns();
     let held = take_step(brokers, CutStep::Hold(number));
-    let unled = partitions.iter().find(|partition| !held.contains_key(*partition));
-    let marked = if unled.is_none() { mark(brokers, number) } else { Led::new() };
+    let leaderless = partitions.iter().find(|partition| !held.contains_key(*partition));
+    let marked = if leaderless.is_none() { mark(brokers, number) } else { Phase::new() };
     let mut released = take_step(brokers, CutStep::Release(number));
-    if let Some(partition) = unled {
+    if let Some(partition) = leaderless {
         return Err(format!("partition {partition} has no reachable leader"));
     }
     let known = marked.values().find_map(|(_, status)| status.catalog);
@@ -97,8 +98,8 @@ fn try_cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
             if brokers.now_ns() >= until_ns {
                 return Err(format!("timed out waiting for partition {partition} to commit"));
             }
-            brokers.sleep(LOOK_AGAIN);
-            // Nothing waits any more: this only looks.
+            brokers.sleep(POLL_INTERVAL);
+            // The partitions are already released, so this only polls their commit indexes.
             released = take_step(brokers, CutStep::Release(number));
         }
     }
@@ -109,14 +110,14 @@ fn try_cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
     Ok(ClusterCut { cuts: partitions.into_iter().map(cut).collect(), topics, placement })
 }
 
-/// Has each partition mark its log. One that has no room at the moment is asked again while all wait.
-fn mark(brokers: &mut dyn Brokers, number: u64) -> Led {
+/// Makes each leader append its mark. If one cannot append now, the step is retried while all partitions stay on hold.
+fn mark(brokers: &mut dyn Brokers, number: u64) -> Phase {
     let mut marked = take_step(brokers, CutStep::Mark(number));
     for _ in 0..MARK_COUNT_MAX {
         if marked.values().all(|(_, status)| status.index > 0) {
             break;
         }
-        brokers.sleep(LOOK_AGAIN);
+        brokers.sleep(POLL_INTERVAL);
         for (partition, again) in take_step(brokers, CutStep::Mark(number)) {
             let before = marked.entry(partition).or_insert(again);
             if before.1.index == 0 {
@@ -127,10 +128,9 @@ fn mark(brokers: &mut dyn Brokers, number: u64) -> Led {
     marked
 }
 
-/// Whether the mark of a partition is committed by the leader that has held commands back before it. An error when it
-/// never will be.
-fn is_committed(partition: u32, held: &Led, marked: &Led, released: &Led) -> Result<bool, String> {
-    let term = |led: &Led| led.get(&partition).map(|(_, status)| status.term);
+/// Whether a partition's mark was committed in the same term in which its hold started. Fails if it never will be.
+fn is_committed(partition: u32, held: &Phase, marked: &Phase, released: &Phase) -> Result<bool, String> {
+    let term = |phase: &Phase| phase.get(&partition).map(|(_, status)| status.term);
     if term(held).is_none() || term(held) != term(marked) || term(held) != term(released) {
         return Err(format!("the leader of partition {partition} changed"));
     }
@@ -144,20 +144,20 @@ fn is_committed(partition: u32, held: &Led, marked: &Led, released: &Led) -> Res
 mod tests {
     use super::*;
 
-    fn led(term: u64, index: u64, committed: u64) -> Led {
+    fn phase(term: u64, index: u64, committed: u64) -> Phase {
         let status = LeaderStatus { partition: 1, term, index, chain: 0, committed, catalog: None };
-        Led::from([(1, (1, status))])
+        Phase::from([(1, (1, status))])
     }
 
     #[test]
     fn a_mark_counts_when_one_leader_held_wrote_and_committed_it() {
-        assert_eq!(is_committed(1, &led(3, 0, 5), &led(3, 8, 6), &led(3, 0, 8)), Ok(true));
-        assert_eq!(is_committed(1, &led(3, 0, 5), &led(3, 8, 6), &led(3, 0, 7)), Ok(false));
+        assert_eq!(is_committed(1, &phase(3, 0, 5), &phase(3, 8, 6), &phase(3, 0, 8)), Ok(true));
+        assert_eq!(is_committed(1, &phase(3, 0, 5), &phase(3, 8, 6), &phase(3, 0, 7)), Ok(false));
         for (held, marked, released) in [(2, 3, 3), (3, 4, 4), (3, 3, 4)] {
-            let outcome = is_committed(1, &led(held, 0, 5), &led(marked, 8, 9), &led(released, 0, 9));
+            let outcome = is_committed(1, &phase(held, 0, 5), &phase(marked, 8, 9), &phase(released, 0, 9));
             assert!(outcome.is_err(), "{held} {marked} {released}");
         }
-        assert!(is_committed(1, &led(3, 0, 5), &led(3, 0, 6), &led(3, 0, 9)).is_err(), "no mark");
-        assert!(is_committed(1, &led(3, 0, 5), &led(3, 8, 6), &Led::new()).is_err(), "nobody leads any more");
+        assert!(is_committed(1, &phase(3, 0, 5), &phase(3, 0, 6), &phase(3, 0, 9)).is_err(), "no mark");
+        assert!(is_committed(1, &phase(3, 0, 5), &phase(3, 8, 6), &Phase::new()).is_err(), "no leader");
     }
 }

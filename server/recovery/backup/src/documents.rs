@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use tidemill_journal::checksum;
 
-use crate::chunk::{Cutter, Progress, send_all};
+use crate::chunk::{Chunker, Progress, send_all};
 use crate::content::{chunk, manifest_of};
 use crate::limits::CHUNK_BYTES_MIN;
 use crate::manifest::StoredFile;
@@ -40,15 +40,15 @@ impl PartitionManifest {
         }
         let before = progress.sent_bytes.load(Ordering::Relaxed);
         let chunks = send_all(store, progress, |sender| {
-            let mut cutter = Cutter::default();
+            let mut chunker = Chunker::default();
             for record in records {
                 progress.check()?;
                 for part in record?.chunks(CHUNK_BYTES_MIN) {
                     progress.read_bytes.fetch_add(part.len() as u64, Ordering::Relaxed);
-                    cutter.push(&[part], checksum(part)).map_or(Ok(()), |full| sender.send(full))?;
+                    chunker.push(&[part], checksum(part)).map_or(Ok(()), |full| sender.send(full))?;
                 }
             }
-            cutter.rest().map_or(Ok(()), |rest| sender.send(rest))
+            chunker.finish().map_or(Ok(()), |rest| sender.send(rest))
         })?;
         self.sent_bytes += progress.sent_bytes.load(Ordering::Relaxed) - before;
         if !chunks.is_empty() {
@@ -74,7 +74,7 @@ impl Moment {
         Ok(!self.document_groups(store)?.is_empty())
     }
 
-    /// Reads and checks the records of all documents. `each` gets their bytes in order, in chunks that may split a record.
+    /// Reads and checks all documents. `each` gets their records in order, in chunks that may split a record.
     ///
     /// # Errors
     /// The first error of `each`, or the store is corrupt or fails.

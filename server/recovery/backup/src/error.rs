@@ -1,50 +1,50 @@
-//! What goes wrong with backups, in words for operators.
+//! The error type of backups and restores. Its messages are written for operators.
 
 use thiserror::Error;
 
-/// Why something did not work.
+/// Why a backup operation failed.
 #[derive(Debug, Error)]
 pub enum BackupError {
-    /// The store does not do what it is asked for.
+    /// A request to the store failed.
     #[error("backup store {store}: {message}")]
     Store {
-        /// Which one.
+        /// The store's location.
         store: String,
-        /// What it says.
+        /// The error that the store returned.
         message: String,
     },
-    /// An object is not what was written.
+    /// An object is corrupt or missing.
     #[error("the backup is corrupt: {object}: {what}")]
-    Damaged {
+    Corrupt {
         /// Its name in the store.
         object: String,
         /// What is wrong.
         what: String,
     },
-    /// A setting cannot be used.
+    /// A setting is missing or invalid.
     #[error("{0}")]
     Setting(String),
-    /// There is no such backup, or it cannot be used for this.
+    /// The backup does not exist, or cannot be used for this operation.
     #[error("{0}")]
     Unusable(String),
-    /// Somebody else changes the store.
+    /// Another process is modifying the store.
     #[error("{0}")]
     Locked(String),
-    /// What is to be backed up cannot be read, or what is restored cannot be written.
+    /// The data to back up cannot be read, or the restored data cannot be written.
     #[error("{0}")]
     Local(String),
-    /// It was asked to end.
+    /// The operation was canceled.
     #[error("the backup was canceled")]
     Cancelled,
 }
 
 impl BackupError {
-    pub(crate) fn damaged(object: &str, what: impl Into<String>) -> Self {
-        Self::Damaged { object: object.to_owned(), what: what.into() }
+    pub(crate) fn corrupt(object: &str, what: impl Into<String>) -> Self {
+        Self::Corrupt { object: object.to_owned(), what: what.into() }
     }
 
-    /// Splits the result of reading one object. The outer error is a failure of the store; the inner one concerns only this
-    /// object, which is corrupt or in an unknown format.
+    /// Splits the result of reading one object. The outer error is a failure of the store; the inner one concerns only
+    /// this object, which is corrupt or in an unknown format.
     pub(crate) fn of_object<T>(result: Result<T, Self>) -> Result<Result<T, Self>, Self> {
         match result {
             Err(error @ Self::Store { .. }) => Err(error),

@@ -58,8 +58,8 @@ impl PartitionManifest {
 }
 
 impl Moment {
-    /// Reads and checks the files of a partition. `create` returns the file that a name is written to, or `None` to discard
-    /// the data.
+    /// Reads and checks the files of a partition. `create` returns the file that a name is written to, or `None` to
+    /// discard the data.
     ///
     /// # Errors
     /// The store is corrupt or fails, or a file cannot be written.

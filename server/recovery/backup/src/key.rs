@@ -1,8 +1,8 @@
 //! The key of an encrypted store, from a file with 64 hexadecimal digits.
 //!
-//! Each object has a key of its own, derived from this one and its name (HKDF-SHA-256), so that no key meets the same
-//! nonce twice, and no object can stand in for another one. Objects are sealed with AES-256-GCM. Names of chunks are
-//! hashes with a key as well: whoever sees them cannot tell what they hold.
+//! Each object is encrypted with AES-256-GCM under its own key, which is derived from the store's key and the object's
+//! name with HKDF-SHA-256. This prevents nonce reuse and the substitution of one object for another. Chunk names are
+//! keyed hashes (HMAC), so they reveal nothing about the content.
 
 use std::path::Path;
 
@@ -25,7 +25,6 @@ impl std::fmt::Debug for Key {
     }
 }
 
-/// Bytes as hexadecimal digits.
 pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
@@ -38,10 +37,10 @@ fn of_hex(text: &str) -> Option<[u8; KEY_BYTES]> {
 }
 
 impl Key {
-    /// A new one, as the text of its file.
+    /// Generates a random key, and returns the contents of its key file.
     ///
     /// # Errors
-    /// The system gives no random numbers.
+    /// The system random number generator fails.
     pub fn generate() -> Result<String, BackupError> {
         let mut bytes = [0; KEY_BYTES];
         let filled = SystemRandom::new().fill(&mut bytes);
@@ -49,10 +48,10 @@ impl Key {
         Ok(format!("{}\n", hex(&bytes)))
     }
 
-    /// Reads the file's text. Spaces, line ends and a byte-order mark do not matter.
+    /// Parses the contents of a key file, ignoring whitespace and a byte-order mark.
     ///
     /// # Errors
-    /// It holds no key.
+    /// The text is not a valid key.
     pub fn parse(text: &str) -> Result<Self, BackupError> {
         let digits: String = text.trim_start_matches('\u{feff}').split_whitespace().collect();
         let wrong = || {
@@ -63,21 +62,21 @@ impl Key {
         of_hex(&digits).map(Self).ok_or_else(wrong)
     }
 
-    /// Reads a file.
+    /// Reads a key file.
     ///
     /// # Errors
-    /// It cannot be read, or holds no key.
+    /// The file cannot be read, or does not contain a valid key.
     pub fn read(path: &Path) -> Result<Self, BackupError> {
-        let told =
+        let invalid =
             |error: &dyn std::fmt::Display| BackupError::Setting(format!("{}: {error}", path.display()));
-        let bytes = std::fs::read(path).map_err(|error| told(&error))?;
-        // Some editors save every text as UTF-16. The digits are the same without the zeros.
+        let bytes = std::fs::read(path).map_err(|error| invalid(&error))?;
+        // Some editors save text as UTF-16. Dropping the zero bytes leaves the same digits.
         let bytes = bytes.into_iter().filter(|byte| byte.is_ascii() && *byte != 0).collect();
-        let text = String::from_utf8(bytes).expect("ASCII alone is left");
-        Self::parse(&text).map_err(|error| told(&error))
+        let text = String::from_utf8(bytes).expect("only ASCII is left");
+        Self::parse(&text).map_err(|error| invalid(&error))
     }
 
-    /// What a store knows its key by.
+    /// Identifies the key in the store without revealing it.
     pub(crate) fn fingerprint(&self) -> String {
         let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &self.0), b"tidemill backup store");
         hex(&tag.as_ref()[..16])
@@ -85,11 +84,11 @@ impl Key {
 
     fn of_object(&self, name: &str) -> LessSafeKey {
         let secret = Salt::new(HKDF_SHA256, name.as_bytes()).extract(&self.0);
-        let derived = secret.expand(&[b"tidemill backup object"], &AES_256_GCM).expect("a key is short");
+        let derived = secret.expand(&[b"tidemill backup object"], &AES_256_GCM).expect("a valid length");
         LessSafeKey::new(UnboundKey::from(derived))
     }
 
-    /// Appends a nonce, the sealed bytes and their tag.
+    /// Encrypts `plain`, and appends the nonce, the ciphertext and the authentication tag to `out`.
     pub(crate) fn seal(&self, name: &str, plain: &[u8], out: &mut Vec<u8>) -> Result<(), BackupError> {
         let mut nonce = [0; NONCE_LEN];
         let filled = SystemRandom::new().fill(&mut nonce);
@@ -103,7 +102,7 @@ impl Key {
         Ok(())
     }
 
-    /// Opens what [`Key::seal`] appended; `None` when anything of it was changed.
+    /// Decrypts the output of [`Key::seal`]; `None` if authentication fails.
     pub(crate) fn open(&self, name: &str, sealed: &[u8]) -> Option<Vec<u8>> {
         let (nonce, sealed) = sealed.split_first_chunk::<NONCE_LEN>()?;
         let mut bytes = sealed.to_vec();
@@ -114,14 +113,14 @@ impl Key {
     }
 }
 
-/// The name of content, with or without a key.
+/// The content address of `bytes`: their SHA-256 hash, or an HMAC if the store is encrypted.
 pub(crate) fn content_hash(key: Option<&Key>, bytes: &[u8]) -> String {
     match key {
         None => hex(digest::digest(&digest::SHA256, bytes).as_ref()),
         Some(Key(key)) => {
             let names = Salt::new(HKDF_SHA256, b"names").extract(key);
             let derived =
-                names.expand(&[b"tidemill backup chunk"], hmac::HMAC_SHA256).expect("a key is short");
+                names.expand(&[b"tidemill backup chunk"], hmac::HMAC_SHA256).expect("a valid length");
             hex(hmac::sign(&hmac::Key::from(derived), bytes).as_ref())
         }
     }
@@ -132,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_read_as_people_save_them() {
+    fn key_files_may_differ_in_case_whitespace_and_encoding() {
         let text = Key::generate().unwrap();
         assert_eq!(text.trim().len(), 64);
         let print = Key::parse(&text).unwrap().fingerprint();

@@ -49,15 +49,15 @@ mod upload;
 mod verify;
 
 pub use archive::{
-    ARCHIVE_INTERVAL, ArchiveGaps, LogStream, Mark, Stored, keep_marks, log_archiver, marks_of,
-    read_archived_records,
+    ARCHIVE_INTERVAL, ArchiveGaps, LogStream, Mark, Stored, load_marks, log_archiver, read_archived_records,
+    save_marks,
 };
 pub use copies::{join_copy, restore_token};
 pub use creation::{Completed, Creation, begun, earlier_manifest, keep_partition};
 pub use error::BackupError;
 pub use key::Key;
 pub use lock::{Holder, StoreLock};
-pub use manifest::{BackupId, Begun, Cut, FORMAT, KeptTopic, PartitionManifest};
+pub use manifest::{BackupId, Begun, Cut, FORMAT, PartitionManifest, StoredTopic};
 pub use moment::{Moment, Wanted, time_text};
 pub use overview::{Overview, State, clusters, delete, expired, find, list, remove_unfinished};
 pub use store::Store;

@@ -1,8 +1,8 @@
-//! Who changes a store: one backup is made or deleted at a time. Otherwise chunks could be removed which a backup that
-//! is being made relies on.
+//! The store's lock, which allows one backup to be created or deleted at a time. Without it, garbage collection could
+//! delete chunks that a backup in progress relies on.
 //!
-//! The lock is an object that must not be there when it is written. Its holder writes it anew every 20 s. One that was
-//! not for two minutes, by the clock of the store, belongs to a process that is gone.
+//! The lock is a lease: an object that is created with a conditional write and refreshed every 20 s. It expires two
+//! minutes after its last refresh, as measured by the store's clock.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,17 +19,16 @@ const CLOCK: &str = "lock-time";
 const REFRESH: Duration = Duration::from_secs(20);
 const STALE_MS: i64 = 120_000;
 
-/// Who holds the lock.
+/// The contents of the lock object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
-    /// The process, for people. A broker is known by it after a restart, and takes its own lock back.
+    /// A human-readable name of the process. A restarted broker has the same name, so it can reclaim its own lock.
     pub who: String,
-    /// What it does, such as `backup 7`.
+    /// The operation in progress, such as `backup 7`.
     pub purpose: String,
     number: u64,
 }
 
-/// A number that nobody else has.
 pub(crate) fn random_number() -> Result<u64, BackupError> {
     let mut bytes = [0; 8];
     let filled = SystemRandom::new().fill(&mut bytes);
@@ -37,7 +36,7 @@ pub(crate) fn random_number() -> Result<u64, BackupError> {
     Ok(u64::from_le_bytes(bytes))
 }
 
-/// The lock, until it is dropped.
+/// A guard that holds the store's lock until it is dropped.
 pub struct StoreLock {
     store: Arc<Store>,
     holder: Holder,
@@ -45,7 +44,7 @@ pub struct StoreLock {
     refreshing: Option<Task>,
 }
 
-/// Whoever holds the lock of a store, if it was refreshed lately.
+/// The current holder of the lock; `None` if it is free or has expired.
 pub(crate) fn current(store: &Store) -> Result<Option<Holder>, BackupError> {
     // A corrupt or partially written lock counts as held, and expires like any other.
     let unknown =
@@ -55,10 +54,10 @@ pub(crate) fn current(store: &Store) -> Result<Option<Holder>, BackupError> {
     Ok(age_ms(store)?.is_some_and(|age_ms| age_ms < STALE_MS).then_some(holder))
 }
 
-/// Since when the lock was not written; `None` when it is gone.
+/// The time since the lock was last refreshed; `None` if it does not exist.
 fn age_ms(store: &Store) -> Result<Option<i64>, BackupError> {
     let Some(lock) = store.find(NAME)? else { return Ok(None) };
-    // The clocks of two machines do not compare, but two objects of one store do.
+    // Clocks of different machines are not comparable, so write an object to read the store's own clock.
     store.put(CLOCK, b"")?;
     let now = store.find(CLOCK)?.map_or(lock.changed_ms, |clock| clock.changed_ms);
     Ok(Some(now - lock.changed_ms))
@@ -68,7 +67,7 @@ impl StoreLock {
     /// Takes the lock.
     ///
     /// # Errors
-    /// Somebody else holds it, or the store fails.
+    /// Another process holds it, or the store fails.
     pub fn take(store: &Arc<Store>, who: &str, purpose: &str) -> Result<Self, BackupError> {
         let holder = Holder { who: who.to_owned(), purpose: purpose.to_owned(), number: random_number()? };
         let text = serde_json::to_vec(&holder).expect("plain data");
@@ -87,12 +86,12 @@ impl StoreLock {
             }
         }
         let (is_lost, mut is_due) = (Arc::new(AtomicBool::new(false)), false);
-        let (kept, own, lost) = (Arc::clone(store), holder.clone(), Arc::clone(&is_lost));
+        let (shared, own, lost) = (Arc::clone(store), holder.clone(), Arc::clone(&is_lost));
         let refreshing = Task::start("backup-lock", move || {
-            match std::mem::replace(&mut is_due, true).then(|| manifest::read::<Holder>(&kept, NAME)) {
+            match std::mem::replace(&mut is_due, true).then(|| manifest::read::<Holder>(&shared, NAME)) {
                 None => {}
                 Some(Ok(Some(holder))) if holder == own => {
-                    if let Err(error) = manifest::write(&kept, NAME, &own) {
+                    if let Err(error) = manifest::write(&shared, NAME, &own) {
                         tracing::warn!("cannot refresh the lock on the backup store: {error}");
                     }
                 }
@@ -110,10 +109,10 @@ impl StoreLock {
         Ok(Self { store: Arc::clone(store), holder, is_lost, refreshing: Some(refreshing) })
     }
 
-    /// Checks that it still holds, before the step that counts.
+    /// Checks that the lock is still held. Call it before each irreversible step.
     ///
     /// # Errors
-    /// Somebody else took it.
+    /// Another process has taken the lock, or the store fails.
     pub fn check(&self) -> Result<(), BackupError> {
         let holder = manifest::read::<Holder>(&self.store, NAME)?;
         if !self.is_lost.load(Ordering::Acquire) && holder.as_ref() == Some(&self.holder) {
@@ -122,7 +121,7 @@ impl StoreLock {
         Err(BackupError::Locked("the lock on the backup store was lost to another process".to_owned()))
     }
 
-    /// The store that it is for.
+    /// The locked store.
     pub fn store(&self) -> &Arc<Store> {
         &self.store
     }
@@ -133,7 +132,7 @@ impl Drop for StoreLock {
         if let Some(refreshing) = self.refreshing.take() {
             refreshing.stop();
         }
-        // Left over, it ends by itself.
+        // A lock that cannot be released expires by itself.
         if self.check().is_ok()
             && let Err(error) = self.store.remove(NAME)
         {

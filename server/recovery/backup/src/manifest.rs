@@ -1,4 +1,4 @@
-//! What is written about a backup, as JSON.
+//! The JSON objects that describe a backup.
 
 use std::fmt;
 use std::ops::Range;
@@ -12,21 +12,21 @@ use tidemill_record::TopicStage;
 
 use crate::{BackupError, Store};
 
-/// The newest form of manifests that this version writes and reads.
+/// The newest manifest format that this release reads, and the one that it writes.
 pub const FORMAT: u32 = 1;
 
-/// The number of a backup, as clients of Zeebe give it.
+/// The ID of a backup. It is a number, as in Zeebe's API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct BackupId(u64);
 
 impl BackupId {
-    /// Numbers are positive and fit a signed one of 64 bits.
+    /// Returns `None` unless the number is positive and fits in an `i64`.
     pub fn new(number: u64) -> Option<Self> {
         (number > 0 && i64::try_from(number).is_ok()).then_some(Self(number))
     }
 
-    /// The id that spells a time (epoch ms) in UTC, such as 20260131235959.
+    /// Derives an ID from the UTC digits of a time (epoch ms), such as 20260131235959.
     pub fn of_time(ms: i64) -> Option<Self> {
         let time = LocalDateTime::from_epoch_nanos(i128::from(ms / 1000) * 1_000_000_000)?;
         time.to_string().chars().filter(char::is_ascii_digit).take(14).collect::<String>().parse().ok()
@@ -78,14 +78,14 @@ pub struct Cut {
 /// A range of partitions in the catalog: those that a topic was created with, or those that were added to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct KeptTopic {
-    /// Its name.
+pub struct StoredTopic {
+    /// The topic's name.
     pub name: String,
     /// Its first partition.
     pub first_partition: u32,
-    /// How many it has.
+    /// The number of partitions.
     pub partition_count: u32,
-    /// Copies of each.
+    /// The number of replicas of each partition.
     pub replication_factor: u32,
     /// The tenant that owns it; empty for none.
     pub tenant: String,
@@ -99,7 +99,7 @@ pub struct KeptTopic {
     pub stage: TopicStage,
 }
 
-impl KeptTopic {
+impl StoredTopic {
     /// Whether the topic was deleted.
     pub fn is_deleted(&self) -> bool {
         self.stage == TopicStage::Deleted
@@ -125,24 +125,24 @@ mod stage_name {
     }
 }
 
-/// The cluster that a backup is of.
+/// The metadata of a backup and its cluster, which is stored as the `begun` object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Begun {
-    /// The form of all that belongs to the backup.
+    /// The format version of the whole backup.
     pub format: u32,
     /// The version of the broker that made it.
     pub version: String,
-    /// The backup.
+    /// The backup's ID.
     pub id: BackupId,
-    /// A random number, which clusters that are restored from it are named by.
+    /// A random number that identifies this attempt. The IDs of restored clusters are derived from it.
     pub nonce: u64,
-    /// When it was cut, epoch ms.
+    /// When the cut was taken, epoch ms.
     pub began_ms: i64,
     /// It has every command that was acknowledged before this time, epoch ms. Release 0.2 does not record this.
     #[serde(default)]
     pub covered_ms: Option<i64>,
-    /// Names the log entries of the cluster.
+    /// The cluster ID in the log entries.
     pub cluster_id: u64,
     /// The cluster and its ancestors. Releases up to 0.3 do not record this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -154,16 +154,16 @@ pub struct Begun {
     pub cluster_name: String,
     /// Partitions of the default topic.
     pub partition_count: u32,
-    /// Copies of each.
+    /// The number of replicas of each of those partitions.
     pub replication_factor: u32,
-    /// Brokers that founded the cluster.
+    /// The initial number of brokers.
     pub founder_count: u32,
-    /// Its brokers at that time.
+    /// The brokers at the time of the backup.
     pub brokers: Vec<u32>,
-    /// How brokers and the places of partitions have changed since it was founded.
+    /// The changes of membership and replica placement since the cluster was bootstrapped.
     pub changes: Vec<serde_json::Value>,
     /// All ranges of partitions except the initial one of the default topic, including deleted ones.
-    pub topics: Vec<KeptTopic>,
+    pub topics: Vec<StoredTopic>,
     /// Where each partition was cut.
     pub cuts: Vec<Cut>,
 }
@@ -175,11 +175,11 @@ impl Begun {
     }
 
     pub(crate) fn deleted_partitions(&self) -> impl Iterator<Item = u32> {
-        self.topics.iter().filter(|range| range.is_deleted()).flat_map(KeptTopic::partitions)
+        self.topics.iter().filter(|range| range.is_deleted()).flat_map(StoredTopic::partitions)
     }
 }
 
-/// A chunk of a list.
+/// A reference to a stored chunk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Chunk {
@@ -189,20 +189,19 @@ pub(crate) struct Chunk {
 
 impl Chunk {
     pub(crate) fn object(&self) -> String {
-        let folder = self.hash.get(..2).unwrap_or_default();
-        format!("chunks/{folder}/{}", self.hash)
+        let prefix = self.hash.get(..2).unwrap_or_default();
+        format!("chunks/{prefix}/{}", self.hash)
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct KeptSnapshot {
+pub(crate) struct StoredSnapshot {
     pub(crate) index: u64,
-    /// The body of the snapshot's head block, hexadecimal.
+    /// The body of the snapshot's header block, in hexadecimal.
     pub(crate) head: String,
     /// Version of the snapshot's format.
     pub(crate) format: u32,
-    /// Its rows.
     pub(crate) rows: Vec<Chunk>,
 }
 
@@ -225,8 +224,8 @@ pub struct PartitionManifest {
     pub(crate) cluster_id: u64,
     /// Where it was cut.
     pub cut: Cut,
-    pub(crate) snapshot: Option<KeptSnapshot>,
-    /// The entries behind the snapshot.
+    pub(crate) snapshot: Option<StoredSnapshot>,
+    /// The log entries after the snapshot.
     pub(crate) log: Vec<Chunk>,
     /// The history of the partition, and with partition 1 the audit log. Release 0.2 has none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -234,7 +233,7 @@ pub struct PartitionManifest {
     /// With partition 1, the groups of documents. Release 0.2 has none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) documents: Vec<StoredFile>,
-    /// Bytes that were sent, because the store did not have them.
+    /// Bytes that were uploaded because the store did not have them yet.
     pub sent_bytes: u64,
 }
 
@@ -253,7 +252,7 @@ impl PartitionManifest {
 /// Earlier releases only record the end of a backup's cut. The cut is assumed to have taken this long.
 pub(crate) const LEGACY_CUT_MS: i64 = 60_000;
 
-/// The last object of a backup.
+/// The `complete` object. It is written last, and commits the backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Complete {
@@ -265,12 +264,12 @@ pub(crate) struct Complete {
     pub(crate) partitions: Vec<(u32, String)>,
     pub(crate) bytes: u64,
     pub(crate) sent_bytes: u64,
-    /// Names the log behind it; 0 where no cuts are told.
+    /// Identifies the archived log that continues the backup; 0 if `cuts` is empty.
     #[serde(default)]
     pub(crate) cluster_id: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) lineage: Option<Lineage>,
-    /// Where each partition was cut. Earlier versions do not tell: no log is behind their backups.
+    /// Where each partition was cut. Earlier releases do not record this, and their backups have no archived log.
     #[serde(default)]
     pub(crate) cuts: Vec<Cut>,
     /// A partition below this number that has no cut was deleted before the backup.
@@ -304,13 +303,12 @@ pub(crate) struct Failed {
     pub(crate) reason: String,
 }
 
-/// Reads an object of JSON; `None` when there is none.
+/// Reads a JSON object; `None` if it does not exist.
 pub(crate) fn read<T: DeserializeOwned>(store: &Store, name: &str) -> Result<Option<T>, BackupError> {
     let Some(text) = store.get(name)? else { return Ok(None) };
-    serde_json::from_slice(&text).map(Some).map_err(|error| BackupError::damaged(name, error.to_string()))
+    serde_json::from_slice(&text).map(Some).map_err(|error| BackupError::corrupt(name, error.to_string()))
 }
 
-/// Writes one.
 pub(crate) fn write<T: Serialize>(store: &Store, name: &str, value: &T) -> Result<(), BackupError> {
     store.put(name, &serde_json::to_vec(value).expect("plain data")).map(drop)
 }

@@ -1,4 +1,4 @@
-//! What a restore brings back: the state of a backup, or that of a moment behind it.
+//! Resolves the target of a restore to a backup and, for a point-in-time restore, the archived log after it.
 
 use std::ops::RangeInclusive;
 
@@ -15,13 +15,13 @@ use crate::{BackupError, BackupId, Begun, Progress, Store};
 /// The partition whose log has topics and changes of the cluster.
 pub(crate) const CATALOG_PARTITION: u32 = 1;
 
-/// What is wanted back.
+/// The target of a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wanted {
     /// A backup, as it was made.
     Backup(BackupId),
-    /// The state of this time, epoch ms: from the newest backup before it, or from the one that is named. Without
-    /// archived log, the only such time is the one that the backup itself covers.
+    /// The state at this time, epoch ms, starting from the given backup or else the newest one before that time.
+    /// Without archived log, the only such time is the one that the backup itself covers.
     Time(i64, Option<BackupId>),
     /// The newest state that the store has.
     Latest,
@@ -35,12 +35,12 @@ pub struct Moment {
     /// Corruption that was worked around. It may be the reason why the state is older than expected.
     pub warnings: Vec<String>,
     pub(crate) complete: Complete,
-    pub(crate) log: Option<LogTo>,
+    pub(crate) log: Option<LogReplay>,
 }
 
-/// The log behind the backup.
+/// The archived log to replay after the backup.
 #[derive(Debug)]
-pub(crate) struct LogTo {
+pub(crate) struct LogReplay {
     pub(crate) time_ms: i64,
     pub(crate) archive: Archive,
     /// The records of the entries with catalog events up to that time, if they are known without reading the log.
@@ -53,26 +53,26 @@ pub(crate) fn is_catalog_event(record: &RecordView<'_>) -> bool {
         && matches!(record.header.value_type, ValueType::Topic | ValueType::Cluster)
 }
 
-/// A time as people read it.
+/// Formats epoch milliseconds as a UTC date and time.
 pub fn time_text(ms: i64) -> String {
     let time = LocalDateTime::from_epoch_nanos(i128::from(ms) * 1_000_000);
     time.map_or_else(|| format!("{ms} ms"), |time| format!("{time} UTC"))
 }
 
-fn described(store: &Store, id: BackupId, complete: &Complete) -> Result<Begun, BackupError> {
+fn read_metadata(store: &Store, id: BackupId, complete: &Complete) -> Result<Begun, BackupError> {
     let name = id.object("begun");
-    let begun = read::<Begun>(store, &name)?.ok_or_else(|| BackupError::damaged(&name, "it is missing"))?;
+    let begun = read::<Begun>(store, &name)?.ok_or_else(|| BackupError::corrupt(&name, "it is missing"))?;
     let same = begun.cuts.iter().map(|cut| cut.partition).eq(complete.partitions.iter().map(|(it, _)| *it));
     if same && begun.id == id {
         Ok(begun)
     } else {
-        Err(BackupError::damaged(&name, "it describes another backup"))
+        Err(BackupError::corrupt(&name, "it describes another backup"))
     }
 }
 
-/// The backup from which a time can be reached.
-fn before(backups: &[Overview], time_ms: i64) -> Result<BackupId, BackupError> {
-    let told = |text: String| Err(BackupError::Unusable(text));
+/// The newest backup whose archived log reaches `time_ms`.
+fn base_for(backups: &[Overview], time_ms: i64) -> Result<BackupId, BackupError> {
+    let fail = |text: String| Err(BackupError::Unusable(text));
     let began = |backup: &Overview| backup.began_ms.unwrap_or(i64::MAX);
     let mut earlier: Vec<&Overview> = backups.iter().filter(|backup| began(backup) <= time_ms).collect();
     earlier.sort_by_key(|backup| (began(backup), backup.id));
@@ -83,18 +83,18 @@ fn before(backups: &[Overview], time_ms: i64) -> Result<BackupId, BackupError> {
     let time = time_text(time_ms);
     match (earlier.last(), backups.iter().map(began).min()) {
         (Some(Overview { id, log_to_ms: Some(to_ms), .. }), _) => {
-            told(format!("the log archived after backup {id} ends at {}, before {time}", time_text(*to_ms)))
+            fail(format!("the log archived after backup {id} ends at {}, before {time}", time_text(*to_ms)))
         }
-        (Some(last), _) => told(format!(
+        (Some(last), _) => fail(format!(
             "backup {}, taken at {}, is the last one before {time}, and no log was archived after it; start the brokers \
              with --backup-log to archive the log",
             last.id,
             time_text(began(last))
         )),
         (None, Some(first_ms)) => {
-            told(format!("the first backup was taken at {}, which is after {time}", time_text(first_ms)))
+            fail(format!("the first backup was taken at {}, which is after {time}", time_text(first_ms)))
         }
-        (None, None) => told("there is no backup to restore".to_owned()),
+        (None, None) => fail("there is no backup to restore".to_owned()),
     }
 }
 
@@ -132,10 +132,10 @@ pub(crate) fn gap_text(partition: u32, entries: &RangeInclusive<u64>) -> String 
 }
 
 impl Moment {
-    /// Finds it.
+    /// Resolves the target of a restore.
     ///
     /// # Errors
-    /// The store does not have it, or cannot be read.
+    /// The store does not have that state, or cannot be read.
     pub fn find(store: &Store, wanted: Wanted) -> Result<Self, BackupError> {
         let (mut backups, mut archives, mut warnings) = (Vec::new(), Archives::default(), Vec::new());
         // The backup that covers exactly the requested time.
@@ -163,7 +163,7 @@ impl Moment {
             .extend(corrupt_marks.map(|error| format!("the archived log may appear to end early: {error}")));
         let chosen = match wanted {
             Wanted::Time(time_ms, _) => {
-                before(&backups, time_ms).map(|id| (id, Some(time_ms))).or_else(|error| exact.ok_or(error))
+                base_for(&backups, time_ms).map(|id| (id, Some(time_ms))).or_else(|error| exact.ok_or(error))
             }
             _ => newest(&backups),
         };
@@ -184,18 +184,18 @@ impl Moment {
                 moment.warnings.extend(archive.gap_after(cut).map(|gap| gap_text(cut.partition, &gap)));
             }
         }
-        moment.log = time_ms.map(|time_ms| LogTo { time_ms, archive, catalog: None });
+        moment.log = time_ms.map(|time_ms| LogReplay { time_ms, archive, catalog: None });
         Ok(moment)
     }
 
     /// A backup as it was made.
     pub(crate) fn of_backup(store: &Store, id: BackupId) -> Result<Self, BackupError> {
         let complete = complete_of(store, id)?;
-        let begun = described(store, id, &complete)?;
+        let begun = read_metadata(store, id, &complete)?;
         Ok(Self { begun, warnings: Vec::new(), complete, log: None })
     }
 
-    /// The time whose state it is, epoch ms; `None` for a backup as it was made.
+    /// The point in time to restore, epoch ms; `None` for a backup without archived log.
     pub fn time_ms(&self) -> Option<i64> {
         self.log.as_ref().map(|log| log.time_ms)
     }
@@ -203,7 +203,7 @@ impl Moment {
     /// Calls `take` with each event that changes the topics or the brokers between the backup and the moment.
     ///
     /// # Errors
-    /// The store fails, or its log is damaged.
+    /// The store fails, or the archived log is corrupt.
     pub fn catalog_records(
         &self,
         store: &Store,
@@ -221,11 +221,11 @@ impl Moment {
             entries.iter().for_each(|entry| crate::content::for_each_record(entry, &mut visit));
             return Ok(());
         }
-        // Positions are of no interest here.
+        // Record positions are not used here.
         let mut at =
             LogPosition { index: cut.index, chain: Some(cut.chain), term: cut.term, next_position: 1 };
         let (pieces, until) = (log.archive.pieces(CATALOG_PARTITION), Until::Time(log.time_ms));
-        let mut read = |_: &_, entry: crate::content::KeptEntry<'_>| {
+        let mut read = |_: &_, entry: crate::content::StoredEntry<'_>| {
             entry.for_each_record(&mut visit);
             Ok(())
         };
@@ -255,15 +255,15 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_backup_before_a_time_whose_log_leads_there_is_taken() {
+    fn the_newest_backup_whose_log_reaches_the_time_is_chosen() {
         let all = [backup(1, 1000, Some(9000)), backup(2, 3000, Some(5000)), backup(3, 7000, None)];
-        let found = |time_ms| before(&all, time_ms).map(BackupId::get).map_err(|error| error.to_string());
+        let found = |time_ms| base_for(&all, time_ms).map(BackupId::get).map_err(|error| error.to_string());
         assert_eq!((found(1000), found(2999), found(3000), found(5000)), (Ok(1), Ok(1), Ok(2), Ok(2)));
-        assert_eq!((found(5001), found(8000)), (Ok(1), Ok(1)), "the earlier one leads there as well");
+        assert_eq!((found(5001), found(8000)), (Ok(1), Ok(1)), "the earlier backup reaches these");
         let refused = found(999).unwrap_err();
         assert!(refused.contains("first backup was taken at 1970-01-01T00:00:01 UTC"), "{refused}");
         assert!(found(9001).unwrap_err().contains("no log was archived after it"));
-        assert!(before(&all[..2], 9001).unwrap_err().to_string().contains("backup 2 ends at"));
-        assert!(before(&[], 1).is_err());
+        assert!(base_for(&all[..2], 9001).unwrap_err().to_string().contains("backup 2 ends at"));
+        assert!(base_for(&[], 1).is_err());
     }
 }

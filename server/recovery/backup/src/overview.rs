@@ -1,4 +1,4 @@
-//! Which backups a store has, and how they are removed.
+//! Lists and deletes the backups in a store.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -14,34 +14,34 @@ use crate::lock::current;
 use crate::manifest::{Complete, Failed, read};
 use crate::{BackupError, BackupId, Begun, Store, StoreLock};
 
-/// What the lock's purpose begins with while a backup is made.
-const MAKING: &str = "backup ";
+/// The prefix of the lock's purpose while a backup is in progress.
+const BACKUP_PURPOSE_PREFIX: &str = "backup ";
 
-/// What has become of a backup.
+/// The state of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum State {
     /// It can be restored.
     Complete,
-    /// It is being made.
+    /// It is being created.
     InProgress,
-    /// It was given up, or its description is corrupt, for this reason.
+    /// It was aborted, or its metadata is corrupt, for this reason.
     Failed(String),
-    /// Whoever made it is gone.
+    /// The process that was creating it no longer holds the lock.
     Unfinished,
 }
 
-/// One backup of a store.
+/// A summary of one backup.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Overview {
-    /// Its number.
+    /// The backup's ID.
     pub id: BackupId,
-    /// What has become of it.
+    /// The backup's state.
     pub state: State,
-    /// When it was cut, epoch ms; `None` when that is not known.
+    /// When the cut was taken, epoch ms; `None` if that is unknown.
     pub began_ms: Option<i64>,
-    /// When it was complete, epoch ms.
+    /// When it was completed, epoch ms.
     pub ended_ms: Option<i64>,
     /// The broker's version.
     pub version: String,
@@ -51,15 +51,15 @@ pub struct Overview {
     pub cluster_id: Option<String>,
     /// Its partitions.
     pub partitions: Vec<u32>,
-    /// Bytes of snapshots and logs, as they are without compression.
+    /// The uncompressed size of its snapshots, logs and files.
     pub bytes: u64,
-    /// Bytes that were sent for it.
+    /// Bytes that were uploaded for it.
     pub sent_bytes: u64,
-    /// The log behind it leads to any moment up to this one, epoch ms; `None` without such log.
+    /// The latest time that its archived log can restore, epoch ms; `None` without archived log.
     pub log_to_ms: Option<i64>,
 }
 
-/// The logs of clusters, each read once.
+/// A cache of archive listings, by cluster ID.
 #[derive(Default)]
 pub(crate) struct Archives(pub(crate) BTreeMap<u64, Archive>);
 
@@ -67,7 +67,7 @@ impl Archives {
     fn of(&mut self, store: &Store, cluster_id: u64) -> Result<&Archive, BackupError> {
         match self.0.entry(cluster_id) {
             Entry::Occupied(known) => Ok(known.into_mut()),
-            Entry::Vacant(place) => Ok(place.insert(Archive::read(store, cluster_id)?)),
+            Entry::Vacant(slot) => Ok(slot.insert(Archive::read(store, cluster_id)?)),
         }
     }
 }
@@ -129,10 +129,10 @@ fn describe(
     store: &Store,
     id: BackupId,
     objects: &[String],
-    making: Option<BackupId>,
+    active: Option<BackupId>,
     archives: &mut Archives,
 ) -> Result<Overview, BackupError> {
-    let overview = BackupError::of_object(read_overview(store, id, objects, making, archives))?;
+    let overview = BackupError::of_object(read_overview(store, id, objects, active, archives))?;
     Ok(overview.unwrap_or_else(|error| Overview {
         state: State::Failed(error.to_string()),
         ..Overview::unfinished(id)
@@ -143,7 +143,7 @@ fn read_overview(
     store: &Store,
     id: BackupId,
     objects: &[String],
-    making: Option<BackupId>,
+    active: Option<BackupId>,
     archives: &mut Archives,
 ) -> Result<Overview, BackupError> {
     let has = |name: &str| objects.iter().any(|object| object == name);
@@ -160,13 +160,13 @@ fn read_overview(
     }
     overview.state = match read::<Failed>(store, &id.object("failed"))? {
         Some(Failed { reason }) => State::Failed(reason),
-        None if making == Some(id) => State::InProgress,
+        None if active == Some(id) => State::InProgress,
         None => State::Unfinished,
     };
     Ok(overview)
 }
 
-/// Those that can be restored, the oldest id first.
+/// The IDs of the complete backups, in ascending order.
 pub(crate) fn complete_ids(store: &Store) -> Result<Vec<BackupId>, BackupError> {
     let is_complete = |(_, objects): &(BackupId, Vec<String>)| objects.iter().any(|name| name == "complete");
     Ok(ids(store)?.into_iter().filter(is_complete).map(|(id, _)| id).collect())
@@ -216,37 +216,36 @@ pub fn expired(store: &Store, cluster_id: u64, since_ms: i64) -> Result<Vec<Back
     Ok(earlier.into_iter().map(|(_, id)| id).collect())
 }
 
-/// Whether one is being made.
-pub(crate) fn is_making(store: &Store) -> Result<bool, BackupError> {
-    making(store).map(|id| id.is_some())
+pub(crate) fn is_creating(store: &Store) -> Result<bool, BackupError> {
+    active(store).map(|id| id.is_some())
 }
 
-/// The backup that is being made. Asked for before the objects are listed: what ends in between is complete there.
-fn making(store: &Store) -> Result<Option<BackupId>, BackupError> {
+/// The backup in progress. Call it before listing, so that a backup that finishes in between is listed as complete.
+fn active(store: &Store) -> Result<Option<BackupId>, BackupError> {
     let purpose = current(store)?.map(|holder| holder.purpose);
-    Ok(purpose.and_then(|purpose| purpose.strip_prefix(MAKING)?.parse().ok()))
+    Ok(purpose.and_then(|purpose| purpose.strip_prefix(BACKUP_PURPOSE_PREFIX)?.parse().ok()))
 }
 
-/// What the lock says while a backup is made.
+/// The lock's purpose while backup `id` is in progress.
 pub(crate) fn purpose_of(id: BackupId) -> String {
-    format!("{MAKING}{id}")
+    format!("{BACKUP_PURPOSE_PREFIX}{id}")
 }
 
-/// All backups of a store, the oldest id first.
+/// Lists all backups, in ascending order of their IDs.
 ///
 /// # Errors
 /// The store cannot be read.
 pub fn list(store: &Store) -> Result<Vec<Overview>, BackupError> {
-    let (making, mut archives) = (making(store)?, Archives::default());
-    ids(store)?.iter().map(|(id, objects)| describe(store, *id, objects, making, &mut archives)).collect()
+    let (active, mut archives) = (active(store)?, Archives::default());
+    ids(store)?.iter().map(|(id, objects)| describe(store, *id, objects, active, &mut archives)).collect()
 }
 
-/// One backup; `None` when there is none of this number.
+/// Describes one backup; `None` if it does not exist.
 ///
 /// # Errors
 /// The store cannot be read.
 pub fn find(store: &Store, id: BackupId) -> Result<Option<Overview>, BackupError> {
-    let making = making(store)?;
+    let active = active(store)?;
     let objects: Vec<String> =
         store.list(&format!("backups/{id}"))?.into_iter().map(|object| object.name).collect();
     let names: Vec<String> =
@@ -254,19 +253,19 @@ pub fn find(store: &Store, id: BackupId) -> Result<Option<Overview>, BackupError
     if names.is_empty() {
         return Ok(None);
     }
-    describe(store, id, &names, making, &mut Archives::default()).map(Some)
+    describe(store, id, &names, active, &mut Archives::default()).map(Some)
 }
 
-/// Removes the objects of a backup. What marks it as complete goes first: a half removed one is never restored.
+/// Deletes the objects of a backup. `complete` is deleted first, so that a partially deleted backup is never restored.
 pub(crate) fn remove(store: &Store, id: BackupId, objects: Vec<String>) -> Result<(), BackupError> {
     store.remove(&id.object("complete"))?;
     store.remove_all(objects.into_iter().map(|name| id.object(&name)).collect())
 }
 
-/// Removes a backup, and what no other one holds or needs. `false` when there is none of this number.
+/// Deletes a backup, and the chunks and log that no other backup needs. Returns `false` if it does not exist.
 ///
 /// # Errors
-/// The store fails, or somebody else changes it.
+/// The store fails, or another process holds its lock.
 pub fn delete(store: &Arc<Store>, id: BackupId, who: &str) -> Result<bool, BackupError> {
     if !ids(store)?.contains_key(&id) {
         return Ok(false);
@@ -279,7 +278,7 @@ pub fn delete(store: &Arc<Store>, id: BackupId, who: &str) -> Result<bool, Backu
     Ok(true)
 }
 
-/// Removes backups that were begun and never completed, before the next one. Gives their ids.
+/// Deletes the backups that were never completed, and returns their IDs.
 ///
 /// # Errors
 /// The store fails.

@@ -1,5 +1,5 @@
-//! Writes a partition of a backup into the directory of a broker that does not run. Snapshot and log get the identity of
-//! the new cluster, so that neither its brokers nor those of the old one take them for the other's.
+//! Restores a partition into the data directory of a stopped broker. The snapshot and the log are rewritten with the
+//! new cluster's ID, so that they cannot be confused with those of the original cluster.
 
 use std::path::Path;
 
@@ -9,11 +9,11 @@ use tidemill_journal::{AppendError, Identity, Journal, LogPosition, Options};
 use tidemill_partition::snapshot::{SnapshotMeta, SnapshotWriter};
 
 use crate::archive::{Until, follow};
-use crate::content::{KeptEntry, Target, log_start, manifest_of, read_partition};
-use crate::moment::{LogTo, Moment, time_text};
+use crate::content::{StoredEntry, Target, log_start, manifest_of, read_partition};
+use crate::moment::{LogReplay, Moment, time_text};
 use crate::{BackupError, Progress, Store};
 
-/// Operations that the journal has under way.
+/// The maximum number of journal operations in flight.
 const IO_DEPTH: usize = 16;
 
 struct Writer<'a> {
@@ -21,18 +21,17 @@ struct Writer<'a> {
     directory: &'a Path,
     identity: Identity,
     snapshot: Option<SnapshotWriter<'a>>,
-    /// Until the log is created.
+    /// Moves into `log` when that is created.
     io: Option<Box<dyn Io>>,
     log: Option<Log>,
 }
 
-/// The new log.
 struct Log {
     io: Box<dyn Io>,
     journal: Journal,
 }
 
-fn told(error: &dyn std::fmt::Display) -> BackupError {
+fn failed(error: &dyn std::fmt::Display) -> BackupError {
     BackupError::Local(format!("cannot write the restored partition: {error}"))
 }
 
@@ -49,42 +48,42 @@ impl Log {
             ..Options::new(identity, Token::new(0, 0))
         };
         let opened = Journal::open(&mut *io, &directory.join("journal"), options);
-        let (mut journal, _) = opened.map_err(|error| told(&error))?;
+        let (mut journal, _) = opened.map_err(|error| failed(&error))?;
         if start.index > 0 {
             journal.reset_to(start);
         }
         Ok(Self { io, journal })
     }
 
-    /// Writes what waits, and waits for some of it.
-    fn turn(&mut self) -> Result<(), BackupError> {
-        self.journal.submit(&mut *self.io, 0).map_err(|error| told(&error))?;
+    /// Submits the buffered entries, and waits for at least one completion if any I/O is in flight.
+    fn drive_io(&mut self) -> Result<(), BackupError> {
+        self.journal.submit(&mut *self.io, 0).map_err(|error| failed(&error))?;
         if self.io.in_flight() == 0 {
             return Ok(());
         }
         let mut completions = Vec::new();
-        self.io.wait(None, &mut completions).map_err(|error| told(&error))?;
+        self.io.wait(None, &mut completions).map_err(|error| failed(&error))?;
         for completion in completions {
-            self.journal.on_completion(&mut *self.io, completion).map_err(|error| told(&error))?;
+            self.journal.on_completion(&mut *self.io, completion).map_err(|error| failed(&error))?;
         }
         Ok(())
     }
 
-    fn append(&mut self, entry: KeptEntry<'_>) -> Result<(), BackupError> {
+    fn append(&mut self, entry: StoredEntry<'_>) -> Result<(), BackupError> {
         let (term, position) = (Term::new(entry.term), Position::new(entry.first_position));
-        let position = position.ok_or_else(|| told(&"a record position is less than 1"))?;
+        let position = position.ok_or_else(|| failed(&"a record position is less than 1"))?;
         loop {
             match self.journal.append(term, position, entry.payload, entry.record_count) {
                 Ok(_) => return Ok(()),
-                Err(AppendError::Full) => self.turn()?,
-                Err(error) => return Err(told(&error)),
+                Err(AppendError::Full) => self.drive_io()?,
+                Err(error) => return Err(failed(&error)),
             }
         }
     }
 
     fn finish(mut self) -> Result<(), BackupError> {
         while !self.journal.is_idle() || !self.journal.is_at_rest() {
-            self.turn()?;
+            self.drive_io()?;
         }
         assert_eq!(self.journal.durable_index(), self.journal.last_index(), "all of the log is on disk");
         Ok(())
@@ -93,7 +92,7 @@ impl Log {
 
 impl Writer<'_> {
     fn finish_snapshot(&mut self) -> Result<(), BackupError> {
-        self.snapshot.take().map_or(Ok(()), SnapshotWriter::finish).map_err(|error| told(&error))
+        self.snapshot.take().map_or(Ok(()), SnapshotWriter::finish).map_err(|error| failed(&error))
     }
 }
 
@@ -101,12 +100,12 @@ impl Target for Writer<'_> {
     fn snapshot(&mut self, meta: &SnapshotMeta) -> Result<(), BackupError> {
         let directory = self.directory.join("snapshots");
         let writer = SnapshotWriter::create(self.files, &directory, self.identity, meta);
-        self.snapshot = Some(writer.map_err(|error| told(&error))?);
+        self.snapshot = Some(writer.map_err(|error| failed(&error))?);
         Ok(())
     }
 
     fn rows(&mut self, slice: &[u8]) -> Result<(), BackupError> {
-        self.snapshot.as_mut().expect("rows follow a head").rows(slice).map_err(|error| told(&error))
+        self.snapshot.as_mut().expect("rows follow a header").rows(slice).map_err(|error| failed(&error))
     }
 
     fn log(&mut self, position: LogPosition) -> Result<(), BackupError> {
@@ -116,17 +115,17 @@ impl Target for Writer<'_> {
         Ok(())
     }
 
-    fn entry(&mut self, entry: KeptEntry<'_>) -> Result<(), BackupError> {
+    fn entry(&mut self, entry: StoredEntry<'_>) -> Result<(), BackupError> {
         self.log.as_mut().expect("entries follow a position").append(entry)
     }
 }
 
 impl Moment {
-    /// Writes a partition into `directory`, which has to be empty, as one of the cluster `cluster_id`. All of it is
-    /// checked on the way.
+    /// Restores a partition into the empty `directory`, as part of cluster `cluster_id`. All data is verified as it is
+    /// read.
     ///
     /// # Errors
-    /// The store is damaged or lacks something, or the disk fails: the directory is of no use then.
+    /// An object is corrupt or missing, or the disk fails. The directory is then unusable.
     pub fn restore_partition(
         &self,
         store: &Store,
@@ -135,7 +134,7 @@ impl Moment {
         cluster_id: u64,
         progress: &Progress,
     ) -> Result<(), BackupError> {
-        let (io, _) = open_io(BackendChoice::Portable, IO_DEPTH).map_err(|error| told(&error))?;
+        let (io, _) = open_io(BackendChoice::Portable, IO_DEPTH).map_err(|error| failed(&error))?;
         self.restore_partition_on(io, store, Identity { cluster: cluster_id, partition }, directory, progress)
     }
 
@@ -157,14 +156,14 @@ impl Moment {
             Writer { files: &*files, directory, identity, snapshot: None, io: Some(io), log: None };
         let at = self.read_partition(store, partition, &mut writer, progress)?;
         if at.index == 0 {
-            // A partition that had just come. Its new group needs a log to begin with.
-            writer.entry(KeptEntry { term: 1, first_position: 1, record_count: 0, payload: &[] })?;
+            // The partition was just created and has no entries yet. Its new Raft group needs a non-empty log.
+            writer.entry(StoredEntry { term: 1, first_position: 1, record_count: 0, payload: &[] })?;
         }
         writer.log.take().expect("every partition has a log").finish()
     }
 
-    /// Reads and checks everything that a restore needs for a partition, and returns the end of its log. `verify` calls this
-    /// with a target that discards the data.
+    /// Reads and checks everything that a restore needs for a partition, and returns the end of its log. `verify` calls
+    /// this with a target that discards the data.
     pub(crate) fn read_partition(
         &self,
         store: &Store,
@@ -194,24 +193,24 @@ impl Moment {
         if self.log.is_none() {
             return Err(BackupError::Unusable(format!("backup {id} does not contain partition {partition}")));
         }
-        // It has come since, and is in the log from its first entry on.
+        // The partition was created after the backup, so the archive has its log from the first entry.
         let start = log_start(Identity { cluster: self.begun.cluster_id, partition });
         target.log(start)?;
         Ok(start)
     }
 }
 
-/// Writes the log behind the backup.
+/// Passes the archived log after `at` to `target`, and fails if it does not reach the target time.
 fn read_log(
     store: &Store,
     partition: u32,
     at: &mut LogPosition,
-    log: &LogTo,
+    log: &LogReplay,
     target: &mut dyn Target,
     progress: &Progress,
 ) -> Result<(), BackupError> {
     let mut last_ms = 0;
-    let mut take = |_: &_, entry: KeptEntry<'_>| {
+    let mut take = |_: &_, entry: StoredEntry<'_>| {
         last_ms = entry.time_ms().unwrap_or(last_ms);
         target.entry(entry)
     };

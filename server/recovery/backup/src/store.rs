@@ -17,7 +17,7 @@ const OPTIONS: Options = Options {
     retry_time: Duration::from_secs(60),
 };
 
-/// What is known of a store before anything else is read.
+/// The unencrypted object that identifies a store's format and key.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Marker {
@@ -34,10 +34,10 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens a store for reading. An empty one is made by the first [`Store::prepare`].
+    /// Opens a store for reading. [`Store::prepare`] initializes an empty one.
     ///
     /// # Errors
-    /// It cannot be reached, or has another key.
+    /// The store is unreachable, or uses a different key.
     pub fn open(location: &Location, key: Option<&Key>) -> Result<Self, BackupError> {
         let name = location.to_string();
         let objects =
@@ -62,7 +62,7 @@ impl Store {
         let text = unpack(MARKER, &bytes, None)?;
         serde_json::from_slice(&text)
             .map(Some)
-            .map_err(|error| BackupError::damaged(MARKER, error.to_string()))
+            .map_err(|error| BackupError::corrupt(MARKER, error.to_string()))
     }
 
     fn check(&self, marker: &Marker) -> Result<(), BackupError> {
@@ -79,10 +79,10 @@ impl Store {
         Err(BackupError::Setting(format!("cannot use the backup store {self}: {why}")))
     }
 
-    /// Makes sure that backups can be written: an empty store gets its format and key.
+    /// Initializes an empty store with its format and key, or checks those of an existing one.
     ///
     /// # Errors
-    /// It cannot be written, or has another key.
+    /// The store cannot be written, or uses a different key.
     pub fn prepare(&self) -> Result<(), BackupError> {
         if let Some(marker) = self.marker()? {
             return self.check(&marker);
@@ -139,12 +139,12 @@ impl Store {
         self.objects.create(name, &bytes).map_err(|error| self.failed(error))
     }
 
-    /// Reads an object and checks it; `None` when there is none.
+    /// Reads and verifies an object; `None` if it does not exist.
     pub(crate) fn get(&self, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
         self.read(name)?.map(|bytes| self.unpack(name, &bytes)).transpose()
     }
 
-    /// Writes an object, durably and at once.
+    /// Writes an object atomically and durably, and returns its stored size.
     pub(crate) fn put(&self, name: &str, plain: &[u8]) -> Result<u64, BackupError> {
         let packed = pack(name, plain, self.key.as_ref())?;
         let length = packed.len() as u64;
@@ -171,17 +171,15 @@ impl Store {
         self.objects.list_after(directory, Some(start)).map_err(|error| self.failed(error))
     }
 
-    /// Removes an object, if it is there.
     pub(crate) fn remove(&self, name: &str) -> Result<(), BackupError> {
         self.objects.remove(name).map_err(|error| self.failed(error))
     }
 
-    /// Removes many objects.
     pub(crate) fn remove_all(&self, names: Vec<String>) -> Result<(), BackupError> {
         self.objects.remove_all(names).map_err(|error| self.failed(error))
     }
 
-    /// Removes what killed writers have left below `name`, which no list shows. Nobody may be writing there. Returns its bytes.
+    /// Removes partial uploads below `name`, which listings omit, and returns their size. No writer may be active.
     pub(crate) fn remove_half_written(&self, name: &str) -> Result<u64, BackupError> {
         self.objects.remove_half_written(name, i64::MAX).map_err(|error| self.failed(error))
     }

@@ -1,4 +1,4 @@
-//! One partition goes into a store, while it runs: its newest snapshot, and the log behind it up to the cut.
+//! Uploads a running partition: its newest snapshot, and the log from there to the cut.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use tidemill_journal::{FORMAT_VERSION as LOG_FORMAT, Identity, JournalHandle, Lo
 use tidemill_partition::snapshot::{OpenSnapshot, ROWS_VERSION as SNAPSHOT_FORMAT, open_up_to};
 
 pub use crate::chunk::Progress;
-use crate::chunk::{Cutter, Sender, send_all};
+use crate::chunk::{Chunker, Sender, send_all};
 use crate::content::put_entry;
 use crate::key::hex;
 use crate::limits::BACKUP_LOG_BYTES_MAX;
-use crate::manifest::{Chunk, FORMAT, KeptSnapshot};
+use crate::manifest::{Chunk, FORMAT, StoredSnapshot};
 use crate::{BackupError, Cut, PartitionManifest, Store};
 
-/// What of a partition is to be kept. While it exists, the partition removes nothing that the backup needs.
+/// The data of a partition that is being backed up. It pins the snapshots and the log until it is dropped.
 pub struct Source {
     files: Arc<dyn Files>,
     journal: JournalHandle,
@@ -29,10 +29,10 @@ pub struct Source {
 }
 
 impl Source {
-    /// Takes hold of what is needed, at once: `directory` is where the partition's snapshots lie.
+    /// Opens the snapshots in `directory` and pins the log, so that compaction cannot remove them.
     ///
     /// # Errors
-    /// The snapshots cannot be opened, or the log behind them is gone.
+    /// The snapshots cannot be opened, or the log after them was compacted.
     pub fn open(
         files: Arc<dyn Files>,
         directory: &Path,
@@ -40,16 +40,16 @@ impl Source {
         cluster_id: u64,
         cut: Cut,
     ) -> Result<Self, BackupError> {
-        let told =
+        let local_error =
             |what: &dyn std::fmt::Display| BackupError::Local(format!("partition {}: {what}", cut.partition));
         let hold = journal.hold(journal.first_index(), BACKUP_LOG_BYTES_MAX, false);
         let identity = Identity { cluster: cluster_id, partition: cut.partition };
         let mut snapshots =
-            open_up_to(&*files, directory, identity, cut.index).map_err(|error| told(&error))?;
+            open_up_to(&*files, directory, identity, cut.index).map_err(|error| local_error(&error))?;
         let first = journal.first_index();
         snapshots.retain(|snapshot| snapshot.index() + 1 >= first);
         if snapshots.is_empty() && first > 1 {
-            return Err(told(&"no snapshot is recent enough for the retained log; try again"));
+            return Err(local_error(&"no snapshot is recent enough for the retained log; try again"));
         }
         hold.move_to(snapshots.last().map_or(1, |snapshot| snapshot.index() + 1));
         Ok(Self { files, journal, cluster_id, cut, snapshots, hold })
@@ -87,8 +87,8 @@ impl Source {
     }
 }
 
-/// Sends what the store does not have of a partition, and describes all of it. What `earlier` has in common is not even
-/// read.
+/// Uploads the chunks of a partition that the store is missing, and returns its manifest. A snapshot that `earlier`
+/// already contains is not read.
 ///
 /// # Errors
 /// The partition cannot be read, or the store fails.
@@ -115,7 +115,7 @@ pub fn upload(
             Err(error) => return Err(error),
         }
     }
-    let first = snapshot.as_ref().map_or(1, |snapshot: &KeptSnapshot| snapshot.index + 1);
+    let first = snapshot.as_ref().map_or(1, |snapshot: &StoredSnapshot| snapshot.index + 1);
     let log = send_log(store, source, first, progress)?;
     Ok(PartitionManifest {
         format: FORMAT,
@@ -136,7 +136,7 @@ fn send_snapshot(
     snapshot: &OpenSnapshot,
     earlier: Option<&PartitionManifest>,
     progress: &Progress,
-) -> Result<KeptSnapshot, BackupError> {
+) -> Result<StoredSnapshot, BackupError> {
     let meta = snapshot.meta(&*source.files).map_err(|error| source.failed(&error))?;
     let mut head = Vec::new();
     meta.put(&mut head);
@@ -149,10 +149,10 @@ fn send_snapshot(
         return Ok(known.clone());
     }
     let rows = send_all(store, progress, |sender| {
-        let (mut cutter, mut failure) = (Cutter::default(), None);
+        let (mut chunker, mut failure) = (Chunker::default(), None);
         let read = snapshot.read(&*source.files, &mut |slice| {
             if failure.is_none() {
-                failure = progress.check().and_then(|()| send_rows(slice, &mut cutter, sender)).err();
+                failure = progress.check().and_then(|()| send_rows(slice, &mut chunker, sender)).err();
                 progress.read_bytes.fetch_add(slice.len() as u64, Ordering::Relaxed);
             }
         });
@@ -160,11 +160,11 @@ fn send_snapshot(
             Some(failure) => Err(failure),
             None => {
                 read.map_err(|error| source.failed(&error))?;
-                cutter.rest().map_or(Ok(()), |rest| sender.send(rest))
+                chunker.finish().map_or(Ok(()), |rest| sender.send(rest))
             }
         }
     });
-    Ok(KeptSnapshot { index, head, format: SNAPSHOT_FORMAT, rows: rows? })
+    Ok(StoredSnapshot { index, head, format: SNAPSHOT_FORMAT, rows: rows? })
 }
 
 pub(crate) fn has_all(store: &Store, chunks: &[Chunk]) -> Result<bool, BackupError> {
@@ -176,13 +176,13 @@ pub(crate) fn has_all(store: &Store, chunks: &[Chunk]) -> Result<bool, BackupErr
     Ok(true)
 }
 
-fn send_rows(slice: &[u8], cutter: &mut Cutter, sender: &mut Sender<'_>) -> Result<(), BackupError> {
+fn send_rows(slice: &[u8], chunker: &mut Chunker, sender: &mut Sender<'_>) -> Result<(), BackupError> {
     let mut walk = SnapshotRows::new(slice);
     let mut start = 0;
     while let Some(Ok(_)) = walk.next() {
         let row = &slice[start..walk.offset()];
         start = walk.offset();
-        if let Some(chunk) = cutter.push(&[row], checksum(row)) {
+        if let Some(chunk) = chunker.push(&[row], checksum(row)) {
             sender.send(chunk)?;
         }
     }
@@ -198,7 +198,7 @@ fn send_log(
 ) -> Result<Vec<Chunk>, BackupError> {
     let cut = source.cut;
     send_all(store, progress, |sender| {
-        let (mut cutter, mut head) = (Cutter::default(), Vec::new());
+        let (mut chunker, mut head) = (Chunker::default(), Vec::new());
         let mut reader = source.journal.reader();
         reader.seek_index(first).map_err(|error| source.unreadable(&error))?;
         for index in first..=cut.index {
@@ -213,10 +213,10 @@ fn send_log(
             head.clear();
             put_entry(&entry.header, &mut head);
             progress.read_bytes.fetch_add((head.len() + entry.payload().len()) as u64, Ordering::Relaxed);
-            if let Some(chunk) = cutter.push(&[&head, entry.payload()], entry.header.checksum) {
+            if let Some(chunk) = chunker.push(&[&head, entry.payload()], entry.header.checksum) {
                 sender.send(chunk)?;
             }
         }
-        cutter.rest().map_or(Ok(()), |rest| sender.send(rest))
+        chunker.finish().map_or(Ok(()), |rest| sender.send(rest))
     })
 }

@@ -1,6 +1,6 @@
 //! Checks a backup by a dry run of its restore.
 //!
-//! The dry run uses the restore's own code ([`Moment`]) and goes to the latest time that the result reports, so it reads
+//! The dry run uses the restore's own code ([`Moment`]) and goes to the latest reported time, so it reads
 //! everything that a restore to this or any earlier time needs. The rest of the archived log is then checked for gaps.
 
 use std::collections::BTreeSet;
@@ -9,11 +9,11 @@ use std::sync::atomic::Ordering;
 use tidemill_journal::{Identity, LogPosition};
 
 use crate::archive::{Archive, Until, follow, list_pieces};
-use crate::content::{Nowhere, log_start};
+use crate::content::{Discard, log_start};
 use crate::manifest::Complete;
-use crate::moment::{LogTo, gap_text};
+use crate::moment::{LogReplay, gap_text};
 use crate::overview::complete_backups;
-use crate::{BackupError, BackupId, Begun, KeptTopic, Moment, Progress, Store, time_text};
+use crate::{BackupError, BackupId, Begun, Moment, Progress, Store, StoredTopic, time_text};
 
 /// A gap is reported if this many listings show it. One listing can miss pieces that a running broker is merging.
 const GAP_LISTING_COUNT: u32 = 3;
@@ -25,15 +25,15 @@ pub struct Verified {
     pub partition_count: usize,
     /// Uncompressed size of the snapshots and log that were read.
     pub bytes: u64,
-    /// The backup can be restored to any time up to this one, epoch ms; `None` without archived log. It is no later than the
-    /// next backup.
+    /// The backup can be restored to any time up to this one, epoch ms; `None` without archived log. It is no later
+    /// than the next backup.
     pub log_to_ms: Option<i64>,
 }
 
 /// Verifies a backup and its archived log up to the next backup.
 ///
-/// `plan` runs the steps that a restore takes before it reads the partitions: it adds the topics that were created after the
-/// backup to the moment, and checks that a cluster can be made of it.
+/// `plan` runs the steps that a restore takes before it reads the partitions: it adds the topics that were created
+/// after the backup to the moment, and checks that a cluster can be made of it.
 ///
 /// # Errors
 /// The first object that is missing or corrupt, a gap in the archived log, or the error of `plan`.
@@ -54,7 +54,7 @@ pub fn verify(
     let log_to_ms = archive.reach(&moment.complete, next_ms);
     let unused = match log_to_ms {
         Some(time_ms) => {
-            moment.log = Some(LogTo { time_ms, archive, catalog: None });
+            moment.log = Some(LogReplay { time_ms, archive, catalog: None });
             None
         }
         None => Some(archive),
@@ -74,9 +74,9 @@ pub fn verify(
         moment.restore_files(store, partition, &|_| Ok(None), progress)?;
         let end = if deleted.contains(&partition) {
             // A restore to an earlier time needs it. The search for gaps reads its log.
-            moment.read_backup(store, partition, &mut Nowhere, progress)?
+            moment.read_backup(store, partition, &mut Discard, progress)?
         } else if known.contains(&partition) {
-            moment.read_partition(store, partition, &mut Nowhere, progress)?
+            moment.read_partition(store, partition, &mut Discard, progress)?
         } else {
             log_start(identity)
         };
@@ -99,7 +99,7 @@ pub fn verify(
 
 /// All partitions, including deleted ones.
 fn partitions(begun: &Begun) -> BTreeSet<u32> {
-    let of_topics = begun.topics.iter().flat_map(KeptTopic::partitions);
+    let of_topics = begun.topics.iter().flat_map(StoredTopic::partitions);
     begun.cuts.iter().map(|cut| cut.partition).chain(of_topics).collect()
 }
 
@@ -120,7 +120,7 @@ fn later_backups(store: &Store, id: BackupId, backup: &Complete) -> Result<Vec<C
 
 /// Reads a partition's archived log from `at` to the next backup, and describes the first gap.
 ///
-/// The log may end early and start again with a later backup: that is how brokers resume after archiving was interrupted.
+/// The log may end early and start again with a later backup: that is how brokers resume after an interruption.
 fn find_gap(
     store: &Store,
     archive: &Archive,

@@ -1,11 +1,11 @@
-//! Log goes to a store as it grows, and leads a restore to any moment.
+//! Incremental log archiving and point-in-time restore.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use tidemill_backup::{
     BackupError, BackupId, Cut, Location, LogStream, Mark, Moment, Progress, Store, Stored, Wanted, delete,
-    join_copy, keep_marks, list,
+    join_copy, list, save_marks,
 };
 use tidemill_core::ids::Index;
 use tidemill_core::io::Io;
@@ -13,11 +13,11 @@ use tidemill_journal::Journal;
 use tidemill_record::value::{TopicValue, Value};
 use tidemill_record::{TopicIntent, ValueType};
 
-use crate::log::{CLUSTER, Folder, append_at, append_event, back_up, open, verify};
+use crate::log::{CLUSTER, TempDir, append_at, append_event, back_up, open, verify};
 
 /// A log whose entries are a second apart, and a store for it.
 pub struct Site {
-    pub folder: Folder,
+    pub directory: TempDir,
     pub store: Arc<Store>,
     io: Box<dyn Io>,
     journal: Journal,
@@ -26,10 +26,10 @@ pub struct Site {
 
 impl Site {
     pub fn new(name: &str) -> Self {
-        let folder = Folder::new(name);
-        let store = Store::open(&Location::Folder(folder.0.join("store")), None).unwrap();
-        let (io, journal) = open(&folder.0.join("old"), CLUSTER);
-        Self { folder, store: Arc::new(store), io, journal, now_ms: 0 }
+        let directory = TempDir::new(name);
+        let store = Store::open(&Location::Folder(directory.0.join("store")), None).unwrap();
+        let (io, journal) = open(&directory.0.join("old"), CLUSTER);
+        Self { directory, store: Arc::new(store), io, journal, now_ms: 0 }
     }
 
     pub fn write(&mut self, count: usize) -> Cut {
@@ -51,29 +51,29 @@ impl Site {
         self.resume(false)
     }
 
-    pub fn resume(&self, is_damaged: bool) -> Option<LogStream> {
+    pub fn resume(&self, is_corrupt: bool) -> Option<LogStream> {
         let stored = Stored::read(&self.store, CLUSTER).unwrap();
-        LogStream::resume(&self.journal.handle(), 1, &stored, is_damaged)
+        LogStream::resume(&self.journal.handle(), 1, &stored, is_corrupt)
     }
 
     pub fn send(&self, stream: &mut LogStream) {
         let end = self.journal.last_index().get();
         stream.send(&self.store, end, &Progress::default()).unwrap();
         let mark = Mark { partition: 1, term: 2, index: end, covered_ms: self.now_ms + 500 };
-        keep_marks(&self.store, CLUSTER, 0, &[mark]).unwrap();
+        save_marks(&self.store, CLUSTER, 0, &[mark]).unwrap();
     }
 
-    /// The last entry of a partition that is restored to a time.
+    /// Restores the partition, and returns the index of its last entry.
     pub fn restored(&self, name: &str, wanted: Wanted) -> Result<u64, BackupError> {
         let moment = Moment::find(&self.store, wanted)?;
-        let directory = self.folder.0.join(name);
+        let directory = self.directory.0.join(name);
         moment.restore_partition(&self.store, 1, &directory, CLUSTER + 1, &Progress::default())?;
         Ok(open(&directory, CLUSTER + 1).1.last_index().get())
     }
 
     pub fn pieces(&self) -> Vec<PathBuf> {
-        let folder = self.folder.0.join(format!("store/log/{CLUSTER:016x}/1"));
-        let mut found: Vec<_> = std::fs::read_dir(folder)
+        let directory = self.directory.0.join(format!("store/log/{CLUSTER:016x}/1"));
+        let mut found: Vec<_> = std::fs::read_dir(directory)
             .map_or(Vec::new(), |files| files.map(|it| it.unwrap().path()).collect());
         found.sort();
         found
@@ -81,7 +81,7 @@ impl Site {
 }
 
 #[test]
-fn a_restore_goes_back_to_any_second_of_a_log_that_was_sent_bit_by_bit() {
+fn any_second_of_an_incrementally_archived_log_can_be_restored() {
     let mut site = Site::new("moments");
     site.write(10);
     assert!(site.stream().is_none(), "nothing needs log before the first backup");
@@ -92,8 +92,8 @@ fn a_restore_goes_back_to_any_second_of_a_log_that_was_sent_bit_by_bit() {
         site.send(&mut stream);
     }
     let count = site.pieces().len();
-    assert!((1..=7).contains(&count), "{count} pieces of 40 turns");
-    // As after a kill: another stream goes on where the store's log ends.
+    assert!((1..=7).contains(&count), "{count} pieces after 40 rounds");
+    // Simulates a crash: a new stream resumes at the end of the archive.
     let mut stream = site.stream().unwrap();
     assert_eq!(stream.sent_index(), 51);
     site.write(9);
@@ -104,7 +104,7 @@ fn a_restore_goes_back_to_any_second_of_a_log_that_was_sent_bit_by_bit() {
     assert_eq!(site.restored("first", Wanted::Time(11_999, None)).unwrap(), 11);
     for second in [12, 30, 51, 52, 60] {
         let last = site.restored(&format!("to-{second}"), Wanted::Time(second * 1000, None)).unwrap();
-        assert_eq!(last, second as u64, "one entry a second");
+        assert_eq!(last, second as u64, "one entry per second");
     }
     let beyond = site.restored("beyond", Wanted::Time(61_000, None)).unwrap_err().to_string();
     assert!(beyond.contains("ends at 1970-01-01T00:01:00.5 UTC"), "{beyond}");
@@ -146,13 +146,13 @@ fn the_restorable_time_ends_before_a_topic_whose_log_is_not_archived() {
     assert_eq!(site.restored("before", Wanted::Latest).unwrap(), 3);
 
     let idle = |partition| Mark { partition, term: 1, index: 0, covered_ms: 5000 };
-    keep_marks(&site.store, CLUSTER, 1, &[idle(2)]).unwrap();
+    save_marks(&site.store, CLUSTER, 1, &[idle(2)]).unwrap();
     assert_eq!(restorable_ms(), Some(3399), "partition 3 is still missing");
-    keep_marks(&site.store, CLUSTER, 1, &[idle(2), idle(3)]).unwrap();
+    save_marks(&site.store, CLUSTER, 1, &[idle(2), idle(3)]).unwrap();
     assert_eq!(restorable_ms(), Some(5000));
 }
 
-/// Brokers were killed again and again before they sent any log, while backups were made.
+/// Brokers crashed repeatedly before they archived any log, while several backups were made.
 #[test]
 fn log_between_backups_is_sent_although_later_ones_were_made_before_it() {
     let mut site = Site::new("between");
@@ -179,13 +179,13 @@ fn pieces_that_overlap_or_belong_to_another_log_do_no_harm() {
         site.send(&mut second);
     }
     site.send(&mut first);
-    // The same cluster, founded anew with an empty disk: its log has the same numbers.
+    // The cluster is recreated with an empty disk, so its log reuses the same indexes.
     let mut other = Site::new("overlap-anew");
     other.store = Arc::clone(&site.store);
     other.now_ms = 500_000;
     other.back_up(2);
     let mut stream = other.stream().unwrap();
-    assert_eq!(stream.sent_index(), 1, "what the first one has sent is none of its log");
+    assert_eq!(stream.sent_index(), 1, "the first cluster's pieces do not continue this log");
     other.write(60);
     other.send(&mut stream);
     assert_eq!(site.restored("past", Wanted::Time(20_000, None)).unwrap(), 20);
@@ -193,17 +193,17 @@ fn pieces_that_overlap_or_belong_to_another_log_do_no_harm() {
 }
 
 #[test]
-fn a_gap_ends_what_can_be_reached_until_the_next_backup() {
+fn a_gap_ends_the_restorable_range_until_the_next_backup() {
     let mut site = Site::new("gap");
     site.back_up(1);
     let mut stream = site.stream().unwrap();
     site.write(10);
     site.send(&mut stream);
     drop(stream);
-    // Nobody sends, and the log is cut meanwhile.
+    // The log is compacted while no archiver is running.
     site.write(200);
     let end = site.journal.last_index();
-    assert!(site.journal.compact_keeping(Index::new(end.get()), 0) > 0, "some log is gone");
+    assert!(site.journal.compact_keeping(Index::new(end.get()), 0) > 0, "some log is compacted");
     assert!(site.stream().is_none());
     assert_eq!(site.restored("before", Wanted::Time(9_000, None)).unwrap(), 9);
     let lost = site.restored("lost", Wanted::Time(20_000, None)).unwrap_err().to_string();
@@ -211,8 +211,8 @@ fn a_gap_ends_what_can_be_reached_until_the_next_backup() {
 }
 
 #[test]
-fn damaged_log_is_found_and_never_restored() {
-    let mut site = Site::new("wounds");
+fn a_corrupt_piece_is_detected_and_never_restored() {
+    let mut site = Site::new("corrupt-piece");
     let id = site.back_up(1);
     let mut stream = site.stream().unwrap();
     site.write(10);
@@ -224,14 +224,14 @@ fn damaged_log_is_found_and_never_restored() {
     bytes[middle] ^= 4;
     std::fs::write(&piece, &bytes).unwrap();
     let found = verify(&site.store, id).unwrap_err();
-    assert!(matches!(found, BackupError::Damaged { .. }), "{found}");
-    assert!(matches!(site.restored("x", Wanted::Time(5000, None)), Err(BackupError::Damaged { .. })));
+    assert!(matches!(found, BackupError::Corrupt { .. }), "{found}");
+    assert!(matches!(site.restored("x", Wanted::Time(5000, None)), Err(BackupError::Corrupt { .. })));
     std::fs::write(&piece, &whole).unwrap();
     assert_eq!(site.restored("y", Wanted::Time(5000, None)).unwrap(), 5);
 }
 
 #[test]
-fn log_goes_with_the_backups_that_need_it() {
+fn archived_log_is_deleted_with_the_last_backup_that_needs_it() {
     let mut site = Site::new("pruned");
     let first = site.back_up(1);
     let mut stream = site.stream().unwrap();
@@ -255,12 +255,12 @@ fn log_goes_with_the_backups_that_need_it() {
 }
 
 #[test]
-fn each_restored_cluster_is_another_copy() {
+fn each_restored_cluster_gets_its_own_copy_number() {
     let mut site = Site::new("copies");
     let id = site.back_up(1);
     let join = |cluster, node, token| join_copy(&site.store, id, cluster, node, token).unwrap();
     assert_eq!([join(7, 0, 10), join(7, 1, 11), join(7, 2, 12)], [1, 1, 1]);
-    assert_eq!(join(7, 1, 11), 1, "an interrupted restore goes on");
+    assert_eq!(join(7, 1, 11), 1, "an interrupted restore keeps its copy number");
     assert_eq!([join(7, 2, 22), join(7, 0, 20), join(7, 1, 21)], [2, 2, 2]);
     assert_eq!(join(8, 0, 30), 1, "another name");
     delete(&site.store, id, "somebody").unwrap();

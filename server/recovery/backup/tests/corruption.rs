@@ -1,4 +1,4 @@
-//! Corrupt and missing objects: `verify` agrees with `restore`, and one bad object does not block the rest of the store.
+//! Corrupt and missing objects: `verify` agrees with `restore`, and one bad object does not block the others.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -44,14 +44,14 @@ fn corrupt(path: &Path) {
 /// Restores into a directory that is removed again, and returns the last index.
 fn restore(site: &Site, wanted: Wanted) -> Result<u64, String> {
     let result = site.restored("restored", wanted).map_err(|error| error.to_string());
-    let _ = fs::remove_dir_all(site.folder.0.join("restored"));
+    let _ = fs::remove_dir_all(site.directory.0.join("restored"));
     result
 }
 
 #[test]
 fn verify_passes_only_if_restore_succeeds() {
     let (site, [first, second]) = two_backups("every-object");
-    let root = site.folder.0.join("store");
+    let root = site.directory.0.join("store");
     let faults: [(&str, Fault); 3] = [
         ("corrupt", corrupt),
         ("empty", |path| fs::write(path, "").unwrap()),
@@ -117,7 +117,7 @@ fn log_that_starts_again_with_a_later_backup_is_not_a_hole() {
 #[test]
 fn a_corrupt_backup_does_not_block_the_others() {
     let (mut site, [first, second]) = two_backups("neighbours");
-    let root = site.folder.0.join("store");
+    let root = site.directory.0.join("store");
     for name in ["backups/2/complete", "backups/2/partition-1"] {
         corrupt(&root.join(name));
     }
@@ -145,7 +145,7 @@ fn a_corrupt_backup_does_not_block_the_others() {
 #[test]
 fn corrupt_bookkeeping_does_not_block_a_restore() {
     let (site, [_, second]) = two_backups("bookkeeping");
-    let root = site.folder.0.join("store");
+    let root = site.directory.0.join("store");
     assert_eq!(join_copy(&site.store, second, 7, 0, 10).unwrap(), 1);
     corrupt(&root.join("backups/2/restored-0000000000000007-1-0"));
     assert_eq!(join_copy(&site.store, second, 7, 0, 11).unwrap(), 2);
@@ -167,7 +167,7 @@ fn corrupt_bookkeeping_does_not_block_a_restore() {
 #[test]
 fn an_interrupted_initialization_is_completed() {
     let mut site = Site::new("empty-marker");
-    let marker = site.folder.0.join("store/tidemill-backups");
+    let marker = site.directory.0.join("store/tidemill-backups");
     fs::create_dir_all(marker.parent().unwrap()).unwrap();
     fs::write(&marker, "").unwrap();
     site.back_up(1);
@@ -185,7 +185,7 @@ fn a_restore_finds_pieces_that_were_merged_after_it_listed_them() {
     site.write(3);
     site.send(&mut stream);
     assert!(!listed[0].exists());
-    let directory = site.folder.0.join("new");
+    let directory = site.directory.0.join("new");
     moment.restore_partition(&site.store, 1, &directory, CLUSTER + 1, &Progress::default()).unwrap();
     assert_eq!(open(&directory, CLUSTER + 1).1.last_index().get(), 3);
 }

@@ -1,4 +1,4 @@
-//! A partition without a snapshot goes into a store in a folder, and comes back.
+//! Backup and restore of a partition without a snapshot, using a store in a local directory.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,24 +8,24 @@ use tidemill_backup::{
     BackupError, BackupId, Creation, Location, Moment, Progress, State, Store, Wanted, delete, list,
 };
 
-use crate::log::{CLUSTER, Folder, append, back_up, describe, open, verify};
+use crate::log::{CLUSTER, TempDir, append, back_up, describe, open, verify};
 
 fn states(store: &Store) -> Vec<(u64, State)> {
     list(store).unwrap().into_iter().map(|backup| (backup.id.get(), backup.state)).collect()
 }
 
 #[test]
-fn a_log_comes_back_for_another_cluster() {
-    let folder = Folder::new("log");
-    let location = Location::Folder(folder.0.join("store"));
+fn a_log_is_restored_with_a_new_cluster_id() {
+    let directory = TempDir::new("log");
+    let location = Location::Folder(directory.0.join("store"));
     let store = Arc::new(Store::open(&location, None).unwrap());
     assert!(states(&store).is_empty());
-    let (mut io, mut journal) = open(&folder.0.join("old"), CLUSTER);
+    let (mut io, mut journal) = open(&directory.0.join("old"), CLUSTER);
     let cut = append(&mut *io, &mut journal, 50);
     let first = back_up(&store, 1, &*io, &journal, (cut, 1)).unwrap();
-    // What comes behind the cut is not in the backup.
+    // Entries after the cut are not in the backup.
     let later = append(&mut *io, &mut journal, 5);
-    assert_eq!(back_up(&store, 2, &*io, &journal, (cut, 1)).unwrap(), 0, "all of it was there");
+    assert_eq!(back_up(&store, 2, &*io, &journal, (cut, 1)).unwrap(), 0, "all chunks are deduplicated");
     assert!(first > 0);
     back_up(&store, 3, &*io, &journal, (later, 1)).unwrap();
     let again = back_up(&store, 3, &*io, &journal, (later, 1)).unwrap_err();
@@ -34,7 +34,7 @@ fn a_log_comes_back_for_another_cluster() {
 
     let id = BackupId::new(1).unwrap();
     let progress = Progress::default();
-    let new = folder.0.join("new");
+    let new = directory.0.join("new");
     let backup = Moment::find(&store, Wanted::Backup(id)).unwrap();
     backup.restore_partition(&store, 1, &new, CLUSTER + 1, &progress).unwrap();
     assert!(progress.read_bytes.load(Ordering::Relaxed) > 50 * 3000);
@@ -44,17 +44,17 @@ fn a_log_comes_back_for_another_cluster() {
     for _ in 0..50 {
         let (before, after) = (before.next().unwrap().unwrap(), after.next().unwrap().unwrap());
         assert_eq!(before.records(), after.records());
-        assert!(before.header.checksum != after.header.checksum, "it is another cluster's");
+        assert!(before.header.checksum != after.header.checksum, "checksums depend on the cluster ID");
     }
     assert!(after.next().unwrap().is_none());
 }
 
 #[test]
-fn what_is_unfinished_damaged_or_left_over_is_found() {
-    let folder = Folder::new("damage");
-    let location = Location::Folder(folder.0.join("store"));
+fn unfinished_backups_corrupt_chunks_and_garbage_are_detected() {
+    let directory = TempDir::new("damage");
+    let location = Location::Folder(directory.0.join("store"));
     let store = Arc::new(Store::open(&location, None).unwrap());
-    let (mut io, mut journal) = open(&folder.0.join("old"), CLUSTER);
+    let (mut io, mut journal) = open(&directory.0.join("old"), CLUSTER);
     let cut = append(&mut *io, &mut journal, 10);
     let id = |id| BackupId::new(id).unwrap();
 
@@ -69,12 +69,12 @@ fn what_is_unfinished_damaged_or_left_over_is_found() {
     assert!(verify(&store, id(1)).is_err());
 
     back_up(&store, 2, &*io, &journal, (cut, 1)).unwrap();
-    assert_eq!(states(&store), [(2, State::Complete)], "the next one cleans up");
+    assert_eq!(states(&store), [(2, State::Complete)], "the next backup deletes the failed one");
     assert_eq!(verify(&store, id(2)).unwrap().partition_count, 1);
     let chunks = || -> Vec<PathBuf> {
-        let folders = std::fs::read_dir(folder.0.join("store/chunks")).unwrap();
+        let folders = std::fs::read_dir(directory.0.join("store/chunks")).unwrap();
         let files = |path: PathBuf| std::fs::read_dir(path).unwrap().map(|file| file.unwrap().path());
-        folders.flat_map(|folder| files(folder.unwrap().path())).collect()
+        folders.flat_map(|directory| files(directory.unwrap().path())).collect()
     };
     let chunk = chunks().pop().expect("a chunk");
     let mut bytes = std::fs::read(&chunk).unwrap();
@@ -82,17 +82,17 @@ fn what_is_unfinished_damaged_or_left_over_is_found() {
     bytes[middle] ^= 4;
     std::fs::write(&chunk, &bytes).unwrap();
     let found = verify(&store, id(2)).unwrap_err();
-    assert!(matches!(found, BackupError::Damaged { .. }), "{found}");
+    assert!(matches!(found, BackupError::Corrupt { .. }), "{found}");
     assert!(delete(&store, id(2), "somebody").unwrap() && !delete(&store, id(2), "somebody").unwrap());
     assert!(chunks().is_empty() && states(&store).is_empty(), "nothing is left over");
 }
 
 #[test]
-fn files_that_a_killed_broker_was_writing_go_with_the_next_deletion() {
-    let folder = Folder::new("half-written");
-    let path = folder.0.join("store");
+fn partial_uploads_are_removed_by_the_next_deletion() {
+    let directory = TempDir::new("half-written");
+    let path = directory.0.join("store");
     let store = Arc::new(Store::open(&Location::Folder(path.clone()), None).unwrap());
-    let (mut io, mut journal) = open(&folder.0.join("old"), CLUSTER);
+    let (mut io, mut journal) = open(&directory.0.join("old"), CLUSTER);
     let cut = append(&mut *io, &mut journal, 10);
     for id in [1, 2] {
         back_up(&store, id, &*io, &journal, (cut, 1)).unwrap();

@@ -14,10 +14,10 @@ use tidemill_record::{Intent, JobIntent, RecordHeader, RecordType, RejectionType
 
 pub const CLUSTER: u64 = 7;
 
-/// A folder for one test.
-pub struct Folder(pub PathBuf);
+/// A temporary directory for one test.
+pub struct TempDir(pub PathBuf);
 
-impl Folder {
+impl TempDir {
     pub fn new(name: &str) -> Self {
         let path =
             Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("backup-{name}-{}", std::process::id()));
@@ -27,7 +27,7 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.0);
     }
@@ -53,7 +53,7 @@ pub fn open(directory: &Path, cluster: u64) -> (Box<dyn Io>, Journal) {
     (io, journal)
 }
 
-/// Adds entries, waits until they are durable, and gives the end of the log.
+/// Appends entries, waits until they are durable, and returns the end of the log.
 pub fn append(io: &mut dyn Io, journal: &mut Journal, count: usize) -> Cut {
     for number in 0..count {
         let records: Vec<u8> = (0..3000).map(|at| (at * 7 + number * 31) as u8).collect();
@@ -63,7 +63,7 @@ pub fn append(io: &mut dyn Io, journal: &mut Journal, count: usize) -> Cut {
     end_of(journal)
 }
 
-/// Adds an entry with a record of this time, epoch ms.
+/// Appends an entry with one record that has this timestamp, epoch ms.
 pub fn append_at(io: &mut dyn Io, journal: &mut Journal, time_ms: i64, body_bytes: usize) -> Cut {
     let body: Vec<u8> = (0..body_bytes).map(|at| ((at as u64 * 2_654_435_761) >> 13) as u8).collect();
     append_event(io, journal, time_ms, (ValueType::Job, JobIntent::Created.into()), &body)
@@ -141,7 +141,7 @@ pub fn verify(store: &Store, id: BackupId) -> Result<Verified, BackupError> {
     tidemill_backup::verify(store, id, |_| Ok(()), &Progress::default())
 }
 
-/// Makes a backup; gives the bytes that were sent.
+/// Creates a backup, and returns the number of bytes uploaded.
 pub fn back_up(
     store: &Arc<Store>,
     id: u64,
@@ -154,10 +154,10 @@ pub fn back_up(
     let snapshots = std::env::temp_dir().join("tidemill-no-snapshots");
     std::fs::create_dir_all(&snapshots).unwrap();
     let source = Source::open(io.files(), &snapshots, journal.handle(), CLUSTER, cut)?;
-    let told = describe(id, creation.nonce, (cut, began_ms));
-    creation.describe(&told)?;
+    let metadata = describe(id, creation.nonce, (cut, began_ms));
+    creation.describe(&metadata)?;
     assert!(begun(store, id, creation.nonce).is_ok() && begun(store, id, creation.nonce ^ 1).is_err());
     let manifest = upload(store, &source, earlier_manifest(store, 1).as_ref(), &Progress::default())?;
     keep_partition(store, id, &manifest)?;
-    Ok(creation.complete(&told, began_ms + 1)?.sent_bytes)
+    Ok(creation.complete(&metadata, began_ms + 1)?.sent_bytes)
 }

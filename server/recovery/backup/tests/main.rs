@@ -1,4 +1,4 @@
-//! Backups of a log in a folder, without a broker.
+//! Tests of the backup store in a local directory, without a broker.
 
 mod archive;
 mod corruption;

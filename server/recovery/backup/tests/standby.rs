@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tidemill_backup::standby::{Layout, Member, Mirror, Plan, Promotion, RecoveryPoint, Status, Updater};
-use tidemill_backup::{BackupError, BackupId, Mark, Progress, delete, keep_marks, list};
+use tidemill_backup::{BackupError, BackupId, Mark, Progress, delete, list, save_marks};
 
 use crate::archive::Site;
 use crate::log::{CLUSTER, open, verify};
@@ -20,7 +20,7 @@ struct Standby {
 
 impl Standby {
     fn open(site: &Site) -> Self {
-        let directory = site.folder.0.join("standby");
+        let directory = site.directory.0.join("standby");
         std::fs::create_dir_all(&directory).unwrap();
         let mirror = Arc::new(Mirror::open(&directory, None).unwrap());
         Self {
@@ -147,7 +147,7 @@ fn a_standby_keeps_two_backups_and_downloads_each_object_once() {
     let kept: Vec<BackupId> = list(standby.mirror.store()).unwrap().iter().map(|backup| backup.id).collect();
     assert_eq!(kept.iter().map(|id| id.get()).collect::<Vec<_>>(), [5, 6]);
     assert_eq!(verify(standby.mirror.store(), kept[1]).unwrap().log_to_ms, Some(36_500));
-    let objects = site.pieces().into_iter().chain(files(&site.folder.0.join("store/chunks")));
+    let objects = site.pieces().into_iter().chain(files(&site.directory.0.join("store/chunks")));
     let stored: u64 = objects.map(|path| path.metadata().unwrap().len()).sum();
     assert_eq!(standby.update(&site).unwrap().downloaded_bytes, stored);
     assert_eq!(Standby::open(&site).update(&site).unwrap().downloaded_bytes, 0);
@@ -183,7 +183,7 @@ fn a_standby_keeps_following_the_log_if_a_new_backup_is_corrupt() {
     let (mut site, mut standby) = following("standby-corrupt");
     site.back_up(2);
     advance(&mut site);
-    files(&site.folder.0.join("store/chunks"))
+    files(&site.directory.0.join("store/chunks"))
         .iter()
         .for_each(|path| std::fs::write(path, "garbage").unwrap());
     assert!(standby.update(&site).unwrap().problems.concat().contains("cannot copy backup 2"));
@@ -193,7 +193,7 @@ fn a_standby_keeps_following_the_log_if_a_new_backup_is_corrupt() {
 #[test]
 fn a_standby_ignores_the_marks_of_a_log_that_has_diverged() {
     let (site, mut standby) = following("standby-diverged");
-    keep_marks(&site.store, CLUSTER, 0, &[Mark { partition: 1, term: 9, index: 5, covered_ms: 9000 }])
+    save_marks(&site.store, CLUSTER, 0, &[Mark { partition: 1, term: 9, index: 5, covered_ms: 9000 }])
         .unwrap();
     assert!(standby.update(&site).unwrap().problems.concat().contains("has a gap"));
     assert_eq!(standby.restored(), 6);
@@ -223,12 +223,12 @@ fn a_standby_is_safe_to_promote_only_after_it_has_seen_the_primary_stop() {
     standby.update(&site).unwrap();
     assert_eq!(standby.risks(), "");
     // A primary whose clock is behind writes a new mark.
-    keep_marks(&site.store, CLUSTER, 0, &[Mark { partition: 1, term: 2, index: 6, covered_ms: 6900 }])
+    save_marks(&site.store, CLUSTER, 0, &[Mark { partition: 1, term: 2, index: 6, covered_ms: 6900 }])
         .unwrap();
     standby.update(&site).unwrap();
     assert!(standby.risks().contains("may still be running"));
     site.now_ms += 20_000;
-    std::fs::remove_dir_all(site.folder.0.join("store")).unwrap();
+    std::fs::remove_dir_all(site.directory.0.join("store")).unwrap();
     assert!(standby.update(&site).is_err() && standby.risks().contains("does not exist"));
     assert_eq!(standby.restored(), 6);
 }

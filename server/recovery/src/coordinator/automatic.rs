@@ -1,9 +1,9 @@
 //! Starts backups without an operator, and deletes those that have expired.
 //!
 //! Besides the schedule, a backup is needed whenever the archived log has none to continue: after a gap, and after a
-//! restore or forced recovery. The backups of the original cluster do not qualify then, because the recovered cluster has
-//! other chain values. Without a backup of its own it would archive nothing, and the next restore would silently return to
-//! the state before the first one.
+//! restore or forced recovery. The backups of the original cluster do not qualify then, because the recovered cluster
+//! has other chain values. Without a backup of its own it would archive nothing, and the next restore would silently
+//! return to the state before the first one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,12 +70,12 @@ impl Coordinator {
         let (view, backoff) = (Arc::clone(&self.view), Backoff::new(2 * POLL_INTERVAL, RETRY_PAUSE_MAX));
         let mut schedule = Schedule { view, backoff, gaps, may_lack_base: true, newest_ms: 0, expired: None };
         Task::start_for("backup-auto", self, move |coordinator| {
-            Next::After(coordinator.follow(&mut schedule))
+            Next::After(coordinator.run_due_work(&mut schedule))
         })
     }
 
     /// Does the work that is due, and returns the pause before the next check.
-    fn follow(self: &Arc<Self>, schedule: &mut Schedule) -> Duration {
+    fn run_due_work(self: &Arc<Self>, schedule: &mut Schedule) -> Duration {
         if let Err(error) = self.delete_expired(schedule) {
             tracing::warn!("cannot delete expired backups: {error}");
         }
@@ -95,7 +95,7 @@ impl Coordinator {
         schedule.backoff.next_delay()
     }
 
-    /// Whether this broker may use the store for the cluster now. The settings of an unconfirmed catalog may be outdated.
+    /// Whether this broker may use the store for the cluster now. An unconfirmed catalog may have stale settings.
     fn may_coordinate(&self) -> bool {
         let leaders = self.view.live_leaders();
         self.view.is_ready()
@@ -106,7 +106,7 @@ impl Coordinator {
 
     /// Starts a backup if one is needed, and returns whether it did. A later check shows whether it has succeeded.
     fn start_needed(self: &Arc<Self>, schedule: &mut Schedule) -> Result<bool, Refused> {
-        let now_ms = self.part.clock.wall().ms();
+        let now_ms = self.local.clock.wall().ms();
         schedule.may_lack_base &= is_recovered(&self.view) != Some(false);
         // The last backup may have been deleted.
         if self.monitor.newest_ms().is_none() {
@@ -117,15 +117,17 @@ impl Coordinator {
         if schedule.purpose(now_ms).is_none() || !is_responsible || !self.may_coordinate() {
             return Ok(false);
         }
-        let stored = Stored::read(&*self.part.open_store()?, self.view.cluster_id())?;
-        if let Some(journal) = (self.part.journals)(CATALOG_PARTITION).filter(|_| leads) {
+        let stored = Stored::read(&*self.local.open_store()?, self.view.cluster_id())?;
+        if let Some(journal) = (self.local.journals)(CATALOG_PARTITION).filter(|_| leads) {
             schedule.may_lack_base &=
                 LogStream::resume(&journal, CATALOG_PARTITION, &stored, false).is_none();
         }
         schedule.newest_ms = schedule.newest_ms.max(stored.newest_ms.unwrap_or(0));
-        let Some(purpose) = schedule.purpose(now_ms).filter(|_| !stored.is_making) else { return Ok(false) };
+        let Some(purpose) = schedule.purpose(now_ms).filter(|_| !stored.is_creating) else {
+            return Ok(false);
+        };
         // The previous second, because `tidemill backup create` may choose the current one.
-        let id = BackupId::of_time(self.part.clock.wall().ms() - 1000);
+        let id = BackupId::of_time(self.local.clock.wall().ms() - 1000);
         let id =
             id.ok_or_else(|| Refused::Failed("the system clock is set to an invalid time".to_owned()))?;
         tracing::info!(backup = id.get(), "creating {purpose}");
@@ -136,7 +138,7 @@ impl Coordinator {
         let Some(seconds) = self.view.settings().seconds(OnlineSetting::BackupRetentionSeconds) else {
             return Ok(());
         };
-        let now_ms = self.part.clock.wall().ms();
+        let now_ms = self.local.clock.wall().ms();
         let inputs = (seconds, self.monitor.newest_ms().unwrap_or(0));
         let interval_ms = EXPIRY_INTERVAL_MS.min(i64::from(seconds) * 1000);
         let is_current = schedule.expired.is_some_and(|(it, ms)| it == inputs && now_ms - ms < interval_ms);
@@ -148,7 +150,7 @@ impl Coordinator {
         }
         schedule.expired = Some((inputs, now_ms));
         let since_ms = now_ms - i64::from(seconds) * 1000;
-        let store = self.part.open_store()?;
+        let store = self.local.open_store()?;
         self.check_owner(&store)?;
         let expired = tidemill_backup::expired(&store, self.view.cluster_id(), since_ms)?;
         // One at a time, so that a due backup or a corrected setting does not have to wait.

@@ -1,4 +1,4 @@
-//! Makes backups: the broker that an operator asks leads the others.
+//! Coordinates a backup. The broker that receives the operator's request directs the others.
 
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,32 +16,32 @@ use tidemill_shard::reconciler::is_recovered;
 use super::Participant;
 use super::messages::{BackupRequest, BackupResponse};
 use super::monitor::Monitor;
-use crate::restore::kept_topic;
+use crate::restore::stored_topic;
 
 /// The timeout of requests to other brokers.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time between two looks at how far the others are.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
-/// A broker that is silent for so long is gone.
-const SILENT_NS_MAX: u64 = 60_000_000_000;
-/// How long a client waits until the backup is begun.
-const BEGIN_TIME_MAX: Duration = Duration::from_secs(120);
+/// How often the coordinator polls the progress of the uploads.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The backup fails if a broker does not respond for this long.
+const UNRESPONSIVE_NS_MAX: u64 = 60_000_000_000;
+/// How long a client waits for the backup to start.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a requested backup waits for the one that a restored cluster makes by itself.
 const BUSY_NS_MAX: u64 = 10_000_000_000;
 
-/// Why a backup is not made.
+/// Why a backup request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Refused {
-    /// The request cannot be granted as things are.
+    /// The request conflicts with the contents of the store.
     #[error("{0}")]
     Conflict(String),
-    /// Another backup is being made or removed.
+    /// Another backup is being created or deleted.
     #[error("{0}")]
     Busy(String),
-    /// There is no store.
+    /// No store is configured, or its settings are invalid.
     #[error("{0}")]
     NoStore(String),
-    /// The store, or a broker, does not do its part.
+    /// The store or a broker failed.
     #[error("{0}")]
     Failed(String),
 }
@@ -58,21 +58,21 @@ impl From<BackupError> for Refused {
     }
 }
 
-/// Makes backups, one at a time.
+/// Creates and deletes backups, one at a time.
 pub struct Coordinator {
-    pub(super) part: Arc<Participant>,
+    pub(super) local: Arc<Participant>,
     pub(super) view: Arc<ClusterView>,
     /// `None` for a standalone broker.
     rpc: Option<Arc<PeerRpc>>,
-    /// What this broker does to the store. A lock that names this broker is left over from an earlier life then.
+    /// The current store operation. With only one at a time, any other lock in this broker's name must be stale.
     busy: Mutex<Option<String>>,
     pub(super) monitor: Monitor,
 }
 
-/// Until it is dropped, this broker does nothing else to the store.
-struct Turn(Arc<Coordinator>);
+/// Prevents this broker from starting another operation on the store until it is dropped.
+struct BusyGuard(Arc<Coordinator>);
 
-impl Drop for Turn {
+impl Drop for BusyGuard {
     fn drop(&mut self) {
         *self.0.busy.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
@@ -93,7 +93,7 @@ impl Brokers for &Coordinator {
     }
 
     fn now_ns(&self) -> u64 {
-        self.part.clock.monotonic_ns()
+        self.local.clock.monotonic_ns()
     }
 
     fn sleep(&mut self, time: Duration) {
@@ -104,13 +104,13 @@ impl Brokers for &Coordinator {
 impl Coordinator {
     /// `rpc` is `None` for a standalone broker.
     pub fn new(
-        part: Arc<Participant>,
+        local: Arc<Participant>,
         view: Arc<ClusterView>,
         rpc: Option<Arc<PeerRpc>>,
         registry: &Registry,
     ) -> Arc<Self> {
-        let monitor = Monitor::new(part.settings.as_ref().map(|_| registry));
-        Arc::new(Self { part, view, rpc, busy: Mutex::default(), monitor })
+        let monitor = Monitor::new(local.settings.as_ref().map(|_| registry));
+        Arc::new(Self { local, view, rpc, busy: Mutex::default(), monitor })
     }
 
     /// Whether this broker is creating or deleting a backup.
@@ -118,24 +118,24 @@ impl Coordinator {
         self.busy.lock().unwrap_or_else(PoisonError::into_inner).is_some()
     }
 
-    fn turn(self: &Arc<Self>, purpose: String) -> Result<Turn, Refused> {
+    fn set_busy(self: &Arc<Self>, purpose: String) -> Result<BusyGuard, Refused> {
         let mut busy = self.busy.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(other) = &*busy {
             return Err(Refused::Busy(format!("this broker is busy {other}")));
         }
         *busy = Some(purpose);
-        Ok(Turn(Arc::clone(self)))
+        Ok(BusyGuard(Arc::clone(self)))
     }
 
-    /// This broker, as the store's lock names it.
-    fn who(&self) -> String {
+    /// This broker's name in the store's lock.
+    fn lock_owner(&self) -> String {
         format!("broker {} of cluster {:016x}", self.view.broker_id(), self.view.cluster_id())
     }
 
     /// Standalone brokers of release 0.2 did not record a restore, but their terms show it.
     pub(super) fn lineage(&self) -> Lineage {
         let mut lineage = self.view.lineage().unwrap_or_default();
-        let identity = self.part.directory.identity();
+        let identity = self.local.directory.identity();
         let is_recent = identity.bootstrap.as_ref().is_some_and(|it| it.is_initial || it.candidate.is_some());
         let may_be_unrecorded = identity.cluster_name.is_empty() && !identity.joined && !is_recent;
         lineage.has_unknown_ancestors |=
@@ -171,7 +171,7 @@ impl Coordinator {
         }
     }
 
-    /// The brokers that can be reached, from 1.
+    /// The node numbers (from 1) of this broker and its reachable peers.
     pub(super) fn nodes(&self) -> Vec<u32> {
         let own = self.view.node();
         let others = self.view.peers().into_iter().map(|peer| peer.member.node);
@@ -192,7 +192,7 @@ impl Coordinator {
             .collect();
         let mut replies = Vec::new();
         if nodes.contains(&own) {
-            replies.push((own, Some(self.part.reply(request.clone()))));
+            replies.push((own, Some(self.local.reply(request.clone()))));
         }
         for (node, call) in calls {
             replies.push((node, call.and_then(|call| call.wait(PEER_TIMEOUT).ok())));
@@ -200,9 +200,9 @@ impl Coordinator {
         replies
     }
 
-    /// Begins a backup, and goes on with it on a thread of its own.
+    /// Starts a backup, and returns once its cut is recorded. The upload continues on a background thread.
     pub fn start(self: &Arc<Self>, id: BackupId) -> Result<(), Refused> {
-        let clock = &self.part.clock;
+        let clock = &self.local.clock;
         let until_ns = clock.monotonic_ns() + BUSY_NS_MAX;
         loop {
             match self.try_start(id) {
@@ -210,7 +210,7 @@ impl Coordinator {
                 Err(Refused::Busy(_))
                     if is_recovered(&self.view) == Some(true) && clock.monotonic_ns() < until_ns =>
                 {
-                    std::thread::sleep(LOOK_AGAIN);
+                    std::thread::sleep(POLL_INTERVAL);
                 }
                 started => return started,
             }
@@ -219,29 +219,29 @@ impl Coordinator {
 
     /// Starts a backup without waiting for one that is in progress.
     pub(super) fn try_start(self: &Arc<Self>, id: BackupId) -> Result<(), Refused> {
-        let turn = self.turn(format!("creating backup {id}"))?;
-        let (begun, told) = sync_channel(1);
+        let guard = self.set_busy(format!("creating backup {id}"))?;
+        let (started, receiver) = sync_channel(1);
         let coordinator = Arc::clone(self);
         let thread = background::spawn("backup-create", move || {
-            let made = coordinator.make(id, &begun);
-            drop(turn);
-            if let Err(error) = made {
+            let result = coordinator.create(id, &started);
+            drop(guard);
+            if let Err(error) = result {
                 if !matches!(error, BackupError::Locked(_) | BackupError::Unusable(_)) {
-                    coordinator.monitor.note_failure(coordinator.part.clock.wall().ms(), error.to_string());
+                    coordinator.monitor.note_failure(coordinator.local.clock.wall().ms(), error.to_string());
                 }
                 if matches!(error, BackupError::Locked(_)) {
                     tracing::info!(backup = id.get(), "the backup was not started: {error}");
                 } else {
                     tracing::error!(backup = id.get(), "the backup failed: {error}");
                 }
-                // Who asked hears of it, unless it was begun before.
-                let _ = begun.try_send(Err(error.into()));
+                // The requester receives the error, unless it was already notified that the backup started.
+                let _ = started.try_send(Err(error.into()));
             }
             coordinator.monitor.request_refresh();
         });
         thread.map_err(|error| Refused::Failed(format!("cannot start the backup thread: {error}")))?;
-        match told.recv_timeout(BEGIN_TIME_MAX) {
-            Ok(begun) => begun,
+        match receiver.recv_timeout(START_TIMEOUT) {
+            Ok(result) => result,
             Err(RecvTimeoutError::Timeout) => Err(Refused::Failed(
                 "timed out waiting for the backup store; check the result later with `tidemill backup list`"
                     .to_owned(),
@@ -252,12 +252,12 @@ impl Coordinator {
         }
     }
 
-    fn make(&self, id: BackupId, told: &SyncSender<Result<(), Refused>>) -> Result<(), BackupError> {
-        let store = self.part.open_store()?;
+    fn create(&self, id: BackupId, started: &SyncSender<Result<(), Refused>>) -> Result<(), BackupError> {
+        let store = self.local.open_store()?;
         self.check_owner(&store)?;
         self.check_documents()?;
-        let creation = Creation::begin(&store, id, &self.who())?;
-        let covered_ms = self.part.clock.wall().ms() - CLOCK_DIFFERENCE_MS_MAX;
+        let creation = Creation::begin(&store, id, &self.lock_owner())?;
+        let covered_ms = self.local.clock.wall().ms() - CLOCK_DIFFERENCE_MS_MAX;
         let cut = cut(&mut &*self).map_err(|reason| {
             BackupError::Local(format!("cannot take a consistent cut of the partitions: {reason}"))
         })?;
@@ -266,15 +266,15 @@ impl Coordinator {
             .into_iter()
             .filter(|node| cut.cuts.iter().any(|(leader, _)| leader == node))
             .collect();
-        let made = self.take_all(id, &creation, &cut.cuts, &nodes).and_then(|()| {
+        let result = self.start_uploads(id, &creation, &cut.cuts, &nodes).and_then(|()| {
             let begun = self.describe(id, creation.nonce, &cut, covered_ms);
             creation.describe(&begun)?;
-            // Who asked may be gone.
-            let _ = told.try_send(Ok(()));
+            // The requester may have timed out.
+            let _ = started.try_send(Ok(()));
             self.wait_for_all(creation.nonce, &nodes)?;
-            creation.complete(&begun, self.part.clock.wall().ms())
+            creation.complete(&begun, self.local.clock.wall().ms())
         });
-        match made {
+        match result {
             Ok(done) => {
                 tracing::info!(
                     backup = id.get(),
@@ -292,8 +292,8 @@ impl Coordinator {
         }
     }
 
-    /// Has each leader take hold of its partitions, and begin to send them.
-    fn take_all(
+    /// Makes each leader pin the data of its partitions and start uploading it.
+    fn start_uploads(
         &self,
         id: BackupId,
         creation: &Creation,
@@ -306,28 +306,28 @@ impl Coordinator {
             let request = BackupRequest::Take { id, nonce: creation.nonce, cuts: own };
             match self.call_all(&[*node], &request).pop() {
                 Some((_, Some(BackupResponse::Working))) => {}
-                Some((_, Some(BackupResponse::Failed(reason)))) => return Err(of_broker(*node, &reason)),
-                _ => return Err(of_broker(*node, "it is not responding")),
+                Some((_, Some(BackupResponse::Failed(reason)))) => return Err(broker_error(*node, &reason)),
+                _ => return Err(broker_error(*node, "it is not responding")),
             }
         }
         Ok(())
     }
 
     fn wait_for_all(&self, nonce: u64, nodes: &[u32]) -> Result<(), BackupError> {
-        let clock = &self.part.clock;
+        let clock = &self.local.clock;
         let mut left: Vec<(u32, u64)> = nodes.iter().map(|node| (*node, clock.monotonic_ns())).collect();
         while !left.is_empty() {
-            std::thread::sleep(LOOK_AGAIN);
-            let asked: Vec<u32> = left.iter().map(|(node, _)| *node).collect();
-            for (node, reply) in self.call_all(&asked, &BackupRequest::Look { nonce }) {
+            std::thread::sleep(POLL_INTERVAL);
+            let polled: Vec<u32> = left.iter().map(|(node, _)| *node).collect();
+            for (node, reply) in self.call_all(&polled, &BackupRequest::Look { nonce }) {
                 let now_ns = clock.monotonic_ns();
-                let at = left.iter().position(|(other, _)| *other == node).expect("only these were asked");
+                let at = left.iter().position(|(other, _)| *other == node).expect("it was polled");
                 match reply {
                     Some(BackupResponse::Done) => drop(left.swap_remove(at)),
-                    Some(BackupResponse::Failed(reason)) => return Err(of_broker(node, &reason)),
+                    Some(BackupResponse::Failed(reason)) => return Err(broker_error(node, &reason)),
                     Some(_) => left[at].1 = now_ns,
-                    None if now_ns - left[at].1 >= SILENT_NS_MAX => {
-                        return Err(of_broker(node, "it stopped responding"));
+                    None if now_ns - left[at].1 >= UNRESPONSIVE_NS_MAX => {
+                        return Err(broker_error(node, "it stopped responding"));
                     }
                     None => {}
                 }
@@ -337,7 +337,7 @@ impl Coordinator {
     }
 
     fn describe(&self, id: BackupId, nonce: u64, cut: &ClusterCut, covered_ms: i64) -> Begun {
-        let identity = self.part.directory.identity();
+        let identity = self.local.directory.identity();
         let ClusterCut { cuts, topics, placement } = cut;
         let row = |row| serde_json::to_value(row).expect("plain data");
         Begun {
@@ -345,7 +345,7 @@ impl Coordinator {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             id,
             nonce,
-            began_ms: self.part.clock.wall().ms(),
+            began_ms: self.local.clock.wall().ms(),
             covered_ms: Some(covered_ms),
             cluster_id: self.view.cluster_id(),
             lineage: Some(self.lineage()),
@@ -356,30 +356,30 @@ impl Coordinator {
             founder_count: identity.cluster_size,
             brokers: placement.brokers().to_vec(),
             changes: placement.rows().map(row).collect(),
-            topics: topics.iter().map(kept_topic).collect(),
+            topics: topics.iter().map(stored_topic).collect(),
             cuts: cuts.iter().map(|(_, cut)| *cut).collect(),
         }
     }
 
-    /// All backups of the store.
+    /// Lists all backups in the store.
     pub fn list(&self) -> Result<Vec<Overview>, Refused> {
-        Ok(tidemill_backup::list(&*self.part.open_store()?)?)
+        Ok(tidemill_backup::list(&*self.local.open_store()?)?)
     }
 
-    /// One of them.
+    /// Describes one backup; `None` if it does not exist.
     pub fn find(&self, id: BackupId) -> Result<Option<Overview>, Refused> {
-        Ok(tidemill_backup::find(&*self.part.open_store()?, id)?)
+        Ok(tidemill_backup::find(&*self.local.open_store()?, id)?)
     }
 
-    /// Removes one; `false` when there is none.
+    /// Deletes a backup. Returns `false` if it does not exist.
     pub fn delete(self: &Arc<Self>, id: BackupId) -> Result<bool, Refused> {
-        let _turn = self.turn(format!("deleting backup {id}"))?;
-        let existed = tidemill_backup::delete(&self.part.open_store()?, id, &self.who())?;
+        let _guard = self.set_busy(format!("deleting backup {id}"))?;
+        let existed = tidemill_backup::delete(&self.local.open_store()?, id, &self.lock_owner())?;
         self.monitor.request_refresh();
         Ok(existed)
     }
 }
 
-fn of_broker(node: u32, what: &str) -> BackupError {
+fn broker_error(node: u32, what: &str) -> BackupError {
     BackupError::Local(format!("broker {}: {what}", node - 1))
 }

@@ -26,7 +26,7 @@ const PREPARED_TIME_MAX: Duration = Duration::from_secs(30);
 /// The copies that were started for a cut, by partition.
 type Prepared = (u64, BTreeMap<u32, io::Result<Export>>);
 
-/// This broker's histories, as far as backups need them.
+/// Copies this broker's history and audit log into backups.
 pub struct HistoryBackup {
     history: Option<History>,
     audit: Option<Arc<AuditReplication<AuditLog>>>,

@@ -9,9 +9,9 @@ use tidemill_cluster::peer_rpc::{PeerRequest, ServiceId};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum BackupRequest {
-    /// Take a step of the cut.
+    /// Run one phase of the cut.
     Step(CutStep),
-    /// Send these partitions to the store, for the backup that was begun with this number.
+    /// Upload these partitions for the backup attempt with this nonce.
     Take { id: BackupId, nonce: u64, cuts: Vec<Cut> },
     /// Report the progress of the upload.
     Look { nonce: u64 },
@@ -26,11 +26,11 @@ pub(super) enum BackupResponse {
     /// The partitions that the broker leads.
     #[serde(rename = "standings")]
     Statuses(Vec<LeaderStatus>),
-    /// It is being done.
+    /// The upload is in progress.
     Working,
-    /// All is sent.
+    /// The upload is complete.
     Done,
-    /// It will not be done.
+    /// The upload failed.
     Failed(String),
 }
 

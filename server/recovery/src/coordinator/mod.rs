@@ -7,10 +7,10 @@
 //! ```
 //!
 //! With `--backup-log` each leader also archives the log since the last backup (archiving.rs). A cluster starts backups
-//! by itself after a restore or a gap, and with `--backup-interval-seconds` (automatic.rs). Each broker reports what the
-//! store can restore (monitor.rs).
+//! by itself after a restore or a gap, and with `--backup-interval-seconds` (automatic.rs). Each broker reports what
+//! the store can restore (monitor.rs).
 //!
-//! `docs/internals/backup.md` says why the cut is consistent.
+//! `docs/internals/backup.md` explains why the cut is consistent.
 
 mod archiving;
 mod automatic;

@@ -1,5 +1,5 @@
-//! Reports whether the cluster is recoverable. Every broker reads that from the backup store itself, so the result is what
-//! a restore would find, whichever broker has written it or failed to.
+//! Reports whether the cluster is recoverable. Every broker reads that from the backup store itself, so the result is
+//! what a restore would find, whichever broker has written it or failed to.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -62,7 +62,7 @@ impl Monitor {
         self.recoverability().last_backup_ms
     }
 
-    /// Has the store read again soon.
+    /// Makes the monitor read the store again at its next poll.
     pub(super) fn request_refresh(&self) {
         self.is_outdated.store(true, Ordering::Relaxed);
     }
@@ -86,7 +86,7 @@ struct Expectation {
 impl Coordinator {
     /// The backups that this broker last found in the store; `None` if it has no store.
     pub fn recoverability(&self) -> Option<Recoverability> {
-        self.part.settings.as_ref().map(|_| self.monitor.recoverability())
+        self.local.settings.as_ref().map(|_| self.monitor.recoverability())
     }
 
     /// Starts the task that reads the store.
@@ -109,7 +109,7 @@ impl Coordinator {
         let (mut expectation, mut read_ms) =
             (Expectation { archiving_ms: i64::MAX, since_ms: i64::MAX, read_ms: 0 }, 0);
         Task::start_for("backup-monitor", self, move |coordinator| {
-            let now_ms = coordinator.part.clock.wall().ms();
+            let now_ms = coordinator.local.clock.wall().ms();
             let is_due = || {
                 coordinator.monitor.is_outdated.swap(false, Ordering::Relaxed)
                     || now_ms.abs_diff(read_ms) >= REFRESH_MS as u64
@@ -129,7 +129,7 @@ impl Coordinator {
     fn refresh(&self, expectation: &mut Expectation, now_ms: i64) {
         let archives_log = self.view.settings().archives_log();
         expectation.archiving_ms = if archives_log { expectation.archiving_ms.min(now_ms) } else { i64::MAX };
-        let read = self.part.open_store().and_then(|store| {
+        let read = self.local.open_store().and_then(|store| {
             let stored = Stored::read(&store, self.view.cluster_id())?;
             // Another upgraded cluster may have backups with the same log ID.
             let is_own = stored.has_base() && self.lineage().id == self.view.cluster_id();
@@ -172,7 +172,7 @@ impl Coordinator {
         let is_late = now_ms - due_ms.max(stored.newest_ended_ms().unwrap_or(0)) > LATE_MS;
         match failure {
             Some((_, reason)) if now_ms >= due_ms => Some(format!("a scheduled backup has failed: {reason}")),
-            _ if is_late && !stored.is_making => Some(format!(
+            _ if is_late && !stored.is_creating => Some(format!(
                 "the backup that was due at {} is missing; see the log of the leader of partition 1",
                 time_text(due_ms)
             )),

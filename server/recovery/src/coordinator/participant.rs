@@ -1,5 +1,5 @@
-//! What each broker does for a backup: it passes the steps of the cut to its shards, and sends partitions that it leads
-//! to the store.
+//! Each broker's part in a backup: it forwards the steps of the cut to its shards, and uploads the partitions that it
+//! leads.
 
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::channel;
@@ -26,16 +26,16 @@ use super::messages::{BackupRequest, BackupResponse};
 use crate::StoreSettings;
 use crate::documents::{MaybeDocuments, back_up};
 
-/// A shard that takes longer for a step has no part in the cut.
-const STEP_TIME_MAX: Duration = Duration::from_secs(1);
-/// The store shows a backup that was begun within this time.
-const BEGUN_NS_MAX: u64 = 60_000_000_000;
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+/// How long to wait for a shard to run a step. The partitions of a slower shard are left out of the response.
+const STEP_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long to wait for the coordinator's metadata to appear in the store.
+const METADATA_WAIT_NS_MAX: u64 = 60_000_000_000;
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns the log of a local replica.
 pub type Journals = Box<dyn Fn(u32) -> Option<JournalHandle> + Send + Sync>;
 
-/// Partitions on their way to the store.
+/// This broker's upload for one backup.
 struct Upload {
     nonce: u64,
     progress: Progress,
@@ -44,7 +44,7 @@ struct Upload {
 
 /// This broker's part in backups.
 pub struct Participant {
-    /// `None`: this broker has no store.
+    /// `None` if this broker has no backup store.
     pub(super) settings: Option<StoreSettings>,
     shards: Vec<OrderSender>,
     files: Arc<dyn Files>,
@@ -54,7 +54,7 @@ pub struct Participant {
     pub(super) clock: Clock,
     history: HistoryBackup,
     documents: MaybeDocuments,
-    /// The latest one.
+    /// The most recent upload.
     upload: Mutex<Option<Arc<Upload>>>,
 }
 
@@ -87,7 +87,6 @@ impl Participant {
         })
     }
 
-    /// Opens the store.
     pub(super) fn open_store(&self) -> Result<Arc<Store>, BackupError> {
         let settings = self.settings.as_ref();
         let settings = settings.ok_or_else(|| {
@@ -100,18 +99,18 @@ impl Participant {
 
     /// Starts to serve the requests of other brokers.
     pub fn serve_peers(self: &Arc<Self>, rpc: &Arc<PeerRpc>) -> std::io::Result<()> {
-        let part = Arc::clone(self);
-        rpc.serve(1, move |request| Some(part.reply(request)))
+        let local = Arc::clone(self);
+        rpc.serve(1, move |request| Some(local.reply(request)))
     }
 
     pub(super) fn reply(self: &Arc<Self>, request: BackupRequest) -> BackupResponse {
         match request {
             BackupRequest::Step(step) => BackupResponse::Statuses(self.step(step)),
-            BackupRequest::Take { id, nonce, cuts } => match self.take(id, nonce, &cuts) {
+            BackupRequest::Take { id, nonce, cuts } => match self.start_upload(id, nonce, &cuts) {
                 Ok(()) => BackupResponse::Working,
                 Err(error) => BackupResponse::Failed(error.to_string()),
             },
-            BackupRequest::Look { nonce } => self.look(nonce),
+            BackupRequest::Look { nonce } => self.upload_status(nonce),
             BackupRequest::Cancel { nonce } => {
                 if let Some(upload) = self.upload(nonce) {
                     upload.progress.is_cancelled.store(true, Ordering::Relaxed);
@@ -122,7 +121,7 @@ impl Participant {
     }
 
     fn step(&self, step: CutStep) -> Vec<LeaderStatus> {
-        let asked: Vec<_> = self
+        let receivers: Vec<_> = self
             .shards
             .iter()
             .map(|shard| {
@@ -130,9 +129,9 @@ impl Participant {
                 shard.send(ShardOrder::Cut(step, sender)).map(|()| receiver)
             })
             .collect();
-        let answered =
-            asked.into_iter().flatten().filter_map(|receiver| receiver.recv_timeout(STEP_TIME_MAX).ok());
-        let statuses: Vec<LeaderStatus> = answered.flatten().collect();
+        let responses =
+            receivers.into_iter().flatten().filter_map(|receiver| receiver.recv_timeout(STEP_TIMEOUT).ok());
+        let statuses: Vec<LeaderStatus> = responses.flatten().collect();
         if let CutStep::Hold(number) = step {
             self.history.prepare(number, statuses.iter().map(|status| status.partition));
         }
@@ -144,7 +143,7 @@ impl Participant {
         upload.clone().filter(|upload| upload.nonce == nonce)
     }
 
-    fn look(&self, nonce: u64) -> BackupResponse {
+    fn upload_status(&self, nonce: u64) -> BackupResponse {
         let Some(upload) = self.upload(nonce) else {
             return BackupResponse::Failed("the broker restarted during the backup".to_owned());
         };
@@ -156,17 +155,17 @@ impl Participant {
         }
     }
 
-    /// Takes hold of what is needed, then sends it on a thread.
-    fn take(self: &Arc<Self>, id: BackupId, nonce: u64, cuts: &[Cut]) -> Result<(), BackupError> {
+    /// Pins the data of these partitions, and uploads it on a background thread.
+    fn start_upload(self: &Arc<Self>, id: BackupId, nonce: u64, cuts: &[Cut]) -> Result<(), BackupError> {
         let sources: Vec<Source> = cuts.iter().map(|cut| self.source(*cut)).collect::<Result<_, _>>()?;
         let upload = Arc::new(Upload { nonce, progress: Progress::default(), outcome: Mutex::default() });
         let before = self.upload.lock().unwrap_or_else(PoisonError::into_inner).replace(Arc::clone(&upload));
         if let Some(before) = before {
             before.progress.is_cancelled.store(true, Ordering::Relaxed);
         }
-        let part = Arc::clone(self);
+        let local = Arc::clone(self);
         let thread = background::spawn("backup", move || {
-            let sent = part.send(id, &upload, sources).map_err(|error| error.to_string());
+            let sent = local.send(id, &upload, sources).map_err(|error| error.to_string());
             *upload.outcome.lock().unwrap_or_else(PoisonError::into_inner) = Some(sent);
         });
         thread
@@ -188,13 +187,13 @@ impl Participant {
         let copies =
             sources.iter_mut().map(|source| self.history.take(source)).collect::<Result<Vec<_>, _>>()?;
         let store = self.open_store()?;
-        let until_ns = self.clock.monotonic_ns() + BEGUN_NS_MAX;
-        // It is written down while the partitions are held here already.
+        let until_ns = self.clock.monotonic_ns() + METADATA_WAIT_NS_MAX;
+        // The coordinator writes the metadata only after all leaders have pinned their partitions.
         while let Err(error) = begun(&store, id, upload.nonce) {
             if self.clock.monotonic_ns() >= until_ns || upload.progress.is_cancelled.load(Ordering::Relaxed) {
                 return Err(error);
             }
-            std::thread::sleep(LOOK_AGAIN);
+            std::thread::sleep(POLL_INTERVAL);
         }
         for (source, copy) in sources.into_iter().zip(copies) {
             let earlier = earlier_manifest(&store, source.partition());

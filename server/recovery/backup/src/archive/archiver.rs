@@ -1,11 +1,11 @@
-//! The sink `backup-log`, which archives the log of the partitions that this broker leads. Its position is what the store has.
+//! The `backup-log` sink archives the log of the partitions that this broker leads. Its position comes from the store.
 //!
-//! The archive contains whole entries, so the sink reads the journal itself. It works in rounds, which start at the same time
+//! The archive contains whole entries, so the sink reads the journal itself. Its rounds start at the same time
 //! for all partitions. They share one listing of the store, and the last one to finish a round writes the marks of all.
 //!
-//! A new leader that started from a snapshot may lack log that is not archived yet. So a replica that stops leading uploads
-//! the rest of its log, and the other replicas do so if the archive stays behind. If none of them closes the gap, the leader
-//! requests a backup.
+//! A new leader that started from a snapshot may lack log that is not archived yet. So a replica that stops leading
+//! uploads the rest of its log, and the other replicas do so if the archive stays behind. If none of them closes the
+//! gap, the leader requests a backup.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,7 +20,7 @@ use tidemill_journal::JournalHandle;
 use tidemill_sinks::{Duty, Failure, JournalSink, OnLag, OpenSink, Place, Setup, Sink, place_after};
 
 use crate::limits::ARCHIVE_LOG_BYTES_MAX;
-use crate::{BackupError, LogStream, Mark, Progress, Store, Stored, keep_marks, marks_of};
+use crate::{BackupError, LogStream, Mark, Progress, Store, Stored, load_marks, save_marks};
 
 /// The length of a round. If a cluster is destroyed, this much of its log may be lost.
 pub const ARCHIVE_INTERVAL: Duration = Duration::from_secs(5);
@@ -93,7 +93,7 @@ struct Partition {
     /// The last round that it has finished.
     round: u64,
     mark: Option<Mark>,
-    /// While this broker leads: the time up to which the log is archived, or since which none is, in epoch milliseconds.
+    /// While this broker leads: the time up to which the log is archived, or since which none is, epoch ms.
     covered_ms: Option<i64>,
     /// The term of the last known leader.
     term: u64,
@@ -138,8 +138,8 @@ impl Archiver {
         lag_ms
     }
 
-    /// Runs `work` with a listing that is not older than `oldest_round`. After a failure, no partition makes requests for
-    /// a pause that doubles.
+    /// Runs `work` with a listing that is not older than `oldest_round`. After a failure, no partition makes requests
+    /// for a pause that doubles.
     fn with_listing(
         &self,
         session: &mut Session,
@@ -178,7 +178,8 @@ impl Archiver {
             lock(&self.partitions).iter().map(|(id, it)| (*id, it.journal.readable_index())).collect();
         let stored = Stored::read(&store, self.view.cluster_id())?;
         for (id, it) in lock(&self.partitions).iter_mut().filter(|(_, it)| it.covered_ms.is_none()) {
-            let last = if stored.has_base() || stored.is_making { stored.last_index(*id) } else { u64::MAX };
+            let last =
+                if stored.has_base() || stored.is_creating { stored.last_index(*id) } else { u64::MAX };
             it.place = place_after(&it.journal, last.min(ends.get(id).copied().unwrap_or(0)));
         }
         Ok(Listing { store, stored, round, ends })
@@ -217,13 +218,13 @@ impl Archiver {
         if round > session.marked_round && !marks.is_empty() {
             let broker = self.view.node() - 1;
             let earlier = if session.marks.is_none() {
-                marks_of(store, self.view.cluster_id(), broker)?
+                load_marks(store, self.view.cluster_id(), broker)?
             } else {
                 Vec::new()
             };
             let all = session.marks.get_or_insert_default();
             all.extend(earlier.into_iter().chain(marks).map(|mark| (mark.partition, mark)));
-            keep_marks(store, self.view.cluster_id(), broker, &Vec::from_iter(all.values().copied()))?;
+            save_marks(store, self.view.cluster_id(), broker, &Vec::from_iter(all.values().copied()))?;
             self.report_lag();
         }
         session.marked_round = session.marked_round.max(round);
@@ -299,7 +300,7 @@ impl OpenSink for Opener {
             stream,
             blocked,
             round,
-            is_damaged: false,
+            is_corrupt: false,
             gap_round: None,
             unmarked: None,
         };
@@ -336,7 +337,7 @@ struct Upload {
     blocked: Option<String>,
     round: u64,
     /// The journal was unreadable at the end of the archive, so the stream restarts after the newest backup.
-    is_damaged: bool,
+    is_corrupt: bool,
     /// The round in which the current gap was found.
     gap_round: Option<u64>,
     /// The oldest time that could not be marked yet, and the entry that the archive needs for it.
@@ -347,11 +348,11 @@ impl Upload {
     /// Archives the log up to entry `end`. If it cannot, the stream is dropped and `blocked` has the reason.
     fn send(&mut self, session: &mut Session, listing: &Listing, end: u64) -> Result<(), BackupError> {
         let (stored, partition) = (&listing.stored, self.partition);
-        let is_damaged = std::mem::take(&mut self.is_damaged);
+        let is_corrupt = std::mem::take(&mut self.is_corrupt);
         let stream = self.stream.take().filter(|_| stored.has_base());
-        let stream = stream.or_else(|| LogStream::resume(&self.journal, partition, stored, is_damaged));
+        let stream = stream.or_else(|| LogStream::resume(&self.journal, partition, stored, is_corrupt));
         let (has_gap, lacks_base) =
-            (stream.is_none() && stored.has_base(), !stored.has_base() && !stored.is_making);
+            (stream.is_none() && stored.has_base(), !stored.has_base() && !stored.is_creating);
         self.gap_round = has_gap.then(|| self.gap_round.unwrap_or(self.round));
         let has_replicas = self.archiver.view.map().members(partition).len() > 1;
         let may_close =
@@ -368,7 +369,7 @@ impl Upload {
         }
         self.blocked = None;
         let Some(mut stream) = stream else {
-            if !stored.is_making && !may_close {
+            if !stored.is_creating && !may_close {
                 self.place = place_after(&self.journal, listing.ends.get(&partition).copied().unwrap_or(0));
                 self.blocked = Some(if has_gap { GAP } else { NO_BASE }.to_owned());
             }
@@ -379,7 +380,7 @@ impl Upload {
         // An unreadable journal must not delay the other partitions.
         if let Err(error @ BackupError::Local(_)) = sent {
             tracing::warn!("cannot archive the log to the backup store: {error}; retrying");
-            (self.blocked, self.is_damaged) = (Some(error.to_string()), true);
+            (self.blocked, self.is_corrupt) = (Some(error.to_string()), true);
             return Ok(());
         }
         self.stream = Some(stream);

@@ -1,4 +1,4 @@
-//! Reads archived log in order, and checks the chain over all pieces.
+//! Reads the archived log in order, and verifies the checksum chain across pieces.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -7,25 +7,25 @@ use std::sync::atomic::Ordering;
 use tidemill_journal::{EntryHeader, LogPosition};
 
 use super::{Piece, list_pieces};
-use crate::content::{KeptEntry, entries};
+use crate::content::{StoredEntry, entries};
 use crate::{BackupError, Progress, Store};
 
-/// How often in a row the pieces are listed again because a running broker has merged the next one into a longer one.
+/// The maximum number of consecutive relistings after a running broker has merged the next piece into a longer one.
 const RELIST_COUNT_MAX: u32 = 8;
 
-/// Where reading ends.
+/// Where reading stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Until {
-    /// With the last entry that there is.
+    /// After the last archived entry.
     End,
-    /// With this entry.
+    /// After the entry with this index.
     Index(u64),
-    /// Before the first entry that is later, epoch ms.
+    /// Before the first entry with a later timestamp, epoch ms.
     Time(i64),
 }
 
 impl Until {
-    fn is_before(self, index: u64, entry: &KeptEntry<'_>) -> bool {
+    fn is_before(self, index: u64, entry: &StoredEntry<'_>) -> bool {
         match self {
             Self::End => false,
             Self::Index(last) => last < index,
@@ -33,34 +33,34 @@ impl Until {
         }
     }
 
-    /// The piece to try first: of two that go on here, the one that was written last holds more of the log. One that is
-    /// too late as a whole may belong to a cluster that was founded anew under the same name.
+    /// Sort key for pieces that continue the log. The newest comes first, because it has more entries. One that starts
+    /// after the target time comes last, because it may belong to a cluster recreated with the same name.
     fn preference(self, piece: &Piece) -> (bool, Reverse<(i64, u64)>) {
         let is_late = matches!(self, Self::Time(ms) if ms < piece.from_ms);
         (is_late, Reverse((piece.to_ms, piece.last)))
     }
 }
 
-/// What a piece has given.
-enum Given {
-    /// Entries that go on from the place.
+/// The result of reading one piece.
+enum Outcome {
+    /// It had entries that continue the log.
     Entries,
-    /// All that is wanted: the next entry lies behind it.
-    All,
-    /// Nothing: it is of another log.
-    Nothing,
-    /// Nothing: it was removed after it was listed.
+    /// The end was reached: the next entry is beyond [`Until`].
+    EndReached,
+    /// It belongs to another log.
+    OtherLog,
+    /// It was removed after it was listed.
     Removed,
 }
 
-/// Hands over the entries behind `at`, which moves along. `true` when an entry behind the end was seen, `false` when the
-/// archive ends before.
+/// Passes the entries after `at` to `take`, and advances `at`. Returns `true` if `until` was reached, and `false` if
+/// the archive ends earlier.
 pub(crate) fn follow(
     store: &Store,
     pieces: &[Piece],
     at: &mut LogPosition,
     until: Until,
-    take: &mut dyn FnMut(&EntryHeader, KeptEntry<'_>) -> Result<(), BackupError>,
+    take: &mut dyn FnMut(&EntryHeader, StoredEntry<'_>) -> Result<(), BackupError>,
     progress: &Progress,
 ) -> Result<bool, BackupError> {
     let (mut pieces, mut relist_count) = (Cow::Borrowed(pieces), 0);
@@ -70,29 +70,29 @@ pub(crate) fn follow(
         }
         let mut found: Vec<&Piece> = pieces.iter().filter(|piece| piece.may_continue(at)).collect();
         found.sort_by_key(|piece| until.preference(piece));
-        let (mut given, mut damage, mut removed) = (Given::Nothing, None, None);
+        let (mut outcome, mut corruption, mut removed) = (Outcome::OtherLog, None, None);
         for piece in found {
             progress.check()?;
             match read(store, piece, at, until, take, progress) {
-                Ok(Given::Nothing) => {}
-                Ok(Given::Removed) => removed = Some(piece.identity),
+                Ok(Outcome::OtherLog) => {}
+                Ok(Outcome::Removed) => removed = Some(piece.identity),
                 Ok(some) => {
-                    given = some;
+                    outcome = some;
                     break;
                 }
-                // Another one may have the same entries.
-                Err(error @ BackupError::Damaged { .. }) => drop(damage.get_or_insert(error)),
+                // Another piece may have the same entries.
+                Err(error @ BackupError::Corrupt { .. }) => drop(corruption.get_or_insert(error)),
                 Err(error) => return Err(error),
             }
         }
-        match (given, removed, damage) {
-            (Given::Entries, ..) => relist_count = 0,
-            (Given::All, ..) => return Ok(true),
+        match (outcome, removed, corruption) {
+            (Outcome::Entries, ..) => relist_count = 0,
+            (Outcome::EndReached, ..) => return Ok(true),
             (_, Some(identity), _) if relist_count < RELIST_COUNT_MAX => {
                 relist_count += 1;
                 pieces = Cow::Owned(list_pieces(store, identity)?);
             }
-            (.., Some(damage)) => return Err(damage),
+            (.., Some(corruption)) => return Err(corruption),
             (.., None) => return Ok(false),
         }
     }
@@ -102,18 +102,18 @@ pub(crate) fn follow(
 pub(crate) fn decode<'a>(
     piece: &Piece,
     bytes: &'a [u8],
-) -> Result<Vec<(EntryHeader, KeptEntry<'a>)>, BackupError> {
-    let damaged = |what: &str| BackupError::damaged(&piece.object(), what);
+) -> Result<Vec<(EntryHeader, StoredEntry<'a>)>, BackupError> {
+    let corrupt = |what: &str| BackupError::corrupt(&piece.object(), what);
     let (mut chain, mut index, mut found) = (piece.before, piece.first - 1, Vec::new());
     for entry in entries(bytes) {
-        let entry = entry.ok_or_else(|| damaged("it contains an invalid log entry"))?;
+        let entry = entry.ok_or_else(|| corrupt("it contains an invalid log entry"))?;
         index += 1;
         let header = entry.header(piece.identity, index, chain);
         chain = header.checksum;
         found.push((header, entry));
     }
     if (index, chain) != (piece.last, piece.after) {
-        return Err(damaged("its entries do not match its name"));
+        return Err(corrupt("its entries do not match its name"));
     }
     Ok(found)
 }
@@ -123,24 +123,24 @@ fn read(
     piece: &Piece,
     at: &mut LogPosition,
     until: Until,
-    take: &mut dyn FnMut(&EntryHeader, KeptEntry<'_>) -> Result<(), BackupError>,
+    take: &mut dyn FnMut(&EntryHeader, StoredEntry<'_>) -> Result<(), BackupError>,
     progress: &Progress,
-) -> Result<Given, BackupError> {
+) -> Result<Outcome, BackupError> {
     let name = piece.object();
-    let Some(bytes) = store.get(&name)? else { return Ok(Given::Removed) };
-    let damaged = |what: &str| BackupError::damaged(&name, what);
+    let Some(bytes) = store.get(&name)? else { return Ok(Outcome::Removed) };
+    let corrupt = |what: &str| BackupError::corrupt(&name, what);
     let found = decode(piece, &bytes)?;
     progress.read_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-    let mut given = Given::Nothing;
+    let mut outcome = Outcome::OtherLog;
     let known = at.index;
     for (header, entry) in found.into_iter().skip_while(|(header, _)| header.index <= known) {
         if at.chain != Some(header.chain_before) {
-            return Ok(Given::Nothing);
+            return Ok(Outcome::OtherLog);
         }
         if until.is_before(header.index, &entry) {
-            return Ok(Given::All);
+            return Ok(Outcome::EndReached);
         }
-        let next_position = header.next_position().ok_or_else(|| damaged("its record positions overflow"))?;
+        let next_position = header.next_position().ok_or_else(|| corrupt("its record positions overflow"))?;
         take(&header, entry)?;
         *at = LogPosition {
             index: header.index,
@@ -148,7 +148,7 @@ fn read(
             term: header.term,
             next_position,
         };
-        given = Given::Entries;
+        outcome = Outcome::Entries;
     }
-    Ok(given)
+    Ok(outcome)
 }

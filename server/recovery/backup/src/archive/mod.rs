@@ -1,18 +1,18 @@
-//! The log behind backups: brokers send it while they run, so that a restore can go back to any moment.
+//! Log archiving: brokers continuously upload the log after a backup, which allows point-in-time restore.
 //!
 //! ```text
 //! log/CLUSTER/PARTITION/FIRST-LAST-BEFORE-AFTER-FROM-TO    entries FIRST to LAST with the chain values before and after
 //!                                                          them, and the times of their first and last record
-//! log/CLUSTER/reached-BROKER                               up to when the store has all that the broker has led
+//! log/CLUSTER/reached-BROKER                               progress marks of the partitions that the broker has led
 //! log/CLUSTER/topic-PARTITION-COUNT-TIME                   empty: these partitions were created at this time
 //! log/CLUSTER/deleted-PARTITION-COUNT-TIME                 empty: these partitions were deleted at this time
 //! ```
 //!
 //! Invariants
-//! 1. A piece is never written again. One that goes when others are joined to a longer one is a part of that.
-//! 2. A piece continues the log only where its chain values say so, whoever wrote it: two brokers that both take
-//!    themselves for the leader may write pieces that overlap.
-//! 3. What is needed is log behind a backup. Without a complete backup nothing is sent.
+//! 1. Pieces are immutable. A merge deletes only pieces that the merged piece contains.
+//! 2. A piece continues the log only if its chain values match, whoever wrote it. Two brokers that both believe
+//!    that they are the leader may write overlapping pieces.
+//! 3. Only the log after a backup is useful, so nothing is uploaded until a backup is complete.
 //! 4. A topic's object is written before the piece that creates or deletes its partitions, so a listing shows every
 //!    partition that a restore needs.
 
@@ -30,7 +30,7 @@ pub(crate) use follow::{Until, decode, follow};
 pub(crate) use piece::Piece;
 pub(crate) use prune::{prune, unneeded_log};
 pub(crate) use reach::{Archive, list_pieces, list_pieces_after};
-pub use reach::{Mark, keep_marks, marks_of};
+pub use reach::{Mark, load_marks, save_marks};
 pub use records::read_archived_records;
 pub use ship::{LogStream, Stored};
 pub(crate) use topic_change::{Coverage, TopicChange, latest_covered_ms};

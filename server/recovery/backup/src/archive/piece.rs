@@ -1,10 +1,10 @@
-//! Pieces of archived log, and what their names tell.
+//! Pieces of the archived log. All metadata of a piece is encoded in its object name.
 
 use std::fmt::Write;
 
 use tidemill_journal::{Identity, LogPosition};
 
-/// Entries of one partition that follow each other.
+/// An archived range of consecutive entries of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Piece {
     pub(crate) identity: Identity,
@@ -12,29 +12,29 @@ pub(crate) struct Piece {
     pub(crate) last: u64,
     /// Chain value of the entry before the first one.
     pub(crate) before: u64,
-    /// Chain value of the last one.
+    /// Chain value of the last entry.
     pub(crate) after: u64,
-    /// Time of the first record, epoch ms; that of the record before where it has none.
+    /// Timestamp of the first record, epoch ms. A piece without records uses that of the preceding record.
     pub(crate) from_ms: i64,
     /// Time of the last record.
     pub(crate) to_ms: i64,
 }
 
-/// The folder of a cluster's log.
-pub(crate) fn folder(cluster_id: u64) -> String {
+/// The directory of a cluster's archived log.
+pub(crate) fn log_directory(cluster_id: u64) -> String {
     format!("log/{cluster_id:016x}")
 }
 
 impl Piece {
     pub(crate) fn object(&self) -> String {
         let Self { identity, first, last, before, after, from_ms, to_ms } = self;
-        assert!(first <= last && *from_ms >= 0 && *to_ms >= 0, "a name that can be read again");
-        let mut name = format!("{}/{}/", folder(identity.cluster), identity.partition);
+        assert!(first <= last && *from_ms >= 0 && *to_ms >= 0, "the name can be parsed again");
+        let mut name = format!("{}/{}/", log_directory(identity.cluster), identity.partition);
         let _ = write!(name, "{first:016x}-{last:016x}-{before:016x}-{after:016x}-{from_ms}-{to_ms}");
         name
     }
 
-    /// The piece of this name; `None` for another object.
+    /// Parses an object name; `None` if it is not that of a piece.
     pub(crate) fn of_object(name: &str) -> Option<Self> {
         let mut parts = name.strip_prefix("log/")?.split('/');
         let cluster = u64::from_str_radix(parts.next()?, 16).ok()?;
@@ -44,12 +44,12 @@ impl Piece {
         let [first, last, before, after] = [number()?, number()?, number()?, number()?];
         let mut time = || fields.next()?.parse::<i64>().ok().filter(|ms| *ms >= 0);
         let (from_ms, to_ms) = (time()?, time()?);
-        let is_whole = parts.next().is_none() && fields.next().is_none() && (1..=last).contains(&first);
+        let is_valid = parts.next().is_none() && fields.next().is_none() && (1..=last).contains(&first);
         let identity = Identity { cluster, partition };
-        is_whole.then_some(Self { identity, first, last, before, after, from_ms, to_ms })
+        is_valid.then_some(Self { identity, first, last, before, after, from_ms, to_ms })
     }
 
-    /// Whether it may have the entry behind this place, as far as its name tells.
+    /// Whether the piece may contain the entry after `at`, judging only by its name.
     pub(crate) fn may_continue(&self, at: &LogPosition) -> bool {
         let next = at.index + 1;
         let fits = self.first < next || at.chain.is_none_or(|chain| chain == self.before);
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_tell_all_of_a_piece() {
+    fn a_piece_round_trips_through_its_name() {
         let identity = Identity { cluster: 0xabc, partition: 12 };
         let piece = Piece { identity, first: 17, last: 30, before: 1, after: u64::MAX, from_ms: 5, to_ms: 9 };
         let name = piece.object();

@@ -1,4 +1,4 @@
-//! Removes log that no backup needs any more.
+//! Deletes archived log that no backup needs.
 
 use std::collections::HashMap;
 
@@ -7,8 +7,8 @@ use crate::manifest::Complete;
 use crate::overview::complete_backups;
 use crate::{BackupError, Store, StoreLock};
 
-/// Removes log in front of the oldest backup of each cluster, and all of clusters without one. The lock keeps backups from
-/// being made or removed meanwhile; brokers that send log write behind all of that.
+/// Deletes the log before the oldest backup of each cluster, and the whole log of clusters without backups. The lock
+/// prevents concurrent creation and deletion of backups. Archivers need no lock, because they only write later entries.
 pub(crate) fn prune(lock: &StoreLock) -> Result<(), BackupError> {
     let unneeded = unneeded_log(lock.store())?;
     lock.check()?;

@@ -1,4 +1,4 @@
-//! Up to when the log behind a backup is in the store.
+//! Determines up to which time a backup can be restored with the archived log.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -8,36 +8,36 @@ use tidemill_journal::{Identity, chain_start};
 use tidemill_objects::Listed;
 
 use super::Piece;
-use super::piece::folder;
+use super::piece::log_directory;
 use super::topic_change::{Coverage, TopicChange, latest_covered_ms};
-use crate::content::ENTRY_HEAD_BYTES;
+use crate::content::STORED_HEADER_BYTES;
 use crate::limits::LOG_PIECE_BYTES_MAX;
 use crate::manifest::{Complete, read, write};
 use crate::{BackupError, Cut, Store};
 
-/// Brokers that note something of a partition within this time, ms, may both take themselves for its leader: the later
-/// term counts.
+/// Marks of one partition that are closer in time than this may come from two brokers that both believe that they are
+/// the leader. The higher term wins.
 const SAME_TIME_MS: i64 = 60_000;
 
-/// Up to when the store has all of a partition's log, by its leader.
+/// A leader's record of the time up to which a partition's log is completely archived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Mark {
     /// The partition.
     pub partition: u32,
-    /// The term that it is led in.
+    /// The leader's term.
     pub term: u64,
-    /// Its last entry at that time.
+    /// The last archived entry.
     pub index: u64,
-    /// All that was answered up to this time is in the log up to there, epoch ms.
+    /// The log up to `index` has every command that was acknowledged before this time, epoch ms.
     pub covered_ms: i64,
 }
 
-/// Notes how far a broker (from 0) has sent what it leads.
+/// Writes the progress marks of a broker, whose ID counts from 0.
 ///
 /// # Errors
 /// The store fails.
-pub fn keep_marks(store: &Store, cluster_id: u64, broker: u32, marks: &[Mark]) -> Result<(), BackupError> {
+pub fn save_marks(store: &Store, cluster_id: u64, broker: u32, marks: &[Mark]) -> Result<(), BackupError> {
     write(store, &marks_object(cluster_id, broker), &marks)
 }
 
@@ -45,7 +45,7 @@ pub fn keep_marks(store: &Store, cluster_id: u64, broker: u32, marks: &[Mark]) -
 ///
 /// # Errors
 /// The store fails.
-pub fn marks_of(store: &Store, cluster_id: u64, broker: u32) -> Result<Vec<Mark>, BackupError> {
+pub fn load_marks(store: &Store, cluster_id: u64, broker: u32) -> Result<Vec<Mark>, BackupError> {
     Ok(BackupError::of_object(read(store, &marks_object(cluster_id, broker)))?
         .ok()
         .flatten()
@@ -53,10 +53,10 @@ pub fn marks_of(store: &Store, cluster_id: u64, broker: u32) -> Result<Vec<Mark>
 }
 
 fn marks_object(cluster_id: u64, broker: u32) -> String {
-    format!("{}/reached-{broker}", folder(cluster_id))
+    format!("{}/reached-{broker}", log_directory(cluster_id))
 }
 
-/// What the store has of the log of a cluster, by the names of its objects.
+/// The archived log of a cluster, as described by a listing of the store.
 #[derive(Debug)]
 pub(crate) struct Archive {
     cluster_id: u64,
@@ -69,7 +69,7 @@ pub(crate) struct Archive {
 
 /// Lists the pieces of one partition.
 pub(crate) fn list_pieces(store: &Store, identity: Identity) -> Result<Vec<Piece>, BackupError> {
-    let objects = store.list(&format!("{}/{}", folder(identity.cluster), identity.partition))?;
+    let objects = store.list(&format!("{}/{}", log_directory(identity.cluster), identity.partition))?;
     Ok(objects.iter().filter_map(|object| Piece::of_object(&object.name)).collect())
 }
 
@@ -79,22 +79,22 @@ pub(crate) fn list_pieces_after(
     identity: Identity,
     index: u64,
 ) -> Result<Vec<Piece>, BackupError> {
-    const PIECE_ENTRY_COUNT_MAX: u64 = (LOG_PIECE_BYTES_MAX / ENTRY_HEAD_BYTES + 1) as u64;
+    const PIECE_ENTRY_COUNT_MAX: u64 = (LOG_PIECE_BYTES_MAX / STORED_HEADER_BYTES + 1) as u64;
     let start = format!("{:016x}", index.saturating_sub(PIECE_ENTRY_COUNT_MAX));
     let objects =
-        store.list_after(&format!("{}/{}", folder(identity.cluster), identity.partition), &start)?;
+        store.list_after(&format!("{}/{}", log_directory(identity.cluster), identity.partition), &start)?;
     let pieces = objects.iter().filter_map(|object| Piece::of_object(&object.name));
     Ok(pieces.filter(|piece| piece.last > index).collect())
 }
 
 impl Archive {
     pub(crate) fn read(store: &Store, cluster_id: u64) -> Result<Self, BackupError> {
-        Self::of_listing(store, cluster_id, store.list(&folder(cluster_id))?)
+        Self::of_listing(store, cluster_id, store.list(&log_directory(cluster_id))?)
     }
 
     /// Reads the archive without its pieces, whose names start with digits.
     pub(crate) fn read_marks(store: &Store, cluster_id: u64) -> Result<Self, BackupError> {
-        Self::of_listing(store, cluster_id, store.list_after(&folder(cluster_id), "a")?)
+        Self::of_listing(store, cluster_id, store.list_after(&log_directory(cluster_id), "a")?)
     }
 
     pub(crate) fn with_marks(self, marks: Vec<Mark>) -> Self {
@@ -133,7 +133,7 @@ impl Archive {
         Ok(Self { cluster_id, pieces, marks, topics, corrupt_marks })
     }
 
-    /// The partitions that have any.
+    /// The partitions that have at least one piece.
     pub(crate) fn partitions(&self) -> Vec<u32> {
         self.pieces.keys().copied().collect()
     }
@@ -143,12 +143,12 @@ impl Archive {
         self.pieces.get(&partition).map_or(&[], Vec::as_slice)
     }
 
-    /// Up to when all of a partition's log is there when it goes on without a gap up to entry `index`, whose time is
-    /// `last_ms`.
+    /// The time up to which a partition's log is complete, given that it has no gap up to entry `index`, whose
+    /// timestamp is `last_ms`.
     pub(crate) fn covered_ms(&self, partition: u32, index: u64, last_ms: i64) -> i64 {
         let mark = self.mark(partition);
         let marked_ms = mark.filter(|mark| mark.index <= index).map_or(0, |mark| mark.covered_ms);
-        // Others may have the time of the last record.
+        // The next entry may have the same timestamp as the last one.
         marked_ms.max(last_ms - 1)
     }
 
@@ -188,7 +188,7 @@ impl Archive {
         (index, last_ms)
     }
 
-    /// The latest time up to `limit_ms` to which the log leads from a backup; `None` if there is none after the backup.
+    /// The latest time up to `limit_ms` that can be restored from a backup; `None` if there is none after the backup.
     pub(crate) fn reach(&self, backup: &Complete, limit_ms: i64) -> Option<i64> {
         let of_backup =
             backup.cuts.iter().map(|cut| (cut.partition, self.reach_ms(cut.partition, cut.index, cut.chain)));
@@ -278,7 +278,7 @@ mod tests {
     fn the_log_reaches_as_far_as_all_partitions_have_it() {
         let pieces = [piece(1, (8, 20), (7, 20), 200), piece(1, (21, 30), (20, 30), 300)];
         assert_eq!(archive(&pieces, &[]).latest(), None, "nothing is known of partition 2");
-        // An idle partition writes nothing, but its leader says so.
+        // An idle partition has no pieces, but its leader writes marks.
         assert_eq!(archive(&pieces, &[(2, 1, 5, 250)]).latest(), Some(250));
         assert_eq!(archive(&pieces, &[(2, 1, 5, 500)]).latest(), Some(299));
         assert_eq!(archive(&pieces, &[(2, 1, 6, 500)]).latest(), None, "entry 6 is missing");
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_was_replaced_says_nothing() {
+    fn marks_of_a_deposed_leader_are_ignored() {
         let pieces = [piece(1, (11, 20), (10, 20), 200)];
         let marks = [(2, 1, 5, 900), (1, 3, 20, 900), (1, 2, 15, 950)];
         assert_eq!(archive(&pieces, &marks).latest(), Some(900));
@@ -309,13 +309,13 @@ mod tests {
     }
 
     #[test]
-    fn partitions_that_came_later_count_from_their_beginning() {
+    fn partitions_created_after_the_backup_are_needed_from_their_creation() {
         let start = chain_start(Identity { cluster: 7, partition: 3 });
         let mut pieces = vec![piece(1, (11, 20), (10, 20), 200), piece(3, (1, 4), (start, 4), 150)];
         let marks = [(1, 1, 20, 300), (2, 1, 5, 300)];
         assert_eq!(archive(&pieces, &marks).latest(), Some(149));
         assert_eq!(archive(&pieces, &[marks[0], marks[1], (3, 1, 4, 280)]).latest(), Some(280));
         pieces[1].first = 2;
-        assert_eq!(archive(&pieces, &marks).latest(), Some(139), "before it began, nobody misses it");
+        assert_eq!(archive(&pieces, &marks).latest(), Some(139), "it is not needed before its creation");
     }
 }

@@ -6,8 +6,8 @@ use tidemill_record::RecordView;
 use super::{Archive, Until, follow};
 use crate::{BackupError, Progress, Store, clusters};
 
-/// Passes all records in the archive of the cluster with the latest backup to `take`, one partition after the other. Returns a
-/// description of each gap.
+/// Passes all records in the archive of the cluster with the latest backup to `take`, one partition after the other.
+/// Returns a description of each gap.
 ///
 /// # Errors
 /// The store cannot be read, or a piece is corrupt.
@@ -29,7 +29,7 @@ pub fn read_archived_records(
             );
             let mut at =
                 LogPosition { index: piece.first - 1, chain: Some(piece.before), term: 0, next_position: 0 };
-            let mut visit = |_: &_, entry: crate::content::KeptEntry<'_>| {
+            let mut visit = |_: &_, entry: crate::content::StoredEntry<'_>| {
                 entry.for_each_record(|record| take(partition, record));
                 Ok(())
             };

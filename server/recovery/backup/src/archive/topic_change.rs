@@ -1,12 +1,12 @@
-//! Partitions that the archived log creates or deletes. A restore needs a partition for all times in between, even if none
-//! of its log is archived.
+//! Partitions that the archived log creates or deletes. A restore needs a partition for all times in between, even if
+//! none of its log is archived.
 
 use std::ops::Range;
 
 use tidemill_record::value::{TopicValue, Value};
 use tidemill_record::{RecordType, RecordView, TopicIntent, ValueType};
 
-use super::piece::folder;
+use super::piece::log_directory;
 
 /// The creation or deletion of a range of partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl TopicChange {
     pub(crate) fn object(&self, cluster_id: u64) -> String {
         let Self { partitions, is_deletion, time_ms } = self;
         let kind = if *is_deletion { "deleted" } else { "topic" };
-        format!("{}/{kind}-{}-{}-{time_ms}", folder(cluster_id), partitions.start, partitions.len())
+        format!("{}/{kind}-{}-{}-{time_ms}", log_directory(cluster_id), partitions.start, partitions.len())
     }
 }
 
@@ -61,8 +61,8 @@ pub(crate) struct Coverage {
     pub(crate) deleted_ms: Option<i64>,
 }
 
-/// The latest time up to `limit_ms` at which each partition is either covered or deleted. The last seconds before a deletion
-/// are not covered, because the log is removed before it is archived.
+/// The latest time up to `limit_ms` at which each partition is either covered or deleted. The last seconds before a
+/// deletion are not covered, because the log is removed before it is archived.
 pub(crate) fn latest_covered_ms(partitions: impl Iterator<Item = Coverage>, limit_ms: i64) -> i64 {
     let mut partitions: Vec<Coverage> = partitions.collect();
     // Going back in time can only bring back partitions that come later in this order.

@@ -80,7 +80,7 @@ impl Base {
         self.point_until(i64::MAX)
     }
 
-    /// The same without any log after `limit_ms`.
+    /// Like [`Self::point`], but ignores the log after `limit_ms`.
     pub(super) fn point_until(&self, limit_ms: i64) -> RecoveryPoint {
         let ends = self
             .ends

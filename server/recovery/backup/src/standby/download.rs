@@ -18,7 +18,7 @@ pub(super) struct Download {
 }
 
 fn fetch(source: &Store, name: &str) -> Result<Vec<u8>, BackupError> {
-    source.read(name)?.ok_or_else(|| BackupError::damaged(name, "it is missing"))
+    source.read(name)?.ok_or_else(|| BackupError::corrupt(name, "it is missing"))
 }
 
 impl Download {

@@ -8,7 +8,7 @@ use super::Mirror;
 use super::base::{Base, CatalogEntry, EntryId};
 use super::mirror::local;
 use crate::archive::{Piece, TopicChange, decode, list_pieces_after};
-use crate::content::KeptEntry;
+use crate::content::StoredEntry;
 use crate::key::hex;
 use crate::moment::{CATALOG_PARTITION, is_catalog_event};
 use crate::{BackupError, Store};
@@ -51,7 +51,7 @@ impl LogCopy<'_> {
                         continue 'next;
                     }
                     // Another piece may have the same entries.
-                    Err(error @ BackupError::Damaged { .. }) => stop = Err(error),
+                    Err(error @ BackupError::Corrupt { .. }) => stop = Err(error),
                     Err(error) => return Err(error),
                 }
             }
@@ -105,7 +105,7 @@ impl LogCopy<'_> {
 
     fn catalog_changes(
         &self,
-        entries: &[(EntryHeader, KeptEntry<'_>)],
+        entries: &[(EntryHeader, StoredEntry<'_>)],
     ) -> (Vec<CatalogEntry>, Vec<TopicChange>) {
         let (mut catalog, mut topics) = (Vec::new(), Vec::new());
         for (_, entry) in entries.iter().filter(|_| self.identity.partition == CATALOG_PARTITION) {
@@ -125,7 +125,7 @@ impl LogCopy<'_> {
     fn remove_parts_of(
         &self,
         piece: &Piece,
-        entries: &[(EntryHeader, KeptEntry<'_>)],
+        entries: &[(EntryHeader, StoredEntry<'_>)],
     ) -> Result<(), BackupError> {
         let is_part = |other: &&Piece| {
             *other != piece

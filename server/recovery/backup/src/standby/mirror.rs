@@ -19,8 +19,8 @@ use super::base::{Base, best};
 use super::{Phase, Promotion, RecoveryPoint, Status};
 use crate::archive::Archive;
 use crate::manifest::{read, write};
-use crate::moment::LogTo;
-use crate::{BackupError, Key, Location, Moment, Store, keep_marks, time_text};
+use crate::moment::LogReplay;
+use crate::{BackupError, Key, Location, Moment, Store, save_marks, time_text};
 
 const STORE: &str = "store";
 const STATE: &str = "mirror";
@@ -156,7 +156,7 @@ impl Mirror {
         assert!(time_ms(&before) <= time_ms(state), "the recovery point never decreases");
         if let Some(base) = best(&state.bases) {
             // For `tidemill backup` commands, and for other standby brokers, that read this store.
-            self.change(|store| keep_marks(store, base.cluster_id, 0, &base.marks()))?;
+            self.change(|store| save_marks(store, base.cluster_id, 0, &base.marks()))?;
         }
         self.change(|store| write(store, STATE, state).map(|()| lock(&self.state).clone_from(state)))
     }
@@ -220,9 +220,9 @@ impl Mirror {
         if point.has_log() {
             let catalog = base.catalog_until(point.time_ms);
             let catalog =
-                catalog.ok_or_else(|| BackupError::damaged(STATE, "a catalog entry is malformed"))?;
+                catalog.ok_or_else(|| BackupError::corrupt(STATE, "a catalog entry is malformed"))?;
             let archive = Archive::read(&self.store, base.cluster_id)?.with_marks(base.marks());
-            moment.log = Some(LogTo { time_ms: point.time_ms, archive, catalog: Some(catalog) });
+            moment.log = Some(LogReplay { time_ms: point.time_ms, archive, catalog: Some(catalog) });
         }
         Ok(moment)
     }

@@ -1,8 +1,8 @@
 //! Promotes all brokers of a standby cluster at the same cut.
 //!
-//! The coordinator keeps no state. It sends its promotion to the brokers in the order of their node IDs and stops at the
-//! first failure. A broker accepts only one promotion, so the first broker decides between concurrent coordinators. A
-//! coordinator that finds an accepted promotion completes that one.
+//! The coordinator keeps no state. It sends its promotion to the brokers in the order of their node IDs and stops at
+//! the first failure. A broker accepts only one promotion, so the first broker decides between concurrent coordinators.
+//! A coordinator that finds an accepted promotion completes that one.
 
 use std::fmt;
 

@@ -60,8 +60,8 @@ struct Round<'a> {
     has_more_log: bool,
 }
 
-/// Whether a log that ends at `end` has everything that a mark refers to. Each term starts with an entry, so a mark of a
-/// later term belongs to another log if its index is not higher, as after a forced recovery.
+/// Whether a log that ends at `end` has everything that a mark refers to. Each term starts with an entry, so a mark of
+/// a later term belongs to another log if its index is not higher, as after a forced recovery.
 fn reaches(end: EntryId, mark: &Mark) -> bool {
     mark.index <= end.index && mark.term <= end.term
 }
@@ -144,9 +144,9 @@ impl Updater {
         while let Some(found) = next(&round.state.bases, partition) {
             partition = found;
             let mark = marks.mark(partition);
-            let is_whole = self.copy_partition(round, Identity { cluster, partition }, mark, is_silent)?;
+            let is_done = self.copy_partition(round, Identity { cluster, partition }, mark, is_silent)?;
             let newest = round.state.bases.last().and_then(|base| Some((base, base.ends.get(&partition)?)));
-            let Some((base, end)) = newest.filter(|(_, end)| is_whole && end.deleted_ms.is_none()) else {
+            let Some((base, end)) = newest.filter(|(_, end)| is_done && end.deleted_ms.is_none()) else {
                 continue;
             };
             let covered_ms = end.covered_ms.max(base.began_ms);
@@ -192,17 +192,17 @@ impl Updater {
             bases.iter().filter_map(|base| Some(base.ends.get(&partition)?.entry)).collect();
         ends.dedup();
         ends.retain(|end| is_silent || mark.is_none_or(|mark| !reaches(*end, mark)));
-        let (copy, mut is_whole) = (LogCopy { source: round.source, mirror: &self.mirror, identity }, true);
+        let (copy, mut is_done) = (LogCopy { source: round.source, mirror: &self.mirror, identity }, true);
         let newest = bases.last().and_then(|base| base.ends.get(&partition)).map(|end| end.entry);
         for end in ends {
             match copy.extend(bases, end) {
                 Ok(Stop::End) => {}
-                Ok(Stop::Unfinished) => (round.has_more_log, is_whole) = (true, false),
+                Ok(Stop::Unfinished) => (round.has_more_log, is_done) = (true, false),
                 // A later backup has replaced the corrupt piece.
-                Err(BackupError::Damaged { .. }) if Some(end) != newest => {}
-                Err(error @ BackupError::Damaged { .. }) => {
+                Err(BackupError::Corrupt { .. }) if Some(end) != newest => {}
+                Err(error @ BackupError::Corrupt { .. }) => {
                     round.problems.push(format!("{error}; create a backup on the primary"));
-                    is_whole = false;
+                    is_done = false;
                 }
                 Err(error) => return Err(error),
             }
@@ -212,7 +212,7 @@ impl Updater {
                 end.covered_ms = end.covered_ms.max(mark.covered_ms);
             }
         }
-        Ok(is_whole)
+        Ok(is_done)
     }
 
     fn list_backups(&mut self, round: &Round<'_>) -> Result<(), BackupError> {
@@ -286,7 +286,7 @@ impl Updater {
         result: Result<T, BackupError>,
     ) -> Result<Option<T>, BackupError> {
         match result {
-            Err(error @ (BackupError::Damaged { .. } | BackupError::Unusable(_))) => {
+            Err(error @ (BackupError::Corrupt { .. } | BackupError::Unusable(_))) => {
                 self.offered.entry(id).and_modify(|it| it.failure = Some((now_ms, error.to_string())));
                 self.listed_ms = None;
                 Ok(None)
