@@ -1,7 +1,7 @@
-//! Decides how a partition goes on when brokers are lost for good, from what the remaining replicas have.
+//! Decides how a partition recovers from the permanent loss of brokers, based on the state of the surviving replicas.
 //!
-//! The replica with the longest log goes on alone. So the survivors need not agree, and all others come back as
-//! learners. Every broker that may have a longer log has to be asked first.
+//! The replica with the most up-to-date log becomes the only voter, and all others rejoin as learners, so the survivors
+//! need not agree. Every broker that may have a more recent log must be surveyed first.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,9 +11,9 @@ use crate::{ReplicaState, ReplicaSurvey};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BrokerSurvey {
-    /// Which broker, from 0.
+    /// The broker's number, starting at 0.
     pub broker: u32,
-    /// Which cluster.
+    /// The ID of the broker's cluster.
     pub cluster_id: u64,
     /// One replica for each partition that it holds.
     #[serde(rename = "remains")]
@@ -26,62 +26,62 @@ impl BrokerSurvey {
     }
 }
 
-/// What is to be done.
+/// The action that a partition needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// A majority is left: the partition goes on by itself.
+    /// A majority of the voters remains, so the partition recovers by itself.
     GoesOn,
-    /// The partition is to go on with the replica of this broker alone.
+    /// The replica on this broker should be forced to continue as the only voter.
     Force(u32),
-    /// This broker's replica has the order already, and has to be started.
+    /// The replica on this broker has already been forced, and only needs to be started.
     Ordered(u32),
-    /// These brokers may have a longer log, and have to be asked first.
+    /// These brokers may have a more recent log, and must be surveyed first.
     Ask(Vec<u32>),
-    /// No copy is left that could go on.
+    /// No usable replica remains.
     Lost,
 }
 
-/// The replica with the highest rank goes on. Among equal logs the broker's number decides, so that all choose the
-/// same.
+/// The usable replica with the highest rank is chosen. Ties are broken by broker number, so that every caller chooses
+/// the same one.
 fn rank(broker: u32, survey: &ReplicaSurvey) -> Option<impl Ord + use<>> {
     let is_usable = survey.last_index > 0 && survey.damage.is_empty();
     let has_order = survey.state == ReplicaState::Forced && !survey.is_seed;
     let end = (survey.last_term, survey.last_index);
-    let knows_all = survey.state == ReplicaState::Member;
+    let is_member = survey.state == ReplicaState::Member;
     (is_usable && survey.state != ReplicaState::Superseded).then_some((
         has_order,
         end,
-        knows_all,
+        is_member,
         std::cmp::Reverse(broker),
     ))
 }
 
-/// Judges one partition. `members` are the brokers that should hold it according to the plan, `lost` those that are
-/// gone for good, and `heard` has the replicas of the others that were asked.
-pub fn judge(partition: u32, members: &[u32], lost: &[u32], heard: &[BrokerSurvey]) -> Verdict {
-    let found = heard.iter().filter_map(|of| Some((of.broker, of.of(partition)?)));
+/// Decides on the recovery of one partition. `members` are the brokers that its placement specifies, `lost` are those
+/// that are permanently lost, and `surveys` has the replicas of the brokers that have responded.
+pub fn judge(partition: u32, members: &[u32], lost: &[u32], surveys: &[BrokerSurvey]) -> Verdict {
+    let found = surveys.iter().filter_map(|of| Some((of.broker, of.of(partition)?)));
     let found: Vec<(u32, &ReplicaSurvey)> = found.collect();
     let is_lost = |broker: &u32| lost.contains(broker);
     let has_majority = |voters: &[u32]| 2 * voters.iter().filter(|it| is_lost(it)).count() < voters.len();
     let best = found.iter().filter_map(|(broker, survey)| Some((rank(*broker, survey)?, *broker, *survey)));
     let best = best.max_by(|one, other| one.0.cmp(&other.0)).map(|(_, broker, survey)| (broker, survey));
-    let is_whole = match best {
+    let has_quorum = match best {
         // A restored replica waits for all other members.
         Some((_, survey)) if survey.is_seed => !members.iter().any(is_lost),
         Some((broker, survey)) if survey.state == ReplicaState::Forced => return Verdict::Ordered(broker),
         Some((_, survey)) => survey.quorums.iter().all(|voters| has_majority(voters)),
         None => has_majority(members),
     };
-    if is_whole {
+    if has_quorum {
         return Verdict::GoesOn;
     }
     let holders = found.iter().flat_map(|(_, survey)| &survey.members).chain(members).copied();
-    let is_heard = |broker: &u32| heard.iter().any(|of| of.broker == *broker);
-    let mut silent: Vec<u32> = holders.filter(|broker| !is_lost(broker) && !is_heard(broker)).collect();
-    silent.sort_unstable();
-    silent.dedup();
+    let is_surveyed = |broker: &u32| surveys.iter().any(|of| of.broker == *broker);
+    let mut missing: Vec<u32> = holders.filter(|broker| !is_lost(broker) && !is_surveyed(broker)).collect();
+    missing.sort_unstable();
+    missing.dedup();
     match best {
-        _ if !silent.is_empty() => Verdict::Ask(silent),
+        _ if !missing.is_empty() => Verdict::Ask(missing),
         Some((broker, _)) => Verdict::Force(broker),
         None => Verdict::Lost,
     }
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
     use ReplicaState::{Amnesiac, Forced, Member, Superseded};
 
-    /// A copy of partition 1, whose voters are 0 to 4: broker, state, term and index of its end.
+    /// A replica of partition 1, whose voters are brokers 0 to 4. `end` is the term and index of its last entry.
     fn copy(broker: u32, state: ReplicaState, end: (u64, u64)) -> BrokerSurvey {
         let voters: Vec<u32> = (0..5).collect();
         let (partition, (last_term, last_index)) = (1, end);
@@ -108,12 +108,12 @@ mod tests {
         BrokerSurvey { broker, cluster_id: 1, replicas: vec![survey] }
     }
 
-    fn check(lost: &[u32], heard: &[BrokerSurvey], expected: Verdict) {
-        assert_eq!(judge(1, &[0, 1, 2, 3, 4], lost, heard), expected);
+    fn check(lost: &[u32], surveys: &[BrokerSurvey], expected: Verdict) {
+        assert_eq!(judge(1, &[0, 1, 2, 3, 4], lost, surveys), expected);
     }
 
     #[test]
-    fn the_longest_log_goes_on_when_all_have_been_heard() {
+    fn the_most_recent_log_is_forced_once_all_brokers_are_surveyed() {
         let (three, four) = (copy(3, Member, (2, 70)), copy(4, Member, (3, 60)));
         check(&[0, 1], std::slice::from_ref(&three), Verdict::GoesOn);
         check(&[0, 1, 2], std::slice::from_ref(&three), Verdict::Ask(vec![4]));
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_given_up_or_cannot_be_read_does_not_go_on() {
+    fn superseded_empty_or_corrupt_replicas_are_not_forced() {
         let all_lost = [0, 1, 2, 4];
         check(&all_lost, &[copy(3, Superseded, (9, 99))], Verdict::Lost);
         check(&all_lost, &[copy(3, Member, (0, 0))], Verdict::Lost);
@@ -143,13 +143,13 @@ mod tests {
         check(&[0, 1, 2], &[seed, copy(4, Member, (3, 60))], Verdict::Force(4));
     }
 
-    /// Half way to other voters both halves have to have a majority.
+    /// A joint configuration needs a majority of both the old and the new voters.
     #[test]
-    fn a_change_under_way_needs_both_majorities() {
-        let mut half_way = copy(3, Member, (1, 9));
-        half_way.replicas[0].quorums = vec![vec![2, 3, 4], vec![0, 1, 3]];
-        check(&[4], std::slice::from_ref(&half_way), Verdict::GoesOn);
-        half_way.replicas[0].members = vec![0, 1, 3];
-        assert_eq!(judge(1, &[3], &[0, 1], &[half_way]), Verdict::Force(3));
+    fn a_joint_configuration_needs_both_majorities() {
+        let mut joint = copy(3, Member, (1, 9));
+        joint.replicas[0].quorums = vec![vec![2, 3, 4], vec![0, 1, 3]];
+        check(&[4], std::slice::from_ref(&joint), Verdict::GoesOn);
+        joint.replicas[0].members = vec![0, 1, 3];
+        assert_eq!(judge(1, &[3], &[0, 1], &[joint]), Verdict::Force(3));
     }
 }

@@ -1,17 +1,17 @@
-//! Starting a replica from its disk, also from one that lost something, and going on without a majority.
+//! Starts a replica from its disk, which may have lost data, and recovers a group that has lost its majority.
 //!
-//! A group that lost a majority for good goes on with one replica, by an operator's order. [`survey`] reads what the
-//! replicas of stopped brokers have, [`judge`] says which one has the most, and [`StoppedReplica::order_force`]
-//! writes the order into its hard state file:
+//! If a majority is permanently lost, an operator can force one replica to continue alone. [`survey`] reads the
+//! replicas of stopped brokers, [`judge`] chooses the most up-to-date one, and [`StoppedReplica::order_force`] records
+//! the order in its hard state file:
 //!
 //! ```text
-//! survivor    forced ─ all of its log is committed, it votes alone ─▶ writes that it is the group ─▶ member
-//! any other   hears of a later generation ─▶ superseded, silent ─ nothing under way ─▶ quarantine ─▶ amnesiac
+//! survivor    forced ─ treats its log as committed, is the only voter ─▶ commits the new configuration ─▶ member
+//! any other   sees a later generation ─▶ superseded, silent ─ no I/O in flight ─▶ quarantine ─▶ amnesiac
 //! ```
 //!
-//! The survivor serves nothing before both entries are durable. After a crash before that it finds the order again. The
-//! superseded replicas come back like those that lost their disk, and the leader makes voters of them again. A replica
-//! whose log a majority has replaced after a restore comes back in the same way (`raft/src/divergence.rs`).
+//! The survivor serves no requests until its configuration and key counter entries are durable. After an earlier crash,
+//! it repeats the recovery. Superseded replicas rejoin as if they had lost their disks, and the leader promotes them
+//! again. So does a replica whose log a majority has replaced after a restore (`raft/src/divergence.rs`).
 //!
 //! If half of the voters are intact and running, [`failover`] starts the next generation with all of them instead.
 

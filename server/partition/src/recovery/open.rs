@@ -1,5 +1,5 @@
-//! Brings a replica up: loads its newest snapshot, recovers its journal, reads its hard state, and replays what is
-//! known to be committed.
+//! Opens a replica: loads its newest snapshot, recovers its journal, reads its hard state, and replays the entries that
+//! are known to be committed.
 
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::{Index, Term};
@@ -8,7 +8,7 @@ use tidemill_journal::{Journal, LogPosition, Options, RecoveryReport, chain_star
 use tidemill_raft::{Boot, Chain, Configuration, EntryId, MemberSet, Raft, SuspectTail};
 
 use super::quarantine::DirectoryReader;
-use super::replay::{ReplayStart, Replayed, damages_behind, replay};
+use super::replay::{ReplayStart, Replayed, corrupt_ranges_after, replay};
 use crate::Partition;
 use crate::consensus::Consensus;
 use crate::consensus::hard_state_file::{Found, HardStateFile, StoredState};
@@ -22,10 +22,10 @@ use crate::spill::{BlockingSpill, Spill};
 use crate::state_machine::StateMachine;
 
 impl Partition {
-    /// Recovers and replays; blocking, before the shard serves. A cluster of one asks for its own vote at once.
+    /// Recovers the replica and replays its log. A sole voter starts an election immediately. Blocking.
     ///
     /// # Errors
-    /// The journal or the hard state cannot be opened or is damaged, or the log cannot be replayed: the process ends.
+    /// The journal or the hard state cannot be opened or is corrupt, or the log cannot be replayed.
     pub fn open(io: &mut dyn Io, settings: PartitionSettings) -> Result<Self, Fatal> {
         let mut suspects_checkpoint = false;
         match Self::try_open(io, settings.clone(), &mut suspects_checkpoint) {
@@ -42,9 +42,9 @@ impl Partition {
         settings: PartitionSettings,
         suspects_checkpoint: &mut bool,
     ) -> Result<Self, Fatal> {
-        let kept = Box::new(settings.clone());
+        let saved_settings = Box::new(settings.clone());
         let PartitionSettings { engine, mut journal, consensus, helper, .. } = settings;
-        // A group of one that may have moved goes by its configuration instead: others may vote now.
+        // This is false for a single-replica group that may have moved, because it may have other voters now.
         let is_alone = consensus.is_alone();
         journal.repairable = !is_alone;
         let (id, identity) = (engine.partition_id, journal.identity);
@@ -62,7 +62,7 @@ impl Partition {
             reader.restore(io)?;
         let applied = loaded.as_ref().map_or(0, |loaded| loaded.index);
         journal.ignore_damage(applied);
-        let damages = damages_behind(&report, applied, id);
+        let damages = corrupt_ranges_after(&report, applied, id);
         if report.buffered {
             tracing::warn!(partition = id, "the filesystem does not support O_DIRECT; using buffered writes");
         }
@@ -72,10 +72,10 @@ impl Partition {
         if consensus.if_empty == EmptyReplica::Founds && last == 0 && !is_alone {
             tracing::info!(partition = id, "founded");
         }
-        // In a group of one all durable entries are committed, also when an operator has made it a group of one.
+        // In a single-replica group, including a forced one, all durable entries are committed.
         let known_committed = if is_alone || is_forced { last } else { known.committed.get().min(last) };
-        // Damaged entries, and everything behind them, are applied after their repair. Consensus knows of them before:
-        // they may be changes of the group, and a replica that does not know these may not lead.
+        // Corrupt entries and all later ones are applied only after the repair. Raft still gets the full commit index,
+        // because they may be configuration changes, and a replica that is missing those must not lead.
         let intact = damages.first().map_or(last, |(first, _)| first - 1);
         let committed = known_committed.min(intact).max(applied);
         let settled = known.settled.get().max(if is_alone { report.watermark } else { 0 });
@@ -83,7 +83,7 @@ impl Partition {
         let mut start =
             ReplayStart::find((&snapshots, loaded.as_ref()), &journal, origin, consensus.founders)
                 .map_err(|what| Fatal::new(ExitCode::Damage, format!("partition {id}: {what}")))?;
-        // Only other replicas could need what the snapshot covers, and jobs whose activation may not have left.
+        // The covered log is needed only for other replicas, and to find job activations that may not have been sent.
         let is_covered_needed = !is_alone || settled < applied;
         if !is_covered_needed || report.damaged.iter().any(|range| range.first_index <= applied) {
             start.base = start.snapshot;
@@ -93,7 +93,7 @@ impl Partition {
         let tables = (&mut *engine, &mut spill);
         let mut replayed =
             replay(tables, &journal, id, &start, (committed, settled), &damages).inspect_err(|_| {
-                // Rows of it are damaged, or the log does not fit it.
+                // The checkpoint may have corrupt rows, or may not match the log.
                 *suspects_checkpoint = snapshots.status().has_loaded_checkpoint;
                 snapshots.verify_at_next_start(&*files);
             })?;
@@ -115,7 +115,7 @@ impl Partition {
             LogPosition { index: 0, chain: Some(chain_start(identity)), term: 0, next_position: 1 };
         let base = loaded.map_or(log_start, |loaded| loaded.log_position());
         let mut join = JoinState::new(id, status, &consensus);
-        // A group of one needs nobody to be founded. Later starts find the first entry of its leader.
+        // A single-replica group bootstraps by itself. Later startups find its leader's first entry in the log.
         join.has_founded = is_alone && last == 0;
         // The configuration may be that of an earlier entry.
         let configuration = (replayed.configuration, replayed.applied);
@@ -147,7 +147,7 @@ impl Partition {
             leaving_since_ns: None,
             forced_at: 0,
             recovery_due_ns: 0,
-            settings: kept,
+            settings: saved_settings,
             restart_count: 0,
             lacks_streams: false,
         };
@@ -158,8 +158,8 @@ impl Partition {
     }
 }
 
-/// Opens the hard state file and works out what this replica is to its group. What the log may have lost is in the file
-/// before anything is appended.
+/// Opens the hard state file and determines this replica's membership status. A suspect tail is recorded durably before
+/// anything is appended to the log.
 fn open_hard_state(
     io: &dyn Io,
     reader: &DirectoryReader<'_>,
@@ -186,7 +186,7 @@ fn open_hard_state(
     Ok((file, known, status))
 }
 
-/// What the log may have lost at its end, as this start finds it or an earlier one did.
+/// Combines the suspect tail that this recovery found with the one that an earlier startup recorded.
 fn suspect_tail_of(report: &RecoveryReport, known: &StoredState) -> Option<SuspectTail> {
     let found = report.maybe_acknowledged.map(|lost| SuspectTail {
         last_term: lost.last_term.map_or(known.state.term, Term::new),
@@ -195,7 +195,7 @@ fn suspect_tail_of(report: &RecoveryReport, known: &StoredState) -> Option<Suspe
     found.into_iter().chain(known.suspect_tail).reduce(SuspectTail::and)
 }
 
-/// Starts consensus from the durable state. A replica that votes alone campaigns at once.
+/// Starts Raft from the durable state. A sole voter campaigns immediately.
 fn boot(
     settings: &ConsensusSettings,
     known: StoredState,
@@ -241,7 +241,7 @@ fn boot(
     }
     let configuration = &replayed.configuration;
     let votes_alone = configuration.voters.as_slice() == [settings.node] && !configuration.is_joint();
-    // A seed campaigns when it knows that its group is new.
+    // A seed campaigns only once it knows that its group is new.
     let is_unchecked_seed = status.state == ReplicaState::Forced && status.is_seed();
     if !is_unchecked_seed && (settings.is_alone() || (counts && votes_alone)) {
         raft.campaign();

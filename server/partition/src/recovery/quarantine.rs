@@ -1,9 +1,8 @@
-//! Sets files aside that cannot be used. When a replica's state can be restored neither from snapshots nor from the
-//! log, and other replicas have it, the replica goes on as one that lost its disk. Its files are kept under other
-//! names, for people.
+//! Quarantines unusable files. If a replica's state cannot be restored from its snapshots and log, and other replicas
+//! exist, it rejoins as if it had lost its disk. Its files are moved to other directories for an operator to inspect.
 //!
-//! Before a file is moved, the hard state file says durably that this replica has amnesia. So after a crash in between
-//! the replica does not count, whatever is left of its log.
+//! The replica is durably marked as amnesiac before any file is moved. After a crash in between, its vote therefore
+//! does not count, whatever is left of its log.
 
 use std::path::Path;
 
@@ -17,7 +16,7 @@ use crate::membership::replica_state::{ReplicaState, ReplicaStatus};
 use crate::settings::ConsensusSettings;
 use crate::snapshot::{Helper, Restored, SnapshotSettings, restore};
 
-/// What the replica's directory is read with.
+/// The settings for reading a replica's directory.
 pub(crate) struct DirectoryReader<'a> {
     pub(crate) engine: &'a EngineConfig,
     pub(crate) directory: &'a Path,
@@ -29,8 +28,8 @@ pub(crate) struct DirectoryReader<'a> {
 }
 
 impl DirectoryReader<'_> {
-    /// Restores the state from snapshots and log. If they cannot be used and other replicas have the state, begins with
-    /// an empty log.
+    /// Restores the state from the snapshots and the log. If they are corrupt and other replicas exist, quarantines
+    /// them and starts with an empty log.
     pub(crate) fn restore(&self, io: &mut dyn Io) -> Result<Restored, Fatal> {
         let found = self.try_restore(io);
         let fatal = match found {
@@ -42,7 +41,7 @@ impl DirectoryReader<'_> {
             partition,
             "{fatal}; quarantining the files and copying the partition from the other replicas"
         );
-        self.set_aside(&*io.files()).map_err(|error| {
+        self.quarantine(&*io.files()).map_err(|error| {
             Fatal::new(
                 ExitCode::IoFailure,
                 format!("partition {partition}: cannot quarantine the corrupt files: {error}"),
@@ -56,7 +55,7 @@ impl DirectoryReader<'_> {
         restore(io, self.engine, self.directory, journal, snapshots, self.helper.clone())
     }
 
-    /// Sets the files of a superseded replica aside before anything of them is read.
+    /// Quarantines the files of a superseded replica before any of them are read.
     pub(crate) fn drop_superseded(&self, files: &dyn Files) -> Result<(), Fatal> {
         let partition = self.engine.partition_id;
         let dropped = self.open_hard_state(files).and_then(|(mut vote, found)| {
@@ -79,7 +78,7 @@ impl DirectoryReader<'_> {
         HardStateFile::open(files, self.directory, identity, method, self.hard_state_token)
     }
 
-    fn set_aside(&self, files: &dyn Files) -> Result<(), IoError> {
+    fn quarantine(&self, files: &dyn Files) -> Result<(), IoError> {
         let (mut vote, _) = self.open_hard_state(files)?;
         vote.establish(files, ReplicaStatus::new(ReplicaState::Amnesiac, self.consensus.disk_number()))?;
         self.move_files(files, "damaged")
@@ -88,7 +87,7 @@ impl DirectoryReader<'_> {
     fn move_files(&self, files: &dyn Files, why: &str) -> Result<(), IoError> {
         for from in [self.directory.join("journal"), self.snapshots.directory.clone()] {
             let name = from.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-            // Only the latest files are kept, because the disk needs room for the new log.
+            // Only the latest files are kept, because the new log needs the disk space.
             let to = self.directory.join(format!("{why}-{name}"));
             files.create_directories(&from)?;
             files.create_directories(&to)?;

@@ -1,4 +1,4 @@
-//! Reads the log at the start of a replica: its terms and its end for consensus, and what is committed into the tables.
+//! Reads the log at startup. Collects its terms and last index for Raft, and applies committed entries to the tables.
 
 use std::collections::VecDeque;
 
@@ -19,7 +19,7 @@ use crate::snapshot::{SnapshotMeta, Snapshots};
 use crate::spill::BlockingSpill;
 use crate::state_machine::UndeliveredJobs;
 
-/// Entries whose chain values consensus remembers: more than may be uncommitted.
+/// The number of entries whose chain values Raft caches. It exceeds the limit on uncommitted entries.
 const RECENT_ENTRY_COUNT: usize = 2 * UNCOMMITTED_ENTRY_COUNT_MAX;
 
 /// The result of reading the log.
@@ -27,13 +27,13 @@ pub(super) struct Replayed {
     pub(super) log: Log,
     /// As of the last entry that was applied.
     pub(super) configuration: Configuration,
-    /// Changes of the configuration behind it.
+    /// The configuration changes after that entry.
     pub(super) changes: VecDeque<(u64, ConfigurationChange)>,
     /// The term and the survivors of the last failover entry that was applied.
     pub(super) failover: Option<(Term, MemberSet)>,
     pub(super) applied: u64,
     pub(super) entry_count: u64,
-    /// Bytes of entries behind the snapshot.
+    /// The size of the entries after the snapshot.
     pub(super) bytes: u64,
     pub(super) undelivered: UndeliveredJobs,
     pub(super) damages: Vec<Damage>,
@@ -41,17 +41,17 @@ pub(super) struct Replayed {
 
 /// Where reading the log begins.
 pub(super) struct ReplayStart {
-    /// Consensus knows the log from here on: from the snapshot before the newest, so that replicas a little behind are
-    /// served from the log.
+    /// Raft's view of the log starts after this entry. It is the older snapshot's entry if possible, so that slightly
+    /// lagging replicas are served from the log.
     pub(super) base: EntryId,
-    /// The tables hold everything up to here.
+    /// The last entry that the loaded snapshot includes.
     pub(super) snapshot: EntryId,
-    /// The group's configuration as of it.
+    /// The Raft configuration as of that entry.
     configuration: Configuration,
 }
 
 impl ReplayStart {
-    /// Behind what was loaded, or at the `origin` of the log.
+    /// Starts from the loaded snapshot, or from the `origin` of the log if there is none.
     pub(super) fn find(
         (snapshots, loaded): (&Snapshots, Option<&SnapshotMeta>),
         journal: &Journal,
@@ -71,8 +71,8 @@ impl ReplayStart {
     }
 }
 
-/// The damaged ranges that are needed behind the snapshot of entry `applied`: first and last entry of each.
-pub(super) fn damages_behind(report: &RecoveryReport, applied: u64, partition: u32) -> Vec<(u64, u64)> {
+/// Logs all corrupt ranges, and returns the first and last index of those after the snapshot of entry `applied`.
+pub(super) fn corrupt_ranges_after(report: &RecoveryReport, applied: u64, partition: u32) -> Vec<(u64, u64)> {
     let mut damages = Vec::new();
     for range in &report.damaged {
         let first = range.first_index.max(applied + 1);
@@ -90,8 +90,8 @@ pub(super) fn damages_behind(report: &RecoveryReport, applied: u64, partition: u
     damages
 }
 
-/// Tells consensus of entries that are damaged. The chain value of the last one is not known yet.
-fn push_damaged(log: &mut Log, first: u64, last: u64) -> Damage {
+/// Adds placeholders for corrupt entries to Raft's log. The chain value of the last one is not known yet.
+fn push_corrupt(log: &mut Log, first: u64, last: u64) -> Damage {
     for index in first..=last {
         let (term, none) = (log.last_term(), Chain::new(0));
         let index = Index::new(index);
@@ -101,7 +101,7 @@ fn push_damaged(log: &mut Log, first: u64, last: u64) -> Damage {
     Damage { first: Index::new(first), last: Index::new(last), chain_of_last: Chain::new(0) }
 }
 
-/// Reads the log from `start` on, and applies entries up to `committed`. Effects of entries up to `settled` have left.
+/// Reads the log from `start` and applies entries up to `committed`. Effects up to `settled` were already released.
 pub(super) fn replay(
     (engine, spill): (&mut Engine, &mut BlockingSpill<'_>),
     journal: &Journal,
@@ -133,7 +133,7 @@ pub(super) fn replay(
     loop {
         let at = reader.next_index();
         if let Some((first, last)) = damages.iter().copied().find(|(first, _)| *first == at) {
-            replayed.damages.push(push_damaged(&mut replayed.log, first, last));
+            replayed.damages.push(push_corrupt(&mut replayed.log, first, last));
             reader.seek_index(last + 1).map_err(unreadable)?;
             continue;
         }
@@ -157,7 +157,7 @@ pub(super) fn replay(
         let records = expander.expand(entry.records());
         if index <= loaded {
             replayed.undelivered.note(index, records);
-            if covered.pass(&mut replayed.log) {
+            if covered.skip(&mut replayed.log) {
                 reader.seek_index(replayed.log.last().get() + 1).map_err(unreadable)?;
             }
             continue;

@@ -1,5 +1,5 @@
-//! Reads what the replica of a stopped broker has, without changing anything. The order to go on alone is one durable
-//! write into its hard state file. Its next start does the rest (`recovery/mod.rs`).
+//! Inspects the replica of a stopped broker without modifying it, and orders a forced recovery. The order is a single
+//! durable write to the hard state file, which the next startup carries out (`recovery/mod.rs`).
 
 use std::fmt::Display;
 use std::path::Path;
@@ -24,38 +24,38 @@ use crate::snapshot::newest_on_disk;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicaSurvey {
-    /// Which partition.
+    /// The partition's number.
     pub partition: u32,
-    /// What the replica is to its group.
+    /// The replica's membership state.
     pub state: ReplicaState,
     /// The term of its last entry.
     pub last_term: u64,
-    /// The index of its last entry; 0 without any.
+    /// The index of its last entry, or 0 if it has none.
     pub last_index: u64,
-    /// Known to be committed up to here.
+    /// The highest index that is known to be committed.
     pub committed: u64,
     /// When the last record was written, epoch ms.
     pub written_ms: Option<i64>,
-    /// Sets of voters: a majority of each is needed. There are several when a change was under way.
+    /// The sets of voters, each of which needs a majority. There are several if a change was in progress.
     pub quorums: Vec<Vec<u32>>,
     /// All brokers that may have a copy.
     pub members: Vec<u32>,
-    /// Entries that cannot be read, with intact ones behind them.
+    /// Descriptions of corrupt ranges that are followed by intact entries.
     pub damage: Vec<String>,
     /// Whether it was restored from a backup and still waits for the other members.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_seed: bool,
 }
 
-/// A replica whose broker does not run.
+/// A replica whose broker is not running.
 pub struct StoppedReplica<'a> {
     /// Its disk.
     pub files: Arc<dyn Files>,
-    /// Where its files lie.
+    /// The partition's directory.
     pub directory: &'a Path,
     /// Its cluster and partition.
     pub identity: Identity,
-    /// The founders of the group.
+    /// The initial configuration of the group.
     pub founders: Configuration,
 }
 
@@ -79,17 +79,17 @@ impl ReplicaSurvey {
 }
 
 impl StoppedReplica<'_> {
-    fn told<'a>(&'a self, what: &'a str) -> impl Fn(&dyn Display) -> String + 'a {
+    fn context<'a>(&'a self, what: &'a str) -> impl Fn(&dyn Display) -> String + 'a {
         move |error| format!("partition {}: {what}: {error}", self.identity.partition)
     }
 
-    /// Reads snapshots' heads and the log behind the newest one.
+    /// Reads the hard state, the header of the newest snapshot, and the log after that snapshot.
     ///
     /// # Errors
     /// The disk cannot be read.
     pub fn survey(&self) -> Result<ReplicaSurvey, String> {
         let vote = read_vote(&*self.files, self.directory, self.identity);
-        let vote = vote.map_err(|error| self.told("cannot read the Raft state")(&error))?;
+        let vote = vote.map_err(|error| self.context("cannot read the Raft state")(&error))?;
         let is_seed = matches!(vote, Found::State(vote) if vote.status.is_seed());
         let (state, known) = match vote {
             Found::State(vote) => (vote.status.state, vote.committed.get()),
@@ -97,7 +97,7 @@ impl StoppedReplica<'_> {
             Found::Absent | Found::Nothing => (ReplicaState::Fresh, 0),
         };
         let snapshot = newest_on_disk(&*self.files, &self.directory.join("snapshots"), self.identity);
-        let snapshot = snapshot.map_err(|error| self.told("cannot read the snapshots")(&error))?;
+        let snapshot = snapshot.map_err(|error| self.context("cannot read the snapshots")(&error))?;
         let mut survey =
             ReplicaSurvey { partition: self.identity.partition, state, is_seed, ..ReplicaSurvey::default() };
         let mut configuration = self.founders;
@@ -116,13 +116,13 @@ impl StoppedReplica<'_> {
             }
             None => Journal::recover(&*self.files, &log_directory, &options),
         };
-        let recovered = recovered.map_err(|error| self.told("cannot read the log")(&error))?;
+        let recovered = recovered.map_err(|error| self.context("cannot read the log")(&error))?;
         let start = survey.last_index;
         survey.damage = recovered.report.damaged.iter().map(ToString::to_string).collect();
         survey.committed = known.max(start);
         if recovered.last.index > start && survey.damage.is_empty() {
             let reader = recovered.handle(Arc::clone(&self.files), &log_directory, &options).log_reader();
-            self.read_on(reader, configuration, &mut survey)?;
+            self.read_remaining_log(reader, configuration, &mut survey)?;
         } else {
             survey.note_configuration(&configuration);
         }
@@ -133,15 +133,15 @@ impl StoppedReplica<'_> {
         Ok(survey)
     }
 
-    /// Reads the rest of the log: the members of the group as of the last entry that is known to be committed, and
+    /// Reads the rest of the log. Records the configuration as of the last entry that is known to be committed, and
     /// after each later change.
-    fn read_on(
+    fn read_remaining_log(
         &self,
         mut reader: Reader,
         mut configuration: Configuration,
         survey: &mut ReplicaSurvey,
     ) -> Result<(), String> {
-        let unreadable = self.told("cannot read the log");
+        let unreadable = self.context("cannot read the log");
         reader.seek_index(survey.last_index + 1).map_err(|error| unreadable(&error))?;
         let mut is_noted = false;
         while let Some(entry) = reader.next().map_err(|error| unreadable(&error))? {
@@ -167,36 +167,37 @@ impl StoppedReplica<'_> {
         Ok(())
     }
 
-    /// Orders a replica that has just been restored on `broker` to start a group of `members` with its log. Brokers count
-    /// from 0. With other members it becomes their seed (`membership/seed.rs`).
+    /// Orders a replica that has just been restored on `broker` to start a group of `members` with its log. Brokers
+    /// count from 0. With other members it becomes their seed (`membership/seed.rs`).
     ///
     /// # Errors
     /// The disk failed.
     pub fn order_restored(&self, broker: u32, members: &[u32]) -> Result<(), String> {
-        assert!(members.contains(&broker), "a member gets the data");
+        assert!(members.contains(&broker), "the restored broker must be a member");
         let seed = (members.len() > 1).then(|| NodeId::new(u64::from(broker) + 1));
         self.order(&self.survey()?, seed)
     }
 
-    /// Orders a replica without data to join a group that exists, whatever the others say: it never founds one.
+    /// Orders an empty replica to join an existing group. It never bootstraps one, whatever its peers report.
     ///
     /// # Errors
     /// The disk failed.
     pub fn order_rejoin(&self) -> Result<(), String> {
         let (mut file, found) = self.open_vote()?;
-        assert!(!matches!(found, Found::State(_)), "a replica that has promised nothing");
+        assert!(!matches!(found, Found::State(_)), "the replica must have no hard state");
         let status = ReplicaStatus::new(ReplicaState::Amnesiac, 0);
-        file.establish(&*self.files, status).map_err(|error| self.told("cannot write the Raft state")(&error))
+        file.establish(&*self.files, status)
+            .map_err(|error| self.context("cannot write the Raft state")(&error))
     }
 
     fn open_vote(&self) -> Result<(HardStateFile, Found), String> {
         let token = Token::new(0, 1 << Options::TOKEN_BITS);
         let method = DurableMethod::WriteThenSync;
         let opened = HardStateFile::open(&*self.files, self.directory, self.identity, method, token);
-        opened.map_err(|error| self.told("cannot open the Raft state")(&error))
+        opened.map_err(|error| self.context("cannot open the Raft state")(&error))
     }
 
-    /// Orders the replica to go on alone with its log. A second order changes nothing.
+    /// Orders the replica to continue as the only voter, with its own log. Idempotent.
     ///
     /// # Errors
     /// The disk failed.
@@ -207,7 +208,7 @@ impl StoppedReplica<'_> {
     fn order(&self, survey: &ReplicaSurvey, seed: Option<NodeId>) -> Result<(), String> {
         assert!(
             survey.partition == self.identity.partition && survey.last_index > 0,
-            "something to go on with"
+            "the survey must show a non-empty log of this partition"
         );
         let (mut file, _) = self.open_vote()?;
         let known = file.latest();
@@ -225,6 +226,6 @@ impl StoppedReplica<'_> {
             status,
             ..known
         };
-        file.replace(&*self.files, vote).map_err(|error| self.told("cannot write the Raft state")(&error))
+        file.replace(&*self.files, vote).map_err(|error| self.context("cannot write the Raft state")(&error))
     }
 }

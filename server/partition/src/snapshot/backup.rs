@@ -1,4 +1,4 @@
-//! Snapshots for backups: read from files while the partition goes on, and written for a partition that is restored.
+//! Reads snapshots for backups while the partition is running, and writes the snapshot of a restored partition.
 //! Blocking.
 
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use tidemill_journal::Identity;
 use super::block::{Kind, ROW_BYTES_USUAL};
 use super::encoder::{Encoder, first_rows};
 use super::meta::SnapshotMeta;
-use super::read::{Blocks, Reading, Sink, SnapshotError, check_digests};
+use super::read::{Blocks, Reader, Sink, SnapshotError, check_digests};
 use super::store::{Origin, list, name, temporary_name};
 use crate::spill::SpillFiles;
 
@@ -24,7 +24,7 @@ pub struct OpenSnapshot {
     pub(super) spill: SpillFiles,
 }
 
-/// Opens the snapshots in a directory of states up to entry `index`, newest first.
+/// Opens the snapshots in `directory` whose index is at most `index`, newest first.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -45,7 +45,7 @@ pub fn open_up_to(
                 let _ = snapshot.reading(files).and_then(|it| it.open_spill_files(files, &mut spill, false));
                 open.push(OpenSnapshot { spill: spill.clone(), ..snapshot });
             }
-            // A newer one has taken its place since.
+            // The partition has replaced it since the directory was listed.
             Err(error) if error.is_not_found() => {}
             Err(error) => return Err(error),
         }
@@ -53,7 +53,7 @@ pub fn open_up_to(
     Ok(open)
 }
 
-/// Checks rows and hands them on.
+/// Computes the digests of rows and forwards the rows to a callback.
 struct Checked<'a> {
     check: StateCheck,
     take: &'a mut dyn FnMut(&[u8]),
@@ -68,27 +68,27 @@ impl Sink for Checked<'_> {
 }
 
 impl OpenSnapshot {
-    pub(super) fn reading(&self, files: &dyn Files) -> Result<Reading, SnapshotError> {
-        Reading::begin(files, Blocks::of_file(files, self.file.clone(), self.identity, self.index)?)
+    pub(super) fn reading(&self, files: &dyn Files) -> Result<Reader, SnapshotError> {
+        Reader::begin(files, Blocks::of_file(files, self.file.clone(), self.identity, self.index)?)
     }
 
-    /// The entry whose state it is.
+    /// The index of the snapshot's last entry.
     pub fn index(&self) -> u64 {
         self.index
     }
 
-    /// What it is of, as far as its head tells.
+    /// Reads the metadata from the header, without verifying the rest of the file.
     ///
     /// # Errors
-    /// There is no intact head.
+    /// The header is missing or corrupt.
     pub fn meta(&self, files: &dyn Files) -> Result<SnapshotMeta, SnapshotError> {
         self.reading(files).map(|reading| reading.meta)
     }
 
-    /// Hands whole rows to `take`, and checks all of the file.
+    /// Passes all rows to `take`, in slices of complete rows, and verifies the file.
     ///
     /// # Errors
-    /// The file is not to be used, and neither is what `take` was given.
+    /// The snapshot is unusable. The caller must discard the rows that it has received.
     pub fn read(
         &self,
         files: &dyn Files,
@@ -101,7 +101,7 @@ impl OpenSnapshot {
     }
 }
 
-/// Writes a snapshot for a partition that does not run, as one that came from elsewhere: its log may start behind it.
+/// Writes a snapshot for a stopped partition. It is marked as installed, so the log may start after it.
 pub struct SnapshotWriter<'a> {
     files: &'a dyn Files,
     directory: PathBuf,
@@ -113,7 +113,7 @@ pub struct SnapshotWriter<'a> {
 }
 
 impl<'a> SnapshotWriter<'a> {
-    /// Begins the snapshot that `meta` describes.
+    /// Starts the snapshot that `meta` describes.
     ///
     /// # Errors
     /// The disk failed.
@@ -143,10 +143,10 @@ impl<'a> SnapshotWriter<'a> {
         self.files.write_at(&self.file, self.encoder.length - output.len() as u64, &output)
     }
 
-    /// Writes whole rows.
+    /// Writes a slice of complete rows.
     ///
     /// # Errors
-    /// The disk failed. What are no rows is found by the caller, who checks them.
+    /// The disk failed. Malformed rows are not reported, so the caller must validate them.
     pub fn rows(&mut self, mut slice: &[u8]) -> Result<(), IoError> {
         while let length @ 1.. = first_rows(slice, ROW_BYTES_USUAL.saturating_sub(self.rows.len())) {
             if !self.rows.is_empty() && self.rows.len() + length > ROW_BYTES_USUAL {
@@ -159,7 +159,7 @@ impl<'a> SnapshotWriter<'a> {
         Ok(())
     }
 
-    /// Writes the rest. The snapshot is durable afterwards.
+    /// Writes the remaining rows and the trailer, and makes the snapshot durable.
     ///
     /// # Errors
     /// The disk failed.

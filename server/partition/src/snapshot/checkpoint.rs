@@ -14,7 +14,7 @@ use tidemill_engine::table::LoadError;
 
 use super::LoadAhead;
 use super::block::Kind;
-use super::read::{Reading, Sink, SnapshotError};
+use super::read::{Reader, Sink, SnapshotError};
 use crate::spill::{ROWS_SUFFIX, SpillFiles, file_number};
 
 /// While a file with this name exists, checkpoints are verified in full before they are loaded.
@@ -87,11 +87,11 @@ impl Sink for Loading<'_> {
 /// In that case, `reading` can continue row by row.
 pub(super) fn load(
     files: &dyn Files,
-    reading: &mut Reading,
+    reading: &mut Reader,
     ahead: &LoadAhead,
 ) -> Result<Option<StateCheckpointLoader>, SnapshotError> {
     let Some((Kind::Sums, sums)) = reading.blocks.next(files)? else {
-        return Err(reading.blocks.damaged("the checksums of the tables are missing"));
+        return Err(reading.blocks.corrupt("the checksums of the tables are missing"));
     };
     let Some(loader) = StateCheckpointLoader::new(sums) else { return Ok(None) };
     ahead.begin(reading.meta.bytes);

@@ -1,4 +1,4 @@
-//! What a snapshot or a checkpoint reads out of the tables, some bytes a turn, until it is in blocks.
+//! Reads the content of a snapshot or checkpoint from the tables incrementally, and splits it into blocks.
 
 use tidemill_engine::Engine;
 use tidemill_engine::table::SnapshotStep;
@@ -6,19 +6,19 @@ use tidemill_engine::table::SnapshotStep;
 use super::block::Kind;
 use super::encoder::first_rows;
 
-/// Bytes of rows that are read out of the tables in one turn. With the smallest rows that takes 0.1 ms.
-const TURN_BYTES: usize = 8 << 10;
-/// Pause while rows are read that are not in memory, nanoseconds.
+/// Bytes of rows that are read per event loop iteration. With the smallest rows, this takes 0.1 ms.
+const ITERATION_BYTES: usize = 8 << 10;
+/// The polling interval while spilled rows are being reloaded, ns.
 const ROWS_PAUSE_NS: u64 = 100_000;
 
-/// What is read at the moment.
+/// The section that is being read.
 #[derive(Clone, Copy, Default, Debug, PartialEq, Eq)]
 enum Phase {
     #[default]
     Rows,
-    /// All rows were read. Those that are left have to be in a block before something else is read.
+    /// All rows have been read. The buffered ones must be put in blocks before the parts are read.
     LastRows,
-    /// The places of rows that a checkpoint does not have itself.
+    /// The locations of a checkpoint's rows in spill files.
     Parts,
     Complete,
 }
@@ -26,13 +26,13 @@ enum Phase {
 /// The content of a file that is being written.
 #[derive(Default)]
 pub(super) struct Content {
-    /// The entry whose state it is.
+    /// The index of the snapshot's last entry.
     index: u64,
     is_checkpoint: bool,
-    /// Bytes of a usual block.
+    /// The target size of a block.
     block_bytes: usize,
     phase: Phase,
-    /// What was read and is not in a block yet.
+    /// Content that has been read. Bytes before `at` are already in blocks.
     bytes: Vec<u8>,
     at: usize,
     /// Nothing is read before this time.
@@ -44,14 +44,14 @@ impl Content {
         Self { index, is_checkpoint, block_bytes, ..Self::default() }
     }
 
-    /// When more is to be read for the next block.
+    /// When to read more for the next block, or `None` if enough is buffered.
     pub(super) fn next_deadline_ns(&self) -> Option<u64> {
         let is_reading = matches!(self.phase, Phase::Rows | Phase::Parts);
-        let lacks_some = is_reading && self.bytes.len() - self.at < self.block_bytes;
-        lacks_some.then_some(self.not_before_ns)
+        let needs_more = is_reading && self.bytes.len() - self.at < self.block_bytes;
+        needs_more.then_some(self.not_before_ns)
     }
 
-    /// Reads as much as one turn may. If the state is not the one of the entry any more, nothing is left to read.
+    /// Reads one iteration's share. If the engine has invalidated the snapshot, the content is marked as complete.
     pub(super) fn read(&mut self, engine: &mut Engine, now_ns: u64) {
         if !engine.snapshot_holds(self.index) {
             self.phase = Phase::Complete;
@@ -61,10 +61,10 @@ impl Content {
         }
         self.bytes.drain(..std::mem::take(&mut self.at));
         let known = self.bytes.len();
-        let wanted = known + TURN_BYTES.min(self.block_bytes);
+        let target_length = known + ITERATION_BYTES.min(self.block_bytes);
         let step = match self.phase {
-            Phase::Parts => engine.checkpoint_parts(wanted, &mut self.bytes),
-            _ => engine.snapshot_slice(wanted, &mut self.bytes),
+            Phase::Parts => engine.checkpoint_parts(target_length, &mut self.bytes),
+            _ => engine.snapshot_slice(target_length, &mut self.bytes),
         };
         match step {
             SnapshotStep::More => {}
@@ -72,14 +72,14 @@ impl Content {
                 self.phase = if self.bytes.is_empty() { Phase::Parts } else { Phase::LastRows };
             }
             SnapshotStep::Done => self.phase = Phase::Complete,
-            SnapshotStep::Dropped => panic!("a snapshot that holds has slices"),
+            SnapshotStep::Dropped => panic!("a valid snapshot cannot have been dropped"),
         }
-        // After a slice of empty places the next turn goes on. Rows that are not in memory have to be read before.
+        // A slice may be empty because its slots were unused. Pause only if spilled rows must be reloaded first.
         let waits = self.bytes.len() == known && engine.spilling().wanted_segment().is_some();
         self.not_before_ns = now_ns + if waits { ROWS_PAUSE_NS } else { 1 };
     }
 
-    /// Hands the next block to `put`. Returns false when there is none.
+    /// Passes the next block to `put`. Returns false if there is none.
     pub(super) fn take_block(&mut self, put: impl FnOnce(Kind, &[u8])) -> bool {
         let left = &self.bytes[self.at..];
         let has_parts = self.is_checkpoint && matches!(self.phase, Phase::Parts | Phase::Complete);
@@ -98,7 +98,6 @@ impl Content {
         length > 0
     }
 
-    /// Whether everything is in blocks.
     pub(super) fn is_complete(&self) -> bool {
         self.phase == Phase::Complete && self.at == self.bytes.len()
     }

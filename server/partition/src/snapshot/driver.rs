@@ -1,14 +1,14 @@
 //! Connects the snapshots of a partition with its engine, its log and consensus.
 //!
 //! ```text
-//! leader     wanted ─▶ offer ─▶ opened ─▶ pieces, as consensus paces them ─▶ finished
-//! follower   pieces ─▶ file ─▶ complete ─▶ proven and loaded ─▶ tables, log and configuration replaced in one turn
+//! leader     requested ─▶ offer ─▶ opened ─▶ chunks, under Raft's flow control ─▶ finished
+//! follower   chunks ─▶ file ─▶ complete ─▶ verified and loaded ─▶ tables, log and configuration replaced at once
 //! ```
 //!
-//! A follower keeps its old tables and log until the new file is durable under its final name and was read back. A
-//! crash before that finds the old state, a crash after it the new one (`restore.rs`). Meanwhile it votes by its old
-//! log, which is all that it has acknowledged. Entries behind the snapshot stay in the log if they continue it: a
-//! follower gets a snapshot in the middle of its log when no replica can repair damaged entries.
+//! A follower keeps its old tables and log until the new file is durable under its final name and has been verified.
+//! After a crash, it recovers either the old state or the new one (`restore.rs`). Until then, it votes based on its old
+//! log, which contains all that it has acknowledged. Entries after the snapshot stay in the log if they match it,
+//! because a follower receives a snapshot in the middle of its log when no replica can repair corrupt entries.
 
 use tidemill_core::ids::{Index, PartitionId, Term};
 use tidemill_core::io::Io;
@@ -18,32 +18,32 @@ use tidemill_raft::message::codec::{self, FRAME_HEADER_BYTES};
 use tidemill_raft::message::{Body, Message, SnapshotChunk};
 use tidemill_raft::{NodeId, Raft, SnapshotEvent};
 
-use super::{Arriving, Installed, Offer, Receipt, SnapshotPoint, Snapshots};
+use super::{ChunkResult, IncomingId, Installed, Offer, SnapshotPoint, Snapshots};
 use crate::log::{ReplicaLog, entry_id};
 use crate::membership::Membership;
 use crate::spill::Spill;
 use crate::{Peers, ReplicaFrame};
 
-/// The snapshots of one partition, and what of them is on its way to or from other replicas.
+/// The snapshots of one partition, and their transfers to and from other replicas.
 pub(crate) struct SnapshotDriver {
     partition: u32,
     pub(crate) snapshots: Snapshots,
-    /// The piece that came with the message that is being processed.
-    piece: Option<SnapshotChunk>,
+    /// The chunk in the message that is being processed.
+    chunk: Option<SnapshotChunk>,
     /// The sender of that message.
     sender: NodeId,
-    /// An answer that asks for more, and waits until the disk has caught up.
+    /// A reply that requests more chunks. It is delayed until the disk has caught up (backpressure).
     reply: Option<Message>,
-    /// Consensus waits for the end of an installation.
+    /// Whether Raft is waiting for an installation to finish.
     is_installing: bool,
 }
 
 impl SnapshotDriver {
     pub(crate) fn new(partition: u32, snapshots: Snapshots) -> Self {
-        Self { partition, snapshots, piece: None, sender: NodeId::NONE, reply: None, is_installing: false }
+        Self { partition, snapshots, chunk: None, sender: NodeId::NONE, reply: None, is_installing: false }
     }
 
-    /// Takes the next steps of a snapshot of the own tables, and cuts the log behind older ones.
+    /// Advances the local snapshot, and notifies Raft when the log has been compacted.
     pub(crate) fn drive(
         &mut self,
         io: &mut dyn Io,
@@ -66,13 +66,13 @@ impl SnapshotDriver {
         };
         self.snapshots.request_from(log.journal().requested_snapshot());
         self.snapshots.track_receivers(raft);
-        let is_cut = self.snapshots.drive(io, engine, log.journal_mut(), &mut spill.files, point, now_ns);
-        if is_cut && let Some(base) = self.snapshots.replication_base(log.journal()) {
+        let compacted = self.snapshots.drive(io, engine, log.journal_mut(), &mut spill.files, point, now_ns);
+        if compacted && let Some(base) = self.snapshots.replication_base(log.journal()) {
             raft.compacted(entry_id(base));
         }
     }
 
-    /// An entry that another replica needs cannot be read: that replica gets a snapshot instead.
+    /// Makes Raft send a snapshot instead of the log up to `index`, after an entry turned out to be unreadable.
     pub(crate) fn replace_log_up_to(&mut self, index: u64, raft: &mut Raft) {
         match self.snapshots.store().newest().map(|newest| newest.log_position()) {
             Some(newest) if newest.index >= index => raft.compacted(entry_id(newest)),
@@ -80,22 +80,22 @@ impl SnapshotDriver {
         }
     }
 
-    /// Keeps the piece of a snapshot that comes with a message.
+    /// Records the sender of an incoming message, and its snapshot chunk if it has one.
     pub(crate) fn note_piece(&mut self, message: &Message) {
         self.sender = message.from;
-        self.piece = match message.body {
+        self.chunk = match message.body {
             Body::Snapshot(chunk) => Some(chunk),
             _ => None,
         };
     }
 
-    /// Takes a message that cannot leave yet: the bytes of a piece have to be read, and an answer that asks for more
-    /// waits while the disk is behind. `false`: it can leave.
+    /// Intercepts an outgoing message that cannot be sent yet: a chunk whose bytes must be read first, or a reply that
+    /// requests more chunks while the disk is behind. Returns false if the message can be sent now.
     pub(crate) fn takes(&mut self, message: &Message) -> bool {
         match message.body {
-            Body::Snapshot(chunk) => self.snapshots.ask(message, &chunk),
+            Body::Snapshot(chunk) => self.snapshots.request_chunk(message, &chunk),
             Body::SnapshotReply { rejected: false, .. } if self.snapshots.is_backlogged() => {
-                // The later answer says all that the earlier one did.
+                // Replies are cumulative, so the later one replaces the earlier one.
                 self.reply = Some(*message);
             }
             _ => return false,
@@ -103,7 +103,6 @@ impl SnapshotDriver {
         true
     }
 
-    /// Does what consensus asks for.
     pub(crate) fn on_events(&mut self, raft: &mut Raft, is_leader: bool, payload: &[u8]) {
         let mut at = 0;
         while let Some(event) = raft.output().snapshots.get(at).copied() {
@@ -111,7 +110,7 @@ impl SnapshotDriver {
             match event {
                 SnapshotEvent::Wanted { to } => self.snapshots.offer(to),
                 SnapshotEvent::Finished { to } => self.on_finished(raft, is_leader, to),
-                SnapshotEvent::Write { index, offset, .. } => self.write_piece(raft, index, offset, payload),
+                SnapshotEvent::Write { index, offset, .. } => self.write_chunk(raft, index, offset, payload),
                 SnapshotEvent::Install { last_included } => {
                     self.is_installing = self.snapshots.install(last_included.index.get());
                     if !self.is_installing {
@@ -130,29 +129,29 @@ impl SnapshotDriver {
             Some(member) if member.matched >= raft.log().base().index => {
                 return self.snapshots.sent(to, raft.log().last().get());
             }
-            Some(_) => self.snapshots.suspect_sent(to),
-            // Only a leader knows how far the receiver came.
+            Some(_) => self.snapshots.mark_suspect(to),
+            // Only a leader knows the receiver's progress.
             None => {}
         }
         self.snapshots.stop_sending(to);
     }
 
-    /// Tells consensus which snapshots can be sent; `false` when there was nothing to tell.
+    /// Notifies Raft of snapshots that are ready to send or unavailable. Returns whether there were any.
     pub(crate) fn take_offers(&mut self, raft: &mut Raft) -> bool {
-        let mut told = false;
+        let mut has_offers = false;
         while let Some(offer) = self.snapshots.take_offer() {
-            told = true;
+            has_offers = true;
             match offer {
                 Offer::Opened { to, log_position, bytes } => {
                     let last_included = entry_id(log_position);
-                    let helps = last_included.index >= raft.log().base().index;
-                    if !helps || !raft.send_snapshot(to, last_included, bytes) {
+                    let reaches_log = last_included.index >= raft.log().base().index;
+                    if !reaches_log || !raft.send_snapshot(to, last_included, bytes) {
                         self.snapshots.stop_sending(to);
                     } else {
                         let (partition, broker) = (self.partition, to.get() - 1);
                         tracing::info!(partition, broker, index = %last_included.index, bytes, "sending a snapshot");
                     }
-                    if !helps {
+                    if !reaches_log {
                         // The snapshot that the log continues was discarded.
                         self.snapshots.request_from(raft.log().base().index.get());
                         raft.snapshot_unavailable(to);
@@ -161,28 +160,28 @@ impl SnapshotDriver {
                 Offer::Failed { to } => raft.snapshot_unavailable(to),
             }
         }
-        told
+        has_offers
     }
 
-    fn write_piece(&mut self, raft: &mut Raft, index: Index, offset: u64, payload: &[u8]) {
-        let piece = self.piece.expect("a piece came with the message");
-        assert!(piece.last_included.index == index && piece.offset == offset, "the piece at hand");
+    fn write_chunk(&mut self, raft: &mut Raft, index: Index, offset: u64, payload: &[u8]) {
+        let chunk = self.chunk.expect("the message contains a chunk");
+        assert!(chunk.last_included.index == index && chunk.offset == offset, "unexpected chunk");
         if offset == 0 {
             self.snapshots.status.received_from = Some(self.sender);
         }
-        let what = Arriving {
+        let id = IncomingId {
             index: index.get(),
-            term: piece.last_included.term.get(),
-            chain: piece.last_included.chain.get(),
-            total: piece.total,
+            term: chunk.last_included.term.get(),
+            chain: chunk.last_included.chain.get(),
+            total: chunk.total,
         };
-        if !matches!(self.snapshots.receive(what, offset, payload), Receipt::Next(_)) {
-            // The sender hears of it and begins anew.
+        if !matches!(self.snapshots.receive(id, offset, payload), ChunkResult::Next(_)) {
+            // The sender is notified and restarts the transfer.
             raft.snapshot_refused();
         }
     }
 
-    /// A received snapshot that is to take the place of the state now, or why it cannot be used.
+    /// Returns a received snapshot that must now replace the state, or the reason why it is unusable.
     pub(crate) fn poll_installed(
         &mut self,
         raft: &Raft,
@@ -196,40 +195,40 @@ impl SnapshotDriver {
         });
         let is_stale = |index: u64| is_leader || !raft.lacks_entries_up_to(Index::new(index));
         if !self.is_installing && self.snapshots.receiving_index().is_some_and(is_stale) {
-            self.snapshots.forget_receiving();
+            self.snapshots.cancel_receiving();
         }
         let can_restart_log = !log.journal().is_writing() && !log.journal().is_rebuilding();
-        if !self.is_installing || !self.snapshots.has_arrived() || !can_restart_log {
+        if !self.is_installing || !self.snapshots.is_install_finished() || !can_restart_log {
             return None;
         }
         self.is_installing = false;
-        Some(self.snapshots.take_installed().expect("it has arrived"))
+        Some(self.snapshots.take_installed().expect("the installation has finished"))
     }
 
-    /// Sends pieces that have been read, and the answer that waited for the disk.
+    /// Sends the chunks that have been read, and the reply that was delayed for the disk.
     pub(crate) fn send_pieces(&mut self, raft: &Raft, is_leader: bool, peers: &mut dyn Peers) {
         let (id, term) = (self.partition, raft.hard_state().term);
         let partition = PartitionId::new(id).expect("partitions are numbered from 1");
-        let mut send = |message: &Message, piece: &[u8]| {
-            let mut head = [0; FRAME_HEADER_BYTES];
-            codec::encode(partition, message, &mut head);
-            peers.send(message.to, id, ReplicaFrame::Consensus, &[&head, piece])
+        let mut send = |message: &Message, bytes: &[u8]| {
+            let mut header = [0; FRAME_HEADER_BYTES];
+            codec::encode(partition, message, &mut header);
+            peers.send(message.to, id, ReplicaFrame::Consensus, &[&header, bytes])
         };
         let is_current = |message: &Message| {
             let is_delegated = matches!(message.body, Body::Snapshot(chunk) if chunk.delegated);
             message.term == Term::ZERO || ((is_leader || is_delegated) && message.term == term)
         };
-        self.snapshots.hand_over(|message, piece| !is_current(message) || send(message, piece));
+        self.snapshots.send_ready_chunks(|message, bytes| !is_current(message) || send(message, bytes));
         if !self.snapshots.is_backlogged()
             && let Some(reply) = self.reply.take_if(|reply| reply.term == term || reply.term == Term::ZERO)
         {
-            // Lost, the sender repeats its last pieces.
+            // If the reply is lost, the sender retransmits its last chunks.
             send(&reply, &[]);
         }
     }
 }
 
-/// The entry whose effects the tables hold last; `None` while its chain value is not at hand.
+/// The position of the last applied entry, or `None` while its chain value is unknown.
 fn applied_position(raft: &Raft, applied: u64, engine: &Engine) -> Option<LogPosition> {
     let (log, index) = (raft.log(), Index::new(applied));
     let (term, chain) = (log.term(index)?, log.chain(index)?);

@@ -22,7 +22,7 @@ impl Encoder {
     /// Starts the file that `meta` describes.
     pub(super) fn new(identity: Identity, meta: &SnapshotMeta) -> Self {
         let next =
-            BlockHeader { identity, kind: Kind::Head, index: meta.index, number: 0, length: 0, before: 0 };
+            BlockHeader { identity, kind: Kind::Head, index: meta.index, number: 0, length: 0, previous: 0 };
         let mut encoder = Self { output: Vec::new(), length: 0, is_finished: false, next, row_bytes: 0 };
         if meta.is_checkpoint() {
             encoder.put(Kind::Files, &meta.encode_files());
@@ -37,7 +37,7 @@ impl Encoder {
     pub(super) fn put(&mut self, kind: Kind, body: &[u8]) {
         assert!(!self.is_finished, "the trailer is the last block");
         let header = BlockHeader { kind, length: body.len(), ..self.next };
-        (self.next.before, self.next.number) = (header.put(body, &mut self.output), header.number + 1);
+        (self.next.previous, self.next.number) = (header.put(body, &mut self.output), header.number + 1);
         self.length += header.padded_bytes() as u64;
         self.row_bytes += if kind == Kind::Rows { body.len() as u64 } else { 0 };
     }

@@ -1,7 +1,7 @@
 //! Presents a checkpoint and its spill files as one full snapshot, for sending it to another replica. Blocking.
 //!
-//! The bytes are generated on demand and need no disk space. Each item of the checkpoint becomes one block, so the length
-//! is known without reading the spill files.
+//! The bytes are generated on demand and need no disk space. Each item of the checkpoint becomes one block, so the
+//! length is known without reading the spill files.
 
 use std::collections::BTreeMap;
 

@@ -9,18 +9,18 @@ use tidemill_core::shard::spawn_pinned;
 type Job = Box<dyn FnOnce() + Send>;
 type Jobs = mpsc::SyncSender<Job>;
 
-/// Jobs that may wait: a few of each partition.
+/// The queue capacity of a thread. Each partition queues only a few jobs.
 const WAITING_COUNT_MAX: usize = 1024;
 
 /// Runs blocking work. Clones share the threads.
 #[derive(Clone)]
 pub struct Helper {
-    usual: Option<Jobs>,
+    general: Option<Jobs>,
     lengthy: Option<Jobs>,
     compiler: Option<Jobs>,
 }
 
-/// Work that the helper does.
+/// A handle to work that was submitted to the helper.
 pub struct Task<T> {
     result: mpsc::Receiver<T>,
     /// The helper has a clone until the work is done.
@@ -33,7 +33,7 @@ impl<T> Task<T> {
         self.result.try_recv().ok()
     }
 
-    /// Whether the work waits or is being done.
+    /// Whether the work is queued or running.
     pub fn is_busy(&self) -> bool {
         Arc::strong_count(&self.busy) > 1
     }
@@ -49,7 +49,7 @@ fn start_thread(name: &str) -> Result<Jobs, Fatal> {
     thread.map(|_| sender).map_err(|error| Fatal::new(ExitCode::Machine, error))
 }
 
-/// Hands `work` to a thread, or does it at once without one.
+/// Submits `work` to `thread`, or runs it inline if there is no thread.
 fn run_on<T: Send + 'static>(
     thread: Option<&Jobs>,
     waker: Waker,
@@ -65,37 +65,37 @@ fn run_on<T: Send + 'static>(
         waker.wake();
     });
     match thread {
-        Some(thread) => assert!(thread.try_send(job).is_ok(), "a partition asks for one thing at a time"),
+        Some(thread) => assert!(thread.try_send(job).is_ok(), "partitions queue only a few jobs each"),
         None => job(),
     }
     task
 }
 
 impl Helper {
-    /// Starts the threads; call it on a thread that is not pinned. They end with the last clone.
+    /// Starts the threads, which exit when the last clone is dropped. Call it from a thread that is not pinned.
     ///
     /// # Errors
-    /// No thread to be had.
+    /// A thread cannot be spawned.
     pub fn start() -> Result<Self, Fatal> {
-        let (usual, lengthy) = (start_thread("helper")?, start_thread("helper-lengthy")?);
+        let (general, lengthy) = (start_thread("helper")?, start_thread("helper-lengthy")?);
         Ok(Self {
-            usual: Some(usual),
+            general: Some(general),
             lengthy: Some(lengthy),
             compiler: Some(start_thread("helper-compiler")?),
         })
     }
 
-    /// Does all work at once, on the calling thread.
+    /// Returns a helper that runs all work immediately on the calling thread.
     pub fn inline() -> Self {
-        Self { usual: None, lengthy: None, compiler: None }
+        Self { general: None, lengthy: None, compiler: None }
     }
 
-    /// Hands `work` to the helper; `waker` wakes the shard when it is done.
+    /// Submits `work` to the helper thread. `waker` wakes the shard when it is done.
     ///
     /// # Panics
-    /// When more waits than partitions can ask for.
+    /// If the queue is full. It has capacity for all jobs that partitions can submit.
     pub fn run<T: Send + 'static>(&self, waker: Waker, work: impl FnOnce() -> T + Send + 'static) -> Task<T> {
-        run_on(self.usual.as_ref(), waker, work)
+        run_on(self.general.as_ref(), waker, work)
     }
 
     /// Runs lengthy work on a second thread, so that it does not delay reads of the log.

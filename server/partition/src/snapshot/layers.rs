@@ -41,7 +41,7 @@ impl Layer {
     }
 }
 
-/// The offset of the layer of entry `index`, or the offset at which the search stopped. `None` if the file has no layers.
+/// The offset of the layer of entry `index`, or where the search stopped. `None` if the file has no layers.
 pub(super) fn find(files: &dyn Files, file: &File, length: u64, index: u64) -> Result<Option<u64>, IoError> {
     let (mut page, mut start) = (AlignedBuffer::new(BLOCK_BYTES), 0);
     loop {

@@ -7,7 +7,7 @@ use tidemill_engine::StateCheck;
 use tidemill_engine::table::{ListedSegment, LoadError, SEGMENT_BYTES, format_2_hash, unpack_rows};
 
 use super::meta::SnapshotMeta;
-use super::read::{Reading, Sink, SnapshotError};
+use super::read::{Reader, Sink, SnapshotError};
 use crate::spill::{READ_ATTEMPTS, SpillFiles};
 
 /// An item of a checkpoint.
@@ -19,7 +19,7 @@ pub(super) enum Listed {
 
 /// A checkpoint that is read one block at a time.
 pub(super) struct Listing {
-    reading: Reading,
+    reading: Reader,
     decoded: Decoded,
     segments: SegmentReader,
 }
@@ -57,7 +57,7 @@ impl Sink for Decoded {
 }
 
 impl Listing {
-    pub(super) fn new(reading: Reading) -> Self {
+    pub(super) fn new(reading: Reader) -> Self {
         let offsets = reading.blocks.layer.as_ref().map(|layer| layer.offsets.clone().into_iter());
         let segments = SegmentReader { is_format_2: offsets.is_some(), ..SegmentReader::new() };
         Self { reading, decoded: Decoded { items: VecDeque::new(), offsets }, segments }
@@ -97,7 +97,7 @@ impl Listing {
 /// The error for a segment whose rows cannot be read from any copy.
 pub(super) fn corrupt_segment(file: &File, offset: u64) -> SnapshotError {
     let what = "the rows of a segment are unreadable or do not match their hash";
-    SnapshotError::Damaged { path: file.path().to_owned(), offset, what }
+    SnapshotError::Corrupt { path: file.path().to_owned(), offset, what }
 }
 
 /// Reads and verifies segments.
@@ -112,8 +112,8 @@ impl SegmentReader {
         Self { buffer: AlignedBuffer::new(SEGMENT_BYTES), check: StateCheck::default(), is_format_2: false }
     }
 
-    /// The rows of the segment at `offset`. Each part comes from the first copy in which it is intact. Returns `None` if
-    /// a part has no such copy.
+    /// The rows of the segment at `offset`. Each part comes from the first copy in which it is intact. Returns `None`
+    /// if a part has no such copy.
     pub(super) fn read(
         &mut self,
         files: &dyn Files,

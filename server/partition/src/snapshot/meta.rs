@@ -1,4 +1,4 @@
-//! What a snapshot is of: the body of its head block, and the totals of its trailer.
+//! Snapshot metadata: the body of the header block, and the totals in the trailer.
 //!
 //! ```text
 //! head     0 term u64  8 chain u64  16 next position i64  24 engine time i64  32 digest version u32
@@ -18,42 +18,42 @@ use super::block::{BLOCK_BODY_BYTES_MAX, u32_at, u64_at};
 const FIXED_BYTES: usize = 48;
 pub(super) const TABLE_BYTES: usize = 24;
 const TRAILER_BYTES: usize = 24;
-/// The most that a configuration of the cluster may take, bytes.
+/// The maximum size of an encoded Raft configuration.
 pub const CONFIGURATION_BYTES_MAX: usize = 1 << 20;
 
 const _: () =
     assert!(CONFIGURATION_BYTES_MAX + FIXED_BYTES + (1 << 16) * TABLE_BYTES <= BLOCK_BODY_BYTES_MAX);
 
-/// What a snapshot is of.
+/// The metadata of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotMeta {
-    /// The entry whose state it is.
+    /// The index of the last entry that the snapshot includes.
     pub index: u64,
-    /// Its term.
+    /// The term of that entry.
     pub term: u64,
-    /// Its chain value.
+    /// The chain value of that entry.
     pub chain: u64,
-    /// Position behind its last record.
+    /// The position after the entry's last record.
     pub next_position: i64,
-    /// Engine time after it, epoch ms.
+    /// The engine's time after the entry, epoch ms.
     pub time_ms: i64,
-    /// Meaning of the digests; those of another version are not compared.
+    /// The version of the digest algorithm. Digests of another version are not compared.
     pub digest_version: u32,
-    /// What each table holds.
+    /// The row count and digest of each table.
     pub tables: Vec<TableDigest>,
-    /// The cluster's configuration as of the entry, in consensus' own encoding.
+    /// The encoded Raft configuration as of the entry.
     pub configuration: Vec<u8>,
-    /// Length of the file, up to the end of its layer if it has some; 0 while it is not known.
+    /// The length of the file, or the end of the snapshot's layer in format 2. It is 0 until known.
     pub bytes: u64,
     /// The approximate size of all rows, including those in spill files.
     pub state_bytes: u64,
     /// The number and length of each spill file that it refers to.
     pub spill_files: BTreeMap<u32, u32>,
-    /// Blocks of the file; 0 while they are not known.
+    /// The number of blocks in the file. It is 0 until known.
     pub block_count: u64,
 }
 
-/// Totals.
+/// The totals in the last block of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Trailer {
     /// Blocks, the trailer included.
@@ -65,18 +65,18 @@ pub struct Trailer {
 }
 
 impl SnapshotMeta {
-    /// Where the log goes on.
+    /// The position of the snapshot's last entry, after which the log continues.
     pub fn log_position(&self) -> LogPosition {
         let Self { index, term, chain, next_position, .. } = *self;
         LogPosition { index, chain: Some(chain), term, next_position }
     }
 
-    /// Whether the digests mean what this version computes.
+    /// Whether the digests were computed with this release's algorithm.
     pub fn has_comparable_digests(&self) -> bool {
         self.digest_version == DIGEST_VERSION
     }
 
-    /// The first table that does not hold what it should; tables without rows may be absent.
+    /// The first table whose digest in `found` differs from the snapshot's. Empty tables may be omitted.
     pub fn first_difference(&self, found: &[TableDigest]) -> Option<u16> {
         first_difference(&self.tables, found)
     }
@@ -99,9 +99,9 @@ impl SnapshotMeta {
         Some((u64::from_le_bytes(*state_bytes), files.collect()))
     }
 
-    /// Appends the head's body.
+    /// Appends the body of the header block.
     pub fn put(&self, out: &mut Vec<u8>) {
-        assert!(self.configuration.len() <= CONFIGURATION_BYTES_MAX, "a configuration of that size");
+        assert!(self.configuration.len() <= CONFIGURATION_BYTES_MAX, "the configuration is too large");
         out.extend_from_slice(&self.term.to_le_bytes());
         out.extend_from_slice(&self.chain.to_le_bytes());
         out.extend_from_slice(&self.next_position.to_le_bytes());
@@ -114,7 +114,7 @@ impl SnapshotMeta {
         out.extend_from_slice(&self.configuration);
     }
 
-    /// Reads a head's body; `None` when it is none.
+    /// Decodes the body of the header block. Returns `None` if it is malformed.
     pub fn take(index: u64, body: &[u8]) -> Option<Self> {
         let fixed = body.get(..FIXED_BYTES)?;
         let word = |at: usize| u32::from_le_bytes(fixed[at..at + 4].try_into().expect("four bytes"));
@@ -157,7 +157,7 @@ fn take_tables(bytes: &[u8]) -> Option<Vec<TableDigest>> {
     bytes.chunks_exact(TABLE_BYTES).map(table).collect()
 }
 
-/// The first table whose rows differ between two states; tables without rows need not be named.
+/// The first table whose rows differ between two states. Empty tables may be omitted.
 pub fn first_difference(own: &[TableDigest], found: &[TableDigest]) -> Option<u16> {
     let filled = |sums: &[TableDigest]| -> Vec<TableDigest> {
         let mut sums: Vec<_> = sums.iter().filter(|sum| sum.row_count > 0).copied().collect();

@@ -1,16 +1,15 @@
-//! Snapshots of one partition's state: taken while commands go on, proven, loaded at start, sent and received; and
-//! the compaction of the log behind them.
+//! Takes, verifies, loads, sends and receives the snapshots of one partition, and compacts the log that they cover.
 //!
-//! Sans-io but for submissions through the shard's `Io`; blocking reads (proof, loading of a received one) go to the
-//! helper thread.
+//! The shard's thread performs I/O only by submitting operations to its `Io`. Blocking reads, such as verifying a
+//! snapshot or loading a received one, run on a helper thread.
 //!
-//! Fault model: a crash at any operation, any bits changed at rest, a full disk. What must hold:
-//! - A snapshot counts once its entry is committed and durable in the log here, its file is durable under its final
-//!   name, and all that was written of it was read back and adds up to the digests that the tables had.
-//! - At most two are kept. They share only spill files, each of which has two copies. The log after the *older* snapshot
-//!   is retained, or the whole log while there is only one. A start therefore survives the loss of any one of these files.
+//! Fault model: a crash at any operation, arbitrary corruption at rest, and a full disk. Invariants:
+//! - A snapshot is valid once its entry is committed and durable in the local log, its file is durable under its final
+//!   name, and everything written for it has been read back and matches the digests of the tables.
+//! - At most two are retained. They share only spill files, which have two copies. The log after the *older* snapshot
+//!   is retained, or the whole log while there is only one. Startup therefore survives the loss of any one file.
 //! - A spill file is deleted only when neither the tables nor a retained or unfinished snapshot refer to it.
-//! - Whatever fails here fails the snapshot, never the partition.
+//! - An error in this module fails the snapshot, never the partition.
 
 mod ahead;
 mod backup;
@@ -56,46 +55,46 @@ pub(crate) use driver::SnapshotDriver;
 pub use helper::{Helper, Task};
 pub use meta::{SnapshotMeta, first_difference};
 pub use read::SnapshotError;
-pub use receiving::{Arriving, Installed, Receipt};
+pub use receiving::{ChunkResult, IncomingId, Installed};
 pub use restore::{Restored, restore};
 pub use sending::Offer;
-pub use store::{Kept, Origin, SnapshotStore, newest_on_disk, next_on_disk};
+pub use store::{Origin, RetainedSnapshot, SnapshotStore, newest_on_disk, next_on_disk};
 pub use stored::StoredState;
 
 use compaction::Compaction;
-use receiving::{RECEIVING, Receiving};
+use receiving::{IncomingSnapshot, RECEIVING};
 use schedule::{Schedule, allows_checkpoints};
-use sending::{SENDING, Sendings};
-use taking::{Ended, TAKING, Taking};
+use sending::{SENDING, Transfers};
+use taking::{SnapshotTask, TaskResult, WRITING};
 use verification::Verification;
 
 use crate::spill::{ColdFileSettings, SpillFiles};
 
-/// After a snapshot that failed the next one waits so long, nanoseconds.
+/// The delay before a failed snapshot is retried, ns.
 const RETRY_NS: u64 = 10_000_000_000;
 const REMOVING: u64 = 2;
 
 /// How a partition takes snapshots.
 #[derive(Clone, Debug)]
 pub struct SnapshotSettings {
-    /// Where its snapshots lie.
+    /// The snapshot directory.
     pub directory: PathBuf,
-    /// Their cluster and partition.
+    /// The cluster and partition that the snapshots belong to.
     pub identity: Identity,
-    /// Tokens of its operations are this one with the lowest [`Options::TOKEN_BITS`] bits set by it; another than
-    /// the journal's.
+    /// The base of the I/O tokens, whose lowest [`Options::TOKEN_BITS`] bits identify the operation. It must differ
+    /// from the journal's base.
     pub token_base: Token,
-    /// Whether to write past the page cache where the filesystem allows.
+    /// Whether to bypass the page cache where the filesystem allows it.
     pub direct: bool,
     /// Bytes of rows written at a time.
     pub slice_bytes: usize,
     /// The snapshot interval, in bytes of log. `schedule.rs` extends it for a large state.
     pub log_bytes: u64,
-    /// The newest segments of at least so many bytes stay for readers of records while the disk has room.
+    /// The amount of covered log that is retained for readers, unless the disk is nearly full.
     pub retention_bytes: u64,
-    /// What was loaded before the partition is opened.
+    /// The snapshot that was preloaded before the partition is opened.
     pub ahead: LoadAhead,
-    /// Rows of instances beyond so many bytes are not kept in memory when the state is loaded. Later fewer may be.
+    /// The maximum size of the instance rows that loading keeps in memory. The limit may be lower at runtime.
     pub hot_bytes_max: usize,
     /// When checkpoints are taken.
     pub checkpoints: CheckpointSettings,
@@ -118,42 +117,42 @@ impl SnapshotSettings {
     }
 }
 
-/// Where a partition stands when a snapshot may begin.
+/// The partition's progress, which determines the entry of a new snapshot.
 #[derive(Clone, Copy)]
 pub struct SnapshotPoint<'a> {
-    /// The entry that the engine's state is the state after, the last one processed or applied; `None` while its
-    /// chain value is not at hand, and no snapshot may begin.
+    /// The last entry that the engine has processed or applied. It is `None` while the entry's chain value is unknown,
+    /// in which case no snapshot can start.
     pub log_position: Option<LogPosition>,
-    /// The highest index that is committed, and durable in this log.
+    /// The highest index that is both committed and durable in the local log.
     pub committed: u64,
-    /// Appends the group's configuration as of `log_position`, opaque here.
+    /// Appends the encoded Raft configuration as of `log_position`.
     pub configuration: &'a dyn Fn(&mut Vec<u8>),
     /// Whether rows are being copied to spill files, so that a later checkpoint would be smaller.
     pub is_copying: bool,
 }
 
-/// Counters and facts for metrics and health.
+/// Snapshot statistics for metrics and health checks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SnapshotStatus {
-    /// Snapshots taken and proven.
+    /// Snapshots that were taken and verified.
     pub taken_count: u64,
     /// Snapshots that failed.
     pub failed_count: u64,
-    /// Those among them whose rows were not what the tables had.
+    /// Failed snapshots whose rows did not match the digests of the tables.
     pub wrong_count: u64,
-    /// Snapshots installed from elsewhere.
+    /// Snapshots that were received from other replicas and installed.
     pub installed_count: u64,
     /// The replica that last started to send a snapshot to this one.
     pub received_from: Option<tidemill_raft::NodeId>,
-    /// Entry of the newest proven one; 0 without one.
+    /// The index of the newest verified snapshot, or 0 if there is none.
     pub newest_index: u64,
     /// The size of its rows, including those in spill files.
     pub newest_bytes: u64,
-    /// Segments that left the log behind snapshots.
+    /// Log segments that compaction has removed.
     pub compacted_segment_count: u64,
     /// Snapshots that were taken as checkpoints.
     pub checkpoint_count: u64,
-    /// Whether the last start loaded one.
+    /// Whether a checkpoint was loaded at startup.
     pub has_loaded_checkpoint: bool,
 }
 
@@ -162,15 +161,15 @@ pub struct Snapshots {
     settings: SnapshotSettings,
     store: SnapshotStore,
     helper: Helper,
-    taking: Option<Taking>,
-    receiving: Option<Receiving>,
-    sendings: Sendings,
-    /// Files begun by this process.
+    task: Option<SnapshotTask>,
+    receiving: Option<IncomingSnapshot>,
+    outgoing: Transfers,
+    /// The number of files that this process has started to write. It makes temporary names unique.
     attempt_count: u64,
     removals: VecDeque<PathBuf>,
     is_removing: bool,
     is_requested: bool,
-    /// A snapshot of this entry or a later one is wanted.
+    /// A snapshot of this entry or a later one has been requested.
     needed_index: u64,
     schedule: Schedule,
     /// The scrub round of the first checkpoint. It differs from start to start.
@@ -193,9 +192,9 @@ impl Snapshots {
             settings,
             store,
             helper,
-            taking: None,
+            task: None,
             receiving: None,
-            sendings: Sendings::default(),
+            outgoing: Transfers::default(),
             attempt_count: 0,
             removals: VecDeque::new(),
             is_removing: false,
@@ -210,79 +209,79 @@ impl Snapshots {
         }
     }
 
-    /// The proven snapshots.
+    /// The retained snapshots.
     pub fn store(&self) -> &SnapshotStore {
         &self.store
     }
 
-    /// Counters and facts.
+    /// Statistics for metrics and health checks.
     pub fn status(&self) -> &SnapshotStatus {
         &self.status
     }
 
-    /// Whether a completion is ours.
+    /// Whether the token belongs to a snapshot operation.
     pub fn owns(&self, token: Token) -> bool {
         token.0 >> Options::TOKEN_BITS == self.settings.token_base.0 >> Options::TOKEN_BITS
     }
 
-    /// Asks for a snapshot as soon as one can be taken, whatever the log's length.
+    /// Requests a snapshot as soon as possible, regardless of the length of the log.
     pub fn request(&mut self) {
         self.is_requested = true;
     }
 
-    /// Asks for a snapshot of entry `index` or a later one, unless there is one.
+    /// Requests a snapshot of entry `index` or a later one, unless one already exists.
     pub(crate) fn request_from(&mut self, index: u64) {
         self.needed_index = self.needed_index.max(index);
     }
 
-    /// Whether no operation is under way that changes files.
+    /// Whether no operation that modifies files is in flight.
     pub(crate) fn is_at_rest(&self) -> bool {
-        let is_taking = self.taking.as_ref().is_some_and(Taking::is_busy);
-        let is_receiving = self.receiving.as_ref().is_some_and(Receiving::is_busy);
+        let is_taking = self.task.as_ref().is_some_and(SnapshotTask::is_busy);
+        let is_receiving = self.receiving.as_ref().is_some_and(IncomingSnapshot::is_busy);
         !is_taking && !is_receiving && !self.is_removing
     }
 
-    /// Takes the place of `former`, whose replica has started again within the process. Reads for other replicas may
-    /// still be under way, and their completions must not be taken for those of later ones.
+    /// Continues the counters of `former` after its replica has restarted within the process. Reads for other replicas
+    /// may still be in flight, and their completions must not be mistaken for those of new transfers.
     pub(crate) fn succeed(&mut self, former: &Self) {
-        assert!(former.is_at_rest(), "snapshots are left with operations under way");
-        (self.sendings.number, self.attempt_count) = (former.sendings.number, former.attempt_count);
+        assert!(former.is_at_rest(), "the previous snapshots still have I/O in flight");
+        (self.outgoing.number, self.attempt_count) = (former.outgoing.number, former.attempt_count);
     }
 
     /// Whether a snapshot is being taken.
     pub fn is_taking(&self) -> bool {
-        self.taking.is_some()
+        self.task.is_some()
     }
 
-    /// Removes snapshots that were taken here behind entry `agreed`: their tables are not to be trusted. Not when that
-    /// would leave nothing to start from: `log_is_whole` says whether the log alone would do. Blocking: for the end.
+    /// Deletes locally taken snapshots after entry `agreed`, because their tables may have diverged. `has_full_log`
+    /// indicates whether the state can be rebuilt from the log alone. Blocking: the process is about to exit.
     ///
     /// # Errors
-    /// What is to be done by hand.
+    /// A file cannot be deleted, or nothing would be left to start from. The message is for the operator.
     pub fn discard_taken_behind(
         &mut self,
         files: &dyn Files,
         agreed: u64,
-        log_is_whole: bool,
+        has_full_log: bool,
     ) -> Result<(), String> {
-        let is_suspect = |kept: &Kept| kept.origin == Origin::Taken && kept.meta.index > agreed;
-        if !log_is_whole && self.store.kept.iter().all(is_suspect) {
+        let is_suspect = |it: &RetainedSnapshot| it.origin == Origin::Taken && it.meta.index > agreed;
+        if !has_full_log && self.store.retained.iter().all(is_suspect) {
             return Err("the local snapshots may have diverged too, and the state cannot be rebuilt from the log alone; \
                 if this happens again, replace the replica's data"
                 .to_owned());
         }
-        let suspects = self.store.kept.extract_if(.., |kept| is_suspect(kept));
-        for kept in suspects {
-            files.unlink(&kept.path).map_err(|error| format!("cannot remove a snapshot: {error}"))?;
+        let suspects = self.store.retained.extract_if(.., |it| is_suspect(it));
+        for retained in suspects {
+            files.unlink(&retained.path).map_err(|error| format!("cannot remove a snapshot: {error}"))?;
         }
         Ok(())
     }
 
-    /// Tells whether the disk is nearly full: then the log is cut as short as snapshots allow.
+    /// Sets whether the disk is nearly full. While it is, the log is compacted as far as the snapshots allow.
     pub fn set_disk_full(&mut self, full: bool) {
         self.disk_full = full;
         self.is_requested |= full;
-        self.compaction.repeat();
+        self.compaction.request();
     }
 
     /// Makes the next start verify the spill files before it relies on them. Blocking: the process is about to exit.
@@ -295,20 +294,20 @@ impl Snapshots {
     /// Records the size of the log after the snapshot that was loaded at startup.
     pub fn note_log_bytes(&mut self, bytes: u64, journal: &Journal) {
         self.schedule.log_mark = -i128::from(bytes);
-        // Each start begins a segment: many of them make a long log of little content.
+        // Each startup begins a new segment, so frequent restarts produce a large log with little content.
         let usual = self.settings.retention_bytes.saturating_add(self.interval_bytes().saturating_mul(4));
         if journal.handle().segment_bytes() > usual {
             self.request_from(self.status.newest_index + 1);
         }
     }
 
-    /// Up to where the log is superfluous, for consensus.
+    /// The last entry of the older snapshot. Recovery does not need the log up to this position.
     pub fn covered(&self) -> Option<LogPosition> {
         self.store.covered().map(SnapshotMeta::log_position)
     }
 
-    /// The same, except for entries that replicas need after a snapshot that is being sent to them.
-    pub fn superfluous(&self) -> Option<LogPosition> {
+    /// Like [`Snapshots::covered`], but retains the entries that the receivers of a snapshot still need.
+    pub fn compactable(&self) -> Option<LogPosition> {
         let sent = self.sent_position().filter(|_| !self.disk_full);
         self.covered()
             .into_iter()
@@ -317,14 +316,14 @@ impl Snapshots {
             .filter(|_| self.covered().is_some())
     }
 
-    /// The journal starts anew behind a snapshot.
+    /// Resets the schedule when the journal restarts after a received snapshot.
     pub fn log_restarts(&mut self, journal: &Journal) {
         self.schedule.log_mark = i128::from(journal.status().content_bytes);
     }
 
-    /// Takes the next steps: begins a snapshot when it is time, writes a slice of the one under way, removes what is
-    /// superfluous, cuts the log. Call it between entries, once a turn and after completions. `true` when the log
-    /// was cut.
+    /// Starts a snapshot if one is due, advances writes and transfers, deletes obsolete files and compacts the log.
+    /// Call it between entries: once per event loop iteration and after completions. Returns whether the log was
+    /// compacted.
     pub fn drive(
         &mut self,
         io: &mut dyn Io,
@@ -335,16 +334,16 @@ impl Snapshots {
         now_ns: u64,
     ) -> bool {
         self.check_files(engine, journal, spill, now_ns);
-        if let Some(position) = point.log_position.filter(|_| self.taking.is_none())
+        if let Some(position) = point.log_position.filter(|_| self.task.is_none())
             && self.is_due(engine, journal, position.index, point.is_copying, now_ns)
         {
             self.schedule.note_begin(journal);
             self.begin(engine, spill, position, point.configuration);
         }
-        if let Some(taking) = &mut self.taking {
+        if let Some(task) = &mut self.task {
             let now = (point.committed, now_ns);
-            if let Some(ended) = taking.drive(io, engine, &self.settings, &self.helper, now) {
-                self.on_ended(spill, ended, now_ns);
+            if let Some(outcome) = task.drive(io, engine, &self.settings, &self.helper, now) {
+                self.on_task_finished(spill, outcome, now_ns);
             }
         }
         self.drive_receiving(io);
@@ -363,7 +362,7 @@ impl Snapshots {
         let LogPosition { index, chain, term, next_position } = log_position;
         let mut configuration = Vec::new();
         put_configuration(&mut configuration);
-        assert_eq!(engine.next_position(), next_position, "the state is that after the entry");
+        assert_eq!(engine.next_position(), next_position, "the engine must be at the snapshot's entry");
         let files: BTreeMap<_, _> = match allows_checkpoints(engine) {
             true => engine
                 .spilling()
@@ -376,7 +375,7 @@ impl Snapshots {
         let meta = SnapshotMeta {
             index,
             term,
-            chain: chain.expect("the chain of what was appended is known"),
+            chain: chain.expect("an appended entry has a chain value"),
             next_position,
             time_ms: engine.time_ms(),
             digest_version: DIGEST_VERSION,
@@ -387,70 +386,73 @@ impl Snapshots {
             spill_files: files.iter().map(|(number, file)| (*number, file.length)).collect(),
             block_count: 0,
         };
-        let newest = self.store.kept.last();
+        let newest = self.store.retained.last();
         let verification = meta.is_checkpoint().then(|| Verification {
             files,
             verified: newest
                 .filter(|_| !self.needs_full_scrub)
-                .map(|kept| kept.meta.spill_files.clone())
+                .map(|it| it.meta.spill_files.clone())
                 .unwrap_or_default(),
             round: self.first_scrub_round + self.status.checkpoint_count,
         });
         // A revision inherits the origin, because the log may not reach the entry of a received snapshot.
-        let revised = newest.filter(|kept| kept.meta.index == index);
-        let (revision, origin) = revised.map_or((0, Origin::Taken), |kept| (kept.revision + 1, kept.origin));
+        let revised = newest.filter(|it| it.meta.index == index);
+        let (revision, origin) = revised.map_or((0, Origin::Taken), |it| (it.revision + 1, it.origin));
         let path = self.settings.directory.join(store::name(index, revision, origin));
         (self.attempt_count, self.is_requested) = (self.attempt_count + 1, self.is_requested && revision > 0);
-        let target = Kept { meta, origin, revision, path };
-        self.taking = Some(Taking::begin(engine, target, verification, &self.settings, self.attempt_count));
+        let target = RetainedSnapshot { meta, origin, revision, path };
+        self.task =
+            Some(SnapshotTask::begin(engine, target, verification, &self.settings, self.attempt_count));
     }
 
-    fn on_ended(&mut self, spill: &mut SpillFiles, ended: Ended, now_ns: u64) {
-        let Taking { target, verification, .. } = self.taking.take().expect("it has just ended");
+    fn on_task_finished(&mut self, spill: &mut SpillFiles, outcome: TaskResult, now_ns: u64) {
+        let SnapshotTask { target, verification, .. } = self.task.take().expect("the task has just finished");
         for (number, file) in verification.into_iter().flat_map(|verification| verification.files) {
             spill.report(number, file.health);
         }
         self.schedule.note_end(now_ns);
         let (partition, index) = (self.settings.identity.partition, target.meta.index);
-        let reason = match ended {
+        let reason = match outcome {
             // A snapshot that was received in the meantime is newer.
-            Ended::Complete if !self.store.is_newer(&target) => return self.removals.push_back(target.path),
-            Ended::Complete => {
+            TaskResult::Complete if !self.store.is_newer(&target) => {
+                return self.removals.push_back(target.path);
+            }
+            TaskResult::Complete => {
                 tracing::debug!(partition, index, bytes = target.meta.bytes, "snapshot verified");
                 self.status.taken_count += 1;
                 self.status.checkpoint_count += u64::from(target.meta.is_checkpoint());
                 self.needs_full_scrub = false;
-                return self.keep(target);
+                return self.retain(target);
             }
-            Ended::Wrong(reason) => {
+            TaskResult::DigestMismatch(reason) => {
                 self.status.wrong_count += 1;
                 Some(reason)
             }
-            Ended::Failed(reason) => reason,
+            TaskResult::Failed(reason) => reason,
         };
         self.status.failed_count += 1;
         self.is_requested = true;
-        // Without a reason its entry was taken back: the next one may begin at once.
+        // There is no reason if the entry was rolled back. In that case, the next snapshot can start immediately.
         self.schedule.not_before_ns = now_ns + if reason.is_some() { RETRY_NS } else { 0 };
         if let Some(reason) = reason {
             tracing::error!(partition, index, "snapshot failed: {reason}");
         }
     }
 
-    /// A proven one: what is older than the one before it goes.
-    fn keep(&mut self, kept: Kept) {
-        assert!(self.store.is_newer(&kept), "snapshots go forward");
-        (self.status.newest_index, self.status.newest_bytes) = (kept.meta.index, kept.meta.state_bytes);
-        let before = if (kept.origin, kept.revision) == (Origin::Installed, 0) { 0 } else { 1 };
-        let gone = self.store.kept.len().saturating_sub(before);
-        for deleted in self.store.kept.drain(..gone) {
+    /// Retains a verified snapshot and its predecessor, if that is still usable, and queues the others for deletion.
+    fn retain(&mut self, new: RetainedSnapshot) {
+        assert!(self.store.is_newer(&new), "a new snapshot must be the newest");
+        (self.status.newest_index, self.status.newest_bytes) = (new.meta.index, new.meta.state_bytes);
+        let before = if (new.origin, new.revision) == (Origin::Installed, 0) { 0 } else { 1 };
+        let excess = self.store.retained.len().saturating_sub(before);
+        for deleted in self.store.retained.drain(..excess) {
             if deleted.meta.is_checkpoint() {
                 self.compaction.note_deleted_checkpoint(deleted.meta.log_position());
             }
             self.removals.push_back(deleted.path);
         }
-        self.store.kept.push(kept);
-        self.compaction.repeat();
+        self.store.retained.push(new);
+        self.compaction.request();
     }
 
     fn drive_removals(&mut self, io: &mut dyn Io) {
@@ -459,24 +461,24 @@ impl Snapshots {
         }
         if let Some(path) = self.removals.pop_front() {
             let submitted = io.submit(self.settings.token(REMOVING), Operation::Unlink { path });
-            assert!(submitted.is_ok(), "room was checked above");
+            assert!(submitted.is_ok(), "the queue has capacity");
             self.is_removing = true;
         }
     }
 
-    /// Takes a completion that [`Snapshots::owns`].
+    /// Handles a completion for which [`Snapshots::owns`] returns true.
     pub fn on_completion(&mut self, engine: &mut Engine, completion: Completion, now_ns: u64) {
-        assert!(self.owns(completion.token), "a completion of these snapshots");
+        assert!(self.owns(completion.token), "not a snapshot completion");
         match completion.token.0 - self.settings.token_base.0 {
-            TAKING => {
-                let taking = self.taking.as_mut().expect("a snapshot is being taken");
-                taking.on_completion(engine, completion, now_ns);
+            WRITING => {
+                let task = self.task.as_mut().expect("a snapshot is being taken");
+                task.on_completion(engine, completion, now_ns);
             }
             RECEIVING => self.on_received(completion),
             REMOVING => {
-                assert!(std::mem::take(&mut self.is_removing), "a removal was under way");
+                assert!(std::mem::take(&mut self.is_removing), "no removal is in flight");
                 if let Err(error) = completion.result {
-                    // The next start removes what is older than two.
+                    // The next startup deletes all but the two newest snapshots.
                     tracing::warn!("cannot remove an old snapshot: {error}");
                 }
             }
@@ -485,10 +487,10 @@ impl Snapshots {
         }
     }
 
-    /// When a call of [`Snapshots::drive`] is wanted, monotonic nanoseconds.
+    /// When [`Snapshots::drive`] must be called next, monotonic ns.
     pub fn next_deadline_ns(&self) -> Option<u64> {
-        let reading = self.has_to_read().then_some(0);
-        let taking = self.taking.as_ref().and_then(Taking::next_deadline_ns);
-        [taking, reading].into_iter().flatten().min()
+        let reading = self.has_pending_read().then_some(0);
+        let task = self.task.as_ref().and_then(SnapshotTask::next_deadline_ns);
+        [task, reading].into_iter().flatten().min()
     }
 }

@@ -1,4 +1,4 @@
-//! Reads a snapshot file without trusting any of it. Blocking: for the start and for the helper thread.
+//! Reads and validates a snapshot file, which may be corrupt. Blocking: used at startup and on the helper thread.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ use super::checkpoint;
 use super::layers::{self, Layer};
 use super::listing::Listing;
 use super::meta::{SnapshotMeta, Trailer};
-use super::part_reader::{PartReader, reading_ahead};
+use super::part_reader::{PartReader, with_prefetch};
 
 /// Why a snapshot cannot be used.
 #[derive(Debug, Clone, Error)]
@@ -27,14 +27,14 @@ pub enum SnapshotError {
     /// The disk failed.
     #[error("cannot read the snapshot: {0}")]
     Io(#[from] IoError),
-    /// The bytes are not those that were written.
+    /// The file is corrupt.
     #[error("the snapshot {} is corrupt at byte {offset}: {what}", path.display())]
-    Damaged {
+    Corrupt {
         /// The file.
         path: PathBuf,
-        /// Where its block starts.
+        /// The offset of the corrupt block.
         offset: u64,
-        /// What is wrong.
+        /// A description of the corruption.
         what: &'static str,
     },
     /// A file of another cluster or partition.
@@ -42,17 +42,17 @@ pub enum SnapshotError {
     Foreign {
         /// The file.
         path: PathBuf,
-        /// The cluster it names.
+        /// The cluster in the block header.
         cluster: u64,
-        /// The partition it names.
+        /// The partition in the block header.
         partition: u32,
     },
-    /// Intact bytes that are no rows of this version.
+    /// The checksums are valid, but this release cannot decode the rows.
     #[error("cannot load the snapshot {}: {error}", path.display())]
     Load {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         error: LoadError,
     },
     /// The hashes of a checkpoint's rows and parts do not match the digest in its header.
@@ -61,7 +61,7 @@ pub enum SnapshotError {
         /// The file.
         path: PathBuf,
     },
-    /// Intact rows that are not the state they should be.
+    /// The checksums of the blocks are valid, but the rows do not match the digest of a table.
     #[error("the snapshot {} does not match the checksum of table {table}", path.display())]
     Digest {
         /// The file.
@@ -72,26 +72,26 @@ pub enum SnapshotError {
 }
 
 impl SnapshotError {
-    /// Whether the disk could not give the bytes: damage, unlike a file that cannot be opened.
+    /// Whether a read failed. This is treated as corruption, unlike a failure to open the file.
     pub fn is_unreadable(&self) -> bool {
         matches!(self, Self::Io(error) if error.operation == "read")
     }
 }
 
-/// Takes the rows of a snapshot.
+/// Receives the content of a snapshot.
 pub trait Sink {
-    /// A file of so many bytes is read.
+    /// Called once before the first rows, with their approximate total size.
     fn begin(&mut self, _bytes: u64) {}
 
-    /// A whole number of rows.
+    /// Receives a slice of complete rows.
     fn rows(&mut self, slice: &[u8]) -> Result<(), LoadError>;
 
-    /// What the tables had, before the first rows. Only checkpoints have it.
+    /// Receives the checksums of the tables, before the first rows. Only checkpoints have them.
     fn sums(&mut self, _body: &[u8]) -> Result<(), LoadError> {
         Err(LoadError::Malformed { offset: 0 })
     }
 
-    /// Places of other rows, behind the last rows. Only checkpoints have them.
+    /// Receives the locations of spilled rows, after the last rows. Only checkpoints have them.
     fn parts(&mut self, _body: &[u8]) -> Result<(), LoadError> {
         Err(LoadError::Malformed { offset: 0 })
     }
@@ -109,15 +109,15 @@ pub(super) struct Blocks {
     pub(super) path: PathBuf,
     identity: Identity,
     index: u64,
-    /// The layer that has the blocks, if the file has layers.
+    /// The layer that contains the blocks, if the file has layers.
     pub(super) layer: Option<Layer>,
     /// Where the last block ends.
     length: u64,
     offset: u64,
     number: u64,
-    before: u64,
+    previous: u64,
     buffer: AlignedBuffer,
-    /// Has the bytes from `offset` on, if there is one.
+    /// The prefetcher, positioned at `offset`.
     ahead: Option<PartReader>,
 }
 
@@ -155,7 +155,7 @@ impl Blocks {
             length,
             offset: 0,
             number: 0,
-            before: 0,
+            previous: 0,
             buffer,
             ahead,
         };
@@ -165,18 +165,18 @@ impl Blocks {
         Ok(blocks)
     }
 
-    /// Goes to the checkpoint of the layer at `start`.
+    /// Seeks to the checkpoint of the layer at `start`.
     fn enter_layer(&mut self, files: &dyn Files, start: u64) -> Result<(), SnapshotError> {
-        // The layer behind it may be half written.
+        // The next layer may be partially written.
         (self.offset, self.length) = (start, self.length - self.length % BLOCK_BYTES as u64);
         let length = self.length;
         let layer = match self.next(files)? {
             Some((Kind::Layer, body)) => Layer::take(body).filter(|layer| layer.checkpoint.end <= length),
             _ => None,
         };
-        let layer = layer.ok_or_else(|| self.damaged("a layer is incomplete"))?;
+        let layer = layer.ok_or_else(|| self.corrupt("a layer is incomplete"))?;
         (self.offset, self.length) = (layer.checkpoint.start, layer.checkpoint.end);
-        (self.number, self.before, self.layer) = (0, 0, Some(layer));
+        (self.number, self.previous, self.layer) = (0, 0, Some(layer));
         Ok(())
     }
 
@@ -185,13 +185,13 @@ impl Blocks {
         self.layer.as_ref().map_or(0, |layer| layer.checkpoint.start)
     }
 
-    /// Runs `read` while another thread reads the file ahead, unless that has layers, which are not read in their order.
-    pub(super) fn with_reader<T>(mut self, files: &dyn Files, read: impl FnOnce(Self) -> T) -> T {
-        assert!(self.offset == self.start(), "it reads from the start");
+    /// Runs `read` while another thread prefetches the file. Layered files need seeks and are not prefetched.
+    pub(super) fn prefetching<T>(mut self, files: &dyn Files, read: impl FnOnce(Self) -> T) -> T {
+        assert!(self.offset == self.start(), "prefetching begins at the first block");
         if self.layer.is_some() {
             return read(self);
         }
-        reading_ahead(files, &self.path.clone(), self.length, |reader| {
+        with_prefetch(files, &self.path.clone(), self.length, |reader| {
             self.ahead = reader;
             read(self)
         })
@@ -201,11 +201,11 @@ impl Blocks {
         self.path.parent().expect("a snapshot is in a directory")
     }
 
-    pub(super) fn damaged(&self, what: &'static str) -> SnapshotError {
-        SnapshotError::Damaged { path: self.path.clone(), offset: self.offset, what }
+    pub(super) fn corrupt(&self, what: &'static str) -> SnapshotError {
+        SnapshotError::Corrupt { path: self.path.clone(), offset: self.offset, what }
     }
 
-    /// Reads `length` bytes of the block at hand from `from` on.
+    /// Reads the range `from..length` of the current block into the buffer.
     fn fill(&mut self, files: &dyn Files, from: usize, length: usize) -> Result<(), SnapshotError> {
         assert!(from < length && length.is_multiple_of(BLOCK_BYTES), "whole pages are read");
         if self.buffer.len() < length {
@@ -218,14 +218,14 @@ impl Blocks {
             if ahead.read(part) {
                 return Ok(());
             }
-            // What is wrong is told below.
+            // Fall back to an ordinary read, which reports the error.
             self.ahead = None;
         }
         let read = files.read_at(&self.file, self.offset + from as u64, part)?;
         if read == length - from {
             Ok(())
         } else {
-            Err(self.damaged("the file ends in the middle of a block"))
+            Err(self.corrupt("the file ends in the middle of a block"))
         }
     }
 
@@ -236,14 +236,14 @@ impl Blocks {
             return Ok(None);
         }
         if !left.is_multiple_of(BLOCK_BYTES as u64) {
-            return Err(self.damaged("the file length is not a multiple of the page size"));
+            return Err(self.corrupt("the file length is not a multiple of the page size"));
         }
-        // Most blocks have about this size. Those that are there already are taken to their ends.
+        // Most blocks fill one slice. The prefetcher cannot rewind, so read only the header's page from it.
         let usual = if self.ahead.is_some() { BLOCK_BYTES } else { SNAPSHOT_SLICE_BYTES };
         let first = left.min(usual as u64) as usize;
         self.fill(files, 0, first)?;
         let Some(header) = BlockHeader::decode(&self.buffer) else {
-            return Err(self.damaged("the block header is invalid"));
+            return Err(self.corrupt("the block header is invalid"));
         };
         if header.identity != self.identity {
             let Identity { cluster, partition } = header.identity;
@@ -251,26 +251,26 @@ impl Blocks {
         }
         let padded = header.padded_bytes();
         if padded as u64 > left {
-            return Err(self.damaged("a block extends past the end of the file"));
+            return Err(self.corrupt("a block extends past the end of the file"));
         }
         if padded > first {
             self.fill(files, first, padded)?;
         }
         let sum = computed_checksum(&self.buffer, header.length);
         if sum != stored_checksum(&self.buffer) {
-            return Err(self.damaged("the checksum does not match"));
+            return Err(self.corrupt("the checksum does not match"));
         }
-        if header.number != self.number || header.before != self.before || header.index != self.index {
-            return Err(self.damaged("the block is out of sequence or belongs to another snapshot"));
+        if header.number != self.number || header.previous != self.previous || header.index != self.index {
+            return Err(self.corrupt("the block is out of sequence or belongs to another snapshot"));
         }
-        self.before = sum;
+        self.previous = sum;
         self.number += 1;
         self.offset += padded as u64;
         let body = &self.buffer[super::block::BLOCK_HEADER_BYTES..][..header.length];
         Ok(Some((header.kind, body)))
     }
 
-    fn head(&mut self, files: &dyn Files) -> Result<SnapshotMeta, SnapshotError> {
+    fn read_header(&mut self, files: &dyn Files) -> Result<SnapshotMeta, SnapshotError> {
         let index = self.index;
         let mut listed =
             Some((self.layer.as_ref().map_or(self.length, |layer| layer.state_bytes), BTreeMap::new()));
@@ -283,23 +283,22 @@ impl Blocks {
             .filter(|(kind, _)| *kind == Kind::Head)
             .and_then(|(_, body)| SnapshotMeta::take(index, body));
         let (meta, (state_bytes, spill_files)) =
-            found.zip(listed).ok_or_else(|| self.damaged("the header is missing"))?;
+            found.zip(listed).ok_or_else(|| self.corrupt("the header is missing"))?;
         Ok(SnapshotMeta { bytes: self.length, state_bytes, spill_files, ..meta })
     }
 }
 
 /// A file that is read and checked one block at a time.
-pub(super) struct Reading {
+pub(super) struct Reader {
     pub(super) blocks: Blocks,
-    /// What it is of.
     pub(super) meta: SnapshotMeta,
     row_bytes: u64,
 }
 
-impl Reading {
-    /// Reads the head.
+impl Reader {
+    /// Reads the header.
     pub(super) fn begin(files: &dyn Files, mut blocks: Blocks) -> Result<Self, SnapshotError> {
-        Ok(Self { meta: blocks.head(files)?, blocks, row_bytes: 0 })
+        Ok(Self { meta: blocks.read_header(files)?, blocks, row_bytes: 0 })
     }
 
     /// Adds the spill files that the snapshot refers to.
@@ -313,7 +312,7 @@ impl Reading {
         if is_complete {
             Ok(())
         } else {
-            Err(self.blocks.damaged("both copies of a spill file are missing or truncated"))
+            Err(self.blocks.corrupt("both copies of a spill file are missing or truncated"))
         }
     }
 
@@ -338,7 +337,7 @@ impl Reading {
         Ok(listing.into_meta())
     }
 
-    /// Hands the next block to `sink`. Returns false when that was the last one, and all of the file is sound.
+    /// Passes the next block to `sink`. Returns false once the trailer has been read and verified.
     pub(super) fn step(&mut self, files: &dyn Files, sink: &mut dyn Sink) -> Result<bool, SnapshotError> {
         assert!(self.meta.block_count == 0, "nothing follows the trailer");
         let Self { blocks, meta, row_bytes } = self;
@@ -354,38 +353,38 @@ impl Reading {
                 let bytes = blocks.offset - blocks.start();
                 let found = Trailer { block_count: blocks.number, bytes, row_bytes: *row_bytes };
                 if trailer != Some(found) || blocks.offset != blocks.length {
-                    return Err(blocks.damaged("the totals do not match"));
+                    return Err(blocks.corrupt("the totals do not match"));
                 }
                 meta.block_count = found.block_count;
                 return Ok(false);
             }
             Some((Kind::Head | Kind::Layer | Kind::Files, _)) => {
-                return Err(blocks.damaged("the header appears twice"));
+                return Err(blocks.corrupt("the header appears twice"));
             }
-            None => return Err(blocks.damaged("the trailer is missing")),
+            None => return Err(blocks.corrupt("the trailer is missing")),
         };
         taken.map(|()| true).map_err(|error| SnapshotError::Load { path: blocks.path.clone(), error })
     }
 }
 
-/// Reads what a snapshot is of; the rest of the file is not looked at.
+/// Reads a snapshot's metadata, without verifying the rest of the file.
 ///
 /// # Errors
-/// [`SnapshotError`] when there is no intact head.
+/// The header is missing or corrupt.
 pub fn read_meta(
     files: &dyn Files,
     path: &Path,
     identity: Identity,
     index: u64,
 ) -> Result<SnapshotMeta, SnapshotError> {
-    Blocks::open(files, path, identity, index, false)?.head(files)
+    Blocks::open(files, path, identity, index, false)?.read_header(files)
 }
 
-/// Proves a snapshot: all of it is there, and its rows add up to what the tables held.
+/// Verifies that a snapshot is complete and that its rows match the digests of the tables.
 ///
 /// # Errors
-/// [`SnapshotError`] when it is not to be used.
-pub fn prove(
+/// The snapshot is unreadable or corrupt.
+pub fn verify(
     files: &dyn Files,
     path: &Path,
     identity: Identity,
@@ -393,7 +392,7 @@ pub fn prove(
     direct: bool,
 ) -> Result<SnapshotMeta, SnapshotError> {
     let mut check = StateCheck::default();
-    let reading = Reading::begin(files, Blocks::open(files, path, identity, index, direct)?)?;
+    let reading = Reader::begin(files, Blocks::open(files, path, identity, index, direct)?)?;
     let meta = reading.read_all(files, SpillFiles::default(), &mut check)?;
     check_digests(path, &meta, check.sums())?;
     Ok(meta)
@@ -405,15 +404,15 @@ pub(super) struct LoadedState {
     pub(super) spill_files: SpillFiles,
 }
 
-/// Loads rows and tells how many bytes there were.
-struct Counted<'a> {
+/// A sink that loads rows into a new state and reports its progress.
+struct LoadingSink<'a> {
     loader: StateLoader,
     ahead: &'a LoadAhead,
     spill: BlockingSpill<'a>,
     watch: &'a mut dyn FnMut(&[u8]),
 }
 
-impl Sink for Counted<'_> {
+impl Sink for LoadingSink<'_> {
     fn begin(&mut self, bytes: u64) {
         self.ahead.begin(bytes);
     }
@@ -427,10 +426,10 @@ impl Sink for Counted<'_> {
     }
 }
 
-/// Loads a snapshot into a new state and checks that it is what it should be. `ahead` is told how far it is.
+/// Loads a snapshot into a new state and verifies its digests. Progress is reported to the [`LoadAhead`].
 ///
 /// # Errors
-/// [`SnapshotError`] when it is not to be used.
+/// The snapshot is unreadable or corrupt.
 pub(super) fn load(
     files: &dyn Files,
     path: &Path,
@@ -441,8 +440,8 @@ pub(super) fn load(
     load_blocks(files, Blocks::open(files, path, identity, index, false)?, how)
 }
 
-/// The same while another thread reads the file.
-pub(super) fn load_with_reader(
+/// Like [`load`], but prefetches the file on another thread.
+pub(super) fn load_prefetching(
     files: &dyn Files,
     path: &Path,
     identity: Identity,
@@ -450,7 +449,7 @@ pub(super) fn load_with_reader(
     how: (&LoadAhead, &ColdFileSettings),
 ) -> Result<(SnapshotMeta, LoadedState), SnapshotError> {
     let blocks = Blocks::open(files, path, identity, index, false)?;
-    blocks.with_reader(files, |blocks| load_blocks(files, blocks, how))
+    blocks.prefetching(files, |blocks| load_blocks(files, blocks, how))
 }
 
 fn load_blocks(
@@ -458,7 +457,7 @@ fn load_blocks(
     blocks: Blocks,
     (ahead, cold): (&LoadAhead, &ColdFileSettings),
 ) -> Result<(SnapshotMeta, LoadedState), SnapshotError> {
-    let mut reading = Reading::begin(files, blocks)?;
+    let mut reading = Reader::begin(files, blocks)?;
     if reading.meta.is_checkpoint()
         && let Some(loader) = checkpoint::load(files, &mut reading, ahead)?
     {
@@ -466,7 +465,7 @@ fn load_blocks(
             (&reading.blocks, SpillFiles::default());
         reading.open_spill_files(files, &mut spill_files, cold.direct)?;
         if checkpoint::is_verification_requested(files, reading.blocks.directory())? {
-            prove(files, path, *identity, *index, cold.direct)?;
+            verify(files, path, *identity, *index, cold.direct)?;
         }
         let state = checked_state(path, &reading.meta, loader.finish())?;
         return Ok((reading.meta, LoadedState { state, spill_files }));
@@ -477,13 +476,13 @@ fn load_blocks(
 /// Loads a snapshot row by row into a state with its own spill files. `watch` sees all rows.
 pub(super) fn load_rows(
     files: &dyn Files,
-    reading: Reading,
+    reading: Reader,
     (ahead, cold): (&LoadAhead, &ColdFileSettings),
     watch: &mut dyn FnMut(&[u8]),
 ) -> Result<(SnapshotMeta, LoadedState), SnapshotError> {
     let path = &reading.blocks.path.clone();
     let spill = BlockingSpill::new(files, cold, SpillFiles::default());
-    let mut sink = Counted { loader: StateLoader::default(), ahead, spill, watch };
+    let mut sink = LoadingSink { loader: StateLoader::default(), ahead, spill, watch };
     let meta = reading.read_all(files, SpillFiles::default(), &mut sink)?;
     let state = checked_state(path, &meta, sink.loader.finish())?;
     Ok((meta, LoadedState { state, spill_files: sink.spill.into_files() }))

@@ -1,12 +1,12 @@
-//! A snapshot that comes from a leader, piece by piece.
+//! Receives a snapshot from another replica in chunks.
 //!
 //! ```text
-//! pieces ─▶ *.tmp, one write at a time ─▶ complete ─▶ fdatasync ─▶ loaded into a new engine on the helper thread,
-//! which proves it ─▶ rename to *.installed ─▶ fsync directory ─▶ taken by the pipeline
+//! chunks ─▶ *.tmp, one write at a time ─▶ complete ─▶ fdatasync ─▶ loaded into a new engine on the helper thread,
+//! which verifies it ─▶ rename to *.installed ─▶ fsync directory ─▶ installed by the partition
 //! ```
 //!
-//! Pieces are taken in order; a piece out of order is answered with the byte that is wanted, so that a lost connection
-//! costs the pieces under way. What was received goes with the process: after a restart the sender starts again.
+//! Chunks are accepted in order. The response to an out-of-order chunk is the expected offset, so a lost connection
+//! costs only the chunks in flight. Progress is not persistent: after a restart, the sender starts over.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -17,50 +17,50 @@ use tidemill_engine::state::State;
 
 use super::helper::Task;
 use super::meta::SnapshotMeta;
-use super::read::{Blocks, LoadedState, Reading, SnapshotError, load_rows};
-use super::store::{Kept, Origin, name, temporary_name};
+use super::read::{Blocks, LoadedState, Reader, SnapshotError, load_rows};
+use super::store::{Origin, RetainedSnapshot, name, temporary_name};
 use super::{LoadAhead, Snapshots};
 use crate::membership::take_configuration;
 use crate::spill::{SpillFile, SpillFiles};
 
-/// Our part of a token.
+/// The local value of the I/O token for receiving.
 pub(super) const RECEIVING: u64 = 3;
-/// Bytes that may wait for the disk; a sender that is faster loses its snapshot.
+/// The limit on buffered bytes that have not been written yet. The transfer fails if it is exceeded.
 const WAITING_BYTES_MAX: usize = 16 << 20;
-/// With more bytes waiting than this, the next answer to the sender is delayed.
+/// Above this many buffered bytes, the next reply to the sender is delayed (backpressure).
 const BACKLOG_BYTES: usize = 1 << 20;
 
-/// Which snapshot comes.
+/// Identifies the snapshot that a chunk belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Arriving {
-    /// The entry that it stands for.
+pub struct IncomingId {
+    /// The index of the snapshot's last entry.
     pub index: u64,
-    /// Its term.
+    /// The term of that entry.
     pub term: u64,
-    /// Its chain value.
+    /// The chain value of that entry.
     pub chain: u64,
     /// Length of the file, bytes.
     pub total: u64,
 }
 
-/// What became of a piece.
+/// The result of receiving a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Receipt {
-    /// It was taken; this byte is wanted next.
+pub enum ChunkResult {
+    /// The chunk was accepted. Contains the offset of the next chunk.
     Next(u64),
-    /// It was not; this byte is wanted.
-    Wanted(u64),
-    /// Nothing of this snapshot is wanted any more: it failed, or the disk does not keep up. Begin it anew.
+    /// The chunk was ignored. Contains the expected offset.
+    Expected(u64),
+    /// The transfer has failed, for example because the disk cannot keep up. The sender must start over.
     Failed,
 }
 
-/// A snapshot that has arrived: durable, proven and loaded.
+/// A received snapshot that is durable, verified and loaded.
 pub struct Installed {
-    /// What it is of.
+    /// The snapshot's metadata.
     pub meta: SnapshotMeta,
     /// The state; see `Engine::adopt`.
     pub state: Box<State>,
-    /// The files of its rows that are not in memory.
+    /// The spill files that were created while loading the state.
     pub spill_files: SpillFiles,
 }
 
@@ -73,37 +73,36 @@ enum Step {
     Load(Option<Task<Loaded>>),
     Rename,
     SyncDirectory,
-    Arrived,
+    Done,
     Failed(String),
 }
 
-/// One snapshot on its way here.
-pub(super) struct Receiving {
-    what: Arriving,
+pub(super) struct IncomingSnapshot {
+    id: IncomingId,
     temporary: PathBuf,
     received: u64,
     written: u64,
     waiting: VecDeque<u8>,
     file: Option<File>,
     step: Step,
-    is_under_way: bool,
-    /// Asked for: everything has come and is to be installed.
-    is_wanted: bool,
+    is_in_flight: bool,
+    /// Whether all chunks have arrived and Raft has requested the installation.
+    is_install_requested: bool,
     loaded: Option<(SnapshotMeta, LoadedState)>,
 }
 
-impl Receiving {
-    fn new(what: Arriving, temporary: PathBuf) -> Self {
+impl IncomingSnapshot {
+    fn new(id: IncomingId, temporary: PathBuf) -> Self {
         Self {
-            what,
+            id,
             temporary,
             received: 0,
             written: 0,
             waiting: VecDeque::new(),
             file: None,
             step: Step::Open,
-            is_under_way: false,
-            is_wanted: false,
+            is_in_flight: false,
+            is_install_requested: false,
             loaded: None,
         }
     }
@@ -116,88 +115,88 @@ impl Receiving {
     }
 
     pub(super) fn is_busy(&self) -> bool {
-        self.is_under_way
+        self.is_in_flight
     }
 }
 
 impl Snapshots {
-    /// Takes the piece at `offset` of a snapshot. A piece at offset 0 starts it anew.
-    pub fn receive(&mut self, what: Arriving, offset: u64, bytes: &[u8]) -> Receipt {
-        let Arriving { index, total, .. } = what;
+    /// Handles the chunk at `offset` of a snapshot. A chunk at offset 0 restarts the transfer.
+    pub fn receive(&mut self, id: IncomingId, offset: u64, bytes: &[u8]) -> ChunkResult {
+        let IncomingId { index, total, .. } = id;
         let end = offset.saturating_add(bytes.len() as u64);
         if total == 0 || end > total || index <= self.status.newest_index {
-            return Receipt::Failed;
+            return ChunkResult::Failed;
         }
-        let same = |known: &Receiving| known.what == what;
+        let same = |known: &IncomingSnapshot| known.id == id;
         let is_known = self.receiving.as_ref().is_some_and(same);
-        let is_anew =
+        let is_restart =
             offset == 0 && self.receiving.as_ref().is_none_or(|known| !same(known) || known.received > 0);
-        if is_anew {
-            if self.receiving.as_ref().is_some_and(|known| known.is_under_way) {
-                // Its operation has to come back first; the sender repeats.
-                return Receipt::Wanted(0);
+        if is_restart {
+            if self.receiving.as_ref().is_some_and(|known| known.is_in_flight) {
+                // The operation in flight must complete first. The sender will retransmit.
+                return ChunkResult::Expected(0);
             }
             self.attempt_count += 1;
             let temporary =
                 self.settings.directory.join(temporary_name(index, Origin::Installed, self.attempt_count));
-            let before = self.receiving.replace(Receiving::new(what, temporary));
-            self.removals.extend(before.into_iter().flat_map(Receiving::into_paths));
+            let before = self.receiving.replace(IncomingSnapshot::new(id, temporary));
+            self.removals.extend(before.into_iter().flat_map(IncomingSnapshot::into_paths));
         } else if !is_known {
-            return Receipt::Wanted(0);
+            return ChunkResult::Expected(0);
         }
-        let receiving = self.receiving.as_mut().expect("just seen");
+        let receiving = self.receiving.as_mut().expect("checked above");
         if matches!(receiving.step, Step::Failed(_)) {
-            return Receipt::Failed;
+            return ChunkResult::Failed;
         }
         if offset != receiving.received {
-            return Receipt::Wanted(receiving.received);
+            return ChunkResult::Expected(receiving.received);
         }
         if receiving.waiting.len() + bytes.len() > WAITING_BYTES_MAX {
             receiving.step = Step::Failed("the disk cannot keep up with the sender".to_owned());
-            return Receipt::Failed;
+            return ChunkResult::Failed;
         }
         receiving.waiting.extend(bytes);
         receiving.received = end;
-        Receipt::Next(end)
+        ChunkResult::Next(end)
     }
 
-    /// Everything has come: proves it and makes it ready for [`Snapshots::take_installed`]. False when nothing
-    /// complete of that index is here.
+    /// Starts to verify and load a fully received snapshot, for [`Snapshots::take_installed`]. Returns false if no
+    /// snapshot of entry `index` has been received in full.
     pub fn install(&mut self, index: u64) -> bool {
         let complete =
-            |known: &&mut Receiving| known.what.index == index && known.received == known.what.total;
+            |known: &&mut IncomingSnapshot| known.id.index == index && known.received == known.id.total;
         let Some(receiving) = self.receiving.as_mut().filter(complete) else { return false };
-        receiving.is_wanted = true;
+        receiving.is_install_requested = true;
         true
     }
 
-    /// Whether the disk has so much to catch up with that no more should be asked for.
+    /// Whether so many bytes are buffered that no more chunks should be requested.
     pub fn is_backlogged(&self) -> bool {
         self.receiving.as_ref().is_some_and(|receiving| receiving.waiting.len() > BACKLOG_BYTES)
     }
 
-    /// Whether the one that is installed has arrived, or failed: [`Snapshots::take_installed`] has something to tell.
-    pub fn has_arrived(&self) -> bool {
-        let is_over = |known: &Receiving| matches!(known.step, Step::Arrived | Step::Failed(_));
-        self.receiving.as_ref().is_some_and(|known| !known.is_under_way && is_over(known))
+    /// Whether the installation has succeeded or failed, so that [`Snapshots::take_installed`] returns its result.
+    pub fn is_install_finished(&self) -> bool {
+        let is_over = |known: &IncomingSnapshot| matches!(known.step, Step::Done | Step::Failed(_));
+        self.receiving.as_ref().is_some_and(|known| !known.is_in_flight && is_over(known))
     }
 
-    /// The entry of the snapshot that is on its way here.
+    /// The index of the snapshot that is being received.
     pub fn receiving_index(&self) -> Option<u64> {
-        self.receiving.as_ref().map(|receiving| receiving.what.index)
+        self.receiving.as_ref().map(|receiving| receiving.id.index)
     }
 
     /// Drops the received part of a snapshot, unless it is being installed or written at this moment.
-    pub fn forget_receiving(&mut self) {
-        let idle = |known: &mut Receiving| !known.is_under_way && !known.is_wanted;
-        self.removals.extend(self.receiving.take_if(idle).into_iter().flat_map(Receiving::into_paths));
+    pub fn cancel_receiving(&mut self) {
+        let idle = |known: &mut IncomingSnapshot| !known.is_in_flight && !known.is_install_requested;
+        self.removals.extend(self.receiving.take_if(idle).into_iter().flat_map(IncomingSnapshot::into_paths));
     }
 
-    /// The snapshot that has arrived, once it is durable and proven, or why it cannot be used. The caller replaces
-    /// its engine's state and restarts its journal behind it (`Journal::reset_to`).
+    /// Returns the received snapshot once it is durable and verified, or the reason why it is unusable. The caller
+    /// replaces the engine's state and restarts the journal after the snapshot (`Journal::reset_to`).
     pub fn take_installed(&mut self) -> Option<Result<Installed, String>> {
-        let is_over = |known: &mut Receiving| {
-            !known.is_under_way && matches!(known.step, Step::Arrived | Step::Failed(_))
+        let is_over = |known: &mut IncomingSnapshot| {
+            !known.is_in_flight && matches!(known.step, Step::Done | Step::Failed(_))
         };
         let receiving = self.receiving.take_if(is_over)?;
         if let Step::Failed(reason) = &receiving.step {
@@ -207,38 +206,38 @@ impl Snapshots {
             return Some(Err(reason));
         }
         let (meta, LoadedState { state, spill_files }) =
-            receiving.loaded.expect("what has arrived is loaded");
+            receiving.loaded.expect("a finished snapshot has been loaded");
         let path = self.settings.directory.join(name(meta.index, 0, Origin::Installed));
         self.status.installed_count += 1;
-        self.keep(Kept { meta: meta.clone(), origin: Origin::Installed, revision: 0, path });
+        self.retain(RetainedSnapshot { meta: meta.clone(), origin: Origin::Installed, revision: 0, path });
         Some(Ok(Installed { meta, state, spill_files }))
     }
 
     pub(super) fn drive_receiving(&mut self, io: &mut dyn Io) {
         let Some(receiving) = &mut self.receiving else { return };
-        if receiving.is_under_way || io.in_flight() + 2 >= io.depth_max() {
+        if receiving.is_in_flight || io.in_flight() + 2 >= io.depth_max() {
             return;
         }
         let directory = &self.settings.directory;
         if let Step::Load(task) = &mut receiving.step {
             if task.is_none() {
-                let (files, identity, index) = (io.files(), self.settings.identity, receiving.what.index);
+                let (files, identity, index) = (io.files(), self.settings.identity, receiving.id.index);
                 let temporary = receiving.temporary.clone();
                 let cold = self.settings.cold_file();
                 let work = move || {
                     let reading =
-                        Reading::begin(&*files, Blocks::open(&*files, &temporary, identity, index, false)?)?;
+                        Reader::begin(&*files, Blocks::open(&*files, &temporary, identity, index, false)?)?;
                     if reading.meta.is_checkpoint() {
-                        return Err(reading.blocks.damaged("it refers to the sender's spill files"));
+                        return Err(reading.blocks.corrupt("it refers to the sender's spill files"));
                     }
                     load_rows(&*files, reading, (&LoadAhead::default(), &cold), &mut |_| {})
                 };
                 *task = Some(self.helper.run(io.waker(), work));
             }
-            let Some(loaded) = task.as_ref().expect("just begun").poll() else { return };
+            let Some(loaded) = task.as_ref().expect("started above").poll() else { return };
             receiving.step = match &loaded {
-                Ok((meta, _)) if (meta.term, meta.chain) != (receiving.what.term, receiving.what.chain) => {
-                    let Arriving { index, term, chain, .. } = receiving.what;
+                Ok((meta, _)) if (meta.term, meta.chain) != (receiving.id.term, receiving.id.chain) => {
+                    let IncomingId { index, term, chain, .. } = receiving.id;
                     let (found, own) = (meta.term, meta.chain);
                     Step::Failed(format!(
                         "the snapshot at entry {index} has term {found} and chain value {own:016x}, but term {term} and \
@@ -255,18 +254,18 @@ impl Snapshots {
             return self.drive_receiving(io);
         }
         let Some(operation) = receiving.operation(directory, self.settings.slice_bytes) else { return };
-        assert!(io.submit(self.settings.token(RECEIVING), operation).is_ok(), "room was checked above");
-        receiving.is_under_way = true;
+        assert!(io.submit(self.settings.token(RECEIVING), operation).is_ok(), "the queue has capacity");
+        receiving.is_in_flight = true;
     }
 
     pub(super) fn on_received(&mut self, completion: Completion) {
         let receiving = self.receiving.as_mut().expect("a snapshot is being received");
-        assert!(std::mem::take(&mut receiving.is_under_way), "completion of what was not begun");
+        assert!(std::mem::take(&mut receiving.is_in_flight), "no operation is in flight");
         receiving.on_completion(completion);
     }
 }
 
-impl Receiving {
+impl IncomingSnapshot {
     fn operation(&mut self, directory: &std::path::Path, write_bytes: usize) -> Option<Operation> {
         let temporary = || self.temporary.clone();
         let file = || self.file.clone().expect("opened by an earlier step");
@@ -275,8 +274,8 @@ impl Receiving {
                 let options = OpenOptions { write: true, create: true, ..OpenOptions::default() };
                 Some(Operation::Open { path: temporary(), options })
             }
-            Step::Write if self.written == self.what.total => {
-                if !self.is_wanted {
+            Step::Write if self.written == self.id.total => {
+                if !self.is_install_requested {
                     return None;
                 }
                 self.step = Step::Sync;
@@ -284,7 +283,7 @@ impl Receiving {
             }
             Step::Write => {
                 let length = self.waiting.len().min(write_bytes);
-                let is_whole = length == write_bytes || self.received == self.what.total;
+                let is_whole = length == write_bytes || self.received == self.id.total;
                 if length == 0 || !is_whole {
                     return None;
                 }
@@ -302,11 +301,11 @@ impl Receiving {
             }
             Step::Sync => Some(Operation::SyncData { file: file() }),
             Step::Rename => {
-                let to = directory.join(name(self.what.index, 0, Origin::Installed));
+                let to = directory.join(name(self.id.index, 0, Origin::Installed));
                 Some(Operation::Rename { from: temporary(), to })
             }
             Step::SyncDirectory => Some(Operation::SyncDirectory { path: directory.to_owned() }),
-            Step::Load(_) | Step::Arrived | Step::Failed(_) => None,
+            Step::Load(_) | Step::Done | Step::Failed(_) => None,
         }
     }
 
@@ -318,17 +317,17 @@ impl Receiving {
                 return;
             }
         };
-        self.step = match std::mem::replace(&mut self.step, Step::Arrived) {
+        self.step = match std::mem::replace(&mut self.step, Step::Done) {
             Step::Open => {
-                let Outcome::Opened(file) = outcome else { panic!("opening gives a file") };
+                let Outcome::Opened(file) = outcome else { panic!("an open must return a file") };
                 self.file = Some(file);
                 Step::Write
             }
             Step::Sync => Step::Load(None),
             Step::Rename => Step::SyncDirectory,
-            Step::SyncDirectory => Step::Arrived,
+            Step::SyncDirectory => Step::Done,
             step @ (Step::Write | Step::Failed(_)) => step,
-            Step::Load(_) | Step::Arrived => panic!("no operation belongs to this step"),
+            Step::Load(_) | Step::Done => panic!("no operation belongs to this step"),
         };
     }
 }

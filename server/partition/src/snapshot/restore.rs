@@ -1,12 +1,12 @@
 //! Partition startup: loads the newest valid snapshot and opens the log that follows it.
 //!
 //! ```text
-//! newest ── damaged ─▶ the one before ── damaged ─▶ nothing: the whole log, if it is all there
-//!    └─ good ─▶ log: what the snapshot covers is not scanned ─▶ does the log go on from the snapshot's entry?
+//! newest ── corrupt ─▶ previous ── corrupt ─▶ none: replay the whole log, if it is complete
+//!    └─ valid ─▶ recover the log, skipping the covered part ─▶ check that the log continues from the snapshot
 //! ```
 //!
-//! A snapshot taken here lies on this log: when the log ends before it, acknowledged entries are lost, and the start
-//! says so instead of going on. One that was received may stand alone: its log starts anew behind it.
+//! A locally taken snapshot is always backed by the log. If the log ends before it, acknowledged entries have been
+//! lost, and startup fails. A received snapshot may be ahead of the log, in which case a new log is started after it.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -20,28 +20,28 @@ use tidemill_journal::{FlushPolicy, Journal, Options, ReadError, Recovered, Reco
 use super::checkpoint;
 use super::helper::Helper;
 use super::meta::SnapshotMeta;
-use super::read::{Blocks, LoadedState, Reading, SnapshotError, load};
-use super::store::{Found, Kept, Origin, SnapshotStore};
+use super::read::{Blocks, LoadedState, Reader, SnapshotError, load};
+use super::store::{Found, Origin, RetainedSnapshot, SnapshotStore};
 use super::{SnapshotSettings, Snapshots};
 use crate::spill::SpillFiles;
 
-/// A partition's state and log as they were found.
+/// A partition's state and log, as recovered from disk.
 pub struct Restored {
-    /// Its state is that after entry `applied`.
+    /// The engine, with the state of the loaded snapshot.
     pub engine: Box<Engine>,
-    /// The journal, ready to go on.
+    /// The journal, ready for appends.
     pub journal: Journal,
-    /// What its recovery found.
+    /// The result of the journal's recovery.
     pub report: RecoveryReport,
     /// The snapshots.
     pub snapshots: Snapshots,
-    /// What was loaded, if there was something. What is behind its entry is to be replayed.
+    /// The snapshot that was loaded, if any. The caller replays the entries after it.
     pub loaded: Option<SnapshotMeta>,
     /// The spill files of the state and of the snapshots.
     pub spill_files: SpillFiles,
 }
 
-struct Start<'a> {
+struct Startup<'a> {
     id: u32,
     files: Arc<dyn Files>,
     journal: PathBuf,
@@ -50,8 +50,8 @@ struct Start<'a> {
     settings: &'a SnapshotSettings,
 }
 
-/// What a snapshot and the log give together.
-struct Sound {
+/// A loaded snapshot, and the recovered log that continues from it.
+struct Usable {
     engine: Box<Engine>,
     spill_files: SpillFiles,
     recovered: Recovered,
@@ -60,20 +60,20 @@ struct Sound {
 
 /// How the log relates to a snapshot.
 enum Relation {
-    /// It holds the snapshot's entry, or goes on from it.
-    GoesOn,
-    /// It ends before.
+    /// The log contains the snapshot's entry, or starts right after it.
+    Continues,
+    /// The log ends before the snapshot's entry.
     EndsBefore,
-    /// It is another log at the snapshot's entry.
+    /// The log has a different chain value at the snapshot's entry.
     Differs,
-    /// It starts behind the snapshot's entry.
-    Hole,
+    /// Entries are missing between the snapshot and the start of the log.
+    Gap,
 }
 
-/// Finds and loads the newest good snapshot and recovers the journal behind it. Blocking: before the shard serves.
+/// Loads the newest valid snapshot and recovers the journal after it. Blocking: runs before the shard serves requests.
 ///
 /// # Errors
-/// The journal cannot be opened or is damaged, or snapshots and log together do not give the state: the process ends.
+/// The journal cannot be opened or is corrupt, or the state cannot be rebuilt from the snapshots and the log.
 pub fn restore(
     io: &mut dyn Io,
     engine: &EngineConfig,
@@ -86,12 +86,12 @@ pub fn restore(
     let id = engine.partition_id;
     let (mut store, found) =
         SnapshotStore::open(&*files, &settings.directory).map_err(|error| unreadable(id, &error))?;
-    let start = Start { id, files, journal, options: &options, engine, settings: &settings };
-    let (mut sound, mut unusable, mut last_problem) = (None::<Sound>, Vec::new(), String::new());
+    let start = Startup { id, files, journal, options: &options, engine, settings: &settings };
+    let (mut usable, mut unusable, mut last_problem) = (None::<Usable>, Vec::new(), String::new());
     for candidate in found {
-        let meta = match &mut sound {
+        let meta = match &mut usable {
             None => match start.try_snapshot(&candidate)? {
-                Ok(loaded) => Some(sound.insert(loaded).meta.clone()),
+                Ok(loaded) => Some(usable.insert(loaded).meta.clone()),
                 Err(problem) => {
                     tracing::error!(
                         partition = id,
@@ -101,18 +101,20 @@ pub fn restore(
                     None
                 }
             },
-            Some(sound) if store.kept.len() < 2 => start.open_older(&candidate, &mut sound.spill_files)?,
+            Some(usable) if store.retained.len() < 2 => {
+                start.open_older(&candidate, &mut usable.spill_files)?
+            }
             Some(_) => None,
         };
         let Found { origin, revision, path, .. } = candidate;
         match meta {
-            Some(meta) => store.kept.insert(0, Kept { meta, origin, revision, path }),
+            Some(meta) => store.retained.insert(0, RetainedSnapshot { meta, origin, revision, path }),
             None => unusable.push(path),
         }
     }
     settings.ahead.clear();
-    let (engine, spill_files, recovered, loaded) = match sound {
-        Some(Sound { engine, spill_files, recovered, meta }) => {
+    let (engine, spill_files, recovered, loaded) = match usable {
+        Some(Usable { engine, spill_files, recovered, meta }) => {
             let (index, bytes, is_checkpoint) = (meta.index, meta.bytes, meta.is_checkpoint());
             tracing::info!(partition = id, index, bytes, is_checkpoint, "snapshot loaded");
             (engine, spill_files, recovered, Some(meta))
@@ -138,17 +140,17 @@ fn unreadable(id: u32, error: &dyn Display) -> Fatal {
     Fatal::new(ExitCode::IoFailure, format!("partition {id}: cannot read the snapshots: {error}"))
 }
 
-impl Start<'_> {
+impl Startup<'_> {
     fn log_failed(&self, error: &tidemill_journal::OpenError) -> Fatal {
         Fatal::new(error.exit_code(), format!("partition {}: {error}", self.id))
     }
 
-    fn damage(&self, what: &str) -> Fatal {
+    fn corruption(&self, what: &str) -> Fatal {
         Fatal::new(ExitCode::Damage, format!("partition {}: {what}", self.id))
     }
 
-    /// Loads one and recovers the log behind it; or tells why it cannot be used.
-    fn try_snapshot(&self, found: &Found) -> Result<Result<Sound, String>, Fatal> {
+    /// Loads a snapshot and recovers the log after it. The inner error is the reason why the snapshot is unusable.
+    fn try_snapshot(&self, found: &Found) -> Result<Result<Usable, String>, Fatal> {
         let SnapshotSettings { identity, ahead, .. } = self.settings;
         let how = (ahead, &self.settings.cold_file());
         let loaded = ahead.take(found.index);
@@ -166,8 +168,8 @@ impl Start<'_> {
         let last = recovered.last.index;
         let name = found.path.display();
         match (self.relation(&meta, &recovered)?, found.origin) {
-            (Relation::GoesOn, _) => {}
-            (Relation::Hole, _) => {
+            (Relation::Continues, _) => {}
+            (Relation::Gap, _) => {
                 return Ok(Err(format!(
                     "there is a gap between the snapshot {name} and the start of the log"
                 )));
@@ -176,7 +178,7 @@ impl Start<'_> {
                 return Ok(Err(format!("the snapshot {name} does not match the log")));
             }
             (Relation::EndsBefore, Origin::Taken) if self.options.flush == FlushPolicy::EveryBatch => {
-                return Err(self.damage(&format!(
+                return Err(self.corruption(&format!(
                     "the journal ends at entry {last}, but the snapshot {name} was taken at entry {}: acknowledged \
                      entries are lost",
                     meta.index
@@ -194,7 +196,7 @@ impl Start<'_> {
         opened.map_err(|error| unreadable(self.id, &error))?;
         let mut engine = Box::new(Engine::new(self.engine.clone()));
         engine.adopt(state, meta.index);
-        Ok(Ok(Sound { engine, spill_files, recovered, meta }))
+        Ok(Ok(Usable { engine, spill_files, recovered, meta }))
     }
 
     /// Deletes unused files. Snapshots are deleted first, because the numbers of their spill files may be reused.
@@ -213,7 +215,7 @@ impl Start<'_> {
         }
         if last.index == index {
             let same = last.chain == Some(meta.chain);
-            return Ok(if same { Relation::GoesOn } else { Relation::Differs });
+            return Ok(if same { Relation::Continues } else { Relation::Differs });
         }
         if recovered
             .report
@@ -221,17 +223,17 @@ impl Start<'_> {
             .iter()
             .any(|range| (range.first_index..=range.last_index).contains(&(index + 1)))
         {
-            // It comes from another replica, which goes by its chain value.
-            return Ok(Relation::GoesOn);
+            // The next entry is corrupt. It will be repaired from another replica, which checks the chain value.
+            return Ok(Relation::Continues);
         }
-        // The entry behind it names its chain value.
+        // The next entry contains the chain value of the snapshot's entry.
         let mut reader = recovered.handle(Arc::clone(&self.files), &self.journal, self.options).reader();
         let entry = reader.seek_index(index + 1).and_then(|()| reader.next());
         match entry {
-            Ok(Some(entry)) if entry.header.chain_before == meta.chain => Ok(Relation::GoesOn),
+            Ok(Some(entry)) if entry.header.chain_before == meta.chain => Ok(Relation::Continues),
             Ok(Some(_)) => Ok(Relation::Differs),
-            Ok(None) => panic!("entry {} of {} is not to be read", index + 1, last.index),
-            Err(ReadError::Compacted { .. }) => Ok(Relation::Hole),
+            Ok(None) => panic!("entry {} of {} cannot be read", index + 1, last.index),
+            Err(ReadError::Compacted { .. }) => Ok(Relation::Gap),
             Err(error) => {
                 let reason =
                     format!("partition {}: cannot read the journal after the snapshot: {error}", self.id);
@@ -240,11 +242,11 @@ impl Start<'_> {
         }
     }
 
-    /// Reads the header of the snapshot before the loaded one, and opens its spill files. Returns `None` if it is corrupt.
+    /// Reads the header of the previous snapshot and opens its spill files. Returns `None` if it is corrupt.
     fn open_older(&self, found: &Found, spill: &mut SpillFiles) -> Result<Option<SnapshotMeta>, Fatal> {
         let files = &*self.files;
         let opened = Blocks::open(files, &found.path, self.settings.identity, found.index, false)
-            .and_then(|blocks| Reading::begin(files, blocks))
+            .and_then(|blocks| Reader::begin(files, blocks))
             .and_then(|reading| {
                 reading.open_spill_files(files, spill, self.settings.direct).map(|()| reading.meta)
             });
@@ -258,14 +260,14 @@ impl Start<'_> {
         }
     }
 
-    /// Without a snapshot: everything, if it is there from its first entry on.
+    /// Recovers the log when there is no usable snapshot. Fails unless the log starts at entry 1.
     fn whole_log(&self, problem: &str) -> Result<Recovered, Fatal> {
         let recovered = Journal::recover(&*self.files, &self.journal, self.options);
         let recovered = recovered.map_err(|error| self.log_failed(&error))?;
         let first = recovered.report.first_index;
         if first > 1 {
             let problem = if problem.is_empty() { "there is no snapshot" } else { problem };
-            return Err(self.damage(&format!(
+            return Err(self.corruption(&format!(
                 "{problem}; the state cannot be rebuilt from the journal, because it starts at entry {first}; restore \
                  the snapshots directory from a backup"
             )));

@@ -85,9 +85,8 @@ impl Snapshots {
         }
         let (spilling, schedule) = (engine.spilling(), &mut self.schedule);
         let is_used = |number: &u32| spilling.used_files().contains_key(number);
-        let snapshots = self.store.kept.iter().chain(self.taking.as_ref().map(|taking| &taking.target));
-        let is_listed =
-            |number: &u32| snapshots.clone().any(|kept| kept.meta.spill_files.contains_key(number));
+        let snapshots = self.store.retained.iter().chain(self.task.as_ref().map(|task| &task.target));
+        let is_listed = |number: &u32| snapshots.clone().any(|it| it.meta.spill_files.contains_key(number));
         self.removals.extend(spill.close_unless(|number| is_used(&number) || is_listed(&number)));
         let obsolete_bytes = |meta: &SnapshotMeta| -> u64 {
             meta.spill_files
@@ -102,7 +101,7 @@ impl Snapshots {
             spill.by_number.iter().any(|(number, file)| file.health == Health::Unusable && is_used(number));
         if now_ns >= schedule.next_cleanup_ns {
             schedule.next_cleanup_ns = now_ns + CLEANUP_NS;
-            let holds_files = self.store.kept.iter().any(|kept| obsolete_bytes(&kept.meta) > 0);
+            let holds_files = self.store.retained.iter().any(|it| obsolete_bytes(&it.meta) > 0);
             let has_long_log = schedule.log_bytes(journal) >= self.settings.log_bytes;
             self.schedule.is_cleanup_due =
                 has_long_log || allows_checkpoints(engine) && (holds_files || self.wastes_space(engine));
@@ -114,10 +113,10 @@ impl Snapshots {
         let bytes_max = 2 * engine.checkpoint_bytes_max() + SMALL_BYTES;
         let log_bytes_max = self.settings.retention_bytes.max(self.settings.log_bytes.saturating_mul(2));
         self.schedule.older_log_bytes > log_bytes_max
-            || self.store.kept.iter().any(|kept| kept.meta.bytes > bytes_max)
+            || self.store.retained.iter().any(|it| it.meta.bytes > bytes_max)
     }
 
-    /// Whether a snapshot of entry `index` should begin. It is put off for a while if rows are being copied.
+    /// Whether a snapshot of entry `index` should start. It is postponed for a while if rows are being copied.
     pub(super) fn is_due(
         &self,
         engine: &Engine,

@@ -1,14 +1,14 @@
-//! The newest snapshot on its way to replicas that need it: one transfer for each, a piece read at a time.
+//! Sends the newest snapshot to replicas that need it. Each has its own transfer, which reads one chunk at a time.
 //!
 //! ```text
-//! offer ─▶ open ─▶ Opened: consensus asks for pieces ─▶ read, one at a time ─▶ piece ─▶ handed to the transport
+//! offer ─▶ open ─▶ Opened: Raft requests chunks ─▶ read, one at a time ─▶ chunk ─▶ passed to the transport
 //! ```
 //!
 //! A checkpoint is sent as a full snapshot, which the helper thread generates (`export.rs`).
 //!
-//! During a transfer its file stays readable, even if newer snapshots come. The log behind its entry stays as well,
-//! unless the disk is nearly full, because the receiver goes on from there. It gets some time to do so. After a failed
-//! transfer the file may be damaged: it is read back before it is offered again, and given up when it is.
+//! A transfer keeps its file open, so newer snapshots can replace it. Unless the disk is nearly full, the log after the
+//! snapshot is retained for a limited time, so that the receiver can catch up. After a failed transfer, the file is
+//! verified before it is offered again, and it is discarded if it is corrupt.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -22,36 +22,35 @@ use super::backup::OpenSnapshot;
 use super::export::Export;
 use super::helper::{Helper, Task};
 use super::meta::SnapshotMeta;
-use super::read::{SnapshotError, prove};
+use super::read::{SnapshotError, verify};
 use super::{LogPosition, Snapshots};
 use crate::spill::SpillFiles;
 
-/// Our part of a token; the lower bits number the transfers.
+/// The base of the I/O tokens for sending. The lower bits are the number of the transfer.
 pub(super) const SENDING: u64 = 0x8000;
-/// Pieces asked for that are not read yet; more than consensus has under way at once.
-const ASKED_COUNT_MAX: usize = 64;
+/// The limit on requested chunks that have not been read yet. It exceeds Raft's window.
+const REQUESTED_COUNT_MAX: usize = 64;
 
-/// What consensus is to be told.
+/// The result of opening a snapshot for a transfer, which is reported to Raft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Offer {
     /// The file is open.
     Opened {
-        /// Who asked for it.
+        /// The receiver.
         to: NodeId,
-        /// The entry that it stands for.
+        /// The position of the snapshot's last entry.
         log_position: LogPosition,
-        /// How much there is to send.
+        /// The number of bytes to send.
         bytes: u64,
     },
-    /// There is none, or it cannot be read.
+    /// There is no snapshot, or it cannot be read.
     Failed {
-        /// Who asked for one.
+        /// The receiver.
         to: NodeId,
     },
 }
 
-/// One transfer.
-struct Sending {
+struct Transfer {
     number: u64,
     to: NodeId,
     meta: SnapshotMeta,
@@ -59,10 +58,10 @@ struct Sending {
     file: Option<File>,
     /// The number of bytes to send, once the snapshot is open.
     length: Option<u64>,
-    is_under_way: bool,
-    /// To be read, in this order.
-    asked: VecDeque<(Message, SnapshotChunk)>,
-    /// Read and not handed over.
+    is_in_flight: bool,
+    /// The chunks to read, in order.
+    requested: VecDeque<(Message, SnapshotChunk)>,
+    /// A chunk that has been read into `buffer` but not sent yet, and its length.
     ready: Option<(Message, usize)>,
     buffer: Option<AlignedBuffer>,
     /// The export of a checkpoint, unless the helper is working on it.
@@ -70,55 +69,55 @@ struct Sending {
     task: Option<Task<Exported>>,
 }
 
-/// A receiver that has its snapshot and catches up from the log behind it.
-struct Trailing {
+/// A receiver that has installed its snapshot and is catching up from the log.
+struct CatchingUp {
     to: NodeId,
     log_position: LogPosition,
-    /// It has caught up here.
+    /// The index at which it has caught up.
     target: u64,
     /// The last entry that it was known to have.
     matched: u64,
-    /// It does not catch up, after this: monotonic nanoseconds; 0 while the clock was not looked at.
+    /// When to stop retaining the log for it, monotonic ns. It is 0 until the first progress check.
     until_ns: u64,
 }
 
 /// How long the log is retained for a receiver that makes no progress.
-const TRAILING_NS_MAX: u64 = 60_000_000_000;
+const CATCH_UP_NS_MAX: u64 = 60_000_000_000;
 
 /// An export after it was opened, or after a chunk was read into the buffer.
 type Exported = Result<(Box<Export>, Option<AlignedBuffer>), SnapshotError>;
-type Proof = Task<Result<SnapshotMeta, SnapshotError>>;
+type VerifyTask = Task<Result<SnapshotMeta, SnapshotError>>;
 
 /// All transfers of a partition.
 #[derive(Default)]
-pub(super) struct Sendings {
-    transfers: Vec<Sending>,
-    trailing: Vec<Trailing>,
+pub(super) struct Transfers {
+    transfers: Vec<Transfer>,
+    catching_up: Vec<CatchingUp>,
     offers: VecDeque<Offer>,
     pub(super) number: u64,
-    /// A snapshot whose transfer has failed, until it has been read back.
+    /// A snapshot whose transfer has failed and that has not been verified since.
     suspect: Option<PathBuf>,
-    proof: Option<Proof>,
+    verify_task: Option<VerifyTask>,
     /// Whether the helper has just delivered a result, which the next iteration of the event loop passes on.
     has_exported: bool,
 }
 
 impl Snapshots {
-    /// `to` needs a snapshot: tells of it by [`Snapshots::take_offer`]. What was on its way there is given up.
+    /// Starts a transfer to `to`, replacing any previous one. [`Snapshots::take_offer`] reports the result.
     pub fn offer(&mut self, to: NodeId) {
         self.stop_sending(to);
-        let newest = self.store.kept.last().filter(|kept| self.sendings.suspect.as_ref() != Some(&kept.path));
-        let Some(kept) = newest else { return self.sendings.offers.push_back(Offer::Failed { to }) };
-        self.sendings.number = (self.sendings.number + 1) % SENDING;
-        self.sendings.transfers.push(Sending {
-            number: self.sendings.number,
+        let newest = self.store.retained.last().filter(|it| self.outgoing.suspect.as_ref() != Some(&it.path));
+        let Some(retained) = newest else { return self.outgoing.offers.push_back(Offer::Failed { to }) };
+        self.outgoing.number = (self.outgoing.number + 1) % SENDING;
+        self.outgoing.transfers.push(Transfer {
+            number: self.outgoing.number,
             to,
-            meta: kept.meta.clone(),
-            path: kept.path.clone(),
+            meta: retained.meta.clone(),
+            path: retained.path.clone(),
             file: None,
             length: None,
-            is_under_way: false,
-            asked: VecDeque::new(),
+            is_in_flight: false,
+            requested: VecDeque::new(),
             ready: None,
             buffer: None,
             export: None,
@@ -126,36 +125,36 @@ impl Snapshots {
         });
     }
 
-    /// What consensus is to be told next.
+    /// The next result to report to Raft.
     pub fn take_offer(&mut self) -> Option<Offer> {
-        self.sendings.offers.pop_front()
+        self.outgoing.offers.pop_front()
     }
 
     /// Ends the transfer to `to`.
     pub fn stop_sending(&mut self, to: NodeId) {
-        self.sendings.transfers.retain(|sending| sending.to != to);
-        self.sendings.trailing.retain(|trailing| trailing.to != to);
-        self.sendings
+        self.outgoing.transfers.retain(|sending| sending.to != to);
+        self.outgoing.catching_up.retain(|catching_up| catching_up.to != to);
+        self.outgoing
             .offers
             .retain(|offer| !matches!(offer, Offer::Opened { to: other, .. } if *other == to));
-        self.compaction.repeat();
+        self.compaction.request();
     }
 
-    /// Ends all transfers: leadership is lost.
+    /// Cancels all transfers, after a loss of leadership.
     pub fn stop_all_sending(&mut self) {
-        self.sendings.transfers.clear();
-        self.sendings.trailing.clear();
-        self.sendings.offers.clear();
-        self.compaction.repeat();
+        self.outgoing.transfers.clear();
+        self.outgoing.catching_up.clear();
+        self.outgoing.offers.clear();
+        self.compaction.request();
     }
 
-    /// `to` has its snapshot; the log behind it stays for a while, until it has the entry `target`.
+    /// Finishes a successful transfer. The log after the snapshot is retained for a while, until `to` reaches `target`.
     pub fn sent(&mut self, to: NodeId, target: u64) {
-        let sending = self.sendings.transfers.iter().find(|sending| sending.to == to);
+        let sending = self.outgoing.transfers.iter().find(|sending| sending.to == to);
         let log_position = sending.map(|sending| sending.meta.log_position());
         self.stop_sending(to);
         if let Some(log_position) = log_position {
-            self.sendings.trailing.push(Trailing { to, log_position, target, matched: 0, until_ns: 0 });
+            self.outgoing.catching_up.push(CatchingUp { to, log_position, target, matched: 0, until_ns: 0 });
         }
     }
 
@@ -164,7 +163,7 @@ impl Snapshots {
     pub(super) fn track_receivers(&mut self, raft: &Raft) {
         let is_dropped =
             |to: &NodeId| !raft.progress().iter().any(|it| it.id == *to && it.is_sent_snapshot());
-        if let Some(to) = self.sendings.transfers.iter().map(|sending| sending.to).find(is_dropped) {
+        if let Some(to) = self.outgoing.transfers.iter().map(|sending| sending.to).find(is_dropped) {
             self.stop_sending(to);
         }
         for receiver in raft.progress().iter().filter(|member| member.has_delegated_snapshot()) {
@@ -172,105 +171,105 @@ impl Snapshots {
             let (index, term, chain) = (base.index.get(), base.term.get(), Some(base.chain.get()));
             // Compaction does not use the record position.
             let log_position = LogPosition { index, term, chain, next_position: 0 };
-            self.sendings.trailing.retain(|trailing| trailing.to != to);
-            self.sendings.trailing.push(Trailing { to, log_position, target, matched: 0, until_ns: 0 });
+            self.outgoing.catching_up.retain(|catching_up| catching_up.to != to);
+            self.outgoing.catching_up.push(CatchingUp { to, log_position, target, matched: 0, until_ns: 0 });
         }
     }
 
-    /// Releases the log that was kept for receivers that have caught up. `matched` says how far they are.
+    /// Stops retaining the log for receivers that have caught up or stalled. `matched` returns their progress.
     pub fn note_progress(&mut self, now_ns: u64, matched: impl Fn(NodeId) -> u64) {
-        let before = self.sendings.trailing.len();
-        self.sendings.trailing.retain_mut(|trailing| {
-            let before = std::mem::replace(&mut trailing.matched, matched(trailing.to));
-            if trailing.until_ns == 0 || trailing.matched > before {
-                trailing.until_ns = now_ns + TRAILING_NS_MAX;
+        let before = self.outgoing.catching_up.len();
+        self.outgoing.catching_up.retain_mut(|catching_up| {
+            let before = std::mem::replace(&mut catching_up.matched, matched(catching_up.to));
+            if catching_up.until_ns == 0 || catching_up.matched > before {
+                catching_up.until_ns = now_ns + CATCH_UP_NS_MAX;
             }
-            trailing.matched < trailing.target && now_ns < trailing.until_ns
+            catching_up.matched < catching_up.target && now_ns < catching_up.until_ns
         });
-        if self.sendings.trailing.len() < before {
-            self.compaction.repeat();
+        if self.outgoing.catching_up.len() < before {
+            self.compaction.request();
         }
     }
 
-    /// A transfer to `to` has failed: the file may be damaged, and is read back before it is offered again.
-    pub fn suspect_sent(&mut self, to: NodeId) {
-        let sent = self.sendings.transfers.iter().find(|sending| sending.to == to);
+    /// Marks the snapshot of a failed transfer as suspect, so that it is verified before it is offered again.
+    pub fn mark_suspect(&mut self, to: NodeId) {
+        let sent = self.outgoing.transfers.iter().find(|sending| sending.to == to);
         if let Some(path) = sent.map(|sending| &sending.path)
-            && self.store.kept.last().is_some_and(|newest| newest.path == *path)
-            && self.sendings.proof.is_none()
+            && self.store.retained.last().is_some_and(|newest| newest.path == *path)
+            && self.outgoing.verify_task.is_none()
         {
-            self.sendings.suspect = Some(path.clone());
+            self.outgoing.suspect = Some(path.clone());
         }
     }
 
-    /// Consensus wants the piece sent that `message` names. A piece of a snapshot that is no longer offered is ignored.
-    pub fn ask(&mut self, message: &Message, chunk: &SnapshotChunk) {
-        let fits = |sending: &&mut Sending| {
+    /// Queues a chunk that Raft wants to send. It is ignored if its snapshot is no longer being offered.
+    pub fn request_chunk(&mut self, message: &Message, chunk: &SnapshotChunk) {
+        let fits = |sending: &&mut Transfer| {
             sending.to == message.to
                 && sending.meta.index == chunk.last_included.index.get()
                 && sending.length == Some(chunk.total)
         };
-        let Some(sending) = self.sendings.transfers.iter_mut().find(fits) else { return };
-        let known = sending.asked.iter().any(|(_, known)| known.offset == chunk.offset);
-        // Consensus repeats what it misses.
-        if !known && sending.asked.len() < ASKED_COUNT_MAX {
-            sending.asked.push_back((*message, *chunk));
+        let Some(sending) = self.outgoing.transfers.iter_mut().find(fits) else { return };
+        let known = sending.requested.iter().any(|(_, known)| known.offset == chunk.offset);
+        // Dropping a request is safe, because Raft retransmits unacknowledged chunks.
+        if !known && sending.requested.len() < REQUESTED_COUNT_MAX {
+            sending.requested.push_back((*message, *chunk));
         }
     }
 
-    /// Hands over pieces that have been read; `take` says whether it could.
-    pub fn hand_over(&mut self, mut take: impl FnMut(&Message, &[u8]) -> bool) {
-        for sending in &mut self.sendings.transfers {
+    /// Passes the chunks that have been read to `take`, which returns whether it accepted the chunk.
+    pub fn send_ready_chunks(&mut self, mut take: impl FnMut(&Message, &[u8]) -> bool) {
+        for sending in &mut self.outgoing.transfers {
             let Some((message, length)) = sending.ready else { continue };
-            let buffer = sending.buffer.as_ref().expect("read into it");
+            let buffer = sending.buffer.as_ref().expect("a ready chunk has a buffer");
             if take(&message, &buffer[..length]) {
                 sending.ready = None;
             }
         }
     }
 
-    /// Whether a piece may be read at once.
-    pub(super) fn has_to_read(&self) -> bool {
-        let can = |sending: &Sending| {
-            !sending.is_under_way
-                && (sending.length.is_none() || sending.ready.is_none() && !sending.asked.is_empty())
+    /// Whether a transfer can make progress immediately.
+    pub(super) fn has_pending_read(&self) -> bool {
+        let can = |sending: &Transfer| {
+            !sending.is_in_flight
+                && (sending.length.is_none() || sending.ready.is_none() && !sending.requested.is_empty())
         };
-        self.sendings.has_exported || self.sendings.transfers.iter().any(can)
+        self.outgoing.has_exported || self.outgoing.transfers.iter().any(can)
     }
 
-    /// The lowest entry behind which receivers will need the log.
+    /// The oldest position after which a receiver still needs the log.
     pub(super) fn sent_position(&self) -> Option<LogPosition> {
-        let sent = self.sendings.transfers.iter().map(|sending| sending.meta.log_position());
-        sent.chain(self.sendings.trailing.iter().map(|trailing| trailing.log_position))
+        let sent = self.outgoing.transfers.iter().map(|sending| sending.meta.log_position());
+        sent.chain(self.outgoing.catching_up.iter().map(|catching_up| catching_up.log_position))
             .min_by_key(|log_position| log_position.index)
     }
 
     pub(super) fn drive_sending(&mut self, io: &mut dyn Io, spill: &SpillFiles) {
         let mut results = Vec::new();
-        for sending in &mut self.sendings.transfers {
+        for sending in &mut self.outgoing.transfers {
             if sending.meta.is_checkpoint() && sending.file.is_some() {
                 let result = sending.drive_export(io, &self.helper, self.settings.identity, spill);
                 results.extend(result.map(|result| (sending.to, result)));
                 continue;
             }
-            if sending.is_under_way || io.in_flight() + 2 >= io.depth_max() {
+            if sending.is_in_flight || io.in_flight() + 2 >= io.depth_max() {
                 continue;
             }
             let Some(operation) = sending.operation() else { continue };
             let token = self.settings.token(SENDING | sending.number);
-            assert!(io.submit(token, operation).is_ok(), "room was checked above");
-            sending.is_under_way = true;
+            assert!(io.submit(token, operation).is_ok(), "the queue has capacity");
+            sending.is_in_flight = true;
         }
-        self.sendings.has_exported = !results.is_empty();
+        self.outgoing.has_exported = !results.is_empty();
         results.into_iter().for_each(|(to, result)| self.on_read(to, result));
-        self.drive_proof(io);
+        self.drive_suspect_verification(io);
     }
 
-    /// The completion of an operation of transfer `number`, which may be over.
+    /// Handles a completion for transfer `number`, which may have been cancelled.
     pub(super) fn on_sent(&mut self, number: u64, completion: Completion) {
-        let found = self.sendings.transfers.iter_mut().find(|sending| sending.number == number);
+        let found = self.outgoing.transfers.iter_mut().find(|sending| sending.number == number);
         let Some(sending) = found else { return };
-        assert!(std::mem::take(&mut sending.is_under_way), "completion of what was not begun");
+        assert!(std::mem::take(&mut sending.is_in_flight), "no operation is in flight");
         let (to, result) = (sending.to, sending.on_completion(completion));
         self.on_read(to, result);
     }
@@ -279,7 +278,7 @@ impl Snapshots {
         let partition = self.settings.identity.partition;
         let problem = match result {
             Ok(None) => return,
-            Ok(Some(offer)) => return self.sendings.offers.push_back(offer),
+            Ok(Some(offer)) => return self.outgoing.offers.push_back(offer),
             Err(problem) => problem,
         };
         tracing::error!(
@@ -287,29 +286,29 @@ impl Snapshots {
             broker = to.get() - 1,
             "cannot read the snapshot to send to another replica: {problem}"
         );
-        self.suspect_sent(to);
+        self.mark_suspect(to);
         self.stop_sending(to);
-        self.sendings.offers.push_back(Offer::Failed { to });
+        self.outgoing.offers.push_back(Offer::Failed { to });
     }
 
-    fn drive_proof(&mut self, io: &mut dyn Io) {
-        let Some(path) = self.sendings.suspect.clone() else { return };
-        let Some(at) = self.store.kept.iter().position(|kept| kept.path == path) else {
-            (self.sendings.proof, self.sendings.suspect) = (None, None);
+    fn drive_suspect_verification(&mut self, io: &mut dyn Io) {
+        let Some(path) = self.outgoing.suspect.clone() else { return };
+        let Some(at) = self.store.retained.iter().position(|it| it.path == path) else {
+            (self.outgoing.verify_task, self.outgoing.suspect) = (None, None);
             return;
         };
         let (helper, identity, direct) = (&self.helper, self.settings.identity, self.settings.direct);
-        let index = self.store.kept[at].meta.index;
-        let proof = self.sendings.proof.get_or_insert_with(|| {
+        let index = self.store.retained[at].meta.index;
+        let verify_task = self.outgoing.verify_task.get_or_insert_with(|| {
             let files = io.files();
-            helper.run(io.waker(), move || prove(&*files, &path, identity, index, direct))
+            helper.run(io.waker(), move || verify(&*files, &path, identity, index, direct))
         });
-        let Some(found) = proof.poll() else { return };
-        (self.sendings.proof, self.sendings.suspect) = (None, None);
+        let Some(found) = verify_task.poll() else { return };
+        (self.outgoing.verify_task, self.outgoing.suspect) = (None, None);
         if let Err(error) = found {
             let partition = identity.partition;
             tracing::error!(partition, "{error}; discarding it and taking a new snapshot");
-            self.removals.push_back(self.store.kept.remove(at).path);
+            self.removals.push_back(self.store.retained.remove(at).path);
             let newest = self.store.newest();
             (self.status.newest_index, self.status.newest_bytes) =
                 newest.map_or((0, 0), |meta| (meta.index, meta.state_bytes));
@@ -318,13 +317,13 @@ impl Snapshots {
     }
 }
 
-impl Sending {
+impl Transfer {
     fn opened(&mut self, bytes: u64) -> Offer {
         self.length = Some(bytes);
         Offer::Opened { to: self.to, log_position: self.meta.log_position(), bytes }
     }
 
-    /// Has the helper open the export of a checkpoint or read its next chunk, and takes the result.
+    /// Opens the export of a checkpoint or reads its next chunk on the helper thread, and polls for the result.
     fn drive_export(
         &mut self,
         io: &dyn Io,
@@ -346,15 +345,15 @@ impl Sending {
                 move || export.read(&*files, offset, &mut buffer[..length]).map(|()| (export, Some(buffer)));
             self.task = Some(helper.run(io.waker(), read));
         }
-        self.is_under_way = self.task.is_some();
+        self.is_in_flight = self.task.is_some();
         let result = self.task.as_ref()?.poll()?;
-        (self.task, self.is_under_way) = (None, false);
+        (self.task, self.is_in_flight) = (None, false);
         Some(result.map_err(|error| error.to_string()).map(|(export, buffer)| {
             let length = self.export.insert(export).length;
             if buffer.is_none() {
                 return Some(self.opened(length));
             }
-            let (message, chunk) = self.asked.pop_front().expect("it was requested");
+            let (message, chunk) = self.requested.pop_front().expect("it was requested");
             (self.buffer, self.ready) = (buffer, Some((message, chunk.length as usize)));
             None
         }))
@@ -367,8 +366,8 @@ impl Sending {
         if self.ready.is_some() {
             return None;
         }
-        let (_, chunk) = self.asked.front()?;
-        let length = usize::try_from(chunk.length).expect("pieces are small");
+        let (_, chunk) = self.requested.front()?;
+        let length = usize::try_from(chunk.length).expect("chunks are small");
         let fits = self.buffer.take().filter(|buffer| buffer.len() >= length);
         let buffer = fits.unwrap_or_else(|| AlignedBuffer::new(length));
         Some(Operation::Read { file, offset: chunk.offset, buffer, length })
@@ -381,7 +380,7 @@ impl Sending {
                 Ok((!self.meta.is_checkpoint()).then(|| self.opened(self.meta.bytes)))
             }
             Outcome::Bytes(read) => {
-                let (message, chunk) = self.asked.pop_front().expect("it was asked for");
+                let (message, chunk) = self.requested.pop_front().expect("it was requested");
                 if read as u64 != chunk.length {
                     return Err(format!(
                         "{} is truncated at byte {}",
@@ -392,7 +391,7 @@ impl Sending {
                 (self.buffer, self.ready) = (completion.buffer, Some((message, read)));
                 Ok(None)
             }
-            other => panic!("neither an open nor a read gives {other:?}"),
+            other => panic!("unexpected outcome of an open or a read: {other:?}"),
         }
     }
 }

@@ -1,7 +1,7 @@
-//! The snapshot files of one partition: which there are, what they are called, which of them stay.
+//! The names, listing and retention of a partition's snapshot files.
 //!
 //! ```text
-//! snapshots/   0000000000000457.snapshot     taken here, of the state after entry 0x457
+//! snapshots/   0000000000000457.snapshot     taken locally, of the state after entry 0x457
 //!              0000000000000457-1.snapshot   a later revision of the same state, taken to release disk space
 //!              0000000000000a01.installed    received from a leader, of the state after entry 0xa01
 //!              *.rows                        spill files (`spill/files.rs`)
@@ -18,12 +18,12 @@ use tidemill_journal::Identity;
 use super::meta::SnapshotMeta;
 use super::read::read_meta;
 
-/// How a snapshot came here.
+/// Where a snapshot came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// Written by this broker: its log holds the entry.
+    /// Written by this broker, so the local log contains its entry.
     Taken,
-    /// Received from a leader: the log may end before it, or not belong to it.
+    /// Received from another replica. The local log may end before it or conflict with it.
     Installed,
 }
 
@@ -44,7 +44,7 @@ pub(super) fn name(index: u64, revision: u32, origin: Origin) -> String {
     }
 }
 
-/// Its name while it is written. No two attempts of a process share one: a file is never written twice.
+/// The name of a snapshot while it is being written. It is unique per attempt, so a file is never written twice.
 pub(super) fn temporary_name(index: u64, origin: Origin, attempt: u64) -> String {
     format!("{index:016x}.{}.{attempt}.tmp", origin.suffix())
 }
@@ -66,7 +66,7 @@ pub(super) struct Found {
     pub(super) path: PathBuf,
 }
 
-/// Those in a directory, newest first.
+/// Lists the snapshots in a directory, newest first.
 pub(super) fn list(files: &dyn Files, directory: &Path) -> Result<Vec<Found>, IoError> {
     let parsed = |name: &str| {
         parse(name).map(|(index, revision, origin)| Found {
@@ -82,7 +82,7 @@ pub(super) fn list(files: &dyn Files, directory: &Path) -> Result<Vec<Found>, Io
     Ok(found)
 }
 
-/// What the newest snapshot in a directory is of, as far as its head tells; nothing is changed.
+/// Reads the metadata of the newest snapshot in a directory that has an intact header. Modifies nothing.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -98,18 +98,18 @@ pub fn newest_on_disk(
     Ok(found.iter().find_map(|found| read_meta(files, &found.path, identity, found.index).ok()))
 }
 
-/// The first entry from `index` on whose state a snapshot in a directory holds, as far as its name tells.
+/// The lowest snapshot index in a directory that is at least `index`. Only the file names are examined.
 pub fn next_on_disk(files: &dyn Files, directory: &Path, index: u64) -> Option<u64> {
     let found = list(files, directory).ok()?;
     found.iter().map(|found| found.index).filter(|found| *found >= index).min()
 }
 
-/// A snapshot that was read and holds what it should.
+/// A valid snapshot that is retained on disk.
 #[derive(Clone, Debug)]
-pub struct Kept {
-    /// What it is of.
+pub struct RetainedSnapshot {
+    /// The snapshot's metadata.
     pub meta: SnapshotMeta,
-    /// How it came here.
+    /// Whether it was taken locally or received.
     pub origin: Origin,
     /// Orders the snapshots of the same entry.
     pub(super) revision: u32,
@@ -118,13 +118,13 @@ pub struct Kept {
 
 /// The snapshots of one partition.
 pub struct SnapshotStore {
-    /// Proven ones, oldest first.
-    pub(super) kept: Vec<Kept>,
+    /// Oldest first.
+    pub(super) retained: Vec<RetainedSnapshot>,
 }
 
 impl SnapshotStore {
-    /// Reads the directory (created when absent), removes what was left half-written. Blocking: for the start.
-    /// Gives the files found, newest first; none of them is proven.
+    /// Creates the directory if necessary and deletes temporary files. Returns an empty store and the snapshots that
+    /// were found, newest first, which have not been verified. Blocking.
     pub(super) fn open(files: &dyn Files, directory: &Path) -> Result<(Self, Vec<Found>), IoError> {
         files.create_directories(directory)?;
         for entry in files.list(directory)?.iter().filter(|entry| entry.name.ends_with(".tmp")) {
@@ -132,30 +132,30 @@ impl SnapshotStore {
         }
         let found = list(files, directory)?;
         if !found.is_empty() {
-            // A killed process may have renamed the newest without flushing its name. What the start does next rests on
-            // it.
+            // A killed process may have renamed the newest file without flushing the directory. Recovery relies on that
+            // file, so its name must be durable.
             files.sync_directory(directory)?;
         }
-        Ok((Self { kept: Vec::new() }, found))
+        Ok((Self { retained: Vec::new() }, found))
     }
 
-    /// What the newest proven snapshot is of.
+    /// The metadata of the newest retained snapshot.
     pub fn newest(&self) -> Option<&SnapshotMeta> {
-        self.kept.last().map(|kept| &kept.meta)
+        self.retained.last().map(|it| &it.meta)
     }
 
-    /// What the log is not needed for any more: the older of two proven snapshots. With one alone the whole log
-    /// stays, so that a start can do without it.
+    /// The older of two retained snapshots, up to which the log can be compacted. Returns `None` if there is only one,
+    /// because the whole log is then the fallback.
     pub fn covered(&self) -> Option<&SnapshotMeta> {
-        match self.kept.as_slice() {
+        match self.retained.as_slice() {
             [older, _] => Some(&older.meta),
             _ => None,
         }
     }
 
     /// Whether a snapshot is newer than all retained ones.
-    pub(super) fn is_newer(&self, new: &Kept) -> bool {
-        self.kept.iter().all(|kept| (kept.meta.index, kept.revision) < (new.meta.index, new.revision))
+    pub(super) fn is_newer(&self, new: &RetainedSnapshot) -> bool {
+        self.retained.iter().all(|it| (it.meta.index, it.revision) < (new.meta.index, new.revision))
     }
 }
 
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_tell_index_and_origin() {
+    fn names_encode_index_and_origin() {
         for (index, origin) in [(1, Origin::Taken), (0xA01, Origin::Installed), (u64::MAX, Origin::Taken)] {
             for revision in [0, 12] {
                 assert_eq!(parse(&name(index, revision, origin)), Some((index, revision, origin)));

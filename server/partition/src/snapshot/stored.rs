@@ -1,6 +1,6 @@
-//! The state in a snapshot, for readers that have missed how it came to be. Blocking.
+//! Reads the state in a snapshot as events, for sinks that have missed the corresponding log entries. Blocking.
 //!
-//! It takes a bounded part of the memory: other rows go to a file without a name, and come back when they are told.
+//! Memory use is bounded: excess rows are spilled to an unlinked temporary file and reloaded on demand.
 
 use std::path::Path;
 
@@ -11,11 +11,11 @@ use tidemill_journal::Identity;
 
 use super::LoadAhead;
 use super::meta::SnapshotMeta;
-use super::read::{Blocks, LoadedState, Reading, SnapshotError, load_rows};
+use super::read::{Blocks, LoadedState, Reader, SnapshotError, load_rows};
 use super::store::list;
 use crate::spill::{BlockingSpill, ColdFileSettings};
 
-/// The state after an entry.
+/// A read-only state that was loaded from a snapshot.
 pub struct StoredState<'a> {
     meta: SnapshotMeta,
     engine: Box<Engine>,
@@ -25,10 +25,10 @@ pub struct StoredState<'a> {
 }
 
 impl<'a> StoredState<'a> {
-    /// Loads the snapshot of entry `index` in a directory; `None` when there is none any more.
+    /// Loads the snapshot of entry `index` from a directory. Returns `None` if it no longer exists.
     ///
     /// # Errors
-    /// It cannot be read or is damaged.
+    /// The snapshot is unreadable or corrupt.
     pub fn load(
         files: &'a dyn Files,
         (directory, identity): (&Path, Identity),
@@ -37,7 +37,7 @@ impl<'a> StoredState<'a> {
     ) -> Result<Option<Self>, SnapshotError> {
         let found = list(files, directory)?.into_iter().find(|found| found.index == index);
         let Some(found) = found else { return Ok(None) };
-        let reading = Reading::begin(files, Blocks::open(files, &found.path, identity, index, false)?)?;
+        let reading = Reader::begin(files, Blocks::open(files, &found.path, identity, index, false)?)?;
         let mut instances = Vec::new();
         let mut watch = |slice: &[u8]| {
             instances.extend(SnapshotRows::new(slice).flatten().filter_map(|row| instance_of_row(&row)));
@@ -45,41 +45,41 @@ impl<'a> StoredState<'a> {
         let (meta, LoadedState { state, spill_files }) =
             load_rows(files, reading, (&LoadAhead::default(), cold), &mut watch)?;
         instances.sort_unstable();
-        // It only tells what it has, so that it need not know of later partitions.
+        // The engine only reads its own state, so the actual partition count does not matter.
         let mut engine = Box::new(Engine::new(EngineConfig::new(identity.partition, identity.partition)));
         engine.adopt(state, index);
         let spill = BlockingSpill::new(files, cold, spill_files);
         Ok(Some(Self { meta, engine, instances, events: InstanceEvents::default(), spill }))
     }
 
-    /// What it is of.
+    /// The snapshot's metadata.
     pub fn meta(&self) -> &SnapshotMeta {
         &self.meta
     }
 
-    /// Tells what is deployed.
+    /// Emits events that describe the deployed resources.
     pub fn deployed_events(&self, take: &mut dyn FnMut(&[u8])) {
         self.engine.deployed_events(take);
     }
 
-    /// The process instances that run, those that call before those that they have called.
+    /// The keys of the running process instances in ascending order, so callers precede the instances that they called.
     pub fn instances(&self) -> &[i64] {
         &self.instances
     }
 
-    /// The memory of the rows that may leave it, bytes.
+    /// The size of the rows in memory that can be evicted, in bytes.
     pub fn spillable_bytes(&self) -> usize {
         self.engine.spillable_bytes()
     }
 
-    /// Tells what exists of an instance.
+    /// Emits events that describe the current state of an instance.
     ///
     /// # Errors
     /// Its rows cannot be read.
     pub fn instance_events(&mut self, key: i64, take: &mut dyn FnMut(&[u8])) -> Result<(), String> {
         self.events.begin(key);
         while let Err(rows) = self.events.tell(&self.engine, take) {
-            assert!(!rows.is_empty(), "what is missing is on the disk");
+            assert!(!rows.is_empty(), "missing rows must be in a spill file");
             self.spill.thaw(&mut self.engine.spilling(), &rows)?;
         }
         self.spill.shrink(self.engine.spilling());

@@ -5,10 +5,10 @@
 //! rename ─▶ fsync directory
 //! ```
 //!
-//! The rows of a block are read out of the tables over many turns, while the disk writes the block before and rests.
+//! The rows of a block are read from the tables over many event loop iterations, while the previous block is written.
 //!
-//! One operation is under way at a time. Any error, and an undo below the entry, ends in the removal of the file;
-//! nothing here ends the process: no page of the file is used again after an error.
+//! At most one operation is in flight. The file is deleted after any error, or if its entry is rolled back. No error is
+//! fatal, because no page of the file is used after an error.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -26,11 +26,11 @@ use super::content::Content;
 use super::encoder::Encoder;
 use super::helper::{Helper, Task};
 use super::meta::SnapshotMeta;
-use super::read::{Blocks, Reading, SnapshotError, prove};
-use super::store::{Kept, Origin, temporary_name};
+use super::read::{Blocks, Reader, SnapshotError, verify};
+use super::store::{Origin, RetainedSnapshot, temporary_name};
 use super::verification::Verification;
 
-/// After a write the disk is left to others for so many times as long as the write took.
+/// Throttles writes: each is followed by a pause that is this multiple of its duration.
 const PAUSE_FACTOR: u64 = 2;
 /// Longest pause, nanoseconds.
 const PAUSE_NS_MAX: u64 = 20_000_000;
@@ -50,23 +50,23 @@ enum Step {
 }
 
 /// The outcome of a snapshot. Unless it is complete, its file was deleted.
-pub(super) enum Ended {
+pub(super) enum TaskResult {
     Complete,
     /// There is no reason if the entry of the snapshot was rolled back.
     Failed(Option<String>),
     /// Its rows do not match the digests of the tables.
-    Wrong(String),
+    DigestMismatch(String),
 }
 
 /// A snapshot that is being written.
-pub(super) struct Taking {
-    pub(super) target: Kept,
+pub(super) struct SnapshotTask {
+    pub(super) target: RetainedSnapshot,
     /// Present for a checkpoint, except while the helper runs it.
     pub(super) verification: Option<Verification>,
     /// The current name of the file.
     path: PathBuf,
     step: Step,
-    is_under_way: bool,
+    is_in_flight: bool,
     direct: bool,
     file: Option<File>,
     content: Content,
@@ -74,18 +74,18 @@ pub(super) struct Taking {
     /// The bytes of the encoder's output that were submitted.
     sent: usize,
     buffer: WriteBuffer,
-    write_began_ns: u64,
+    write_started_ns: u64,
     pause_until_ns: u64,
-    /// Whether its rows are not those that the tables had.
-    is_wrong: bool,
+    /// Whether verification found that the rows do not match the digests of the tables.
+    has_digest_mismatch: bool,
     failure: Option<String>,
 }
 
-impl Taking {
-    /// Begins a snapshot of the engine's current state, which `target` describes.
+impl SnapshotTask {
+    /// Starts a snapshot of the engine's current state, which `target` describes.
     pub(super) fn begin(
         engine: &mut Engine,
-        target: Kept,
+        target: RetainedSnapshot,
         verification: Option<Verification>,
         settings: &SnapshotSettings,
         attempt: u64,
@@ -105,40 +105,40 @@ impl Taking {
             verification,
             path: settings.directory.join(temporary_name(index, Origin::Taken, attempt)),
             step: Step::Open,
-            is_under_way: false,
+            is_in_flight: false,
             direct: settings.direct,
             file: None,
             content: Content::new(index, is_checkpoint, settings.slice_bytes),
             encoder,
             sent: 0,
             buffer: Arc::new(AlignedBuffer::new(SNAPSHOT_SLICE_BYTES)),
-            write_began_ns: 0,
+            write_started_ns: 0,
             pause_until_ns: 0,
-            is_wrong: false,
+            has_digest_mismatch: false,
             failure: None,
         }
     }
 
     pub(super) fn is_busy(&self) -> bool {
-        self.is_under_way
+        self.is_in_flight
     }
 
-    /// When it wants to go on by itself, monotonic nanoseconds.
+    /// When [`Self::drive`] must be called even if no operation completes, monotonic ns.
     pub(super) fn next_deadline_ns(&self) -> Option<u64> {
         if let Some(deadline_ns) = self.next_read_ns() {
             return Some(deadline_ns);
         }
         let is_block_ready = self.sent < self.encoder.output.len();
-        let is_waiting = matches!(self.step, Step::Write) && !self.is_under_way;
+        let is_waiting = matches!(self.step, Step::Write) && !self.is_in_flight;
         is_waiting.then_some(if is_block_ready { self.pause_until_ns } else { 0 })
     }
 
-    /// When more is to be read out of the tables for the next block.
+    /// When to read more rows from the tables for the next block.
     fn next_read_ns(&self) -> Option<u64> {
         self.content.next_deadline_ns().filter(|_| matches!(self.step, Step::Write))
     }
 
-    /// Takes the next step if there is one to take now.
+    /// Advances the task if possible. Returns the outcome once it has finished.
     pub(super) fn drive(
         &mut self,
         io: &mut dyn Io,
@@ -146,17 +146,17 @@ impl Taking {
         settings: &SnapshotSettings,
         helper: &Helper,
         (committed, now_ns): (u64, u64),
-    ) -> Option<Ended> {
+    ) -> Option<TaskResult> {
         if self.next_read_ns().is_some() {
             self.content.read(engine, now_ns);
             return None;
         }
-        if self.is_under_way || io.in_flight() + 2 >= io.depth_max() {
+        if self.is_in_flight || io.in_flight() + 2 >= io.depth_max() {
             return None;
         }
         let is_open = matches!(self.step, Step::Open | Step::Write | Step::Sync | Step::AwaitCommit);
         if is_open && !engine.snapshot_holds(self.target.meta.index) {
-            self.give_up(engine, None);
+            self.abort(engine, None);
         }
         if matches!(self.step, Step::AwaitCommit) && committed >= self.target.meta.index {
             self.step = Step::Verify(self.start_verification(io, settings, helper));
@@ -166,27 +166,27 @@ impl Taking {
             self.verification = verification;
             match result {
                 // A received snapshot has replaced the state.
-                Ok(_) if !engine.snapshot_holds(self.target.meta.index) => self.give_up(engine, None),
+                Ok(_) if !engine.snapshot_holds(self.target.meta.index) => self.abort(engine, None),
                 Ok(meta) => (self.target.meta, self.step) = (meta, Step::Rename),
                 Err(error) => {
-                    self.is_wrong =
+                    self.has_digest_mismatch =
                         matches!(error, SnapshotError::Digest { .. } | SnapshotError::StateDigest { .. });
-                    self.give_up(engine, Some(error.to_string()));
+                    self.abort(engine, Some(error.to_string()));
                 }
             }
         }
         if matches!(self.step, Step::Done) {
-            return Some(Ended::Complete);
+            return Some(TaskResult::Complete);
         }
         if matches!(self.step, Step::Unlink) && self.file.is_none() {
             return Some(match self.failure.take() {
-                Some(reason) if self.is_wrong => Ended::Wrong(reason),
-                reason => Ended::Failed(reason),
+                Some(reason) if self.has_digest_mismatch => TaskResult::DigestMismatch(reason),
+                reason => TaskResult::Failed(reason),
             });
         }
         if let Some(operation) = self.operation(settings, now_ns) {
-            assert!(io.submit(settings.token(TAKING), operation).is_ok(), "room was checked above");
-            self.is_under_way = true;
+            assert!(io.submit(settings.token(WRITING), operation).is_ok(), "the queue has capacity");
+            self.is_in_flight = true;
         }
         None
     }
@@ -200,12 +200,11 @@ impl Taking {
         let (files, path, identity) = (io.files(), self.path.clone(), settings.identity);
         let (index, direct) = (self.target.meta.index, self.direct);
         let Some(mut verification) = self.verification.take() else {
-            return helper.run(io.waker(), move || (prove(&*files, &path, identity, index, direct), None));
+            return helper.run(io.waker(), move || (verify(&*files, &path, identity, index, direct), None));
         };
         helper.run_lengthy(io.waker(), move || {
             let blocks = Blocks::open(&*files, &path, identity, index, direct);
-            let result =
-                blocks.and_then(|blocks| verification.run(&*files, Reading::begin(&*files, blocks)?));
+            let result = blocks.and_then(|blocks| verification.run(&*files, Reader::begin(&*files, blocks)?));
             (result, Some(verification))
         })
     }
@@ -245,11 +244,11 @@ impl Taking {
         if Arc::get_mut(&mut self.buffer).is_none() {
             self.buffer = Arc::new(AlignedBuffer::new(SNAPSHOT_SLICE_BYTES));
         }
-        let buffer = Arc::get_mut(&mut self.buffer).expect("the write before has ended");
+        let buffer = Arc::get_mut(&mut self.buffer).expect("the previous write has completed");
         buffer[..length].copy_from_slice(&self.encoder.output[self.sent..][..length]);
         let offset = self.encoder.length - (self.encoder.output.len() - self.sent) as u64;
         self.sent += length;
-        self.write_began_ns = now_ns;
+        self.write_started_ns = now_ns;
         Some(Operation::Write {
             file: self.file.clone().expect("opened by an earlier step"),
             offset,
@@ -259,22 +258,21 @@ impl Taking {
         })
     }
 
-    /// Takes the completion of the operation under way.
     pub(super) fn on_completion(&mut self, engine: &mut Engine, completion: Completion, now_ns: u64) {
-        assert!(self.is_under_way, "completion of an operation that was not begun");
-        self.is_under_way = false;
+        assert!(self.is_in_flight, "no operation is in flight");
+        self.is_in_flight = false;
         let outcome = match completion.result {
             Ok(outcome) => outcome,
             Err(error) => return self.on_error(engine, &error),
         };
         self.step = match std::mem::replace(&mut self.step, Step::Unlink) {
             Step::Open => {
-                let Outcome::Opened(file) = outcome else { panic!("opening gives a file") };
+                let Outcome::Opened(file) = outcome else { panic!("an open must return a file") };
                 self.file = Some(file);
                 Step::Write
             }
             Step::Write => {
-                let took_ns = now_ns.saturating_sub(self.write_began_ns);
+                let took_ns = now_ns.saturating_sub(self.write_started_ns);
                 self.pause_until_ns = now_ns + took_ns.saturating_mul(PAUSE_FACTOR).min(PAUSE_NS_MAX);
                 if self.encoder.is_finished && self.sent == self.encoder.output.len() {
                     Step::Sync
@@ -283,7 +281,7 @@ impl Taking {
                 }
             }
             Step::Sync => {
-                self.forget_content();
+                self.free_buffers();
                 Step::AwaitCommit
             }
             Step::Rename => {
@@ -302,29 +300,29 @@ impl Taking {
     fn on_error(&mut self, engine: &mut Engine, error: &IoError) {
         match self.step {
             Step::Open if self.direct && error.is_invalid_argument() => self.direct = false,
-            // If it cannot be removed now, the next start does it.
+            // If the file cannot be deleted now, the next startup deletes it.
             Step::Unlink => self.file = None,
-            _ => self.give_up(engine, Some(error.to_string())),
+            _ => self.abort(engine, Some(error.to_string())),
         }
     }
 
-    fn forget_content(&mut self) {
+    fn free_buffers(&mut self) {
         self.content = Content::default();
         self.encoder.output = Vec::new();
     }
 
-    fn give_up(&mut self, engine: &mut Engine, failure: Option<String>) {
+    fn abort(&mut self, engine: &mut Engine, failure: Option<String>) {
         if engine.snapshot_holds(self.target.meta.index) {
             engine.drop_snapshot();
         }
-        self.forget_content();
+        self.free_buffers();
         self.failure = failure;
         self.step = Step::Unlink;
     }
 }
 
-/// Our part of a token.
-pub(super) const TAKING: u64 = 1;
+/// The local value of the I/O token for writing a snapshot.
+pub(super) const WRITING: u64 = 1;
 
 impl SnapshotSettings {
     pub(super) fn token(&self, part: u64) -> Token {

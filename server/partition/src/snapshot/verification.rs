@@ -1,8 +1,8 @@
 //! Flushes the spill files of a new checkpoint and verifies it. Blocking.
 //!
 //! The hash of a part is the contribution of its rows to the digest of the state. The hashes of all parts and of the
-//! checkpoint's own rows must therefore add up to the digests in its header. New segments are read back from both copies,
-//! and older ones are scrubbed in rotation.
+//! checkpoint's own rows must therefore add up to the digests in its header. New segments are read back from both
+//! copies, and older ones are scrubbed in rotation.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use tidemill_engine::table::{ListedSegment, SEGMENT_BYTES, TableDigest, split_ad
 
 use super::listing::{Listed, Listing, SegmentReader, corrupt_segment};
 use super::meta::SnapshotMeta;
-use super::read::{Reading, SnapshotError};
+use super::read::{Reader, SnapshotError};
 use crate::spill::{Health, SpillFile};
 
 /// Every segment is read once in this many checkpoints.
@@ -29,7 +29,7 @@ pub(super) struct Verification {
 }
 
 impl Verification {
-    pub(super) fn run(&mut self, files: &dyn Files, reading: Reading) -> Result<SnapshotMeta, SnapshotError> {
+    pub(super) fn run(&mut self, files: &dyn Files, reading: Reader) -> Result<SnapshotMeta, SnapshotError> {
         let path = reading.blocks.path.clone();
         self.flush(files)?;
         files.sync_directory(reading.blocks.directory())?;

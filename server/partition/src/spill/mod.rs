@@ -1,14 +1,14 @@
 //! Writes the rows of waiting instances to spill files, evicts them from memory, and reloads them on demand.
 //!
 //! ```text
-//! too many in memory ─▶ a batch of them   ─▶ segment written ─▶ their memory is free, if it is needed
-//! an entry misses rows ─▶ nothing of it remains, its command waits ─▶ rows read ─▶ processed again
+//! over the budget ─▶ collect a batch of rows ─▶ write a segment ─▶ free their memory, if it is needed
+//! an entry misses rows ─▶ roll it back and queue its command ─▶ read the rows ─▶ process the command again
 //! ```
 //!
 //! Checkpoints refer to these files (`snapshot/checkpoint.rs`). A sparse or corrupt file is *compacted*: its rows are
 //! reloaded, and ordinary eviction writes them to a new file.
 //!
-//! Fault model: reads and writes fail, bytes change at rest, the disk is full.
+//! Fault model: failed reads and writes, corruption at rest, and a full disk.
 //! - Rows stay in memory unless both copies were written.
 //! - Reloaded rows must match the hash in memory. If neither copy does, the process exits, and the next start verifies
 //!   its checkpoints in full.
@@ -42,22 +42,22 @@ pub use files::{ColdFileSettings, SpillFiles};
 pub(crate) use files::{Health, ROWS_SUFFIX, SpillFile, file_number};
 pub(crate) use waiting::{WaitingCommand, WaitingWork, Work};
 
-use allowance::Allowance;
+use allowance::RowBudget;
 use backpressure::Backpressure;
-use copies::{Copies, RowUse};
+use copies::{CopyScheduler, RowStats};
 use files::COPY_COUNT;
 use reads::{Purpose, Read, Reads};
 
-/// After a failed write no rows leave memory for so long, ns.
+/// How long eviction pauses after a failed write, ns.
 const RETRY_NS: u64 = 10_000_000_000;
-/// When no row in memory may leave it, the next look is after so long, ns.
-const REST_NS: u64 = 20_000_000;
+/// How long eviction pauses after a scan has found no rows to evict, ns.
+const IDLE_PAUSE_NS: u64 = 20_000_000;
 /// The interval between checks for files that can be compacted or deleted, ns.
 pub(crate) const FILE_CHECK_NS: u64 = 100_000_000;
 /// The number of attempts to read rows, alternating between the copies.
 pub(crate) const READ_ATTEMPTS: usize = 3 * COPY_COUNT;
-/// An entry that has missed rows so often has priority over rows that leave memory.
-const ROUNDS_PATIENT: u32 = 2;
+/// Eviction is suspended while some work has missed rows this many times, so that it cannot starve.
+const STARVATION_ROUNDS: u32 = 2;
 /// Loaded rows are also copied for an open snapshot. Large reads wait while it has this much to write, bytes.
 const SAVED_BYTES_SOFT: usize = 4 << 20;
 /// The local values of the tokens of writes, one per copy. Those of reads are larger.
@@ -69,14 +69,14 @@ type Creation = Task<Result<(u32, Vec<File>), IoError>>;
 struct Write {
     segment: SegmentId,
     search_for: SearchFor,
-    /// Whether it was for a state that a snapshot has replaced.
+    /// Whether a received snapshot has replaced the state since the write started.
     is_stale: bool,
     /// Copies that are still being written.
     pending_count: usize,
     error: Option<IoError>,
 }
 
-/// The rows of one partition that are not in memory, and the work that waits for some of them.
+/// The spilled rows of one partition, and the work that is waiting for them to be reloaded.
 pub(crate) struct Spill {
     partition: u32,
     settings: ColdFileSettings,
@@ -87,12 +87,12 @@ pub(crate) struct Spill {
     /// The file that is being compacted.
     compacted: Option<u32>,
     next_file_check_ns: u64,
-    allowance: Allowance,
+    budget: RowBudget,
     backpressure: Backpressure,
     is_eviction_behind: bool,
     /// The memory of the tables that can spill, as of the last [`Self::drive`]. Summing it visits all of them.
     hot_bytes: usize,
-    copies: Copies,
+    copies: CopyScheduler,
     batch: ColdBatch,
     buffer: WriteBuffer,
     write: Option<Write>,
@@ -114,7 +114,7 @@ impl Spill {
     ) -> Self {
         Self {
             partition,
-            allowance: Allowance::new(settings.hot_bytes_max),
+            budget: RowBudget::new(settings.hot_bytes_max),
             settings,
             token_base,
             helper,
@@ -125,7 +125,7 @@ impl Spill {
             backpressure: Backpressure::Off,
             is_eviction_behind: false,
             hot_bytes: 0,
-            copies: Copies::default(),
+            copies: CopyScheduler::default(),
             batch: ColdBatch::default(),
             buffer: Arc::new(AlignedBuffer::new(BLOCK_BYTES)),
             write: None,
@@ -147,39 +147,39 @@ impl Spill {
     }
 
     pub(crate) fn set_hot_bytes_max(&mut self, bytes: usize) {
-        self.allowance.set_share(bytes);
+        self.budget.set_share(bytes);
     }
 
-    /// Keeps the rows that are in memory there, as far as the memory budget allows.
+    /// Prevents the eviction of the rows that are now in memory, as far as the memory budget allows.
     pub(crate) fn keep_hot_rows(&mut self) {
-        self.allowance.reserve(self.hot_bytes);
+        self.budget.reserve(self.hot_bytes);
     }
 
     pub(crate) fn set_disk_full(&mut self, full: bool) {
         self.is_disk_full = full;
     }
 
-    /// Whether a completion is ours.
+    /// Whether the token belongs to a spill operation.
     pub(crate) fn owns(&self, token: Token) -> bool {
         token.0 >> Options::TOKEN_BITS == self.token_base.0 >> Options::TOKEN_BITS
     }
 
-    /// Whether no operation is under way.
+    /// Whether no I/O is in flight.
     pub(crate) fn is_at_rest(&self) -> bool {
         self.write.is_none() && self.reads.is_at_rest() && !self.creation.as_ref().is_some_and(Task::is_busy)
     }
 
     /// Whether rows are being copied to the files, which makes the next checkpoint smaller.
     pub(crate) fn is_copying(&self) -> bool {
-        self.copies.are_looked_for()
+        self.copies.is_scanning()
     }
 
     /// Switches to a new state with these files. The previous files become unused.
     pub(crate) fn adopt(&mut self, files: SpillFiles) {
         self.files.by_number.extend(files.by_number);
         (self.files.tail, self.compacted) = (None, None);
-        self.copies = Copies::default();
-        self.reads.forget();
+        self.copies = CopyScheduler::default();
+        self.reads.cancel_all();
         self.waiting.forget_own();
         self.batch.clear();
         if let Some(write) = &mut self.write {
@@ -187,18 +187,18 @@ impl Spill {
         }
     }
 
-    /// Work waits until these rows are back in memory.
+    /// Reloads `rows` for the waiting work with this number.
     pub(crate) fn wait(&mut self, engine: &mut Engine, number: u64, rows: &[WantedRows]) {
-        assert!(!rows.is_empty(), "work waits for something");
+        assert!(!rows.is_empty(), "work must wait for at least one row");
         let count = self.reads.add_rows(&self.files, &engine.spilling(), rows, Some(number));
         self.waiting.expect_reads(number, count);
     }
 
-    /// Takes the next steps: reads what is missed, and lets rows leave memory.
+    /// Submits pending reads, compacts files, and evicts or copies rows.
     pub(crate) fn drive(&mut self, io: &mut dyn Io, engine: &mut Engine, now_ns: u64) {
         let mut spilling = engine.spilling();
         spilling.note_outdated();
-        self.allowance.advance(now_ns);
+        self.budget.advance(now_ns);
         if !self.reads.has_segment()
             && !spilling.has_saved_rows()
             && let Some(range) = spilling.wanted_segment()
@@ -207,14 +207,14 @@ impl Spill {
         }
         self.hot_bytes = spilling.spillable_bytes();
         self.compact(&mut spilling, now_ns);
-        let is_over_limit = self.hot_bytes > self.allowance.hard_limit();
+        let is_over_limit = self.hot_bytes > self.budget.hard_limit();
         let can_evict = now_ns >= self.not_before_ns && !self.is_disk_full;
         self.is_eviction_behind = is_over_limit && can_evict;
         self.backpressure = self.backpressure.next(is_over_limit, can_evict, &self.waiting);
         let has_room = spilling.saved_bytes() < SAVED_BYTES_SOFT;
         let admits = |number| has_room && self.backpressure.admits(number, &self.waiting);
         self.reads.submit(io, self.token_base, admits);
-        if let Some(search_for) = self.wanted(&spilling).filter(|_| self.may_write(now_ns)) {
+        if let Some(search_for) = self.write_purpose(&spilling).filter(|_| self.may_write(now_ns)) {
             self.spill(io, engine, search_for, now_ns);
             self.hot_bytes = engine.spillable_bytes();
         }
@@ -241,19 +241,19 @@ impl Spill {
         self.compacted.filter(|_| {
             !self.reads.has_segment()
                 && saved_bytes < SAVED_BYTES_SOFT
-                && self.hot_bytes <= self.allowance.compaction_limit()
+                && self.hot_bytes <= self.budget.compaction_limit()
         })
     }
 
-    /// What rows are to be written for, if there are too many in memory.
-    fn wanted(&mut self, spilling: &Spilling<'_>) -> Option<SearchFor> {
-        let now = row_use(spilling, self.hot_bytes);
-        self.allowance.note_outdated(now.outdated_bytes);
-        if now.bytes > self.allowance.bytes() {
+    /// Whether rows should be evicted, only copied, or neither.
+    fn write_purpose(&mut self, spilling: &Spilling<'_>) -> Option<SearchFor> {
+        let now = row_stats(spilling, self.hot_bytes);
+        self.budget.note_outdated(now.outdated_bytes);
+        if now.bytes > self.budget.bytes() {
             return Some(SearchFor::Room);
         }
         self.copies
-            .are_wanted(now, self.allowance.copied_above(self.settings.copied_above))
+            .should_copy(now, self.budget.copied_above(self.settings.copied_above))
             .then_some(SearchFor::Copies)
     }
 
@@ -264,26 +264,26 @@ impl Spill {
     /// Whether eviction has priority over the work that waits for rows.
     fn may_evict(&self) -> bool {
         match self.backpressure {
-            Backpressure::Off => self.waiting.rounds_max() < ROUNDS_PATIENT,
+            Backpressure::Off => self.waiting.rounds_max() < STARVATION_ROUNDS,
             Backpressure::Finishing(_) => false,
             Backpressure::Evicting => true,
         }
     }
 
-    /// Goes on with the batch, and writes it when it is full.
+    /// Continues to fill the batch, and writes it when it is full or the scan has finished.
     fn spill(&mut self, io: &mut dyn Io, engine: &mut Engine, search_for: SearchFor, now_ns: u64) {
         let Some(start) = self.next_address(&*io, now_ns) else { return };
         let mut spilling = engine.spilling();
         let before = spilling.spillable_bytes();
         let found = spilling.search(&mut self.batch, search_for);
-        self.copies.note_room(before.saturating_sub(spilling.spillable_bytes()));
+        self.copies.note_evicted(before.saturating_sub(spilling.spillable_bytes()));
         match found {
             ColdSearch::More => return,
             ColdSearch::Full => {}
-            ColdSearch::Ended => self.copies.end(row_use(&spilling, spilling.spillable_bytes())),
+            ColdSearch::Ended => self.copies.end(row_stats(&spilling, spilling.spillable_bytes())),
         }
         if self.batch.is_empty() {
-            self.not_before_ns = now_ns + REST_NS;
+            self.not_before_ns = now_ns + IDLE_PAUSE_NS;
             return;
         }
         if io.in_flight() + 1 + COPY_COUNT >= io.depth_max() {
@@ -295,7 +295,7 @@ impl Spill {
             Some(buffer) if (length..=2 * SEGMENT_BYTES).contains(&buffer.len()) => buffer,
             _ => {
                 self.buffer = Arc::new(AlignedBuffer::new(length.max(SEGMENT_BYTES)));
-                Arc::get_mut(&mut self.buffer).expect("nobody else has it yet")
+                Arc::get_mut(&mut self.buffer).expect("a new buffer is not shared")
             }
         };
         buffer[..bytes.len()].copy_from_slice(bytes);
@@ -305,7 +305,7 @@ impl Spill {
         for (local, file) in WRITES.zip(copies.iter().cloned()) {
             let (buffer, durability) = (Arc::clone(&self.buffer), Durability::Volatile);
             let operation = Operation::Write { file, offset, buffer, range: 0..length, durability };
-            assert!(io.submit(Token(self.token_base.0 | local), operation).is_ok(), "room was checked above");
+            assert!(io.submit(Token(self.token_base.0 | local), operation).is_ok(), "the queue has capacity");
         }
         self.write =
             Some(Write { segment, search_for, is_stale: false, pending_count: COPY_COUNT, error: None });
@@ -320,15 +320,14 @@ impl Spill {
             });
             match creation.poll()? {
                 Ok(created) => self.files.start_tail(created),
-                Err(error) => self.rest(&error, now_ns),
+                Err(error) => self.pause_after_error(&error, now_ns),
             }
             self.creation = None;
         }
         self.files.next_address()
     }
 
-    /// Rows stay in memory for a while.
-    fn rest(&mut self, error: &dyn std::fmt::Display, now_ns: u64) {
+    fn pause_after_error(&mut self, error: &dyn std::fmt::Display, now_ns: u64) {
         self.not_before_ns = now_ns + RETRY_NS;
         tracing::warn!(
             partition = self.partition,
@@ -336,7 +335,7 @@ impl Spill {
         );
     }
 
-    /// Takes a completion that it [`Self::owns`].
+    /// Handles a completion for which [`Self::owns`] returns true.
     ///
     /// # Errors
     /// Rows cannot be read from either copy, so the process must exit.
@@ -353,11 +352,11 @@ impl Spill {
         }
         let Some(mut read) = self.reads.take(local) else { return Ok(()) };
         let outcome = read_bytes(&completion, read.length)
-            .and_then(|bytes| give(engine, &read, bytes).map_err(|error| error.to_string()));
+            .and_then(|bytes| deliver(engine, &read, bytes).map_err(|error| error.to_string()));
         match outcome {
             Ok(row_count) => {
                 if let Purpose::Rows { waiter: Some(waiter), rows } = &read.purpose {
-                    self.allowance.note_needed(rows.iter().map(|(_, place)| place.len()).sum());
+                    self.budget.note_needed(rows.iter().map(|(_, place)| place.len()).sum());
                     self.thawed_row_count += row_count as u64;
                     self.waiting.on_read(*waiter);
                 }
@@ -370,7 +369,7 @@ impl Spill {
                 );
                 self.files.report(split_address(read.start).0, Health::Degraded);
                 read.attempt_count += 1;
-                self.reads.again(read);
+                self.reads.retry(read);
                 Ok(())
             }
             Err(error) => Err(Fatal::new(
@@ -385,7 +384,7 @@ impl Spill {
     }
 
     fn on_written(&mut self, engine: &mut Engine, result: Result<Outcome, IoError>, now_ns: u64) {
-        let write = self.write.as_mut().expect("a write was under way");
+        let write = self.write.as_mut().expect("a write is in flight");
         (write.pending_count, write.error) = (write.pending_count - 1, write.error.take().or(result.err()));
         let Some(Write { segment, search_for, is_stale, error, .. }) =
             self.write.take_if(|write| write.pending_count == 0)
@@ -402,19 +401,19 @@ impl Spill {
                 Some(error) => {
                     self.files.tail = None;
                     engine.spilling().give_up(segment);
-                    self.rest(&error, now_ns);
+                    self.pause_after_error(&error, now_ns);
                 }
             }
         }
         self.batch.clear();
     }
 
-    /// When a call of [`Self::drive`] is wanted, monotonic ns.
+    /// When [`Self::drive`] must be called next, monotonic ns.
     pub(crate) fn next_deadline_ns(&self, engine: &Engine) -> Option<u64> {
-        let wants_out = self.hot_bytes > self.allowance.bytes() || self.copies.are_looked_for();
-        // What is being created, written or read wakes the shard.
-        let can_go_on = self.write.is_none() && self.creation.is_none();
-        let spills = wants_out && self.may_evict() && can_go_on && !self.is_disk_full;
+        let needs_write = self.hot_bytes > self.budget.bytes() || self.copies.is_scanning();
+        // A file creation or write needs no deadline, because its completion wakes the shard.
+        let can_continue = self.write.is_none() && self.creation.is_none();
+        let spills = needs_write && self.may_evict() && can_continue && !self.is_disk_full;
         // Reads that wait for eviction must not also wait for the end of its pause.
         let deadline_ns = if self.backpressure == Backpressure::Evicting { 0 } else { self.not_before_ns };
         let is_ready =
@@ -423,12 +422,12 @@ impl Spill {
     }
 }
 
-fn row_use(spilling: &Spilling<'_>, bytes: usize) -> RowUse {
+fn row_stats(spilling: &Spilling<'_>, bytes: usize) -> RowStats {
     let (_, outdated_bytes) = spilling.file_use();
-    RowUse { bytes, outdated_bytes, snapshot_count: spilling.snapshot_count() }
+    RowStats { bytes, outdated_bytes, snapshot_count: spilling.snapshot_count() }
 }
 
-/// The bytes that a read has brought.
+/// The bytes of a completed read. A short read is an error.
 fn read_bytes(completion: &Completion, length: usize) -> Result<&[u8], String> {
     match (&completion.result, &completion.buffer) {
         (Ok(Outcome::Bytes(count)), Some(buffer)) if *count == length => Ok(&buffer[..length]),
@@ -437,8 +436,8 @@ fn read_bytes(completion: &Completion, length: usize) -> Result<&[u8], String> {
     }
 }
 
-/// Gives the rows to whom they are for. Returns how many came back because something needs them.
-fn give(engine: &mut Engine, read: &Read, bytes: &[u8]) -> Result<usize, DamagedRows> {
+/// Passes the bytes of a read to the tables or the open snapshot. Returns the number of rows that were reloaded.
+fn deliver(engine: &mut Engine, read: &Read, bytes: &[u8]) -> Result<usize, DamagedRows> {
     let mut spilling = engine.spilling();
     match &read.purpose {
         Purpose::Rows { rows, .. } => {

@@ -1,4 +1,4 @@
-//! Reads of cold rows. Rows that lie near each other are read together.
+//! Reads spilled rows. Reads of nearby rows are coalesced.
 
 use std::ops::Range;
 
@@ -8,15 +8,15 @@ use tidemill_engine::table::{SegmentRange, WantedRows, split_address};
 
 use super::files::SpillFiles;
 
-/// Rows with at most so many bytes between them are read at once.
+/// The largest gap between rows whose reads are coalesced.
 const GAP_BYTES_MAX: u64 = 16 << 10;
-/// A read is at most as long, unless one row is longer.
+/// The maximum size of a read, unless a single row is larger.
 const READ_BYTES_MAX: u64 = 1 << 20;
 /// Shorter reads get no backpressure, so that ordinary instances do not wait for large ones.
 const LARGE_READ_BYTES: usize = 64 << 10;
-/// No large read starts while reads of this size are under way, bytes.
-const UNDER_WAY_BYTES_SOFT: usize = 4 << 20;
-/// The local values of the tokens of reads begin here, and are used again after so many.
+/// No large read starts while this many bytes are in flight.
+const IN_FLIGHT_BYTES_SOFT: usize = 4 << 20;
+/// The local token values of reads start here, and wrap around after `TOKEN_COUNT`.
 const TOKEN_FIRST: u64 = 16;
 const TOKEN_COUNT: u64 = 1 << 15;
 
@@ -28,7 +28,7 @@ pub(super) enum Purpose {
     Snapshot(SegmentRange),
 }
 
-/// A read, under way or not.
+/// A read that is queued or in flight.
 pub(super) struct Read {
     token: u64,
     /// The address of the first page.
@@ -38,7 +38,7 @@ pub(super) struct Read {
     pub(super) length: usize,
     pub(super) purpose: Purpose,
     pub(super) attempt_count: usize,
-    is_under_way: bool,
+    is_in_flight: bool,
 }
 
 /// All reads of a partition.
@@ -46,13 +46,13 @@ pub(super) struct Read {
 pub(super) struct Reads {
     reads: Vec<Read>,
     count: u64,
-    /// Reads under way whose rows nobody needs any more.
+    /// The number of reads in flight whose results will be discarded.
     stale_count: usize,
 }
 
 impl Reads {
     pub(super) fn is_at_rest(&self) -> bool {
-        self.stale_count == 0 && self.reads.iter().all(|read| !read.is_under_way)
+        self.stale_count == 0 && self.reads.iter().all(|read| !read.is_in_flight)
     }
 
     /// Whether a segment is being read for a snapshot or for compaction.
@@ -64,7 +64,7 @@ impl Reads {
         let first = start / BLOCK_BYTES as u64 * BLOCK_BYTES as u64;
         self.count += 1;
         let token = TOKEN_FIRST + self.count % TOKEN_COUNT;
-        assert!(self.reads.iter().all(|read| read.token != token), "the reads under way are bounded");
+        assert!(self.reads.iter().all(|read| read.token != token), "the token is still in use");
         let copies = files.locate(first).0.to_vec();
         assert!(!copies.is_empty(), "a file stays open while it has rows");
         self.reads.push(Read {
@@ -74,7 +74,7 @@ impl Reads {
             copies,
             purpose,
             attempt_count: 1,
-            is_under_way: false,
+            is_in_flight: false,
         });
     }
 
@@ -82,7 +82,7 @@ impl Reads {
         self.add(files, range.start, range.start + range.length as u64, Purpose::Snapshot(range));
     }
 
-    /// Reads rows, which are in the order of their places. Gives the number of reads.
+    /// Queues reads for `rows`, which must be sorted by address. Returns the number of reads.
     pub(super) fn add_rows(
         &mut self,
         files: &SpillFiles,
@@ -91,46 +91,46 @@ impl Reads {
         waiter: Option<u64>,
     ) -> usize {
         let before = self.reads.len();
-        let mut together: Vec<(WantedRows, Range<u64>)> = Vec::new();
+        let mut group: Vec<(WantedRows, Range<u64>)> = Vec::new();
         for row in rows {
             let range = spilling.place_of(row);
-            if let (Some((_, first)), Some((_, last))) = (together.first(), together.last()) {
+            if let (Some((_, first)), Some((_, last))) = (group.first(), group.last()) {
                 let is_near = range.start >= last.start && range.start <= last.end + GAP_BYTES_MAX;
                 if !is_near || range.end - first.start > READ_BYTES_MAX {
-                    self.add_together(files, &mut together, waiter);
+                    self.add_coalesced(files, &mut group, waiter);
                 }
             }
-            together.push((*row, range));
+            group.push((*row, range));
         }
-        self.add_together(files, &mut together, waiter);
+        self.add_coalesced(files, &mut group, waiter);
         self.reads.len() - before
     }
 
-    fn add_together(
+    fn add_coalesced(
         &mut self,
         files: &SpillFiles,
-        together: &mut Vec<(WantedRows, Range<u64>)>,
+        group: &mut Vec<(WantedRows, Range<u64>)>,
         waiter: Option<u64>,
     ) {
-        let (Some((_, first)), Some((_, last))) = (together.first(), together.last()) else { return };
+        let (Some((_, first)), Some((_, last))) = (group.first(), group.last()) else { return };
         let (start, end) = (first.start, last.end);
         let offset = start / BLOCK_BYTES as u64 * BLOCK_BYTES as u64;
         let within = |range: &Range<u64>| (range.start - offset) as usize..(range.end - offset) as usize;
-        let rows = together.drain(..).map(|(row, range)| (row, within(&range))).collect();
+        let rows = group.drain(..).map(|(row, range)| (row, within(&range))).collect();
         self.add(files, start, end, Purpose::Rows { rows, waiter });
     }
 
     /// Submits reads while the disk accepts them. `admits` decides on large reads, by the number of their waiter.
     pub(super) fn submit(&mut self, io: &mut dyn Io, token_base: Token, admits: impl Fn(u64) -> bool) {
         let mut bytes: usize =
-            self.reads.iter().filter(|read| read.is_under_way).map(|read| read.length).sum();
-        for read in self.reads.iter_mut().filter(|read| !read.is_under_way) {
+            self.reads.iter().filter(|read| read.is_in_flight).map(|read| read.length).sum();
+        for read in self.reads.iter_mut().filter(|read| !read.is_in_flight) {
             if io.in_flight() + 2 >= io.depth_max() {
                 return;
             }
             if let Purpose::Rows { waiter: Some(waiter), .. } = read.purpose
                 && read.length >= LARGE_READ_BYTES
-                && (bytes >= UNDER_WAY_BYTES_SOFT || !admits(waiter))
+                && (bytes >= IN_FLIGHT_BYTES_SOFT || !admits(waiter))
             {
                 continue;
             }
@@ -141,29 +141,28 @@ impl Reads {
                 buffer: AlignedBuffer::new(read.length),
                 length: read.length,
             };
-            assert!(io.submit(Token(token_base.0 | read.token), operation).is_ok(), "room was checked above");
-            read.is_under_way = true;
+            assert!(io.submit(Token(token_base.0 | read.token), operation).is_ok(), "the queue has capacity");
+            read.is_in_flight = true;
         }
     }
 
-    /// The read with this token has ended; `None` if nobody needs its rows any more.
+    /// Removes the completed read with this token. Returns `None` if the read was cancelled.
     pub(super) fn take(&mut self, token: u64) -> Option<Read> {
         let Some(at) = self.reads.iter().position(|read| read.token == token) else {
-            assert!(self.stale_count > 0, "a read that was not begun has ended");
+            assert!(self.stale_count > 0, "completion of an unknown read");
             self.stale_count -= 1;
             return None;
         };
         Some(self.reads.swap_remove(at))
     }
 
-    /// Reads the same once more.
-    pub(super) fn again(&mut self, read: Read) {
-        self.reads.push(Read { is_under_way: false, ..read });
+    pub(super) fn retry(&mut self, read: Read) {
+        self.reads.push(Read { is_in_flight: false, ..read });
     }
 
-    /// Nobody needs any of the rows.
-    pub(super) fn forget(&mut self) {
-        self.stale_count += self.reads.iter().filter(|read| read.is_under_way).count();
+    /// Cancels all reads. The results of those in flight are discarded.
+    pub(super) fn cancel_all(&mut self) {
+        self.stale_count += self.reads.iter().filter(|read| read.is_in_flight).count();
         self.reads.clear();
     }
 }

@@ -9,12 +9,12 @@ use tidemill_record::{Intent, ValueType};
 
 use crate::state_machine::PendingQuery;
 
-/// Commands and queries that may wait. Beyond that, clients wait.
+/// The limit on waiting commands and queries. Beyond it, backpressure is applied to clients.
 const WAITING_COUNT_MAX: usize = 256;
-/// Their bytes.
+/// The limit on their total size.
 const WAITING_BYTES_MAX: usize = 32 << 20;
 
-/// A command that waits.
+/// An owned copy of a command that is waiting.
 pub(crate) struct WaitingCommand {
     value_type: ValueType,
     intent: Intent,
@@ -64,13 +64,12 @@ impl WaitingCommand {
     }
 }
 
-/// What waits.
 pub(crate) enum Work {
     Command(WaitingCommand),
     Query(PendingQuery),
-    /// Nothing to be done: who needs the rows comes again.
+    /// Only loads the rows. The caller that needs them retries by itself.
     Look,
-    /// What the partition does by itself: leftovers, what is due, pushes, and entries of the leader.
+    /// The partition's own work: leftover commands, sweeps, job pushes, and applying the leader's entries.
     Own,
 }
 
@@ -92,23 +91,23 @@ pub(super) enum WaiterId {
 
 struct Waiter {
     work: Work,
-    /// The key of the entity that it is for.
+    /// The key of the entity that the work refers to.
     subject: Option<i64>,
-    /// The work for the same entity that comes first.
-    behind: Option<u64>,
+    /// The preceding work for the same entity, which must finish first.
+    predecessor: Option<u64>,
     read_count: usize,
     /// How often it has missed rows.
     round_count: u32,
 }
 
-/// All work that waits, by number in the order in which it came.
+/// All waiting work, numbered in order of arrival.
 #[derive(Default)]
 pub(crate) struct WaitingWork {
     waiters: BTreeMap<u64, Waiter>,
     count: u64,
     byte_count: usize,
-    /// How often the partition's own work has missed rows since it last got on. It needs a turn of its own to get on, and its
-    /// rows must not leave before.
+    /// How often the partition's own work has missed rows since it last made progress. It is retried in a later event
+    /// loop iteration, and its rows must not be evicted before then.
     own_round_count: u32,
     /// Changes whenever the partition's own work makes progress.
     own_generation: u64,
@@ -152,12 +151,11 @@ impl WaitingWork {
         self.own_round_count
     }
 
-    /// Whether the partition's own work waits.
     pub(crate) fn has_own(&self) -> bool {
         self.waiters.values().any(|waiter| matches!(waiter.work, Work::Own))
     }
 
-    /// Whether something waits that is for this entity.
+    /// Whether any work for this entity is waiting.
     pub(crate) fn has_subject(&self, subject: i64) -> bool {
         self.last_for(Some(subject)).is_some()
     }
@@ -167,17 +165,16 @@ impl WaitingWork {
         self.waiters.iter().rev().find(|(_, waiter)| waiter.subject == subject).map(|(number, _)| *number)
     }
 
-    /// Adds work for an entity, if it is for one. Gives its number.
+    /// Queues work after any earlier work for the entity `subject`. Returns its number.
     pub(crate) fn add(&mut self, work: Work, subject: Option<i64>) -> u64 {
         self.count += 1;
         self.byte_count += work.byte_count();
-        let behind = self.last_for(subject);
+        let predecessor = self.last_for(subject);
         self.own_round_count += u32::from(matches!(work, Work::Own));
-        self.waiters.insert(self.count, Waiter { work, subject, behind, read_count: 0, round_count: 1 });
+        self.waiters.insert(self.count, Waiter { work, subject, predecessor, read_count: 0, round_count: 1 });
         self.count
     }
 
-    /// The partition's own work has got on.
     pub(crate) fn note_own_progress(&mut self) {
         self.own_round_count = 0;
         self.own_generation += 1;
@@ -206,10 +203,10 @@ impl WaitingWork {
         self.waiters.get_mut(&number).expect("it was added").read_count += count;
     }
 
-    /// One of them has ended. The partition's own work needs no turn of its own after the last one.
+    /// Records a finished read or compilation. Own work retries by itself, so it is removed after the last one.
     pub(crate) fn on_read(&mut self, number: u64) {
         let Some(waiter) = self.waiters.get_mut(&number) else { return };
-        assert!(waiter.read_count > 0, "a read ends once");
+        assert!(waiter.read_count > 0, "a read completes only once");
         waiter.read_count -= 1;
         if waiter.read_count == 0 && matches!(waiter.work, Work::Own) {
             self.waiters.remove(&number);
@@ -217,15 +214,14 @@ impl WaitingWork {
     }
 
     fn is_ready(&self, waiter: &Waiter) -> bool {
-        waiter.read_count == 0 && waiter.behind.is_none_or(|before| !self.waiters.contains_key(&before))
+        waiter.read_count == 0 && waiter.predecessor.is_none_or(|before| !self.waiters.contains_key(&before))
     }
 
-    /// Whether some of it can go on.
     pub(crate) fn has_ready(&self) -> bool {
         self.waiters.values().any(|waiter| self.is_ready(waiter))
     }
 
-    /// The first work that can go on. What is for the same entity waits until it is [`Self::done`].
+    /// Takes the oldest work that is ready. Later work for the same entity waits until it is [`Self::done`].
     pub(crate) fn take_ready(&mut self) -> Option<(u64, Work)> {
         let number =
             self.waiters.iter().find(|(_, waiter)| self.is_ready(waiter)).map(|(number, _)| *number)?;
@@ -233,33 +229,33 @@ impl WaitingWork {
         Some((number, std::mem::replace(&mut waiter.work, Work::Own)))
     }
 
-    /// Work that was taken is done.
+    /// Removes work that was taken and has finished.
     pub(crate) fn done(&mut self, number: u64, work: &Work) {
         self.byte_count -= work.byte_count();
         self.waiters.remove(&number).expect("it was taken");
     }
 
-    /// Work that was taken has missed more rows.
+    /// Requeues work that was taken and has missed more rows.
     pub(crate) fn put_back(&mut self, number: u64, work: Work) {
         let waiter = self.waiters.get_mut(&number).expect("it was taken");
         waiter.work = work;
         waiter.round_count += 1;
     }
 
-    /// How often the unluckiest work has missed rows.
+    /// The highest number of times that any work has missed rows.
     pub(super) fn rounds_max(&self) -> u32 {
         let rounds = self.waiters.values().map(|waiter| waiter.round_count);
         rounds.fold(self.own_round_count, u32::max)
     }
 
-    /// Removes all work and gives it to the caller, who refuses it.
+    /// Removes and returns all work, which the caller must refuse.
     pub(crate) fn take_all(&mut self) -> impl Iterator<Item = Work> + use<> {
         self.byte_count = 0;
         self.own_round_count = 0;
         std::mem::take(&mut self.waiters).into_values().map(|waiter| waiter.work)
     }
 
-    /// The entries that were to be applied are part of a snapshot now.
+    /// Drops the partition's own work, because a received snapshot covers the entries that it would have applied.
     pub(super) fn forget_own(&mut self) {
         self.own_round_count = 0;
         self.waiters.retain(|_, waiter| !matches!(waiter.work, Work::Own));
@@ -301,7 +297,7 @@ mod tests {
         waiting.on_read(first);
         assert_eq!(take_key(&mut waiting), None, "one read is missing");
         waiting.on_read(first);
-        let (number, work) = waiting.take_ready().expect("its rows are there");
+        let (number, work) = waiting.take_ready().expect("its rows are loaded");
         waiting.put_back(number, work);
         waiting.expect_reads(number, 1);
         assert_eq!((waiting.rounds_max(), take_key(&mut waiting)), (2, None), "it has missed another row");
@@ -311,14 +307,14 @@ mod tests {
     }
 
     #[test]
-    fn own_work_keeps_its_rows_until_it_gets_on() {
+    fn own_work_keeps_its_rows_until_it_makes_progress() {
         let mut waiting = WaitingWork::default();
         for round in 1..=3 {
             let number = waiting.add(Work::Own, None);
             waiting.expect_reads(number, 1);
             assert!(waiting.has_own() && waiting.rounds_max() == round);
             waiting.on_read(number);
-            assert!(!waiting.has_own() && waiting.rounds_max() == round, "it has not got on yet");
+            assert!(!waiting.has_own() && waiting.rounds_max() == round, "it has made no progress yet");
         }
         waiting.note_own_progress();
         assert_eq!(waiting.rounds_max(), 0);
@@ -336,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_is_bounded() {
+    fn waiting_work_is_bounded() {
         let mut waiting = WaitingWork::default();
         for key in 0..WAITING_COUNT_MAX {
             assert!(waiting.has_room());

@@ -12,18 +12,18 @@ use tidemill_partition::snapshot::{
 
 use super::cold_rows::{complete, complete_all, create, instance_of, jobs, partition, variables_of};
 use super::jobs::deploy;
-use super::members::{decide, until_arrived};
-use super::world::{Course, QUIET, World};
+use super::members::{set_desired_voters, until_reconfigured};
+use super::world::{NO_SNAPSHOTS, Profile, World};
 
 /// A checkpoint after about ten instances.
-pub const QUICK: Course = Course {
+pub const QUICK: Profile = Profile {
     log_bytes: 12 << 10,
     checkpoints: CheckpointSettings { log_factor: 0, copied_above: 0, file_bytes: 32 << 10 },
-    ..QUIET
+    ..NO_SNAPSHOTS
 };
 
 pub fn settle(world: &mut World) {
-    (0..60).for_each(|_| world.calm_round());
+    (0..60).for_each(|_| world.reliable_round());
 }
 
 /// Lets minutes pass without any command.
@@ -93,7 +93,7 @@ pub fn next_snapshot(world: &mut World) {
         }
         create(world, b'p');
         world.heal();
-        complete(world, &[*jobs(world).last().expect("it waits")]);
+        complete(world, &[*jobs(world).last().expect("a job is waiting")]);
     }
     panic!("no snapshot is taken: {:?}", status(world));
 }
@@ -156,7 +156,7 @@ fn a_start_survives_the_loss_of_one_checkpoint_and_one_copy_of_all_spill_files()
 #[test]
 fn scrubbing_restores_the_second_copy_of_rows_that_are_never_read() {
     for [first, second] in [[".a.rows", ".b.rows"], [".b.rows", ".a.rows"]] {
-        let mut world = fill(World::with(96, 1, Course { log_bytes: 1, ..QUICK }));
+        let mut world = fill(World::with(96, 1, Profile { log_bytes: 1, ..QUICK }));
         restart(&mut world);
         let (waiting, corrupted) = (jobs(&world), paths(&world, first));
         corrupt(&world, first);
@@ -195,11 +195,11 @@ fn a_replica_that_loses_both_copies_recovers_from_the_others() {
     world.failing = Some(0);
     world.replicas[0].partition.as_mut().unwrap().look(|state| state.job(waiting[0]).is_some());
     for _ in 0..500 {
-        if world.ended.is_empty() {
-            world.calm_round();
+        if world.exited.is_empty() {
+            world.reliable_round();
         }
     }
-    let (_, fatal) = world.ended.pop().expect("the process has exited");
+    let (_, fatal) = world.exited.pop().expect("the process has exited");
     assert!(fatal.to_string().contains("either copy of a spill file"), "{fatal}");
     world.heal();
     (0..5).for_each(|_| settle(&mut world));
@@ -215,7 +215,7 @@ fn a_fault_in_any_operation_leaves_two_complete_snapshots() {
         for number in 0.. {
             let checkpoints = CheckpointSettings { file_bytes: 0, ..QUICK.checkpoints };
             let mut world =
-                World::with(99, 1, Course { hot_bytes_max: 0, checkpoints, log_bytes: 1, ..QUICK });
+                World::with(99, 1, Profile { hot_bytes_max: 0, checkpoints, log_bytes: 1, ..QUICK });
             settle(&mut world);
             deploy(&mut world);
             add_instances(&mut world, 10, 5);
@@ -258,7 +258,7 @@ fn falsify(world: &World, path: &Path, block_number: usize, offset: usize) {
 
 #[test]
 fn a_checkpoint_of_a_release_with_other_tables_is_loaded_row_by_row() {
-    let mut world = fill(World::with(100, 1, Course { hot_bytes_max: 20_000, ..QUICK }));
+    let mut world = fill(World::with(100, 1, Profile { hot_bytes_max: 20_000, ..QUICK }));
     let (waiting, former) = (jobs(&world), paths(&world, ".rows"));
     // The number of the first table that can spill.
     paths(&world, ".snapshot").iter().for_each(|path| falsify(&world, path, 2, 8));
@@ -300,7 +300,7 @@ fn an_open_checkpoint_stays_readable_after_its_files_are_deleted() {
 #[test]
 fn snapshots_have_format_1_until_the_upgrade_is_finished() {
     let mut world =
-        fill(World::with(117, 1, Course { level: Level::RELEASE_0_2, hot_bytes_max: 20_000, ..QUICK }));
+        fill(World::with(117, 1, Profile { level: Level::RELEASE_0_2, hot_bytes_max: 20_000, ..QUICK }));
     let waiting = jobs(&world);
     corrupt(&world, ".a.rows");
     next_snapshot(&mut world);
@@ -309,7 +309,7 @@ fn snapshots_have_format_1_until_the_upgrade_is_finished() {
         assert_eq!(world.replicas[0].disk.content(&path).unwrap()[..8], *b"TMSN\x01\0\0\0");
         assert_eq!(path.file_stem().unwrap().len(), 16, "release 0.2 knows no revisions");
     }
-    world.course.level = Level::RELEASE_0_3;
+    world.profile.level = Level::RELEASE_0_3;
     restart(&mut world);
     idle(&mut world, 1);
     assert!(read_all(&world, 0)[0].is_checkpoint());
@@ -319,15 +319,15 @@ fn snapshots_have_format_1_until_the_upgrade_is_finished() {
 #[test]
 fn a_new_replica_receives_a_checkpoint_as_a_full_snapshot() {
     let mut world = World::idle(118, 2);
-    (world.founder_count, world.course, world.retired) = (1, QUICK, Some(1));
+    (world.initial_member_count, world.profile, world.retired) = (1, QUICK, Some(1));
     world.start(0);
     let mut world = fill(world);
     let (sent, waiting) = (read_all(&world, 0).remove(0), jobs(&world));
     corrupt(&world, ".a.rows");
-    decide(&mut world, &[1, 2]);
+    set_desired_voters(&mut world, &[1, 2]);
     world.retired = None;
     world.start(1);
-    until_arrived(&mut world, &[1, 2], |_| {});
+    until_reconfigured(&mut world, &[1, 2], |_| {});
     assert!(sent.is_checkpoint());
     assert_eq!(partition(&world, 1).snapshot_status().installed_count, 1);
     (0..3).for_each(|_| settle(&mut world));
@@ -339,7 +339,7 @@ fn a_new_replica_receives_a_checkpoint_as_a_full_snapshot() {
 
 #[test]
 fn a_replica_that_has_missed_many_checkpoints_catches_up_from_the_retained_log() {
-    let mut world = fill(World::with(102, 3, Course { retention_bytes: 1 << 20, ..QUICK }));
+    let mut world = fill(World::with(102, 3, Profile { retention_bytes: 1 << 20, ..QUICK }));
     let leader = world.leader().unwrap();
     let (absent, before) = ((leader + 1) % 3, *partition(&world, leader).snapshot_status());
     world.crash(absent);

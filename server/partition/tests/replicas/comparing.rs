@@ -1,4 +1,4 @@
-//! Replicas whose tables differ: they notice, the wrong one ends, and its next start builds its tables anew.
+//! Replicas detect that their tables differ. The diverged replica exits and rebuilds its tables at the next startup.
 
 use tidemill_engine::table::{SnapshotRows, SnapshotStep};
 use tidemill_engine::{Engine, StateLoader};
@@ -8,15 +8,15 @@ use super::world::World;
 use super::{check_acknowledged, seeds};
 
 impl World {
-    /// How often replicas found each other equal.
+    /// The total number of successful consistency checks.
     pub fn comparisons(&self) -> u64 {
         let running = self.replicas.iter().filter_map(|replica| replica.partition.as_ref());
         running.map(Partition::comparison_count).sum()
     }
 }
 
-/// Takes the last row out of a replica's tables, as a fault of the machine or of the code would.
-fn plant(engine: &mut Engine, applied: u64) {
+/// Removes the last row from a replica's tables, to simulate a hardware fault or a bug.
+fn inject_divergence(engine: &mut Engine, applied: u64) {
     let before = engine.digest();
     let (mut rows, mut slice) = (Vec::new(), Vec::new());
     engine.begin_snapshot(applied);
@@ -27,7 +27,7 @@ fn plant(engine: &mut Engine, applied: u64) {
         match step {
             SnapshotStep::More => {}
             SnapshotStep::Done => break,
-            SnapshotStep::Dropped => panic!("nothing takes it back"),
+            SnapshotStep::Dropped => panic!("nothing rolls it back"),
         }
     }
     let mut last = 0;
@@ -51,60 +51,60 @@ fn busy(world: &mut World, rounds: usize) {
         if let Some(leader) = world.leader() {
             world.publish(leader, None);
         }
-        world.calm_round();
+        world.reliable_round();
     }
 }
 
-fn check(seed: u64, plants_leader: bool) {
+fn check(seed: u64, is_leader_affected: bool) {
     let mut world = World::new(seed, 3);
-    (0..60).for_each(|_| world.calm_round());
+    (0..60).for_each(|_| world.reliable_round());
     busy(&mut world, 40);
     world.heal();
     let leader = world.leader().expect("one leads");
-    let node = if plants_leader { leader } else { (leader + 1 + seed as usize % 2) % 3 };
+    let node = if is_leader_affected { leader } else { (leader + 1 + seed as usize % 2) % 3 };
     let partition = world.replicas[node].partition.as_mut().expect("it runs");
     let applied = partition.applied_index();
-    plant(partition.engine_mut(), applied);
-    world.planted = Some(node);
+    inject_divergence(partition.engine_mut(), applied);
+    world.diverged = Some(node);
     busy(&mut world, 120);
-    let [(ended, fatal)] = &world.ended[..] else { panic!("one ends: {:?}", world.describe()) };
-    assert_eq!(*ended, node);
+    let [(exited, fatal)] = &world.exited[..] else { panic!("one exits: {:?}", world.describe()) };
+    assert_eq!(*exited, node);
     assert!(
         fatal.reason.contains("partition 1: the state differs") && fatal.reason.contains("in table"),
         "{fatal}"
     );
     assert!(world.leader().is_some_and(|leader| leader != node), "another one leads: {:?}", world.describe());
     for other in (0..3).filter(|other| *other != node) {
-        let partition = world.replicas[other].partition.as_ref().expect("the others go on");
-        assert!(partition.differs_at().is_some(), "they know of it");
+        let partition = world.replicas[other].partition.as_ref().expect("the others keep running");
+        assert!(partition.differs_at().is_some(), "they detect the divergence");
     }
-    // Built anew from the log, it agrees again: the world compares all digests.
+    // The replica rebuilds its tables from the log. The harness compares all digests.
     world.start(node);
     busy(&mut world, 60);
     check_acknowledged(&mut world);
     for replica in &world.replicas {
         assert_eq!(replica.partition.as_ref().expect("it runs").differs_at(), None, "all agree again");
     }
-    assert_eq!(world.ended.len(), 1);
+    assert_eq!(world.exited.len(), 1);
 }
 
 #[test]
-fn a_follower_whose_tables_differ_ends() {
+fn a_diverged_follower_exits() {
     seeds(40_000, 6, |seed| check(seed, false));
 }
 
 #[test]
-fn a_leader_whose_tables_differ_gives_way_and_ends() {
+fn a_diverged_leader_steps_down_and_exits() {
     seeds(41_000, 6, |seed| check(seed, true));
 }
 
-/// No replica ends while all tables are equal, whatever messages get lost.
+/// No replica exits while all tables are equal.
 #[test]
-fn equal_tables_are_compared_and_no_replica_ends() {
+fn equal_tables_are_compared_and_no_replica_exits() {
     let mut world = World::new(42_000, 3);
-    (0..60).for_each(|_| world.calm_round());
+    (0..60).for_each(|_| world.reliable_round());
     busy(&mut world, 200);
     check_acknowledged(&mut world);
-    assert!(world.ended.is_empty());
+    assert!(world.exited.is_empty());
     assert!(world.comparisons() > 20, "{} comparisons", world.comparisons());
 }

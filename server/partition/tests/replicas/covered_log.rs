@@ -1,4 +1,4 @@
-//! A start does not read old log that a snapshot covers, and still serves replicas from it.
+//! Startup skips old log segments that a snapshot covers, but the leader still serves lagging replicas from them.
 
 use tidemill_raft::NodeId;
 
@@ -6,7 +6,7 @@ use super::damage::{blocks, damage};
 use super::snapshots::{installed_count, partition};
 use super::world::World;
 
-/// More than the entries that a start reads in any case.
+/// Exceeds the number of recent entries that startup always reads.
 const MANY: usize = 9_000;
 
 fn publish(world: &mut World, count: usize) {
@@ -14,7 +14,7 @@ fn publish(world: &mut World, count: usize) {
         let leader = world.leader().expect("there is one");
         (0..50).for_each(|_| assert!(world.publish(leader, None)));
         while !world.clients.open.is_empty() {
-            world.calm_round();
+            world.reliable_round();
         }
     }
 }
@@ -23,13 +23,13 @@ fn change_leader(world: &mut World) {
     let (leader, now_ns) = (world.leader().expect("there is one"), world.now_ns);
     let to = NodeId::new(if leader == 0 { 2 } else { 1 });
     world.replicas[leader].partition.as_mut().expect("it runs").transfer_leadership(to, now_ns);
-    (0..40).for_each(|_| world.calm_round());
+    (0..40).for_each(|_| world.reliable_round());
 }
 
 #[test]
-fn a_replica_that_is_far_behind_gets_log_that_the_start_has_passed_over() {
+fn a_lagging_replica_is_served_from_log_that_startup_skipped() {
     let mut world = World::new(71, 3);
-    (0..60).for_each(|_| world.calm_round());
+    (0..60).for_each(|_| world.reliable_round());
     publish(&mut world, 2_000);
     world.crash(2);
     for _ in 0..3 {
@@ -43,11 +43,11 @@ fn a_replica_that_is_far_behind_gets_log_that_the_start_has_passed_over() {
         world.replicas[node].partition.as_mut().expect("it runs").snapshots_mut().request();
     }
     while (0..2).any(|node| partition(&world, node).snapshot_status().taken_count == 0) {
-        world.calm_round();
+        world.reliable_round();
     }
     for node in 0..2 {
         world.crash(node);
-        // A start that came across this would give up all log before the snapshot.
+        // If startup read this block, it would drop the whole log before the snapshot.
         let disk = &world.replicas[node].disk;
         let blocks = blocks(disk);
         let block =

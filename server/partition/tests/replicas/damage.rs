@@ -1,5 +1,5 @@
-//! Damaged logs: the other replicas repair what one disk has lost, wherever it was. Meanwhile no election loses an
-//! acknowledged entry. In a group of one the start fails and names the damage.
+//! Corrupt logs. The other replicas repair corruption anywhere in a log, and no election in the meantime loses an
+//! acknowledged entry. In a single-replica group, startup fails and reports the corrupt range.
 
 use std::path::{Path, PathBuf};
 
@@ -8,13 +8,13 @@ use tidemill_core::io::sim::{FaultRates, SimDisk, SimRandom};
 use tidemill_journal::{Identity, Journal, Options};
 use tidemill_partition::Partition;
 
-use super::snapshots::{COURSE, compact_past, installed_count};
-use super::world::{QUIET, World};
-use super::{assert_ends, chaos, check_acknowledged, seeds};
+use super::snapshots::{WITH_SNAPSHOTS, compact_past, installed_count};
+use super::world::{NO_SNAPSHOTS, World};
+use super::{assert_exits, chaos, check_acknowledged, seeds};
 
 impl World {
-    /// Flips a bit in the content of the last block that a replica wrote; `false` when there is none.
-    pub fn damage_last_block(&mut self, node: usize) -> bool {
+    /// Flips a bit in the payload of the last block that a replica wrote. Returns false if there is none.
+    pub fn corrupt_last_block(&mut self, node: usize) -> bool {
         let disk = &self.replicas[node].disk;
         let mut last = None;
         for path in disk.paths() {
@@ -38,7 +38,7 @@ impl World {
     }
 }
 
-/// A block as it lies on a disk.
+/// The location and the index range of a journal block.
 #[derive(Clone)]
 pub struct Block {
     path: PathBuf,
@@ -85,7 +85,7 @@ fn overwrite(disk: &SimDisk, path: &Path, offset: usize, bytes: &[u8]) {
     }
 }
 
-/// A flipped bit, a lost write, a misdirected one, a broken header.
+/// Corrupts a block. `kind` selects a bit flip, a lost write, a misdirected write of `other`, or a corrupt header.
 pub fn damage(disk: &SimDisk, block: &Block, kind: u64, other: &Block) {
     match kind {
         0 => disk.corrupt(&block.path, block.offset + 96 + 70, 8),
@@ -107,7 +107,7 @@ fn options() -> Options {
     options
 }
 
-/// What a start that repairs nothing says of the journal.
+/// Inspects the journal without repairing it. Returns its last index or the error.
 fn inspect(disk: &SimDisk) -> Result<u64, String> {
     let inspected = Journal::inspect(disk.files(), Path::new("partition-1/journal"), &options());
     inspected.map(|(_, report)| report.last_index).map_err(|error| error.to_string())
@@ -121,8 +121,8 @@ fn crash_all(world: &mut World) {
     (0..world.replicas.len()).for_each(|node| world.crash(node));
 }
 
-/// A group with some log, several segments of it, whose replicas are all down.
-fn lived(seed: u64) -> World {
+/// A group with several log segments, whose replicas are all down.
+fn stopped_group(seed: u64) -> World {
     let mut world = chaos(seed, 300, false);
     for _ in 0..120 {
         for _ in 0..4 {
@@ -130,18 +130,18 @@ fn lived(seed: u64) -> World {
                 world.publish(leader, None);
             }
         }
-        world.calm_round();
+        world.reliable_round();
     }
     check_acknowledged(&mut world);
     crash_all(&mut world);
     world
 }
 
-/// Changes of the group may be among the entries. A replica that did not know them could lead with votes that no longer
-/// count.
+/// The corrupt entries may include configuration changes. A replica that was unaware of them could be elected by an
+/// obsolete majority.
 #[test]
 fn what_was_committed_is_known_before_damaged_entries_are_back() {
-    let mut world = lived(26_000);
+    let mut world = stopped_group(26_000);
     let disk = world.replicas[0].disk.clone();
     let all = blocks(&disk);
     damage(&disk, &all[2], 0, &all[2]);
@@ -154,47 +154,47 @@ fn what_was_committed_is_known_before_damaged_entries_are_back() {
 #[test]
 fn damage_in_one_log_is_repaired_by_the_others() {
     seeds(20_000, 24, |seed| {
-        let mut world = lived(seed);
-        let mut chance = SimRandom::new(seed);
+        let mut world = stopped_group(seed);
+        let mut random = SimRandom::new(seed);
         let node = (seed % 3) as usize;
         let disk = world.replicas[node].disk.clone();
         let all = blocks(&disk);
         assert!(all.len() > 5, "{} blocks", all.len());
-        // Not the last ones: those may be a torn tail.
-        let count = 1 + chance.below(5);
+        // Skip the last blocks, where corruption would look like a torn write.
+        let count = 1 + random.below(5);
         for _ in 0..count {
-            let at = chance.below(all.len() as u64 - 3) as usize;
-            let other = all[chance.below(all.len() as u64) as usize].clone();
-            damage(&disk, &all[at], chance.below(4), &other);
+            let at = random.below(all.len() as u64 - 3) as usize;
+            let other = all[random.below(all.len() as u64) as usize].clone();
+            damage(&disk, &all[at], random.below(4), &other);
         }
-        let found = inspect(&disk).expect_err("there is damage");
+        let found = inspect(&disk).expect_err("the log is corrupt");
         assert!(found.contains("entries "), "{found}");
-        // Some come back while the group has no one else to lead it with.
+        // With even seeds, one intact replica stays down, so a quorum needs the corrupt one.
         let absent = (seed % 2 == 0).then_some((node + 1) % 3);
         for other in (0..3).filter(|other| Some(*other) != absent) {
             world.start(other);
         }
         assert!(partition(&world, node).damage_count() > 0, "{found}");
-        // An entry takes a round trip.
+        // Each entry needs a round trip to repair.
         for _ in 0..3000 {
             if partition(&world, node).damage_count() == 0 {
                 break;
             }
-            world.calm_round();
+            world.reliable_round();
             let leads = world.leader() == Some(node);
             assert!(
                 !leads || partition(&world, node).damage_count() == 0,
-                "who misses entries does not lead"
+                "a replica with corrupt entries must not lead"
             );
         }
         assert_eq!(partition(&world, node).damage_count(), 0, "{:?}", world.describe());
         check_acknowledged(&mut world);
-        assert_eq!(inspect(&disk).map(|_| ()), Ok(()), "the log is whole on the disk as well");
-        // And it holds what it should: alone with another one it serves everything.
+        assert_eq!(inspect(&disk).map(|_| ()), Ok(()), "the log is also repaired on disk");
+        // Check the repaired content by making the replica necessary for a quorum.
         world.crash((node + 1) % 3);
         world.crash(node);
         world.start(node);
-        (0..200).for_each(|_| world.calm_round());
+        (0..200).for_each(|_| world.reliable_round());
         check_acknowledged(&mut world);
     });
 }
@@ -202,20 +202,20 @@ fn damage_in_one_log_is_repaired_by_the_others() {
 #[test]
 fn disjoint_damage_in_all_logs_is_repaired() {
     seeds(21_000, 16, |seed| {
-        let mut world = lived(seed);
-        let mut chance = SimRandom::new(seed);
+        let mut world = stopped_group(seed);
+        let mut random = SimRandom::new(seed);
         let mut hit: Vec<(u64, u64)> = Vec::new();
         let mut damaged = 0;
         for node in 0..3 {
             let disk = world.replicas[node].disk.clone();
             let all = blocks(&disk);
             for _ in 0..6 {
-                let block = &all[chance.below(all.len() as u64 - 3) as usize];
-                // The same block twice on one disk would be intact again.
+                let block = &all[random.below(all.len() as u64 - 3) as usize];
+                // Corrupting the same block twice could undo the bit flip.
                 let is_free = |range: &(u64, u64)| range.1 < block.indices.0 || block.indices.1 < range.0;
                 if hit.iter().all(is_free) {
                     hit.push(block.indices);
-                    damage(&disk, block, chance.below(2), block);
+                    damage(&disk, block, random.below(2), block);
                     damaged += 1;
                 }
             }
@@ -226,7 +226,7 @@ fn disjoint_damage_in_all_logs_is_repaired() {
             if (0..3).all(|node| partition(&world, node).damage_count() == 0) {
                 break;
             }
-            world.calm_round();
+            world.reliable_round();
         }
         check_acknowledged(&mut world);
         for node in 0..3 {
@@ -239,14 +239,14 @@ fn disjoint_damage_in_all_logs_is_repaired() {
 #[test]
 fn a_broken_segment_header_is_repaired() {
     seeds(22_000, 8, |seed| {
-        let mut world = lived(seed);
+        let mut world = stopped_group(seed);
         let node = (seed % 3) as usize;
         let disk = world.replicas[node].disk.clone();
         let mut paths: Vec<PathBuf> = blocks(&disk).into_iter().map(|block| block.path).collect();
         paths.dedup();
         assert!(paths.len() > 2, "several segments");
         disk.corrupt(&paths[1 + seed as usize % (paths.len() - 2)], 50, 1);
-        inspect(&disk).expect_err("there is damage");
+        inspect(&disk).expect_err("the log is corrupt");
         (0..3).for_each(|node| world.start(node));
         check_acknowledged(&mut world);
         assert_eq!(partition(&world, node).damage_count(), 0);
@@ -254,11 +254,11 @@ fn a_broken_segment_header_is_repaired() {
     });
 }
 
-/// The last blocks of a log are damaged. What is left does not show whether they were acknowledged.
+/// The last blocks of a log are corrupt, and the remaining log does not show whether they were acknowledged.
 #[test]
-fn a_damaged_end_is_suspect_and_comes_back() {
+fn a_corrupt_tail_is_suspect_and_is_repaired() {
     seeds(23_000, 16, |seed| {
-        let mut world = lived(seed);
+        let mut world = stopped_group(seed);
         let node = (seed % 3) as usize;
         let disk = world.replicas[node].disk.clone();
         let all = blocks(&disk);
@@ -270,12 +270,12 @@ fn a_damaged_end_is_suspect_and_comes_back() {
     });
 }
 
-/// A crash at any operation of the repair leaves the damaged file or the whole one.
+/// A crash at any operation of the repair leaves either the corrupt file or the repaired one.
 #[test]
 fn a_crash_in_a_repair_is_repaired_again() {
     for after in 0..14 {
         seeds(24_000 + after, 1, |seed| {
-            let mut world = lived(24_000);
+            let mut world = stopped_group(24_000);
             let disk = world.replicas[0].disk.clone();
             let all = blocks(&disk);
             damage(&disk, &all[4], 0, &all[4]);
@@ -286,7 +286,7 @@ fn a_crash_in_a_repair_is_repaired_again() {
                 if disk.index() >= at {
                     break;
                 }
-                world.calm_round();
+                world.reliable_round();
             }
             world.crash(0);
             world.start(0);
@@ -297,17 +297,17 @@ fn a_crash_in_a_repair_is_repaired_again() {
     }
 }
 
-/// The others have cut their logs behind snapshots: none can give the entries back, though this replica does not lag.
-/// It gets a snapshot and keeps its log behind it.
+/// The other replicas have compacted the corrupt entries, so they cannot repair them. Although this replica is not
+/// lagging, it receives a snapshot, and it keeps its log after that snapshot.
 #[test]
 fn damage_that_no_replica_can_repair_is_replaced_by_a_snapshot() {
     seeds(25_000, 12, |seed| {
         let node = 1 + seed as usize % 2;
-        let mut world = World::with(seed, 3, COURSE);
+        let mut world = World::with(seed, 3, WITH_SNAPSHOTS);
         let restart = |world: &mut World| {
-            world.course = QUIET;
+            world.profile = NO_SNAPSHOTS;
             world.start(node);
-            world.course = COURSE;
+            world.profile = WITH_SNAPSHOTS;
         };
         world.crash(node);
         restart(&mut world);
@@ -317,7 +317,7 @@ fn damage_that_no_replica_can_repair_is_replaced_by_a_snapshot() {
         world.crash(node);
         let disk = world.replicas[node].disk.clone();
         let all = blocks(&disk);
-        let at = all.iter().position(|block| block.indices.1 >= 20).expect("its log is whole");
+        let at = all.iter().position(|block| block.indices.1 >= 20).expect("its log is complete");
         assert!(all[at].indices.1 <= 40, "{:?}", all[at].indices);
         damage(&disk, &all[at], seed % 2, &all[at]);
         restart(&mut world);
@@ -327,27 +327,27 @@ fn damage_that_no_replica_can_repair_is_replaced_by_a_snapshot() {
                 break;
             }
             if let Some(leader) = world.leader().filter(|_| round % 3 == 0) {
-                assert_ne!(leader, node, "who misses entries does not lead");
+                assert_ne!(leader, node, "a replica with corrupt entries must not lead");
                 world.publish(leader, None);
             }
-            world.calm_round();
-            assert!(partition(&world, node).journal().last_index() >= last, "it counts for what it has");
+            world.reliable_round();
+            assert!(partition(&world, node).journal().last_index() >= last, "it keeps acknowledged entries");
         }
         assert_eq!(partition(&world, node).damage_count(), 0, "{:?}", world.describe());
         assert_eq!(installed_count(&world, node), 1);
         check_acknowledged(&mut world);
-        // It holds everything, also after a start, and may lead.
+        // After a restart, the replica still has all data and is eligible to lead.
         world.crash(node);
         restart(&mut world);
         assert_eq!(partition(&world, node).damage_count(), 0);
         world.crash(0);
-        (0..200).for_each(|_| world.calm_round());
+        (0..200).for_each(|_| world.reliable_round());
         assert!(world.leader().is_some(), "{:?}", world.describe());
         check_acknowledged(&mut world);
     });
 }
 
-/// No other replica has the entries: the start fails, names the range and changes nothing.
+/// No other replica has the entries, so startup fails, reports the range and modifies nothing.
 #[test]
 fn alone_damage_ends_the_start() {
     let mut world = World::new(5, 1);
@@ -355,36 +355,36 @@ fn alone_damage_ends_the_start() {
         if let Some(leader) = world.leader() {
             world.publish(leader, None);
         }
-        world.calm_round();
+        world.reliable_round();
     }
     world.crash(0);
     let disk = world.replicas[0].disk.clone();
     let all = blocks(&disk);
     let block = &all[all.len() / 2];
     damage(&disk, block, 0, block);
-    let fatal = world.try_start(0).expect_err("it is damaged");
+    let fatal = world.try_start(0).expect_err("the log is corrupt");
     assert_eq!(fatal.code, tidemill_core::exit::ExitCode::Damage);
     let (first, last) = block.indices;
     assert!(fatal.reason.contains(&format!("entries {first}..={last}")), "{fatal}");
     assert_eq!(blocks(&disk).len(), all.len(), "nothing was changed");
 }
 
-/// A disk that cannot be read while a replica applies from it has failed; nothing says that the log on it is damaged,
-/// and the next start finds it whole.
+/// A read error while a replica applies its log is an I/O failure, not corruption. The next startup finds the log
+/// intact.
 #[test]
 fn a_failing_read_is_not_told_as_damage() {
-    let mut world = lived(25_000);
+    let mut world = stopped_group(25_000);
     (0..3).for_each(|node| world.start(node));
     let waits = |node: &usize| {
         let partition = partition(&world, *node);
         partition.applied_index() < partition.journal().last_index().get()
     };
-    let node = (0..3).find(waits).expect("a start does not know of all that was committed");
+    let node = (0..3).find(waits).expect("the stored commit index lags");
     let disk = world.replicas[node].disk.clone();
     disk.set_rates(FaultRates { read_error: 1_000_000, ..FaultRates::default() });
-    assert_ends(&mut world, node, tidemill_core::exit::ExitCode::IoFailure);
+    assert_exits(&mut world, node, tidemill_core::exit::ExitCode::IoFailure);
     disk.set_rates(FaultRates::default());
-    assert_eq!(inspect(&disk).map(|_| ()), Ok(()), "the log is whole");
+    assert_eq!(inspect(&disk).map(|_| ()), Ok(()), "the log is intact");
     world.start(node);
     assert_eq!(partition(&world, node).damage_count(), 0);
     check_acknowledged(&mut world);

@@ -5,10 +5,10 @@ use tidemill_partition::snapshot::CheckpointSettings;
 
 use super::checkpoints::{QUICK, add_instances, fill, idle, next_snapshot, paths, read_all, restart, status};
 use super::cold_rows::{complete, complete_all, jobs, partition};
-use super::world::{Course, World};
+use super::world::{Profile, World};
 
 /// Segments are large enough that their padding hardly matters.
-const LARGE: Course = Course {
+const LARGE: Profile = Profile {
     log_bytes: 256 << 10,
     hot_bytes_max: 400 << 10,
     checkpoints: CheckpointSettings { log_factor: 20, copied_above: 200 << 10, file_bytes: 256 << 10 },
@@ -45,7 +45,7 @@ fn disk_use_follows_the_state_while_instances_end_in_random_order() {
     assert!(read_all(&world, 0).iter().all(|meta| !meta.is_checkpoint()));
     let before = status(&world);
     idle(&mut world, 10);
-    assert_eq!((status(&world), before.failed_count), (before, 0), "an idle partition comes to rest");
+    assert_eq!((status(&world), before.failed_count), (before, 0), "an idle partition does nothing");
     restart(&mut world);
     assert!(jobs(&world).is_empty());
 }

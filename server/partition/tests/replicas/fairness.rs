@@ -11,7 +11,7 @@ use tidemill_record::{DeploymentIntent, ListBuffer, ProcessInstanceCreationInten
 use super::cold_rows::partition;
 use super::world::World;
 
-/// Takes about this many steps, in a small fraction of the time that they stand for.
+/// Costs about `EXPENSIVE_STEPS` steps, but runs much faster than the estimate for that many.
 const EXPENSIVE: &str = r#"{t: string join(for i in 1..1000 return "0123456789012345678901234567890123456789"),
     r: some i in 1..700 satisfies contains(t, "x")}.r"#;
 const EXPENSIVE_STEPS: u64 = 900_000;
@@ -23,7 +23,7 @@ fn run_until(world: &mut World, is_done: impl Fn(&World) -> bool) {
         if is_done(world) {
             return;
         }
-        world.calm_round();
+        world.reliable_round();
     }
     panic!("no progress: {:?}", world.describe());
 }
@@ -91,13 +91,14 @@ fn create_refused(world: &mut World) {
 }
 
 fn submit_refused(world: &mut World, submit: impl FnOnce(&mut World) -> i64) {
-    world.clients.questions.insert(world.clients.next + 1);
+    world.clients.refusable.insert(world.clients.next + 1);
     let request = submit(world);
     world.clients.open.remove(&request);
 }
 
 pub fn refusal_codes(world: &World) -> Vec<i32> {
-    let refusals = world.clients.others.iter().filter(|(_, kind, _)| *kind == FrameKind::Refusal as u32);
+    let refusals =
+        world.clients.other_frames.iter().filter(|(_, kind, _)| *kind == FrameKind::Refusal as u32);
     refusals.map(|(_, _, bytes)| RefusalFrame::take(bytes).expect("a refusal").code).collect()
 }
 
@@ -134,7 +135,7 @@ fn expensive_follow_ups_pause_for_their_estimated_or_measured_duration() {
     assert_eq!(turns_after(1, |world| _ = create(world, "each")), 1);
     assert_eq!(turns_after(estimate_ns, |_| ()), 0);
     assert_eq!(turns_after(2 * estimate_ns, |_| ()), 1);
-    // The next turn begins late, so the evaluation has taken this long.
+    // The next iteration starts late, which makes the measured duration of the evaluation this long.
     assert_eq!(turns_after(10 * estimate_ns, |_| ()), 0);
     assert_eq!(turns_after(9 * estimate_ns, |_| ()), 0);
     assert_eq!(turns_after(2 * estimate_ns, |_| ()), 1);
@@ -180,7 +181,7 @@ fn deferred_commands_are_refused_when_the_queue_is_full_they_expire_or_the_broke
         (0..10).for_each(|_| world.turn(0));
     }
     assert_eq!(refusal_codes(&world), [RESOURCE_EXHAUSTED; 1_025]);
-    world.clients.others.clear();
+    world.clients.other_frames.clear();
     create(&mut world, "expensive");
     create_refused(&mut world);
     world.replicas[0].partition.as_mut().expect("it runs").prepare_stop();
@@ -209,8 +210,8 @@ fn a_follower_that_catches_up_compiles_a_limited_amount_at_a_time() {
     for _ in 0..100 {
         world.tick(leader);
         (0..3).for_each(|node| count(&mut world, node, &|world| world.turn(node)));
-        while !world.bag.is_empty() {
-            let node = world.bag[0].to.get() as usize - 1;
+        while !world.network.is_empty() {
+            let node = world.network[0].to.get() as usize - 1;
             count(&mut world, node, &|world| world.deliver(0, false));
         }
     }
@@ -235,7 +236,7 @@ fn large_models_are_not_compiled_on_the_shard() {
     let reading = Reading::now();
     let requests = [create(&mut world, "large"), create(&mut world, "large")];
     run_until(&mut world, |world| requests.iter().all(|it| world.clients.done.contains(it)));
-    (0..20).for_each(|_| world.calm_round());
+    (0..20).for_each(|_| world.reliable_round());
     assert!(reading.steps_since() < INLINE_MODEL_BYTES as u64, "{}", reading.steps_since());
     world.heal();
 }

@@ -1,5 +1,5 @@
-//! A majority is lost for good, and an operator lets one replica go on alone. Its log stays. The others may have gone
-//! on without it, and come back as its followers, whatever they hold.
+//! Forced recovery after the permanent loss of a majority. One replica continues alone with its log. The others may
+//! have made progress without it, and rejoin as its followers regardless of their data.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::{check_acknowledged, seeds};
 
 fn with_replica<T>(world: &World, node: usize, ask: impl FnOnce(&StoppedReplica<'_>) -> T) -> T {
     assert!(world.replicas[node].partition.is_none(), "its broker is down");
-    let founders: Vec<u64> = (1..=world.founder_count as u64).collect();
+    let founders: Vec<u64> = (1..=world.initial_member_count as u64).collect();
     ask(&StoppedReplica {
         files: Arc::clone(&world.replicas[node].disk.files()),
         directory: Path::new("partition-1"),
@@ -26,12 +26,12 @@ fn with_replica<T>(world: &World, node: usize, ask: impl FnOnce(&StoppedReplica<
 }
 
 fn survey(world: &World, node: usize) -> ReplicaSurvey {
-    with_replica(world, node, |replica| replica.survey()).expect("the disk is there")
+    with_replica(world, node, |replica| replica.survey()).expect("the disk works")
 }
 
 fn order(world: &World, node: usize) {
     let survey = survey(world, node);
-    with_replica(world, node, |replica| replica.order_force(&survey)).expect("the disk is there");
+    with_replica(world, node, |replica| replica.order_force(&survey)).expect("the disk works");
 }
 
 fn publish_some(world: &mut World, count: usize) {
@@ -39,9 +39,9 @@ fn publish_some(world: &mut World, count: usize) {
         if let Some(leader) = world.leader() {
             world.publish(leader, None);
         }
-        (0..4).for_each(|_| world.calm_round());
+        (0..4).for_each(|_| world.reliable_round());
     }
-    (0..10).for_each(|_| world.calm_round());
+    (0..10).for_each(|_| world.reliable_round());
 }
 
 fn crash_all(world: &mut World) {
@@ -50,10 +50,10 @@ fn crash_all(world: &mut World) {
             world.crash(node);
         }
     }
-    world.bag.clear();
+    world.network.clear();
 }
 
-fn is_whole(world: &World) -> bool {
+fn have_all_rejoined(world: &World) -> bool {
     let votes = |partition: &Partition| {
         let configuration = partition.configuration();
         partition.is_member()
@@ -68,11 +68,11 @@ fn of_all(world: &World) -> Configuration {
     Configuration::of_voters(MemberSet::of(&ids).expect("few"))
 }
 
-/// Starts all replicas that are down, until all vote in the forced group.
-fn until_whole(world: &mut World) {
+/// Starts all replicas that are down, and runs until all are voters in the new generation.
+fn until_all_rejoined(world: &mut World) {
     world.isolated = None;
     for _ in 0..3000 {
-        if is_whole(world) {
+        if have_all_rejoined(world) {
             return;
         }
         for node in 0..world.replicas.len() {
@@ -80,20 +80,20 @@ fn until_whole(world: &mut World) {
                 world.start(node);
             }
         }
-        world.calm_round();
+        world.reliable_round();
     }
-    panic!("not all came back: {:?}", world.describe());
+    panic!("not all replicas rejoined: {:?}", world.describe());
 }
 
-/// What the survivor does not have is lost, and clients know that from its operator.
+/// Stops expecting the commands that the survivor is missing, because a forced recovery loses them.
 fn forget(world: &mut World, lost: &[i64]) {
     world.clients.done.retain(|id| !lost.contains(id));
 }
 
 #[test]
-fn one_goes_on_and_the_others_come_back_with_their_old_disks_or_new_ones() {
+fn a_forced_replica_continues_and_the_others_rejoin_with_old_or_new_disks() {
     seeds(60_000, 40, |seed| {
-        let mut chance = SimRandom::new(seed ^ 0xf0);
+        let mut random = SimRandom::new(seed ^ 0xf0);
         let mut world = World::new(seed, 3);
         world.heal();
         publish_some(&mut world, 6);
@@ -102,20 +102,20 @@ fn one_goes_on_and_the_others_come_back_with_their_old_disks_or_new_ones() {
         let others: Vec<usize> = (0..3).filter(|node| *node != survivor).collect();
         let kept = world.clients.done.clone();
         assert!(kept.len() >= 6);
-        // The others know more, and in some runs go on among themselves when all is lost already.
+        // The others commit more entries. In some runs, they continue to do so after the order has been written.
         world.isolated = Some(survivor);
-        (0..60).for_each(|_| world.calm_round());
+        (0..60).for_each(|_| world.reliable_round());
         publish_some(&mut world, 4);
         crash_all(&mut world);
-        if chance.below(2) == 0 {
+        if random.below(2) == 0 {
             order(&world, survivor);
         }
         others.iter().for_each(|node| world.start(*node));
-        (0..60).for_each(|_| world.calm_round());
+        (0..60).for_each(|_| world.reliable_round());
         publish_some(&mut world, 3);
         let lost: Vec<i64> = world.clients.done.difference(&kept).copied().collect();
         assert!(lost.len() >= 4, "the others acknowledged what the survivor never got");
-        let are_wiped = chance.below(2) == 0;
+        let are_wiped = random.below(2) == 0;
         if are_wiped {
             others.iter().for_each(|node| world.wipe(*node));
         }
@@ -123,71 +123,71 @@ fn one_goes_on_and_the_others_come_back_with_their_old_disks_or_new_ones() {
         order(&world, survivor);
         assert_eq!(survey(&world, survivor).state, ReplicaState::Forced);
         order(&world, survivor);
-        // A crash at any moment of the start leaves the order in force.
+        // The order survives a crash at any point of the startup.
         world.isolated = Some(survivor);
-        for _ in 0..chance.below(4) {
+        for _ in 0..random.below(4) {
             world.start(survivor);
-            for _ in 0..chance.below(6) {
+            for _ in 0..random.below(6) {
                 world.turn(survivor);
                 world.now_ns += RECOVERY_DELAY_NS;
             }
             world.crash(survivor);
         }
         world.start(survivor);
-        (0..30 + RECOVERY_DELAY_NS / TICK_NS).for_each(|_| world.calm_round());
+        (0..30 + RECOVERY_DELAY_NS / TICK_NS).for_each(|_| world.reliable_round());
         let serves =
             |world: &World| world.replicas[survivor].partition.as_ref().is_some_and(Partition::is_serving);
-        assert!(serves(&world), "it needs nobody: {:?}", world.describe());
+        assert!(serves(&world), "it serves without peers: {:?}", world.describe());
         (0..5).for_each(|_| assert!(world.publish(survivor, None)));
-        (0..10).for_each(|_| world.calm_round());
-        until_whole(&mut world);
+        (0..10).for_each(|_| world.reliable_round());
+        until_all_rejoined(&mut world);
         let count = |node: &usize| world.replicas[*node].partition.as_ref().expect("it runs").restart_count();
         let counts: Vec<u64> = others.iter().map(count).collect();
         let expected = if are_wiped { 0 } else { 1 };
-        assert_eq!(counts, [expected; 2], "each of them gives up what it has, once");
+        assert_eq!(counts, [expected; 2], "each old replica discards its data once");
         assert!(world.clients.done.len() >= kept.len() + 5);
         check_acknowledged(&mut world);
-        // It is a group like any other: it goes on without the survivor.
+        // The group is back to normal, so it tolerates the loss of the survivor.
         world.crash(survivor);
-        (0..100).for_each(|_| world.calm_round());
+        (0..100).for_each(|_| world.reliable_round());
         publish_some(&mut world, 3);
-        until_whole(&mut world);
+        until_all_rejoined(&mut world);
         check_acknowledged(&mut world);
     });
 }
 
-/// Of several survivors the one goes on that has all that any of them had committed, whatever was under way.
+/// The chosen survivor has every entry that any survivor had committed, whatever was in flight.
 #[test]
-fn the_best_of_several_survivors_has_what_each_of_them_had() {
+fn the_best_survivor_has_all_entries_that_any_survivor_committed() {
     seeds(61_000, 30, |seed| {
-        let mut chance = SimRandom::new(seed ^ 0xf1);
+        let mut random = SimRandom::new(seed ^ 0xf1);
         let mut world = World::new(seed, 5);
         world.heal();
         publish_some(&mut world, 4);
         for _ in 0..4 {
-            world.isolated = Some(chance.below(5) as usize);
-            (0..40).for_each(|_| world.calm_round());
+            world.isolated = Some(random.below(5) as usize);
+            (0..40).for_each(|_| world.reliable_round());
             publish_some(&mut world, 3);
         }
         crash_all(&mut world);
-        let first = chance.below(5) as u32;
+        let first = random.below(5) as u32;
         let lost: Vec<u32> = (0..3).map(|number| (first + number) % 5).collect();
         let left: Vec<u32> = (0..5).filter(|broker| !lost.contains(broker)).collect();
-        let heard = |broker: &u32| BrokerSurvey {
+        let surveys = |broker: &u32| BrokerSurvey {
             broker: *broker,
             cluster_id: 7,
             replicas: vec![survey(&world, *broker as usize)],
         };
-        let heard: Vec<BrokerSurvey> = left.iter().map(heard).collect();
-        let committed = heard.iter().map(|of| of.replicas[0].committed).max().unwrap();
-        let Verdict::Force(best) = judge(1, &[0, 1, 2, 3, 4], &lost, &heard) else { panic!("one goes on") };
+        let surveys: Vec<BrokerSurvey> = left.iter().map(surveys).collect();
+        let committed = surveys.iter().map(|of| of.replicas[0].committed).max().unwrap();
+        let Verdict::Force(best) = judge(1, &[0, 1, 2, 3, 4], &lost, &surveys) else { panic!("not forced") };
         assert!(left.contains(&best) && survey(&world, best as usize).last_index >= committed);
-        assert_eq!(judge(1, &[0, 1, 2, 3, 4], &lost, &heard[..1]), Verdict::Ask(vec![heard[1].broker]));
-        assert_eq!(judge(1, &[0, 1, 2, 3, 4], &lost[..2], &heard), Verdict::GoesOn);
+        assert_eq!(judge(1, &[0, 1, 2, 3, 4], &lost, &surveys[..1]), Verdict::Ask(vec![surveys[1].broker]));
+        assert_eq!(judge(1, &[0, 1, 2, 3, 4], &lost[..2], &surveys), Verdict::GoesOn);
         lost.iter().for_each(|broker| world.wipe(*broker as usize));
         order(&world, best as usize);
         world.clients.done.clear();
-        until_whole(&mut world);
+        until_all_rejoined(&mut world);
         publish_some(&mut world, 3);
         assert_eq!(world.clients.done.len(), 3);
         check_acknowledged(&mut world);
@@ -213,13 +213,13 @@ fn two_recoveries_in_quick_succession_share_neither_keys_nor_positions() {
         let is_available =
             |world: &World| world.replicas[0].partition.as_ref().unwrap().unavailable().is_none();
         assert!((0..200).any(|_| {
-            world.calm_round();
+            world.reliable_round();
             is_available(&world)
         }));
         let first = counters(&world);
         assert!(first.0 > used.0 && first.1 > used.1, "{first:?} after {used:?}");
         world.publish(0, None);
-        world.calm_round();
+        world.reliable_round();
         (now_ns, used) = (world.now_ns, counters(&world));
     }
 }

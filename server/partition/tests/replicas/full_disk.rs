@@ -38,7 +38,7 @@ fn leaders(world: &mut World, seconds: u64) -> Vec<usize> {
     let mut leaders = Vec::new();
     for _ in 0..seconds * 1_000_000_000 / TICK_NS {
         leaders.extend(world.leader());
-        world.calm_round();
+        world.reliable_round();
     }
     leaders.dedup();
     leaders
@@ -61,7 +61,7 @@ fn a_replica_cannot_take_over_until_it_has_space() {
     let (mut world, [old, full, _]) = group(42_100);
     for (full_disks, expected) in [(vec![full], vec![old]), (vec![], vec![old, full])] {
         fill(&mut world, &full_disks);
-        world.calm_round();
+        world.reliable_round();
         let now_ns = world.now_ns;
         partition(&mut world, full).transfer_leadership(id(full), now_ns);
         assert_eq!(leaders(&mut world, 1), expected);
@@ -85,7 +85,7 @@ fn the_leader_stays_available_while_all_disks_are_full() {
     let (mut world, [old, _, other]) = group(42_300);
     fill(&mut world, &[0, 1, 2]);
     for _ in 0..300 {
-        world.calm_round();
+        world.reliable_round();
         assert_eq!(partition(&mut world, old).unavailable(), None);
     }
     fill(&mut world, &[old, 3 - old - other]);

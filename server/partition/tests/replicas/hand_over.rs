@@ -12,9 +12,9 @@ const ELECTION_TICKS: usize = 10;
 fn a_leader_that_stops_hands_over() {
     seeds(30_000, 12, |seed| {
         let mut world = World::new(seed, 3);
-        (0..60).for_each(|_| world.calm_round());
+        (0..60).for_each(|_| world.reliable_round());
         let old = world.leader().expect("one leads");
-        // Some is on its way when it begins to leave.
+        // Commands are in flight when the transfer starts.
         (0..20).for_each(|_| assert!(world.publish(old, None)));
         let mut rounds = 0;
         loop {
@@ -23,12 +23,12 @@ fn a_leader_that_stops_hands_over() {
             if partition.hand_over(now_ns) {
                 break;
             }
-            assert!(partition.unavailable().is_some(), "nothing more is taken in");
+            assert!(partition.unavailable().is_some(), "new commands are refused");
             rounds += 1;
-            assert!(rounds < ELECTION_TICKS, "nobody has to be missed: {:?}", world.describe());
-            world.calm_round();
+            assert!(rounds < ELECTION_TICKS, "no election timeout is needed: {:?}", world.describe());
+            world.reliable_round();
         }
-        assert!(rounds > 0, "it takes a message at least");
+        assert!(rounds > 0, "a transfer needs at least one message");
         let partition = world.replicas[old].partition.as_ref().expect("it runs");
         let leader = partition.leadership().leader.get() as usize - 1;
         assert_ne!(leader, old);
@@ -38,9 +38,9 @@ fn a_leader_that_stops_hands_over() {
                 break;
             }
             assert!(round < ELECTION_TICKS, "{:?}", world.describe());
-            world.calm_round();
+            world.reliable_round();
         }
-        assert_eq!(world.clients.done.len(), 20, "all was answered before");
+        assert_eq!(world.clients.done.len(), 20, "all commands got a response first");
         assert!(world.clients.unknown.is_empty() && world.clients.open.is_empty());
         assert!(world.publish(leader, None));
         check_acknowledged(&mut world);
@@ -70,7 +70,7 @@ fn transfer_with_uncommitted_commands(seed: u64) -> (World, usize) {
 fn exchange_messages(world: &mut World) {
     for _ in 0..100 {
         (0..3).for_each(|node| world.turn(node));
-        while !world.bag.is_empty() {
+        while !world.network.is_empty() {
             world.deliver(0, false);
         }
     }
@@ -86,7 +86,7 @@ fn a_transfer_waits_for_the_commit_of_commands_in_flight() {
         let (mut world, target) = transfer_with_uncommitted_commands(seed);
         world.isolated = None;
         for _ in 0..ELECTION_TICKS {
-            world.calm_round();
+            world.reliable_round();
             exchange_messages(&mut world);
         }
         assert_eq!(world.leader(), Some(target), "{:?}", world.describe());
@@ -99,7 +99,7 @@ fn a_transfer_proceeds_if_the_commit_does_not_come() {
     let (mut world, target) = transfer_with_uncommitted_commands(30_300);
     let old = leader_known_to(&world, target);
     for _ in 0..=ELECTION_TICKS {
-        world.calm_round();
+        world.reliable_round();
         exchange_messages(&mut world);
     }
     assert_ne!(leader_known_to(&world, target), old, "{:?}", world.describe());
@@ -108,18 +108,18 @@ fn a_transfer_proceeds_if_the_commit_does_not_come() {
 
 /// No replica can take over: the leader gives up after a while.
 #[test]
-fn a_leader_without_followers_stops_all_the_same() {
+fn a_leader_without_followers_still_stops() {
     let mut world = World::new(30_100, 3);
-    (0..60).for_each(|_| world.calm_round());
+    (0..60).for_each(|_| world.reliable_round());
     let old = world.leader().expect("one leads");
     (0..3).filter(|node| *node != old).for_each(|node| world.crash(node));
     for round in 0.. {
         let now_ns = world.now_ns;
         if world.replicas[old].partition.as_mut().expect("it runs").hand_over(now_ns) {
-            assert!(round > 3, "it was tried");
+            assert!(round > 3, "a transfer was attempted");
             return;
         }
-        assert!(round < 200, "it is given up: {:?}", world.describe());
-        world.calm_round();
+        assert!(round < 200, "the transfer must time out: {:?}", world.describe());
+        world.reliable_round();
     }
 }

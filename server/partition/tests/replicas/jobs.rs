@@ -61,9 +61,9 @@ fn open_stream(world: &mut World, node: usize) {
 
 fn pushed(world: &World) -> Vec<(usize, i64)> {
     let of_push = |(node, tag, bytes): &(usize, u32, Vec<u8>)| {
-        (*tag == FrameKind::Push as u32).then(|| (*node, PushFrame::take(bytes).expect("whole").job_key))
+        (*tag == FrameKind::Push as u32).then(|| (*node, PushFrame::take(bytes).expect("valid").job_key))
     };
-    world.clients.others.iter().filter_map(of_push).collect()
+    world.clients.other_frames.iter().filter_map(of_push).collect()
 }
 
 fn job_states(world: &mut World, node: usize) -> Vec<JobState> {
@@ -75,15 +75,15 @@ fn job_states(world: &mut World, node: usize) -> Vec<JobState> {
 
 fn ready(count: usize) -> World {
     let mut world = World::new(count as u64, count);
-    (0..60).for_each(|_| world.calm_round());
+    (0..60).for_each(|_| world.reliable_round());
     deploy(&mut world);
     world
 }
 
-/// The others elect a leader.
-fn go_on_without(world: &mut World, leader: usize) {
+/// Runs until the remaining replicas have elected a leader.
+fn elect_without(world: &mut World, leader: usize) {
     assert!(world.replicas[leader].partition.is_none(), "it is down");
-    (0..100).for_each(|_| world.calm_round());
+    (0..100).for_each(|_| world.reliable_round());
 }
 
 #[test]
@@ -94,43 +94,43 @@ fn a_push_that_was_lost_with_its_leader_is_yielded_by_the_next_one() {
     create(&mut world, leader);
     // All replicas store the entry. The leader crashes before it knows that the entry is committed.
     world.turn(leader);
-    while !world.bag.is_empty() {
+    while !world.network.is_empty() {
         world.deliver(0, false);
     }
     let followers: Vec<usize> = (0..3).filter(|node| *node != leader).collect();
     for _ in 0..20 {
         followers.iter().for_each(|node| world.turn(*node));
     }
-    world.bag.clear();
-    assert_eq!(pushed(&world), [], "nothing has left");
+    world.network.clear();
+    assert_eq!(pushed(&world), [], "nothing was pushed");
     world.crash(leader);
-    go_on_without(&mut world, leader);
+    elect_without(&mut world, leader);
     let next = world.leader().expect("one of the others leads");
     assert_eq!(job_states(&mut world, next), [JobState::Activatable], "yielded, long before its timeout");
     world.heal();
 }
 
 #[test]
-fn a_push_that_left_is_not_yielded() {
+fn a_push_that_was_sent_is_not_yielded() {
     let mut world = ready(3);
     let leader = world.leader().expect("there is one");
     open_stream(&mut world, leader);
     create(&mut world, leader);
     world.heal();
-    (0..60).for_each(|_| world.calm_round());
+    (0..60).for_each(|_| world.reliable_round());
     assert_eq!(pushed(&world).len(), 1);
     world.crash(leader);
-    go_on_without(&mut world, leader);
+    elect_without(&mut world, leader);
     let next = world.leader().expect("one of the others leads");
     assert_eq!(job_states(&mut world, next), [JobState::Activated]);
 }
 
 #[test]
-fn a_push_that_was_durable_and_never_left_is_yielded_after_a_restart() {
+fn a_durable_but_unsent_push_is_yielded_after_a_restart() {
     let mut world = ready(1);
     open_stream(&mut world, 0);
     create(&mut world, 0);
-    // The write happens, its completion is never seen.
+    // The write reaches the disk, but the partition never sees its completion.
     let now = world.now();
     let replica = &mut world.replicas[0];
     let partition = replica.partition.as_mut().expect("it runs");
@@ -144,12 +144,12 @@ fn a_push_that_was_durable_and_never_left_is_yielded_after_a_restart() {
     assert_eq!(pushed(&world), []);
     world.crash(0);
     world.heal();
-    (0..5).for_each(|_| world.calm_round());
+    (0..5).for_each(|_| world.reliable_round());
     assert_eq!(job_states(&mut world, 0), [JobState::Activatable]);
 }
 
 #[test]
-fn a_stop_in_order_leaves_pushed_jobs_alone() {
+fn a_graceful_shutdown_does_not_yield_pushed_jobs() {
     let mut world = ready(1);
     open_stream(&mut world, 0);
     create(&mut world, 0);
@@ -162,6 +162,6 @@ fn a_stop_in_order_leaves_pushed_jobs_alone() {
     assert!(world.replicas[0].partition.as_ref().expect("it runs").is_idle());
     world.crash(0);
     world.heal();
-    (0..5).for_each(|_| world.calm_round());
+    (0..5).for_each(|_| world.reliable_round());
     assert_eq!(job_states(&mut world, 0), [JobState::Activated]);
 }

@@ -21,7 +21,7 @@ fn check_directory(packed: &[u8], format: u8, instance_count: usize) {
     }
     assert!(paths(&world, ".snapshot").iter().map(|path| disk.content(path).unwrap()[4]).eq([format; 2]));
     assert_eq!(read_all(&world, 0).len(), 2);
-    (world.course, world.now_ns) = (QUICK, 1_000_000_000_000);
+    (world.profile, world.now_ns) = (QUICK, 1_000_000_000_000);
     world.start(0);
     settle(&mut world);
     let waiting = jobs(&world);

@@ -1,4 +1,4 @@
-//! Instances that go on without a wait take a bounded share of a partition, and go on.
+//! Instances that loop without waiting are throttled to a bounded share of the partition, but still make progress.
 
 use tidemill_core::time::Timestamp;
 use tidemill_record::frame::encoded;
@@ -7,14 +7,14 @@ use tidemill_record::{DeploymentIntent, ListBuffer, ProcessInstanceCreationInten
 
 use super::world::World;
 
-/// Turns that are watched, and the time between two of them.
+/// The number of event loop iterations that are measured, and the time between them.
 const TURNS: usize = 2_000;
 const TURN_NS: u64 = 100_000;
 
 pub const GATEWAY: &str =
     r#"<exclusiveGateway id="second"><incoming>on</incoming><outgoing>back</outgoing></exclusiveGateway>"#;
 
-/// A process that runs between two elements for ever.
+/// A process that loops between two elements forever.
 fn looping(second: &str) -> String {
     format!(
         r#"<?xml version="1.0" encoding="UTF-8"?>
@@ -33,7 +33,7 @@ fn looping(second: &str) -> String {
     )
 }
 
-/// A replica on which an instance of such a process runs.
+/// A single replica that runs one instance of the looping process.
 pub fn world(second: &str) -> World {
     let mut world = World::new(7, 1);
     world.heal();
@@ -48,69 +48,69 @@ pub fn world(second: &str) -> World {
     world
 }
 
-/// One more instance, and its answer.
+/// Creates an instance and waits for the response.
 pub fn create(world: &mut World) {
     let value = encoded(&ProcessInstanceCreationValue { bpmn_process_id: "p", ..Default::default() });
     let request = world.next_request();
     let intent = ProcessInstanceCreationIntent::Create.into();
-    // The small segments of these tests take one batch each: there is no room while the next one is prepared.
+    // These small segments hold one batch each, so commands are refused while the next segment is being prepared.
     let taken = (0..50).any(|_| {
-        world.calm_round();
+        world.reliable_round();
         world.command(0, ValueType::ProcessInstanceCreation, intent, -1, &value, request)
     });
-    assert!(taken, "there is room between the batches of those that do not wait");
+    assert!(taken, "looping instances leave capacity for other commands");
     let answered = (0..100).any(|_| {
-        world.calm_round();
+        world.reliable_round();
         world.clients.done.contains(&request)
     });
-    assert!(answered, "others are answered: {:?}", world.describe());
+    assert!(answered, "other commands get a response: {:?}", world.describe());
 }
 
-/// Records and entries written, and time that went by, ns, in many short turns.
-pub fn watch(world: &mut World) -> (u64, u64, u64) {
-    let look = |world: &World| {
+/// Runs many short iterations. Returns the number of records and entries written, and the elapsed time in ns.
+pub fn measure(world: &mut World) -> (u64, u64, u64) {
+    let sample = |world: &World| {
         let partition = world.replicas[0].partition.as_ref().expect("it runs");
         (partition.engine().next_position() as u64, partition.applied_index(), world.now_ns)
     };
-    let before = look(world);
+    let before = sample(world);
     for _ in 0..TURNS {
         world.now_ns += TURN_NS;
         world.turn(0);
     }
-    let after = look(world);
+    let after = sample(world);
     (after.0 - before.0, after.1 - before.1, after.2 - before.2)
 }
 
 #[test]
-fn an_instance_that_never_waits_gets_a_share_and_others_are_answered() {
+fn an_instance_that_never_waits_is_throttled_and_does_not_starve_others() {
     let mut world = world(GATEWAY);
     for round in 0.. {
-        assert!(round < 1_000, "it never counts as one that goes on without a wait");
-        world.calm_round();
+        assert!(round < 1_000, "the instance is never throttled");
+        world.reliable_round();
         let engine = world.replicas[0].partition.as_ref().expect("it runs").engine();
-        if engine.next_pending(false).expect("it goes on").is_throttled {
+        if engine.next_pending(false).expect("it continues").is_throttled {
             break;
         }
     }
-    let (records, _, time_ns) = watch(&mut world);
-    assert!(records > 0, "it goes on");
-    // 10 us of rest for each record; the first batch may begin at once.
+    let (records, _, time_ns) = measure(&mut world);
+    assert!(records > 0, "it makes progress");
+    // Each record costs a pause of 10 µs, but the first batch can start immediately.
     assert!(records * 10_000 < time_ns + 1_000 * 10_000, "{records} records in {time_ns} ns");
     create(&mut world);
 }
 
 #[test]
-fn a_timer_that_sets_itself_again_at_once_is_looked_at_once_a_millisecond() {
+fn a_zero_duration_timer_loop_fires_once_per_millisecond() {
     let timer = r#"<intermediateCatchEvent id="second"><incoming>on</incoming><outgoing>back</outgoing>
       <timerEventDefinition id="now">
         <timeDuration xsi:type="tFormalExpression">PT0S</timeDuration></timerEventDefinition>
     </intermediateCatchEvent>"#;
     let mut world = world(timer);
-    let (records, entries, time_ns) = watch(&mut world);
-    assert!(records > 0, "it goes on");
+    let (records, entries, time_ns) = measure(&mut world);
+    assert!(records > 0, "it makes progress");
     assert!(entries <= time_ns / 1_000_000 + 1, "{entries} entries in {time_ns} ns");
     create(&mut world);
-    // The next look is not put off any further than that.
+    // The next sweep is delayed by at most a millisecond.
     let (clock, time) = tidemill_core::time::Clock::simulated(Timestamp(world.now().wall.ms()));
     time.advance_ns(world.now_ns);
     let partition = world.replicas[0].partition.as_ref().expect("it runs");

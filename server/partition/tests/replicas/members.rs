@@ -1,5 +1,5 @@
-//! Changes of a group that the catalog has decided: replicas come and go, the leader among them, a group of one moves;
-//! with crashes, restarts, lost and late messages in between.
+//! Membership changes: adding and removing replicas, including the leader, and moving a single-replica group. They are
+//! interleaved with crashes, restarts, and lost or delayed messages.
 
 use super::world::{Packet, World};
 use super::{check_acknowledged, seeds};
@@ -12,7 +12,7 @@ fn publish_some(world: &mut World, count: usize) {
         if let Some(leader) = world.leader() {
             world.publish(leader, None);
         }
-        (0..3).for_each(|_| world.calm_round());
+        (0..3).for_each(|_| world.reliable_round());
     }
 }
 
@@ -20,8 +20,8 @@ fn configuration(world: &World, node: usize) -> Option<Configuration> {
     world.replicas[node].partition.as_ref().map(|partition| *partition.configuration())
 }
 
-/// The catalog decides: these should be the group.
-pub fn decide(world: &mut World, ids: &[u64]) {
+/// Sets the desired voters on all replicas, as the catalog would.
+pub fn set_desired_voters(world: &mut World, ids: &[u64]) {
     let target: Vec<NodeId> = ids.iter().copied().map(NodeId::new).collect();
     for partition in world.replicas.iter_mut().filter_map(|replica| replica.partition.as_mut()) {
         partition.set_target(&target);
@@ -33,27 +33,27 @@ fn of(ids: &[u64]) -> Configuration {
     Configuration::of_voters(MemberSet::of(ids).expect("few"))
 }
 
-/// Whether a leader says that the group is what was decided, and all of it that run know it.
-fn has_arrived(world: &World, ids: &[u64]) -> bool {
+/// Whether the leader reports that the change is complete, and all desired voters have the new configuration.
+fn is_reconfigured(world: &World, ids: &[u64]) -> bool {
     let leader = world.leader().and_then(|node| world.replicas[node].partition.as_ref());
     let knows = |id: &u64| configuration(world, *id as usize - 1) == Some(of(ids));
     leader.is_some_and(Partition::has_arrived) && ids.iter().all(knows)
 }
 
-/// Runs until the group is what was decided; `disturb` comes between.
-pub fn until_arrived(world: &mut World, ids: &[u64], mut disturb: impl FnMut(&mut World)) {
+/// Runs until the group has the desired voters. Calls `disturb` between rounds.
+pub fn until_reconfigured(world: &mut World, ids: &[u64], mut disturb: impl FnMut(&mut World)) {
     for _ in 0..1500 {
-        if has_arrived(world, ids) {
+        if is_reconfigured(world, ids) {
             return;
         }
         disturb(world);
-        (0..2).for_each(|_| world.calm_round());
+        (0..2).for_each(|_| world.reliable_round());
         publish_some(world, 1);
     }
     panic!("the group did not become {ids:?}: {:?}", world.describe());
 }
 
-/// The replica that left is gone for good: it is not started again.
+/// Stops a removed replica permanently.
 fn retire(world: &mut World, node: usize) {
     if world.replicas[node].partition.is_some() {
         world.crash(node);
@@ -63,10 +63,10 @@ fn retire(world: &mut World, node: usize) {
 
 fn copies(world: &World) -> Vec<Packet> {
     let copy = |it: &Packet| Packet { from: it.from, to: it.to, kind: it.kind, bytes: it.bytes.clone() };
-    world.bag.iter().map(copy).collect()
+    world.network.iter().map(copy).collect()
 }
 
-/// One turn and tick of all, without delivering their messages.
+/// Runs one iteration and one tick on each replica, without delivering messages.
 fn half_round(world: &mut World) {
     for node in 0..world.replicas.len() {
         world.turn(node);
@@ -74,10 +74,10 @@ fn half_round(world: &mut World) {
     }
 }
 
-/// Loses messages, and now and then stops and starts a replica.
-fn disturb(world: &mut World, chance: &mut SimRandom, running: &[usize]) {
-    let node = running[chance.below(running.len() as u64) as usize];
-    match chance.below(12) {
+/// Randomly drops messages, and isolates or restarts a replica.
+fn disturb(world: &mut World, random: &mut SimRandom, running: &[usize]) {
+    let node = running[random.below(running.len() as u64) as usize];
+    match random.below(12) {
         0 => {
             if world.replicas[node].partition.is_some() {
                 world.crash(node);
@@ -86,7 +86,7 @@ fn disturb(world: &mut World, chance: &mut SimRandom, running: &[usize]) {
         }
         1 => world.isolated = Some(node),
         2..=4 => world.isolated = None,
-        5 => world.bag.clear(),
+        5 => world.network.clear(),
         _ => {}
     }
 }
@@ -94,27 +94,27 @@ fn disturb(world: &mut World, chance: &mut SimRandom, running: &[usize]) {
 #[test]
 fn a_replica_joins_and_another_one_leaves() {
     seeds(40_000, 24, |seed| {
-        let mut chance = SimRandom::new(seed ^ 0x301);
-        let mut world = founded_by_three_of_four(seed);
+        let mut random = SimRandom::new(seed ^ 0x301);
+        let mut world = bootstrapped_with_three_of_four(seed);
         publish_some(&mut world, 6);
         half_round(&mut world);
         let late = copies(&world);
-        // Now and then the leader itself.
+        // With some seeds, this is the leader.
         let leaver = seed % 3;
         let stay: Vec<u64> = (0..4).filter(|node| *node != leaver).map(|node| node + 1).collect();
-        decide(&mut world, &stay);
+        set_desired_voters(&mut world, &stay);
         world.start(3);
-        let calmly = seed % 2 == 0;
-        until_arrived(&mut world, &stay, |world| {
-            if !calmly {
-                disturb(world, &mut chance, &[0, 1, 2, 3]);
+        let is_fault_free = seed % 2 == 0;
+        until_reconfigured(&mut world, &stay, |world| {
+            if !is_fault_free {
+                disturb(world, &mut random, &[0, 1, 2, 3]);
             }
         });
         world.isolated = None;
         // Messages from before the change arrive now, and once more.
-        world.bag.extend(late);
-        (0..world.bag.len()).for_each(|at| world.deliver(at, true));
-        (0..60).for_each(|_| world.calm_round());
+        world.network.extend(late);
+        (0..world.network.len()).for_each(|at| world.deliver(at, true));
+        (0..60).for_each(|_| world.reliable_round());
         retire(&mut world, leaver as usize);
         world.heal();
         publish_some(&mut world, 5);
@@ -124,11 +124,11 @@ fn a_replica_joins_and_another_one_leaves() {
             world.start(*id as usize - 1);
         }
         world.heal();
-        until_arrived(&mut world, &stay, |_| {});
-        // Two of the three are enough, the new one among them.
+        until_reconfigured(&mut world, &stay, |_| {});
+        // Two of the three voters are a quorum, including the new one.
         let down = stay[0] as usize - 1;
         world.crash(down);
-        (0..120).for_each(|_| world.calm_round());
+        (0..120).for_each(|_| world.reliable_round());
         let done = world.clients.done.len();
         publish_some(&mut world, 5);
         assert!(world.clients.done.len() > done, "two of three: {:?}", world.describe());
@@ -137,88 +137,88 @@ fn a_replica_joins_and_another_one_leaves() {
     });
 }
 
-/// Three replicas that founded a group, and room for a fourth.
-fn founded_by_three_of_four(seed: u64) -> World {
+/// Three replicas that have bootstrapped a group, and a fourth that has not been started.
+fn bootstrapped_with_three_of_four(seed: u64) -> World {
     let mut world = World::idle(seed, 4);
-    world.founder_count = 3;
+    world.initial_member_count = 3;
     (0..3).for_each(|node| world.start(node));
-    (0..60).for_each(|_| world.calm_round());
+    (0..60).for_each(|_| world.reliable_round());
     world
 }
 
-/// The leader is stopped after so many rounds of the change, for every number of rounds that a change takes.
+/// Crashes the leader after each possible number of rounds of a change.
 #[test]
 fn a_leader_may_stop_at_any_point_of_a_change() {
     seeds(41_000, 40, |seed| {
         let rounds = seed - 41_000;
-        let mut world = founded_by_three_of_four(seed);
+        let mut world = bootstrapped_with_three_of_four(seed);
         publish_some(&mut world, 3);
-        decide(&mut world, &[2, 3, 4]);
+        set_desired_voters(&mut world, &[2, 3, 4]);
         world.start(3);
-        (0..rounds).for_each(|_| world.calm_round());
+        (0..rounds).for_each(|_| world.reliable_round());
         let leader = world.leader().unwrap_or(0);
         world.crash(leader);
-        (0..40).for_each(|_| world.calm_round());
+        (0..40).for_each(|_| world.reliable_round());
         world.start(leader);
-        until_arrived(&mut world, &[2, 3, 4], |_| {});
+        until_reconfigured(&mut world, &[2, 3, 4], |_| {});
         retire(&mut world, 0);
         check_acknowledged(&mut world);
     });
 }
 
-/// The one that is down for good leaves, and what it held goes to another one.
+/// A replica that is permanently down is removed, and a new one replaces it.
 #[test]
 fn a_replica_that_is_gone_is_replaced() {
     seeds(42_000, 6, |seed| {
-        let mut world = founded_by_three_of_four(seed);
+        let mut world = bootstrapped_with_three_of_four(seed);
         publish_some(&mut world, 5);
         let gone = (seed % 3) as usize;
         retire(&mut world, gone);
         let stay: Vec<u64> = (0..4).filter(|node| *node != gone).map(|node| node as u64 + 1).collect();
-        decide(&mut world, &stay);
+        set_desired_voters(&mut world, &stay);
         world.start(3);
-        until_arrived(&mut world, &stay, |_| {});
+        until_reconfigured(&mut world, &stay, |_| {});
         check_acknowledged(&mut world);
     });
 }
 
 #[test]
-fn what_was_decided_may_change_on_the_way() {
+fn the_desired_voters_may_change_during_a_reconfiguration() {
     seeds(43_000, 12, |seed| {
-        let mut world = founded_by_three_of_four(seed);
+        let mut world = bootstrapped_with_three_of_four(seed);
         publish_some(&mut world, 3);
-        decide(&mut world, &[2, 3, 4]);
+        set_desired_voters(&mut world, &[2, 3, 4]);
         world.start(3);
-        (0..2 * (seed % 12)).for_each(|_| world.calm_round());
-        decide(&mut world, &[1, 2, 3]);
-        until_arrived(&mut world, &[1, 2, 3], |_| {});
+        (0..2 * (seed % 12)).for_each(|_| world.reliable_round());
+        set_desired_voters(&mut world, &[1, 2, 3]);
+        until_reconfigured(&mut world, &[1, 2, 3], |_| {});
         retire(&mut world, 3);
         check_acknowledged(&mut world);
     });
 }
 
-/// A group of one has nobody to ask: its only replica must not go on alone when another one has taken its place.
+/// A sole voter needs no other vote, so it must not elect itself after another replica has replaced it.
 #[test]
 fn a_group_of_one_moves() {
     seeds(44_000, 24, |seed| {
-        let mut chance = SimRandom::new(seed ^ 0x77);
+        let mut random = SimRandom::new(seed ^ 0x77);
         let mut world = World::idle(seed, 2);
-        world.founder_count = 1;
+        world.initial_member_count = 1;
         world.start(0);
-        (0..10).for_each(|_| world.calm_round());
+        (0..10).for_each(|_| world.reliable_round());
         publish_some(&mut world, 10);
         assert_eq!((world.leader(), world.clients.done.len()), (Some(0), 10));
-        decide(&mut world, &[2]);
+        set_desired_voters(&mut world, &[2]);
         world.start(1);
-        let calmly = seed % 3 == 0;
-        until_arrived(&mut world, &[2], |world| {
-            if !calmly && chance.below(2) == 0 {
-                disturb(world, &mut chance, &[0, 1]);
+        let is_fault_free = seed % 3 == 0;
+        until_reconfigured(&mut world, &[2], |world| {
+            if !is_fault_free && random.below(2) == 0 {
+                disturb(world, &mut random, &[0, 1]);
             }
         });
         world.isolated = None;
         if seed % 2 == 0 {
-            // The old one comes back, with its disk or without: neither founds the group anew.
+            // The old replica restarts, with or without its data. In neither case may it bootstrap the group again.
             if seed % 4 == 0 {
                 world.wipe(0);
             } else {
@@ -226,55 +226,55 @@ fn a_group_of_one_moves() {
             }
             world.start(0);
             for _ in 0..200 {
-                world.calm_round();
+                world.reliable_round();
                 assert_ne!(world.leader(), Some(0), "{:?}", world.describe());
             }
         }
         retire(&mut world, 0);
         world.crash(1);
         world.start(1);
-        (0..60).for_each(|_| world.calm_round());
-        assert_eq!(world.leader(), Some(1), "alone, as it should be: {:?}", world.describe());
+        (0..60).for_each(|_| world.reliable_round());
+        assert_eq!(world.leader(), Some(1), "the new replica leads alone: {:?}", world.describe());
         check_acknowledged(&mut world);
     });
 }
 
-fn founded_by_one(seed: u64, count: usize) -> World {
+fn bootstrapped_with_one(seed: u64, count: usize) -> World {
     let mut world = World::idle(seed, count);
-    world.founder_count = 1;
+    world.initial_member_count = 1;
     world.start(0);
-    (0..10).for_each(|_| world.calm_round());
+    (0..10).for_each(|_| world.reliable_round());
     publish_some(&mut world, 10);
     world
 }
 
 #[test]
 fn a_group_that_grows_from_one_to_three_survives_the_loss_of_a_new_disk() {
-    let mut world = founded_by_one(45_000, 3);
-    decide(&mut world, &[1, 2, 3]);
+    let mut world = bootstrapped_with_one(45_000, 3);
+    set_desired_voters(&mut world, &[1, 2, 3]);
     world.start(1);
-    (0..100).for_each(|_| world.calm_round());
+    (0..100).for_each(|_| world.reliable_round());
     world.wipe(1);
     world.start(1);
     world.start(2);
-    until_arrived(&mut world, &[1, 2, 3], |_| {});
+    until_reconfigured(&mut world, &[1, 2, 3], |_| {});
     check_acknowledged(&mut world);
 }
 
-/// Without its log, the founder would take itself for the only voter.
+/// Without its log, the initial member would consider itself the only voter.
 #[test]
 fn a_returning_founder_is_no_member_before_its_log_is_durable() {
     seeds(46_000, 8, |seed| {
-        let mut world = founded_by_one(seed, 2);
-        decide(&mut world, &[2]);
+        let mut world = bootstrapped_with_one(seed, 2);
+        set_desired_voters(&mut world, &[2]);
         world.start(1);
-        until_arrived(&mut world, &[2], |_| {});
+        until_reconfigured(&mut world, &[2], |_| {});
         world.wipe(0);
         let before = world.replicas[1].partition.as_ref().expect("it runs").journal().last_index();
-        decide(&mut world, &[1, 2]);
+        set_desired_voters(&mut world, &[1, 2]);
         world.start(0);
         world.replicas[0].disk.set_latency_ns(20_000, 4_000_000);
-        until_arrived(&mut world, &[1, 2], |world| {
+        until_reconfigured(&mut world, &[1, 2], |world| {
             let founder = world.replicas[0].partition.as_ref().expect("it runs");
             if founder.is_member() {
                 assert!(founder.journal().durable_index() > before, "{:?}", world.describe());

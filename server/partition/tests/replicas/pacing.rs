@@ -6,7 +6,7 @@ use tidemill_record::value::{JobBatchValue, ProcessInstanceCreationValue};
 use tidemill_record::{JobBatchIntent, ProcessInstanceCreationIntent, ValueType};
 
 use super::fairness::refusal_codes;
-use super::loops::{self, GATEWAY, watch, world};
+use super::loops::{self, GATEWAY, measure, world};
 use super::world::World;
 
 const RESOURCE_EXHAUSTED: i32 = 8;
@@ -46,7 +46,7 @@ fn create(world: &mut World, count: usize) {
         let (request, intent) = (world.next_request(), ProcessInstanceCreationIntent::Create.into());
         assert!(world.command(0, ValueType::ProcessInstanceCreation, intent, -1, &value, request));
         // This makes the clients accept a refusal.
-        world.clients.questions.insert(request);
+        world.clients.refusable.insert(request);
     }
 }
 
@@ -106,11 +106,11 @@ fn a_throttled_instance_waits_for_a_lagging_sink() {
             .is_throttled
     };
     while !is_throttled(&world) {
-        world.calm_round();
+        world.reliable_round();
     }
-    let (usual, ..) = watch(&mut world);
+    let (usual, ..) = measure(&mut world);
     let _hold = lagging(&world, 30);
-    let (slowed, ..) = watch(&mut world);
+    let (slowed, ..) = measure(&mut world);
     assert!(slowed > 0 && 10 * slowed < usual, "{slowed} records instead of {usual}");
     assert_eq!(limit(&world), None, "other instances are not affected");
 }
@@ -191,7 +191,7 @@ fn a_long_instance_is_throttled_earlier_while_a_sink_lags() {
             if engine.next_pending(false).expect("it continues").is_throttled {
                 return engine.next_position();
             }
-            world.calm_round();
+            world.reliable_round();
         }
     };
     let (usual, congested) = (records_until_throttled(0), records_until_throttled(30));
@@ -214,16 +214,16 @@ fn a_timer_beyond_the_share_still_interrupts_its_task_at_once() {
       </extensionElements></userTask></subProcess>"#,
     );
     run_for(&mut world, 10_000);
-    let look = |world: &World| {
+    let sample = |world: &World| {
         let engine = world.replicas[0].partition.as_ref().expect("it runs").engine();
         let job_count =
             (1..10_000).filter(|counter| engine.state().job((1 << 51) | counter).is_some()).count();
         (job_count, engine.has_pending())
     };
-    assert_eq!(look(&world), (600, false));
+    assert_eq!(sample(&world), (600, false));
     world.now_ns += 3_600_000_000_000;
     while world.replicas[0].partition.as_ref().expect("it runs").engine().next_due_ms().is_some() {
         run_for(&mut world, 1);
     }
-    assert_eq!(look(&world), (0, true));
+    assert_eq!(sample(&world), (0, true));
 }

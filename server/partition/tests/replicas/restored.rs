@@ -1,15 +1,15 @@
-//! Disks are restored from copies of different moments: files that were copied one after the other while the group
-//! worked. What only the newest copy holds may be lost, but every replica follows and votes again by itself.
+//! Disks are restored from inconsistent copies, which were taken file by file while the group was running. Entries that
+//! only the newest copy has may be lost, but every replica becomes a voter again without intervention.
 
 use std::path::PathBuf;
 
 use tidemill_core::io::OpenOptions;
 use tidemill_core::io::sim::{SimDisk, SimRandom};
 
-use super::world::{Course, QUIET, World};
+use super::world::{NO_SNAPSHOTS, Profile, World};
 use super::{seed_count, seeds};
 
-/// The files of a disk, as they were found when they were copied.
+/// The paths and contents of the files that were copied from a disk.
 type Copy = Vec<(PathBuf, Vec<u8>)>;
 
 fn publish_some(world: &mut World, count: u64) {
@@ -17,7 +17,7 @@ fn publish_some(world: &mut World, count: u64) {
         if let Some(leader) = world.leader() {
             world.publish(leader, None);
         }
-        (0..3).for_each(|_| world.calm_round());
+        (0..3).for_each(|_| world.reliable_round());
     }
 }
 
@@ -38,7 +38,7 @@ fn disk_of(copy: &Copy, seed: u64) -> SimDisk {
     let disk = SimDisk::new(seed);
     let files = disk.files();
     for (path, content) in copy {
-        let directory = path.parent().expect("files lie in directories");
+        let directory = path.parent().expect("a file has a parent");
         files.create_directories(directory).unwrap();
         let options = OpenOptions { write: true, create: true, ..OpenOptions::default() };
         let file = files.open(path, options).unwrap();
@@ -49,7 +49,7 @@ fn disk_of(copy: &Copy, seed: u64) -> SimDisk {
     disk
 }
 
-/// All replicas stop. Those in `order` start again, one after the other, with the disks of these copies.
+/// Stops all replicas, replaces their disks with the copies, and starts those in `order` one at a time.
 fn restore(world: &mut World, copies: &[(usize, Copy)], seed: u64, order: &[usize]) {
     for (node, copy) in copies {
         if world.replicas[*node].partition.is_some() {
@@ -60,12 +60,12 @@ fn restore(world: &mut World, copies: &[(usize, Copy)], seed: u64, order: &[usiz
     world.forget_history();
     for node in order {
         world.start(*node);
-        (0..seed % 40).for_each(|_| world.calm_round());
+        (0..seed % 40).for_each(|_| world.reliable_round());
     }
 }
 
-/// Goes on until all replicas follow and vote. Then the group works without any one of them.
-fn assert_whole(world: &mut World) {
+/// Runs until all replicas are voters with intact logs, and then checks that the group tolerates the loss of each.
+fn assert_recovers(world: &mut World) {
     let mut whole_rounds = 0;
     for round in 0.. {
         publish_some(world, 1);
@@ -74,7 +74,7 @@ fn assert_whole(world: &mut World) {
         if whole_rounds == 50 {
             break;
         }
-        assert!(round < 2000, "not all are back: {:?}", world.describe());
+        assert!(round < 2000, "not all replicas rejoined: {:?}", world.describe());
     }
     world.heal();
     world.compare_again();
@@ -92,7 +92,7 @@ fn assert_whole(world: &mut World) {
     }
 }
 
-/// Two of three copies are older than the third: they make up a majority that knows less.
+/// The two older copies form a majority that is missing entries of the third.
 #[test]
 fn the_newest_of_three_copies_follows_a_majority_of_older_ones() {
     let mut restart_count = 0;
@@ -112,25 +112,25 @@ fn the_newest_of_three_copies_follows_a_majority_of_older_ones() {
         restore(&mut world, &copies, 39, &nodes[..2]);
         publish_some(&mut world, 10);
         world.start(newest);
-        assert_whole(&mut world);
+        assert_recovers(&mut world);
         restart_count += world.replicas[newest].partition.as_ref().map_or(0, |it| it.restart_count());
     }
     assert_eq!(restart_count, 3, "each time the newest one starts again with an empty log");
 }
 
-/// The leader crashes and comes back: another one leads, in a later term.
+/// Crashes and restarts the leader, so that another replica leads in a later term.
 fn change_leader(world: &mut World) {
     let leader = world.leader().unwrap_or(0);
     world.crash(leader);
-    (0..60).for_each(|_| world.calm_round());
+    (0..60).for_each(|_| world.reliable_round());
     world.start(leader);
-    (0..30).for_each(|_| world.calm_round());
+    (0..30).for_each(|_| world.reliable_round());
 }
 
-/// The newest copy has seen later terms than the others. Its start ends the term of their leader, and it is the first to
-/// campaign: its log is the longest. But the others have committed new entries, and acknowledge none of its own.
+/// The newest copy has a later term, so it deposes the leader, and it has the longest log, so it can win the election.
+/// But the others have committed new entries in the meantime, and do not accept its log.
 #[test]
-fn a_newest_copy_that_wins_an_election_gives_way() {
+fn a_newest_copy_that_wins_an_election_steps_down() {
     seeds(50_000, 10, |seed| {
         let mut world = World::new(seed, 3);
         publish_some(&mut world, 5);
@@ -140,42 +140,42 @@ fn a_newest_copy_that_wins_an_election_gives_way() {
         let newest = (0, copy(&mut world, 0, 0));
         let [first, second] = older;
         restore(&mut world, &[first, second, newest], seed, &[1, 2]);
-        (0..60).for_each(|_| world.calm_round());
+        (0..60).for_each(|_| world.reliable_round());
         publish_some(&mut world, 10);
         assert!(!world.clients.done.is_empty(), "the older copies work");
         world.start(0);
-        assert_whole(&mut world);
+        assert_recovers(&mut world);
     });
 }
 
 #[test]
-fn copies_of_any_moments_make_a_whole_group() {
+fn a_group_recovers_from_copies_taken_at_arbitrary_times() {
     seeds(40_000, seed_count() / 4, |seed| {
-        let mut chance = SimRandom::new(seed);
-        let course = Course { log_bytes: 8 << 10, ..QUIET };
-        let mut world = World::with(seed, 3, if seed % 2 == 0 { course } else { QUIET });
+        let mut random = SimRandom::new(seed);
+        let profile = Profile { log_bytes: 8 << 10, ..NO_SNAPSHOTS };
+        let mut world = World::with(seed, 3, if seed % 2 == 0 { profile } else { NO_SNAPSHOTS });
         let mut copies = Vec::new();
-        let first = chance.below(3) as usize;
+        let first = random.below(3) as usize;
         for node in [first, (first + 1) % 3, (first + 2) % 3] {
-            publish_some(&mut world, chance.below(40));
-            if chance.below(3) == 0 {
+            publish_some(&mut world, random.below(40));
+            if random.below(3) == 0 {
                 change_leader(&mut world);
             }
-            let work = chance.below(3);
+            let work = random.below(3);
             copies.push((node, copy(&mut world, node, work)));
         }
         let mut order = [0, 1, 2];
-        order.rotate_left(chance.below(3) as usize);
-        if chance.below(2) == 0 {
+        order.rotate_left(random.below(3) as usize);
+        if random.below(2) == 0 {
             order.swap(0, 1);
         }
         restore(&mut world, &copies, seed, &order);
-        assert_whole(&mut world);
+        assert_recovers(&mut world);
     });
 }
 
-/// A broker is started with an empty disk by mistake, and a moment later with an old copy. Its leader waits for the
-/// empty disk to come back, and ignores what the copy says.
+/// A broker is started with an empty disk by mistake, and shortly afterward with an old copy. The leader still expects
+/// the empty incarnation, and ignores the messages of the old one.
 #[test]
 fn an_old_copy_in_place_of_an_empty_disk_rejoins() {
     for rounds in 1..40 {
@@ -186,10 +186,10 @@ fn an_old_copy_in_place_of_an_empty_disk_rejoins() {
         publish_some(&mut world, 20);
         world.wipe(node);
         world.start(node);
-        (0..rounds).for_each(|_| world.calm_round());
+        (0..rounds).for_each(|_| world.reliable_round());
         world.crash(node);
         world.replicas[node].disk = disk_of(&old, rounds);
         world.start(node);
-        assert_whole(&mut world);
+        assert_recovers(&mut world);
     }
 }

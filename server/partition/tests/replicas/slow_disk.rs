@@ -7,41 +7,41 @@ use tidemill_record::value::MessageValue;
 use tidemill_record::{Document, MessageIntent, ValueType};
 
 use super::world::{TICK_NS, World};
-use super::{assert_ends, check_acknowledged, seeds};
+use super::{assert_exits, check_acknowledged, seeds};
 
-/// A leader that was cut off has entries at its end that no other replica has. It has just started again. Another
-/// leader has committed entries in their place. Gives both.
+/// Returns the world and a former leader that has just restarted. Its log ends with entries that it appended while
+/// isolated, and the new leader has committed other entries at those indices.
 fn replaced(seed: u64) -> (World, usize) {
     let mut world = World::new(seed, 3);
     world.heal();
     let old = world.leader().expect("healed");
     world.isolated = Some(old);
-    (0..3).for_each(|_| assert!(world.publish(old, None), "it does not know yet"));
+    (0..3).for_each(|_| assert!(world.publish(old, None), "it still considers itself leader"));
     (0..6).for_each(|_| world.turn(old));
     while world.leader().is_none_or(|leader| leader == old) {
-        world.calm_round();
+        world.reliable_round();
     }
-    let new = world.leader().expect("just looked");
+    let new = world.leader().expect("checked above");
     for _ in 0..6 {
         world.publish(new, None);
-        world.calm_round();
+        world.reliable_round();
     }
     world.crash(old);
     world.start(old);
     (world, old)
 }
 
-/// When it reaches the others again, it hears that their entries are committed, long before its disk has them. If the
-/// power fails then, the next start finds the old entries, and must not take them for committed.
+/// After reconnecting, the replica learns the commit index long before the new entries are on its disk. If the power
+/// fails then, the next startup finds the old entries and must not treat them as committed.
 #[test]
 fn entries_that_were_replaced_are_not_taken_for_committed_at_the_next_start() {
     seeds(1, 60, |seed| {
         let (mut world, old) = replaced(seed);
-        // Slower than its votes and notes need to get there now and then.
+        // Vary the latency so that hard state writes sometimes overtake log writes.
         world.replicas[old].disk.set_latency_ns(1_000, 10_000_000);
         world.isolated = None;
         for _ in 0..seed {
-            world.calm_round();
+            world.reliable_round();
         }
         world.crash(old);
         world.replicas[old].disk.set_latency_ns(20_000, 200_000);
@@ -50,8 +50,8 @@ fn entries_that_were_replaced_are_not_taken_for_committed_at_the_next_start() {
     });
 }
 
-/// A leader with a stalled disk commits with the disks of the others. It writes so much that its memory drops committed
-/// entries. Then another replica leads, and the log has to be cut right behind entries that the disk does not have yet.
+/// A leader with a stalled disk commits with its followers' disks, and writes enough to evict committed entries from
+/// its cache. Under the next leader, its log must be truncated right after entries that are not yet durable.
 #[test]
 fn a_log_is_cut_behind_entries_that_are_not_durable_yet() {
     let mut world = World::new(11, 3);
@@ -63,9 +63,9 @@ fn a_log_is_cut_behind_entries_that_are_not_durable_yet() {
     };
     let before = committed(&world, old);
     assert!(world.publish(old, None));
-    // Not so long that it hands over.
-    (0..40).for_each(|_| world.calm_round());
-    assert!(committed(&world, old) > before, "the others are enough");
+    // This is too short to trigger a leadership transfer.
+    (0..40).for_each(|_| world.reliable_round());
+    assert!(committed(&world, old) > before, "the followers are a quorum");
     world.isolated = Some(old);
     let document = tidemill_record::message_pack::EMPTY_DOCUMENT;
     let text = "x".repeat(100_000);
@@ -80,7 +80,7 @@ fn a_log_is_cut_behind_entries_that_are_not_durable_yet() {
         let intent = MessageIntent::Publish.into();
         assert!(
             world.command(old, ValueType::Message, intent, -1, &encoded(&value), request),
-            "it does not know yet"
+            "it still considers itself leader"
         );
         world.turn(old);
     }
@@ -89,12 +89,12 @@ fn a_log_is_cut_behind_entries_that_are_not_durable_yet() {
     };
     assert!(durable(&world) < committed(&world, old), "its disk hangs");
     while world.leader().is_none_or(|leader| leader == old) {
-        world.calm_round();
+        world.reliable_round();
     }
     world.isolated = None;
-    let new = world.leader().expect("just looked");
+    let new = world.leader().expect("checked above");
     assert!(world.publish(new, None));
-    (0..100).for_each(|_| world.calm_round());
+    (0..100).for_each(|_| world.reliable_round());
     world.crash(old);
     world.replicas[old].disk.set_latency_ns(20_000, 200_000);
     world.start(old);
@@ -103,7 +103,7 @@ fn a_log_is_cut_behind_entries_that_are_not_durable_yet() {
 
 const ROUNDS_PER_SECOND: usize = (1_000_000_000 / TICK_NS) as usize;
 
-/// Clients publish for some seconds, a little every round. Gives the leaders in their order.
+/// Publishes one message per round for `seconds`. Returns the sequence of leaders.
 fn leaders_under_load(world: &mut World, seconds: usize) -> Vec<usize> {
     let mut leaders = Vec::new();
     for _ in 0..seconds * ROUNDS_PER_SECOND {
@@ -113,12 +113,12 @@ fn leaders_under_load(world: &mut World, seconds: usize) -> Vec<usize> {
             }
             world.publish(leader, None);
         }
-        world.calm_round();
+        world.reliable_round();
     }
     leaders
 }
 
-/// The others commit without its disk until the waiting entries fill its memory. It hands over before that.
+/// The group commits without the leader's disk until unwritten entries fill its memory. It hands over before that.
 #[test]
 fn a_leader_whose_disk_hangs_hands_over() {
     seeds(40_000, 10, |seed| {
@@ -133,7 +133,7 @@ fn a_leader_whose_disk_hangs_hands_over() {
         assert!(is_slow(old) && !is_slow(leaders[1]));
         let done = world.clients.done.len();
         assert_eq!(leaders_under_load(&mut world, 4), leaders[1..], "and it stays there");
-        assert!(world.clients.done.len() >= done + 3 * ROUNDS_PER_SECOND, "commands are answered");
+        assert!(world.clients.done.len() >= done + 3 * ROUNDS_PER_SECOND, "commands succeed");
         world.crash(old);
         world.replicas[old].disk.set_latency_ns(20_000, 200_000);
         check_acknowledged(&mut world);
@@ -157,47 +157,47 @@ fn leadership_stays_when_all_disks_are_slow() {
     });
 }
 
-/// The end of its log has to go, and cannot be read for that: the process ends, and nothing of the old entries is taken
-/// for committed, although the others say that theirs are.
+/// A read fails while a replica truncates its log. The process exits, and none of its stale entries are treated as
+/// committed, although the leader's commit index covers their indices.
 #[test]
 fn a_disk_that_fails_under_a_truncation_commits_nothing() {
     let (mut world, old) = replaced(1);
     world.replicas[old].disk.set_rates(FaultRates { read_error: 1_000_000, ..FaultRates::default() });
-    assert_ends(&mut world, old, ExitCode::IoFailure);
+    assert_exits(&mut world, old, ExitCode::IoFailure);
     world.replicas[old].disk.set_rates(FaultRates::default());
     world.start(old);
     check_acknowledged(&mut world);
 }
 
-/// A leader that cannot read an entry of its log can neither replicate it nor replace it by a snapshot: it has to give
-/// way, or nothing would be committed any more.
+/// A leader that cannot read an uncommitted entry can neither replicate it nor replace it with a snapshot. It must
+/// exit, or else nothing could be committed anymore.
 #[test]
 fn a_leader_that_cannot_read_what_is_not_committed_ends() {
     let mut world = World::new(3, 3);
     world.heal();
     let leader = world.leader().expect("healed");
     world.isolated = Some(leader);
-    (0..3).for_each(|_| assert!(world.publish(leader, None), "it does not know yet"));
+    (0..3).for_each(|_| assert!(world.publish(leader, None), "it still considers itself leader"));
     let log_of = |world: &World| {
         let partition = world.replicas[leader].partition.as_ref().expect("it runs");
         (partition.committed_index(), partition.journal().durable_index().get())
     };
     while log_of(&world).1 < log_of(&world).0 + 3 {
-        world.calm_round();
+        world.reliable_round();
     }
     (0..3).for_each(|node| world.crash(node));
-    // Of two only the one with the longer log can lead.
+    // With two replicas running, only the one with the longer log can be elected.
     let other = (leader + 1) % 3;
     [leader, other].into_iter().for_each(|node| world.start(node));
-    assert!(world.damage_last_block(leader), "it has just written one");
-    assert_ends(&mut world, leader, ExitCode::Damage);
+    assert!(world.corrupt_last_block(leader), "it has just written one");
+    assert_exits(&mut world, leader, ExitCode::Damage);
     [leader, 3 - leader - other].into_iter().for_each(|node| world.start(node));
-    // Whether damaged entries are the log's or not is known when others have come in their place.
+    // The corrupt entries are resolved once a new leader has written other entries at their indices.
     for _ in 0..80 {
         if let Some(leader) = world.leader() {
             world.publish(leader, None);
         }
-        world.calm_round();
+        world.reliable_round();
     }
     check_acknowledged(&mut world);
 }

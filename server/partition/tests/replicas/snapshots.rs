@@ -1,16 +1,16 @@
-//! Replicas whose log is gone at the leader get its snapshot: under loss, crashes, damage and changes of the leader.
+//! Snapshot transfers to replicas that are behind the leader's log, with loss, crashes, corruption and leader changes.
 
 use tidemill_core::io::sim::SimRandom;
 use tidemill_partition::{Partition, ReplicaFrame};
 use tidemill_raft::message::codec::{FRAME_HEADER_BYTES, decode};
 use tidemill_raft::message::{Body, SnapshotChunk};
 
-use super::world::{Course, Packet, QUIET, World};
+use super::world::{NO_SNAPSHOTS, Packet, Profile, World};
 use super::{check_acknowledged, seeds};
 
-pub const COURSE: Course = Course { log_bytes: 24_000, piece_bytes: 3000, ..QUIET };
+pub const WITH_SNAPSHOTS: Profile = Profile { log_bytes: 24_000, chunk_bytes: 3000, ..NO_SNAPSHOTS };
 
-fn piece(packet: &Packet) -> Option<SnapshotChunk> {
+fn chunk_of(packet: &Packet) -> Option<SnapshotChunk> {
     if packet.kind != ReplicaFrame::Consensus {
         return None;
     }
@@ -28,36 +28,36 @@ pub fn installed_count(world: &World, node: usize) -> u64 {
     partition(world, node).snapshot_status().installed_count
 }
 
-/// Commands without room are refused.
+/// Publishes up to four messages. Some may be refused because of backpressure.
 fn publish_some(world: &mut World, leader: usize) {
     for _ in 0..4 {
         world.publish(leader, None);
     }
 }
 
-/// Publishes until the logs of all replicas that run, but that of `node`, begin behind entry `behind`.
-pub fn compact_past(world: &mut World, node: usize, behind: u64) {
-    let is_cut = |world: &World, at: usize| {
+/// Publishes until all running replicas except `node` have compacted their logs past entry `index`.
+pub fn compact_past(world: &mut World, node: usize, index: u64) {
+    let is_compacted = |world: &World, at: usize| {
         let partition = world.replicas[at].partition.as_ref();
-        partition.is_none_or(|partition| partition.journal().first_index().get() > behind + 1)
+        partition.is_none_or(|partition| partition.journal().first_index().get() > index + 1)
     };
     for _ in 0..3000 {
-        if (0..world.replicas.len()).all(|at| at == node || is_cut(world, at)) {
+        if (0..world.replicas.len()).all(|at| at == node || is_compacted(world, at)) {
             return;
         }
         if let Some(leader) = world.leader() {
             publish_some(world, leader);
         }
-        world.calm_round();
+        world.reliable_round();
     }
-    panic!("the logs are not cut: {:?}", world.describe());
+    panic!("the logs are not compacted: {:?}", world.describe());
 }
 
-/// A group of three in which `node` is down and the others' logs begin behind its own.
+/// A group of three and one of its replicas, which is down. The others have compacted the entries that it needs next.
 fn left_behind(seed: u64) -> (World, usize) {
     let node = 1 + seed as usize % 2;
-    let mut world = World::with(seed, 3, COURSE);
-    (0..60).for_each(|_| world.calm_round());
+    let mut world = World::with(seed, 3, WITH_SNAPSHOTS);
+    (0..60).for_each(|_| world.reliable_round());
     world.publish(world.leader().expect("one leads"), None);
     world.heal();
     let last = partition(&world, node).journal().last_index().get();
@@ -66,8 +66,8 @@ fn left_behind(seed: u64) -> (World, usize) {
     (world, node)
 }
 
-/// Starts it and goes on until a piece is on its way to it; `false` when the snapshot was installed before.
-fn until_piece(world: &mut World, node: usize, more: u64) -> bool {
+/// Starts `node`, delivers `more` chunks, and runs until the next is in flight. Returns false if none is left.
+fn until_chunk(world: &mut World, node: usize, more: u64) -> bool {
     if world.replicas[node].partition.is_none() {
         world.start(node);
     }
@@ -77,14 +77,14 @@ fn until_piece(world: &mut World, node: usize, more: u64) -> bool {
             world.turn(other);
             world.tick(other);
         }
-        if let Some(at) = world.bag.iter().position(|packet| piece(packet).is_some()) {
+        if let Some(at) = world.network.iter().position(|packet| chunk_of(packet).is_some()) {
             seen += 1;
             if seen > more {
                 return true;
             }
             world.deliver(at, false);
         }
-        while let Some(at) = world.bag.iter().position(|packet| piece(packet).is_none()) {
+        while let Some(at) = world.network.iter().position(|packet| chunk_of(packet).is_none()) {
             world.deliver(at, false);
         }
         if installed_count(world, node) > 0 {
@@ -94,7 +94,7 @@ fn until_piece(world: &mut World, node: usize, more: u64) -> bool {
     panic!("no snapshot is sent: {:?}", world.describe());
 }
 
-/// Equal entries, equal tables, by the digests themselves.
+/// Checks that all replicas have the same applied index and the same digest.
 fn check_equal(world: &mut World) {
     world.heal();
     let states: Vec<(u64, u64)> = (0..3)
@@ -106,20 +106,20 @@ fn check_equal(world: &mut World) {
     assert!(states.windows(2).all(|pair| pair[0] == pair[1]), "{states:?}");
 }
 
-/// The others commit what a slow disk does not have yet: a snapshot of it waits for the log.
+/// The group can commit entries that a slow disk has not stored yet. A snapshot of them must wait for the log.
 #[test]
 fn a_snapshot_is_never_ahead_of_the_log() {
     let mut ahead_count = 0;
     for seed in 900..902 {
-        let mut world = World::with(seed, 3, COURSE);
+        let mut world = World::with(seed, 3, WITH_SNAPSHOTS);
         for round in 0..240 {
-            // What is submitted now and then takes a hundred times as long.
+            // Occasionally, operations take a hundred times as long.
             let (from, to) = if round % 30 == 0 { (4_000_000, 6_000_000) } else { (20_000, 60_000) };
             world.replicas.iter().for_each(|replica| replica.disk.set_latency_ns(from, to));
             if let Some(leader) = world.leader() {
                 publish_some(&mut world, leader);
             }
-            world.calm_round();
+            world.reliable_round();
             for node in 0..3 {
                 let partition = partition(&world, node);
                 let (newest, durable) =
@@ -133,7 +133,7 @@ fn a_snapshot_is_never_ahead_of_the_log() {
         }
         check_acknowledged(&mut world);
     }
-    assert!(ahead_count > 10, "disks lag behind what is committed: {ahead_count}");
+    assert!(ahead_count > 10, "disks lag behind the commit index: {ahead_count}");
 }
 
 #[test]
@@ -144,16 +144,16 @@ fn digests_are_equal_after_a_snapshot() {
         check_equal(&mut world);
         assert_eq!(installed_count(&world, node), 1);
         let first = partition(&world, node).journal().first_index().get();
-        assert!(first > 2, "its log begins behind the snapshot, at {first}");
+        assert!(first > 2, "its log starts after the snapshot, at {first}");
         check_acknowledged(&mut world);
-        // It is as good as any other: it restarts from there, and leads alone with the one that lags now.
+        // The replica can restart from the snapshot, and can form a quorum with the other follower.
         world.crash(node);
         world.start(node);
         check_equal(&mut world);
         let leader = world.leader().expect("one leads");
         let other = (0..3).find(|other| *other != node && *other != leader).expect("three");
         world.crash(leader);
-        (0..200).for_each(|_| world.calm_round());
+        (0..200).for_each(|_| world.reliable_round());
         assert!(world.leader().is_some_and(|next| next == node || next == other));
         check_acknowledged(&mut world);
         check_equal(&mut world);
@@ -165,12 +165,12 @@ fn a_crash_in_a_transfer_leaves_the_old_state_or_the_new_one() {
     for seed in 200..224 {
         seeds(seed, 1, |seed| {
             let (mut world, node) = left_behind(seed);
-            let mut chance = SimRandom::new(seed);
-            // Some crash in between pieces, some while it is written, proven and put in place.
-            if until_piece(&mut world, node, chance.below(60)) {
-                (0..chance.below(4)).for_each(|_| world.turn(node));
+            let mut random = SimRandom::new(seed);
+            // Crash either between chunks, or while the snapshot is being written, verified and installed.
+            if until_chunk(&mut world, node, random.below(60)) {
+                (0..random.below(4)).for_each(|_| world.turn(node));
             } else {
-                (0..chance.below(3)).for_each(|_| world.turn(node));
+                (0..random.below(3)).for_each(|_| world.turn(node));
             }
             world.crash(node);
             world.start(node);
@@ -192,7 +192,7 @@ fn crashes_at_every_operation_of_a_receiver() {
                 if disk.index() >= at && installed_count(&world, node) == 0 {
                     break;
                 }
-                world.calm_round();
+                world.reliable_round();
                 if installed_count(&world, node) > 0 {
                     break;
                 }
@@ -209,16 +209,16 @@ fn crashes_at_every_operation_of_a_receiver() {
 fn a_damaged_piece_is_refused_and_the_snapshot_comes_again() {
     seeds(400, 12, |seed| {
         let (mut world, node) = left_behind(seed);
-        let mut chance = SimRandom::new(seed);
-        assert!(until_piece(&mut world, node, chance.below(8)), "there are more pieces than that");
-        let at = world.bag.iter().position(|packet| piece(packet).is_some()).expect("just seen");
-        let bytes = &mut world.bag[at].bytes;
+        let mut random = SimRandom::new(seed);
+        assert!(until_chunk(&mut world, node, random.below(8)), "there are more chunks than that");
+        let at = world.network.iter().position(|packet| chunk_of(packet).is_some()).expect("checked above");
+        let bytes = &mut world.network[at].bytes;
         let content = bytes.len() - FRAME_HEADER_BYTES;
-        // Padding holds nothing, and nothing covers it.
-        let place = (0..content)
-            .map(|_| FRAME_HEADER_BYTES + chance.below(content as u64) as usize)
-            .find(|place| bytes[*place] != 0);
-        bytes[place.unwrap_or(FRAME_HEADER_BYTES)] ^= 1 << chance.below(8);
+        // Avoid the padding, which is not covered by a checksum.
+        let offset = (0..content)
+            .map(|_| FRAME_HEADER_BYTES + random.below(content as u64) as usize)
+            .find(|offset| bytes[*offset] != 0);
+        bytes[offset.unwrap_or(FRAME_HEADER_BYTES)] ^= 1 << random.below(8);
         world.deliver(at, false);
         check_equal(&mut world);
         assert_eq!(installed_count(&world, node), 1);
@@ -232,11 +232,11 @@ fn a_damaged_piece_is_refused_and_the_snapshot_comes_again() {
 fn a_new_leader_sends_its_own_snapshot() {
     seeds(500, 12, |seed| {
         let (mut world, node) = left_behind(seed);
-        assert!(until_piece(&mut world, node, seed % 10), "there are more pieces than that");
+        assert!(until_chunk(&mut world, node, seed % 10), "there are more chunks than that");
         let leader = world.leader().expect("one leads");
         world.isolated = Some(leader);
         for _ in 0..200 {
-            world.calm_round();
+            world.reliable_round();
         }
         let next = world.leader().expect("the other two elect one");
         assert!(next != leader, "{:?}", world.describe());
@@ -249,22 +249,23 @@ fn a_new_leader_sends_its_own_snapshot() {
 fn a_leader_that_takes_more_snapshots_keeps_what_it_sends() {
     seeds(600, 8, |seed| {
         let (mut world, node) = left_behind(seed);
-        assert!(until_piece(&mut world, node, 2), "there are more pieces than that");
+        assert!(until_chunk(&mut world, node, 2), "there are more chunks than that");
         let leader = world.leader().expect("one leads");
-        let sent = piece(world.bag.iter().find(|packet| piece(packet).is_some()).expect("just seen"));
-        let sent = sent.expect("a piece").last_included.index.get();
-        // Two newer ones, so that what is being sent is none of those that are kept.
+        let sent =
+            chunk_of(world.network.iter().find(|packet| chunk_of(packet).is_some()).expect("checked above"));
+        let sent = sent.expect("a chunk").last_included.index.get();
+        // Take at least two newer snapshots, so that the one that is being sent is no longer retained.
         let before = partition(&world, leader).snapshot_status().taken_count;
         for _ in 0..2000 {
             publish_some(&mut world, leader);
-            // No tick: time passes for the disk alone.
+            // Advance the clock without a tick, so that only the disk makes progress.
             world.now_ns += 1_000_000;
-            // The receiver gets nothing, and its timeouts do not run either.
+            // The receiver gets no chunks, and its timeouts do not expire.
             for other in 0..3 {
                 world.turn(other);
                 world.turn(other);
             }
-            while let Some(at) = world.bag.iter().position(|packet| piece(packet).is_none()) {
+            while let Some(at) = world.network.iter().position(|packet| chunk_of(packet).is_none()) {
                 world.deliver(at, false);
             }
             if partition(&world, leader).snapshot_status().taken_count >= before + 3 {
@@ -274,10 +275,10 @@ fn a_leader_that_takes_more_snapshots_keeps_what_it_sends() {
         assert!(partition(&world, leader).snapshot_status().taken_count >= before + 3);
         assert!(
             partition(&world, leader).journal().first_index().get() <= sent + 1,
-            "the log behind it stays"
+            "the log after the snapshot is retained"
         );
         check_equal(&mut world);
-        assert_eq!(installed_count(&world, node), 1, "the one that was begun, and no second one");
+        assert_eq!(installed_count(&world, node), 1, "only the first snapshot is installed");
         let leader = world.leader().expect("one leads");
         compact_past(&mut world, node, sent);
         assert!(partition(&world, leader).journal().first_index().get() > sent + 1);
@@ -285,28 +286,28 @@ fn a_leader_that_takes_more_snapshots_keeps_what_it_sends() {
     });
 }
 
-/// The leader's file is damaged at rest. The leader notices, replaces it, and the receiver gets the new one.
+/// The leader's snapshot is corrupted at rest. The leader detects this and sends a new snapshot instead.
 #[test]
 fn a_damaged_file_is_not_sent_for_ever() {
     seeds(700, 6, |seed| {
         let (mut world, node) = left_behind(seed);
-        // Nothing is being taken any more.
-        (0..100).for_each(|_| world.calm_round());
+        // Wait until no snapshot is being taken.
+        (0..100).for_each(|_| world.reliable_round());
         let leader = world.leader().expect("one leads");
         let disk = world.replicas[leader].disk.clone();
         let is_snapshot =
             |path: &std::path::PathBuf| path.extension().is_some_and(|extension| extension == "snapshot");
         let newest = disk.paths().into_iter().filter(is_snapshot).max().expect("it has some");
-        // Padding holds nothing, and nothing covers it.
-        let bytes = disk.content(&newest).expect("there");
-        let place = (0..bytes.len() / 2).rev().find(|place| bytes[*place] != 0).expect("there is a head");
-        disk.corrupt(&newest, place, 1);
+        // Avoid the padding, which is not covered by a checksum.
+        let bytes = disk.content(&newest).expect("the file exists");
+        let offset = (0..bytes.len() / 2).rev().find(|offset| bytes[*offset] != 0).expect("a header");
+        disk.corrupt(&newest, offset, 1);
         world.start(node);
         check_equal(&mut world);
         assert_eq!(installed_count(&world, node), 1);
-        // Another one of the same entry may have taken its place.
-        let damaged = [&bytes[..place], &[bytes[place] ^ 1], &bytes[place + 1..]].concat();
-        assert!(disk.content(&newest).is_none_or(|content| content != damaged), "the damaged one is gone");
+        // A new snapshot of the same entry may have the same name.
+        let damaged = [&bytes[..offset], &[bytes[offset] ^ 1], &bytes[offset + 1..]].concat();
+        assert!(disk.content(&newest).is_none_or(|content| content != damaged), "the corrupt file is gone");
         check_acknowledged(&mut world);
     });
 }
@@ -314,7 +315,7 @@ fn a_damaged_file_is_not_sent_for_ever() {
 #[test]
 fn losses_and_crashes_while_snapshots_are_taken_and_sent() {
     seeds(800, super::seed_count(), |seed| {
-        let mut world = super::chaos_in(World::with(seed, 3, COURSE), seed, 2500, seed % 2 == 0);
+        let mut world = super::chaos_in(World::with(seed, 3, WITH_SNAPSHOTS), seed, 2500, seed % 2 == 0);
         check_acknowledged(&mut world);
         check_equal(&mut world);
     });

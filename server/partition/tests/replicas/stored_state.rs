@@ -1,4 +1,4 @@
-//! What runs is told from a snapshot, in a small part of the memory that it takes.
+//! Running instances are read from a snapshot as events, using a fraction of the memory that the state needs.
 
 use std::path::Path;
 
@@ -19,7 +19,7 @@ const NOTE_BYTES: u16 = 20_000;
 /// A world with a snapshot of instances that have a long variable each.
 fn filled() -> World {
     let mut world = World::new(81, 1);
-    (0..60).for_each(|_| world.calm_round());
+    (0..60).for_each(|_| world.reliable_round());
     deploy(&mut world);
     for number in 0..COUNT {
         let mut variables = [&b"\x81\xa4note\xda"[..], &NOTE_BYTES.to_be_bytes()].concat();
@@ -33,13 +33,13 @@ fn filled() -> World {
     }
     world.replicas[0].partition.as_mut().expect("it runs").snapshots_mut().request();
     while partition(&world, 0).snapshot_status().taken_count == 0 {
-        world.calm_round();
+        world.reliable_round();
     }
     world
 }
 
-/// The events of all instances, and the most memory that their rows took.
-fn told(world: &World, hot_bytes_max: usize) -> (Vec<u8>, usize) {
+/// The events of all instances, and the peak memory use of their rows.
+fn read_events(world: &World, hot_bytes_max: usize) -> (Vec<u8>, usize) {
     let (files, directory) = (world.replicas[0].disk.files(), Path::new("partition-1/snapshots"));
     let cold = ColdFileSettings::for_readers(directory, hot_bytes_max);
     let (identity, index) =
@@ -55,18 +55,18 @@ fn told(world: &World, hot_bytes_max: usize) -> (Vec<u8>, usize) {
 }
 
 #[test]
-fn the_same_is_told_with_most_rows_on_the_disk() {
+fn the_events_are_the_same_with_most_rows_spilled() {
     let world = filled();
     let paths = world.replicas[0].disk.paths();
-    let (all, all_bytes) = told(&world, usize::MAX);
+    let (all, all_bytes) = read_events(&world, usize::MAX);
     let count =
         |wanted| records(&all).filter(|record| record.as_ref().unwrap().header.value_type == wanted).count();
     assert_eq!(
         [ValueType::ProcessInstance, ValueType::Variable, ValueType::Job].map(count),
         [2 * COUNT, COUNT, COUNT]
     );
-    let (same, bytes) = told(&world, 1 << 20);
-    assert!(same == all, "other events are told");
+    let (same, bytes) = read_events(&world, 1 << 20);
+    assert!(same == all, "the events differ");
     assert!(bytes < all_bytes / 3, "{bytes} of {all_bytes} bytes were in memory");
     assert_eq!(world.replicas[0].disk.paths(), paths, "no file is left");
 }

@@ -1,23 +1,23 @@
-//! Disks that are empty: at the first start, at a late first start, and after a loss. Acknowledged entries stay, and a
-//! replica that lost its disk becomes a voter again by itself.
+//! Replicas with empty disks: at bootstrap, when an initial member starts late, and after the loss of a disk.
+//! Acknowledged entries survive, and a replica that has lost its disk becomes a voter again without intervention.
 
 use super::world::World;
 use super::{check_acknowledged, seed_count, seeds};
 use tidemill_core::io::sim::SimRandom;
 
-const EVERYBODY: [usize; 3] = [0, 1, 2];
+const ALL_NODES: [usize; 3] = [0, 1, 2];
 
 fn rounds(world: &mut World, count: usize) {
-    (0..count).for_each(|_| world.calm_round());
+    (0..count).for_each(|_| world.reliable_round());
 }
 
-/// Rounds in which two of three found their group: they wait 400 ticks for the third.
-const WITHOUT_ONE_ROUNDS: usize = 460;
+/// Enough rounds for two of three replicas to bootstrap their group. They wait 400 ticks for the third.
+const PARTIAL_BOOTSTRAP_ROUNDS: usize = 460;
 
-/// Runs until a leader serves; gives the number of rounds, each of which is a tick.
+/// Runs until a leader is serving. Returns the number of rounds, which equals the number of ticks.
 fn until_served(world: &mut World, count_max: usize) -> Option<usize> {
     (1..=count_max).find(|_| {
-        world.calm_round();
+        world.reliable_round();
         world.leader().is_some()
     })
 }
@@ -31,7 +31,7 @@ fn publish_some(world: &mut World, count: usize) {
     rounds(world, 10);
 }
 
-/// Whether all run, and all of them see all of them vote.
+/// Whether all replicas are running and have a configuration with all three as voters.
 fn all_vote(world: &World) -> bool {
     world.replicas.iter().all(|replica| {
         replica.partition.as_ref().is_some_and(|partition| {
@@ -47,30 +47,30 @@ fn until_all_vote(world: &mut World) {
         if all_vote(world) {
             return;
         }
-        world.calm_round();
+        world.reliable_round();
     }
     panic!("not all vote: {:?}", world.describe());
 }
 
 #[test]
-fn a_new_group_is_founded_at_once() {
+fn a_new_group_bootstraps_immediately() {
     let ticks = {
         let mut world = World::idle(1, 3);
-        EVERYBODY.into_iter().for_each(|node| world.start(node));
+        ALL_NODES.into_iter().for_each(|node| world.start(node));
         until_served(&mut world, 40)
     };
     assert!(ticks.is_some_and(|ticks| ticks <= 18), "450 ms: {ticks:?}");
     let mut two = World::idle(1, 3);
     (0..2).for_each(|node| two.start(node));
-    let ticks = until_served(&mut two, WITHOUT_ONE_ROUNDS);
+    let ticks = until_served(&mut two, PARTIAL_BOOTSTRAP_ROUNDS);
     assert!(ticks.is_some_and(|ticks| ticks > 400), "two of three wait ten seconds for the third: {ticks:?}");
 }
 
 #[test]
-fn a_founder_that_starts_late_is_taken_in() {
+fn an_initial_member_that_starts_late_joins() {
     let mut world = World::idle(2, 3);
     (0..2).for_each(|node| world.start(node));
-    assert!(until_served(&mut world, WITHOUT_ONE_ROUNDS).is_some());
+    assert!(until_served(&mut world, PARTIAL_BOOTSTRAP_ROUNDS).is_some());
     publish_some(&mut world, 10);
     world.start(2);
     until_all_vote(&mut world);
@@ -79,24 +79,24 @@ fn a_founder_that_starts_late_is_taken_in() {
 }
 
 #[test]
-fn without_one_of_the_core_nothing_is_founded() {
+fn bootstrap_waits_for_all_core_members() {
     let mut world = World::idle(3, 3);
     (1..3).for_each(|node| world.start(node));
-    assert_eq!(until_served(&mut world, 2 * WITHOUT_ONE_ROUNDS), None);
+    assert_eq!(until_served(&mut world, 2 * PARTIAL_BOOTSTRAP_ROUNDS), None);
     world.start(0);
     assert!(until_served(&mut world, 40).is_some());
     until_all_vote(&mut world);
 }
 
-/// Entries are on A and B alone; B loses them; B and C must not go on without A.
+/// Only A and B have some entries, and B loses its disk. B and C must not elect a leader without A.
 #[test]
-fn two_of_three_do_not_go_on_without_what_the_third_has_alone() {
+fn no_leader_is_elected_without_the_only_copy_of_committed_entries() {
     for late in [false, true] {
         seeds(100, 20, |seed| {
             let mut world = World::idle(seed, 3);
             (0..2).for_each(|node| world.start(node));
             if late {
-                assert!(until_served(&mut world, WITHOUT_ONE_ROUNDS).is_some());
+                assert!(until_served(&mut world, PARTIAL_BOOTSTRAP_ROUNDS).is_some());
             } else {
                 world.start(2);
                 assert!(until_served(&mut world, 60).is_some());
@@ -104,7 +104,7 @@ fn two_of_three_do_not_go_on_without_what_the_third_has_alone() {
                 world.isolated = Some(2);
             }
             let (keeps, loses) = if seed % 2 == 0 { (0, 1) } else { (1, 0) };
-            // Until one of the two leads, in whatever way that comes about.
+            // Wait until one of the two is the leader.
             rounds(&mut world, 60);
             publish_some(&mut world, 5);
             assert_eq!(world.clients.done.len(), 5);
@@ -115,14 +115,14 @@ fn two_of_three_do_not_go_on_without_what_the_third_has_alone() {
             }
             world.isolated = Some(keeps);
             for _ in 0..400 {
-                world.calm_round();
+                world.reliable_round();
                 let leads =
                     |node: usize| world.replicas[node].partition.as_ref().is_some_and(|it| it.is_serving());
                 assert!(!leads(loses) && !leads(2), "a leader without the committed entries");
             }
             world.isolated = None;
             if late {
-                // One whole copy of three, and two replicas that lack entries: none may decide by itself.
+                // Only one of the three replicas has a complete log, so the group must not recover automatically.
                 rounds(&mut world, 400);
                 assert!(
                     world.leader().is_none() && !world.replicas[2].partition.as_ref().unwrap().is_member()
@@ -146,7 +146,7 @@ fn a_wiped_replica_votes_again_when_it_has_caught_up() {
             world.wipe(node);
             world.start(node);
             if seed % 3 == 0 {
-                // Again, before it is through.
+                // Wipe it again before it has rejoined.
                 rounds(&mut world, 1 + seed as usize % 7);
                 world.wipe(node);
                 world.start(node);
@@ -157,7 +157,7 @@ fn a_wiped_replica_votes_again_when_it_has_caught_up() {
     });
 }
 
-/// Until nothing is on its way to the disk.
+/// Runs a replica until it has no writes in flight.
 fn until_written(world: &mut World, node: usize) {
     for _ in 0..200 {
         if world.replicas[node].partition.as_ref().is_some_and(|it| it.is_idle()) {
@@ -167,7 +167,7 @@ fn until_written(world: &mut World, node: usize) {
     }
 }
 
-/// A crash at any moment of coming back leaves a replica that still comes back.
+/// A replica still rejoins after a crash at any point of rejoining.
 #[test]
 fn a_crash_while_it_rejoins_changes_nothing() {
     seeds(300, 60, |seed| {
@@ -178,7 +178,7 @@ fn a_crash_while_it_rejoins_changes_nothing() {
         world.wipe(node);
         world.start(node);
         for _ in 0..4 {
-            rounds(&mut world, 1 + world_chance(seed, 9));
+            rounds(&mut world, 1 + random_below(seed, 9));
             world.crash(node);
             world.start(node);
         }
@@ -187,57 +187,57 @@ fn a_crash_while_it_rejoins_changes_nothing() {
     });
 }
 
-fn world_chance(seed: u64, bound: u64) -> usize {
+fn random_below(seed: u64, bound: u64) -> usize {
     SimRandom::new(seed).below(bound) as usize
 }
 
-/// Losses, delays, crashes, isolation, and disks that are lost one at a time, late first starts included.
+/// Loses one disk at a time, combined with message loss, delays, crashes, isolation and a late first start.
 #[test]
 fn disks_lost_one_at_a_time_lose_nothing() {
     let mut wiped = 0;
     let wipes = std::cell::Cell::new(0);
     seeds(20_000, 2 * seed_count(), |seed| {
         let mut world = World::idle(seed, 3);
-        let mut chance = SimRandom::new(seed ^ 0xd15c);
-        let late = chance.below(3) as usize;
-        EVERYBODY.into_iter().filter(|node| *node != late).for_each(|node| world.start(node));
+        let mut random = SimRandom::new(seed ^ 0xd15c);
+        let late = random.below(3) as usize;
+        ALL_NODES.into_iter().filter(|node| *node != late).for_each(|node| world.start(node));
         let mut lost: Option<usize> = None;
         for _ in 0..2500 {
-            let node = chance.below(3) as usize;
-            match chance.below(100) {
+            let node = random.below(3) as usize;
+            match random.below(100) {
                 0..=34 => world.turn(node),
-                35..=66 if !world.bag.is_empty() => {
-                    let at = chance.below(world.bag.len() as u64) as usize;
-                    world.deliver(at, chance.below(20) == 0);
+                35..=66 if !world.network.is_empty() => {
+                    let at = random.below(world.network.len() as u64) as usize;
+                    world.deliver(at, random.below(20) == 0);
                 }
-                67 if !world.bag.is_empty() => {
-                    let at = chance.below(world.bag.len() as u64) as usize;
-                    world.bag.swap_remove(at);
+                67 if !world.network.is_empty() => {
+                    let at = random.below(world.network.len() as u64) as usize;
+                    world.network.swap_remove(at);
                 }
                 68..=79 => world.tick(node),
                 80..=93 => {
-                    let node = world.leader().filter(|_| chance.below(10) > 0).unwrap_or(node);
+                    let node = world.leader().filter(|_| random.below(10) > 0).unwrap_or(node);
                     world.publish(node, None);
                 }
-                94 if chance.below(3) == 0 && world.replicas[node].partition.is_some() => {
-                    // Two losses at once are not promised to be survived: with one disk gone, the end of another
-                    // log stays whole.
+                94 if random.below(3) == 0 && world.replicas[node].partition.is_some() => {
+                    // The fault model excludes two simultaneous losses: while one disk is lost, the other replicas must
+                    // not lose the tails of their logs.
                     if lost != Some(node) && !all_vote(&world) {
                         until_written(&mut world, node);
                     }
                     world.crash(node);
                 }
-                95 | 96 if world.replicas[node].partition.is_none() && chance.below(2) == 0 => {
+                95 | 96 if world.replicas[node].partition.is_none() && random.below(2) == 0 => {
                     world.start(node);
                 }
-                97 if chance.below(3) == 0 => world.isolated = Some(node),
+                97 if random.below(3) == 0 => world.isolated = Some(node),
                 98 => world.isolated = None,
                 99 => {
                     lost = lost.filter(|_| !all_vote(&world));
                     let again = lost == Some(node) && world.replicas[node].partition.is_some();
-                    if again && chance.below(2) == 0 || all_vote(&world) {
-                        // As of which group they start again is on their disks.
-                        EVERYBODY.into_iter().for_each(|node| until_written(&mut world, node));
+                    if again && random.below(2) == 0 || all_vote(&world) {
+                        // Make sure that every replica has stored the current configuration.
+                        ALL_NODES.into_iter().for_each(|node| until_written(&mut world, node));
                         world.wipe(node);
                         lost = Some(node);
                         wipes.set(wipes.get() + 1);
@@ -245,8 +245,8 @@ fn disks_lost_one_at_a_time_lose_nothing() {
                 }
                 _ => {}
             }
-            if world.bag.len() > 300 {
-                world.bag.remove(0);
+            if world.network.len() > 300 {
+                world.network.remove(0);
             }
         }
         check_acknowledged(&mut world);
@@ -256,7 +256,7 @@ fn disks_lost_one_at_a_time_lose_nothing() {
     assert!(wiped > seed_count() / 2, "only {wiped} disks were lost");
 }
 
-/// A replica that had the log but was still a learner counted as in sync. The group then had only two voters.
+/// Regression test: a caught-up learner was reported as in sync, although the group had only two voters.
 #[test]
 fn the_next_disk_can_be_replaced_as_soon_as_all_replicas_are_in_sync() {
     let mut world = World::idle(7, 3);
@@ -271,7 +271,7 @@ fn the_next_disk_can_be_replaced_as_soon_as_all_replicas_are_in_sync() {
             world.replicas.iter().all(|replica| replica.partition.as_ref().is_some_and(|it| it.is_in_sync()))
         };
         let ticks = (0..1000).find(|_| {
-            world.calm_round();
+            world.reliable_round();
             is_in_sync(&world)
         });
         assert!(ticks.is_some(), "{:?}", world.describe());

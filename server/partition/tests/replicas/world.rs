@@ -1,5 +1,5 @@
-//! Three replicas of a partition on simulated disks, a bag of messages in place of a network, and clients that remember
-//! their answers. One thread, one seed.
+//! A deterministic, single-threaded test harness: the replicas of one partition on simulated disks, a simulated
+//! network, and clients that record their responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -35,10 +35,10 @@ pub struct Packet {
     pub bytes: Vec<u8>,
 }
 
-/// Takes what a replica sends.
-struct Bag<'a>(NodeId, &'a mut Vec<Packet>);
+/// Collects the messages that a replica sends.
+struct Outbox<'a>(NodeId, &'a mut Vec<Packet>);
 
-impl Peers for Bag<'_> {
+impl Peers for Outbox<'_> {
     fn send(&mut self, to: NodeId, partition: u32, kind: ReplicaFrame, parts: &[&[u8]]) -> bool {
         assert!(partition == 1, "there is no other partition");
         self.1.push(Packet { from: self.0, to, kind, bytes: parts.concat() });
@@ -56,22 +56,22 @@ pub struct Replica {
 pub struct World {
     pub random: SimRandom,
     pub replicas: Vec<Replica>,
-    pub bag: Vec<Packet>,
+    pub network: Vec<Packet>,
     pub clients: Clients,
     pub now_ns: u64,
-    /// The replica whose tables were changed by a planted fault.
-    pub planted: Option<usize>,
+    /// The replica whose tables were corrupted on purpose.
+    pub diverged: Option<usize>,
     /// The replica whose disk cannot be read.
     pub failing: Option<usize>,
-    /// Replicas that ended because their tables differ or their disks failed, and why.
-    pub ended: Vec<(usize, Fatal)>,
+    /// The replicas that exited because their tables diverged or their disks failed, and their errors.
+    pub exited: Vec<(usize, Fatal)>,
     /// The replica that is cut off.
     pub isolated: Option<usize>,
     /// The replica that has left the group.
     pub retired: Option<usize>,
-    /// The first so many founded it.
-    pub founder_count: usize,
-    /// The members that the group should have, when these are no longer its founders.
+    /// The number of initial members, which are the first replicas.
+    pub initial_member_count: usize,
+    /// The desired voters, if they differ from the initial members.
     pub target: Option<Vec<NodeId>>,
     /// The zones of the replicas.
     pub zones: Vec<(NodeId, u32)>,
@@ -80,47 +80,47 @@ pub struct World {
     is_comparing: bool,
     scratch: Vec<u8>,
     /// The setup of replicas that start from now on.
-    pub course: Course,
+    pub profile: Profile,
     seed: u64,
 }
 
-/// One in which no snapshots are taken.
-pub const QUIET: Course = Course {
+/// A profile in which no snapshots are taken.
+pub const NO_SNAPSHOTS: Profile = Profile {
     log_bytes: u64::MAX / 2,
     retention_bytes: 0,
-    piece_bytes: 1 << 18,
+    chunk_bytes: 1 << 18,
     hot_bytes_max: usize::MAX,
     checkpoints: CheckpointSettings::NONE,
     level: Level::LATEST,
 };
 
-/// How its replicas are set up.
+/// The settings that tests can vary.
 #[derive(Clone, Copy)]
-pub struct Course {
-    /// A snapshot is taken after so many bytes of log.
+pub struct Profile {
+    /// The snapshot interval, in bytes of log.
     pub log_bytes: u64,
     /// The log that is retained although snapshots cover it.
     pub retention_bytes: u64,
-    /// It goes to others in pieces of so many.
-    pub piece_bytes: u64,
-    /// Variables beyond so many bytes leave memory.
+    /// The chunk size of snapshot transfers.
+    pub chunk_bytes: u64,
+    /// Rows beyond this size are evicted from memory.
     pub hot_bytes_max: usize,
     pub checkpoints: CheckpointSettings,
     pub level: Level,
 }
 
-/// A query that no engine here can answer.
+/// A query that the engines of these tests are configured to fail on.
 pub const BROKEN: &str = "broken question";
 
-fn settings(node: usize, founder_count: usize, seed: u64, course: Course) -> PartitionSettings {
-    let ids: Vec<NodeId> = (1..=founder_count as u64).map(NodeId::new).collect();
+fn settings(node: usize, initial_member_count: usize, seed: u64, profile: Profile) -> PartitionSettings {
+    let ids: Vec<NodeId> = (1..=initial_member_count as u64).map(NodeId::new).collect();
     let mut journal = Options::new(Identity { cluster: 7, partition: 1 }, Token::new(0, 0));
     journal.segment_bytes_min = 64 * 1024;
     journal.segment_bytes_max = 128 * 1024;
     journal.batch_bytes = 32 * 1024;
     let mut consensus = ConsensusSettings::new(NodeId::new(node as u64 + 1), &ids, seed);
     consensus.tick_ns = TICK_NS;
-    consensus.snapshot_piece_bytes = course.piece_bytes;
+    consensus.snapshot_piece_bytes = profile.chunk_bytes;
     consensus.compare_every = 8;
     PartitionSettings {
         snapshots: SnapshotSettings {
@@ -129,17 +129,17 @@ fn settings(node: usize, founder_count: usize, seed: u64, course: Course) -> Par
             token_base: Token::new(0, 2 << Options::TOKEN_BITS),
             direct: false,
             slice_bytes: 4096,
-            log_bytes: course.log_bytes,
-            retention_bytes: course.retention_bytes,
+            log_bytes: profile.log_bytes,
+            retention_bytes: profile.retention_bytes,
             ahead: tidemill_partition::snapshot::LoadAhead::default(),
             last_spill_file: std::sync::Arc::default(),
-            hot_bytes_max: course.hot_bytes_max,
-            checkpoints: course.checkpoints,
+            hot_bytes_max: profile.hot_bytes_max,
+            checkpoints: profile.checkpoints,
         },
         helper: Helper::inline(),
         engine: EngineConfig {
             failing_on: Some(BROKEN.as_bytes()),
-            level: AgreedLevel::new(course.level),
+            level: AgreedLevel::new(profile.level),
             ..EngineConfig::new(1, 1)
         },
         directory: PathBuf::from("partition-1"),
@@ -155,27 +155,27 @@ fn settings(node: usize, founder_count: usize, seed: u64, course: Course) -> Par
 }
 
 impl World {
-    /// One in which no snapshots are taken.
+    /// Starts a group that takes no snapshots.
     pub fn new(seed: u64, count: usize) -> Self {
-        Self::with(seed, count, QUIET)
+        Self::with(seed, count, NO_SNAPSHOTS)
     }
 
-    pub fn with(seed: u64, count: usize, course: Course) -> Self {
-        let mut world = Self { course, ..Self::idle(seed, count) };
+    pub fn with(seed: u64, count: usize, profile: Profile) -> Self {
+        let mut world = Self { profile, ..Self::idle(seed, count) };
         (0..count).for_each(|node| world.start(node));
         let founded = |world: &Self| {
             world.replicas.iter().all(|it| it.partition.as_ref().is_some_and(Partition::is_member))
         };
         (0..20).for_each(|_| {
             if !founded(&world) {
-                world.calm_round();
+                world.reliable_round();
             }
         });
-        assert!(founded(&world), "a new group is founded: {:?}", world.describe());
+        assert!(founded(&world), "the group must bootstrap: {:?}", world.describe());
         world
     }
 
-    /// No replica is started yet.
+    /// Creates the disks without starting any replica.
     pub fn idle(seed: u64, count: usize) -> Self {
         let replicas = (0..count)
             .map(|node| {
@@ -187,21 +187,21 @@ impl World {
         Self {
             random: SimRandom::new(seed),
             replicas,
-            bag: Vec::new(),
+            network: Vec::new(),
             clients: Clients::default(),
             now_ns: 0,
-            planted: None,
+            diverged: None,
             failing: None,
-            ended: Vec::new(),
+            exited: Vec::new(),
             isolated: None,
             retired: None,
-            founder_count: count,
+            initial_member_count: count,
             target: None,
             zones: Vec::new(),
             digests: BTreeMap::new(),
             is_comparing: true,
             scratch: vec![0; tidemill_core::limits::BATCH_BYTES_MAX],
-            course: QUIET,
+            profile: NO_SNAPSHOTS,
             seed,
         }
     }
@@ -216,12 +216,12 @@ impl World {
     }
 
     pub fn try_start(&mut self, node: usize) -> Result<(), Fatal> {
-        let count = self.founder_count;
+        let count = self.initial_member_count;
         let replica = &mut self.replicas[node];
         replica.starts += 1;
         replica.io = replica.disk.io(64);
         let seed = self.seed * 1000 + replica.starts * 10 + node as u64;
-        let mut settings = settings(node, count, seed, self.course);
+        let mut settings = settings(node, count, seed, self.profile);
         settings.consensus.zones.clone_from(&self.zones);
         if let Some(target) = &self.target {
             settings.consensus = settings.consensus.moved_to(target);
@@ -230,7 +230,7 @@ impl World {
         Ok(())
     }
 
-    /// Stops at once; of writes under way anything may be stored.
+    /// Simulates a power loss. Any part of the writes in flight may reach the disk.
     pub fn crash(&mut self, node: usize) {
         let seed = self.random.below(u64::MAX);
         let replica = &mut self.replicas[node];
@@ -247,23 +247,23 @@ impl World {
         }
     }
 
-    /// The disks are about to be restored from earlier moments: answers and comparisons so far no longer count. States
-    /// are compared again from [`World::compare_again`] on.
+    /// Forgets all responses and messages before the disks are restored from earlier copies. States are not compared
+    /// until [`World::compare_again`] is called.
     pub fn forget_history(&mut self) {
         self.is_comparing = false;
-        self.bag.clear();
+        self.network.clear();
         let next = self.clients.next;
         self.clients = Clients { next, ..Clients::default() };
     }
 
-    /// From now on equal commit indices mean equal states again.
+    /// Resumes checking that equal commit indices imply equal states.
     pub fn compare_again(&mut self) {
         self.digests.clear();
         self.is_comparing = true;
-        (0..self.replicas.len()).for_each(|node| self.look(node));
+        (0..self.replicas.len()).for_each(|node| self.check_digest(node));
     }
 
-    /// Stops at once and loses the disk; the next start finds an empty one.
+    /// Crashes a replica and replaces its disk with an empty one.
     pub fn wipe(&mut self, node: usize) {
         if self.replicas[node].partition.is_some() {
             self.crash(node);
@@ -279,16 +279,16 @@ impl World {
         })
     }
 
-    /// One turn of a replica's shard, in the order of the shard's own.
+    /// Runs one event loop iteration of a replica, with the steps in the same order as on a shard.
     pub fn turn(&mut self, node: usize) {
         let now = self.now();
         let wait = Duration::from_nanos(self.random.below(200_000));
-        let Self { replicas, bag, scratch, clients, .. } = self;
+        let Self { replicas, network, scratch, clients, .. } = self;
         let Replica { io, partition, .. } = &mut replicas[node];
         let Some(partition) = partition else { return };
         partition.work(now, scratch);
         let mut completions = Vec::new();
-        io.wait(Some(wait), &mut completions).expect("the disk is there");
+        io.wait(Some(wait), &mut completions).expect("the disk works");
         for completion in completions {
             assert!(partition.owns(&completion));
             partition.on_completion(io, completion, now.monotonic_ns);
@@ -298,23 +298,23 @@ impl World {
             clients.take(node, kind, bytes);
             true
         });
-        let sent = partition.send(&mut Bag(NodeId::new(node as u64 + 1), bag));
+        let sent = partition.send(&mut Outbox(NodeId::new(node as u64 + 1), network));
         match sent.and_then(|()| partition.write(io, now)) {
-            Ok(()) => self.look(node),
+            Ok(()) => self.check_digest(node),
             Err(fatal) => {
-                let differs = fatal.code == ExitCode::Divergence && self.planted == Some(node);
+                let differs = fatal.code == ExitCode::Divergence && self.diverged == Some(node);
                 assert!(differs || self.failing == Some(node), "replica {node}: {fatal}");
-                (self.planted, self.failing) = (None, None);
-                self.ended.push((node, fatal));
+                (self.diverged, self.failing) = (None, None);
+                self.exited.push((node, fatal));
                 self.crash(node);
             }
         }
     }
 
-    /// Equal commit indices, equal states.
-    pub fn look(&mut self, node: usize) {
+    /// Checks that the replica's state matches the states that were seen before at the same commit index.
+    pub fn check_digest(&mut self, node: usize) {
         let Some(partition) = &mut self.replicas[node].partition else { return };
-        if self.planted == Some(node) || !self.is_comparing {
+        if self.diverged == Some(node) || !self.is_comparing {
             return;
         }
         let committed = partition.committed_index();
@@ -335,7 +335,7 @@ impl World {
     }
 
     pub fn deliver(&mut self, at: usize, keep: bool) {
-        let packet = self.bag.swap_remove(at);
+        let packet = self.network.swap_remove(at);
         let (from, to) = (packet.from.get() as usize - 1, packet.to.get() as usize - 1);
         let now = self.now();
         if self.isolated.is_some_and(|node| node == from || node == to) {
@@ -345,9 +345,9 @@ impl World {
             partition.on_peer(packet.from, packet.kind, &packet.bytes, now);
         }
         if keep {
-            self.bag.push(packet);
+            self.network.push(packet);
         }
-        self.look(to);
+        self.check_digest(to);
     }
 
     pub fn next_request(&mut self) -> i64 {
@@ -355,7 +355,7 @@ impl World {
         self.clients.next
     }
 
-    /// A client publishes message `id` (a new one, or one again). `false`: refused before anything was appended.
+    /// Publishes a new message, or the message `again` once more. Returns false if it is refused before being appended.
     pub fn publish(&mut self, node: usize, again: Option<i64>) -> bool {
         let request = self.next_request();
         let name = again.unwrap_or(request).to_string();
@@ -391,7 +391,7 @@ impl World {
         true
     }
 
-    /// All replicas run and nothing gets lost, until they have the same state.
+    /// Starts and reconnects all replicas, and runs without faults until they converge and no request is pending.
     pub fn heal(&mut self) {
         self.isolated = None;
         for node in 0..self.replicas.len() {
@@ -400,7 +400,7 @@ impl World {
             }
         }
         for _ in 0..4000 {
-            self.calm_round();
+            self.reliable_round();
             let states: BTreeSet<(u64, u64)> = self
                 .replicas
                 .iter()
@@ -415,13 +415,13 @@ impl World {
         panic!("no agreement: {:?}", self.describe());
     }
 
-    pub fn calm_round(&mut self) {
+    pub fn reliable_round(&mut self) {
         for node in 0..self.replicas.len() {
             self.turn(node);
             self.turn(node);
             self.tick(node);
         }
-        while !self.bag.is_empty() {
+        while !self.network.is_empty() {
             self.deliver(0, false);
         }
     }

@@ -3,14 +3,14 @@
 use tidemill_partition::{FailoverOrder, FailoverVerdict, Partition, judge_failover};
 use tidemill_raft::{NodeId, generation_of};
 
-use super::snapshots::{COURSE, compact_past, partition};
-use super::world::{Course, QUIET, World};
+use super::snapshots::{WITH_SNAPSHOTS, compact_past, partition};
+use super::world::{NO_SNAPSHOTS, Profile, World};
 use super::{check_acknowledged, seed_count, seeds};
 
 /// The first `west` replicas are in one zone, and the next `east` in the other.
-fn two_zones(seed: u64, (west, east): (usize, usize), course: Course) -> World {
+fn two_zones(seed: u64, (west, east): (usize, usize), profile: Profile) -> World {
     let mut world = World::idle(seed, west + east);
-    world.course = course;
+    world.profile = profile;
     world.zones = (0..west + east).map(|node| (id(node), u32::from(node >= west))).collect();
     until_complete(&mut world);
     world
@@ -25,7 +25,7 @@ fn until(world: &mut World, what: &str, mut is_done: impl FnMut(&mut World) -> b
         if is_done(world) {
             return;
         }
-        world.calm_round();
+        world.reliable_round();
     }
     panic!("{what}: {:#?}", world.describe());
 }
@@ -50,14 +50,14 @@ fn verdict(world: &World, west: usize) -> FailoverVerdict {
     judge_failover(&all, &all[..west], &reports.iter().map(|(node, it)| (*node, it)).collect::<Vec<_>>())
 }
 
-fn give(world: &mut World, order: &FailoverOrder) {
+fn send_order(world: &mut World, order: &FailoverOrder) {
     world.replicas.iter_mut().filter_map(|it| it.partition.as_mut()).for_each(|it| it.fail_over(order));
 }
 
 /// One round of a coordinator. Returns whether the failover is complete.
 fn coordinate(world: &mut World, west: usize) -> bool {
     match verdict(world, west) {
-        FailoverVerdict::FailOver(order) => give(world, &order),
+        FailoverVerdict::FailOver(order) => send_order(world, &order),
         FailoverVerdict::HasQuorum(_) => return world.leader().is_some_and(|leader| leader >= west),
         FailoverVerdict::Unsafe(_) => {}
     }
@@ -67,11 +67,11 @@ fn coordinate(world: &mut World, west: usize) -> bool {
 /// One random step under load. Messages are reordered and duplicated, and lost if they cross the `cut`.
 fn step(world: &mut World, cut: usize) {
     let node = world.random.below(world.replicas.len() as u64) as usize;
-    world.bag.retain(|it| (it.from < id(cut)) == (it.to < id(cut)));
+    world.network.retain(|it| (it.from < id(cut)) == (it.to < id(cut)));
     match world.random.below(20) {
         0..=5 => world.turn(node),
-        6..=16 if !world.bag.is_empty() => {
-            let (at, keep) = (world.random.below(world.bag.len() as u64), world.random.below(20) == 0);
+        6..=16 if !world.network.is_empty() => {
+            let (at, keep) = (world.random.below(world.network.len() as u64), world.random.below(20) == 0);
             world.deliver(at as usize, keep);
         }
         17 => _ = world.publish(node, None),
@@ -84,7 +84,7 @@ fn step(world: &mut World, cut: usize) {
 fn half_of_the_voters_continue_with_their_logs_and_fence_the_others() {
     seeds(70_000, seed_count(), |seed| {
         let half = 1 + seed as usize % 3;
-        let mut world = two_zones(seed, (half, half), QUIET);
+        let mut world = two_zones(seed, (half, half), NO_SNAPSHOTS);
         // This survivor misses acknowledged commands.
         world.isolated = (half > 1).then_some(half + seed as usize % 2);
         while world.clients.done.len() < 10 {
@@ -117,7 +117,7 @@ fn half_of_the_voters_continue_with_their_logs_and_fence_the_others() {
 fn a_failover_can_be_interrupted_at_any_step() {
     seeds(71_000, 4 * seed_count(), |seed| {
         let half = 2 + usize::from(seed % 4 == 0);
-        let mut world = two_zones(seed, (half, half), QUIET);
+        let mut world = two_zones(seed, (half, half), NO_SNAPSHOTS);
         (0..300).for_each(|_| step(&mut world, 0));
         let is_elected = |it: &Partition| it.is_recovering() && it.is_serving();
         let mut steps = 0..100_000;
@@ -149,13 +149,13 @@ fn an_unsafe_order_is_refused_and_has_no_effect() {
         (2, wipe, "broker 3 has lost its disk"),
     ];
     for (east, fault, expected) in cases {
-        let mut world = two_zones(1, (2, east), QUIET);
+        let mut world = two_zones(1, (2, east), NO_SNAPSHOTS);
         (0..2).for_each(|node| world.crash(node));
         fault(&mut world);
         for survivors in [vec![2], vec![2, 3], vec![2, 2]] {
             for _ in 0..100 {
-                give(&mut world, &FailoverOrder { generation: 0, survivors: survivors.clone() });
-                world.calm_round();
+                send_order(&mut world, &FailoverOrder { generation: 0, survivors: survivors.clone() });
+                world.reliable_round();
             }
             assert_eq!(world.leader(), None, "{expected}");
         }
@@ -171,7 +171,7 @@ fn an_unsafe_order_is_refused_and_has_no_effect() {
 #[test]
 fn a_zone_that_is_lost_during_a_promotion_loses_nothing() {
     seeds(72_000, seed_count(), |seed| {
-        let mut world = two_zones(seed, (2, 2), QUIET);
+        let mut world = two_zones(seed, (2, 2), NO_SNAPSHOTS);
         lead(&mut world, 0);
         world.wipe(3);
         world.start(3);
@@ -184,7 +184,7 @@ fn a_zone_that_is_lost_during_a_promotion_loses_nothing() {
             step(&mut world, 0);
         }
         (0..2).for_each(|node| world.wipe(node));
-        world.bag.clear();
+        world.network.clear();
         until(&mut world, "a failover", |world| coordinate(world, 2));
         check_acknowledged(&mut world);
     });
@@ -192,7 +192,7 @@ fn a_zone_that_is_lost_during_a_promotion_loses_nothing() {
 
 #[test]
 fn a_second_failover_replaces_the_disk_of_one_of_two_survivors() {
-    let mut world = two_zones(1, (2, 2), QUIET);
+    let mut world = two_zones(1, (2, 2), NO_SNAPSHOTS);
     (0..1000).for_each(|_| step(&mut world, 0));
     (0..2).for_each(|node| world.crash(node));
     until(&mut world, "a failover", |world| coordinate(world, 2));
@@ -205,7 +205,7 @@ fn a_second_failover_replaces_the_disk_of_one_of_two_survivors() {
 
 #[test]
 fn a_failover_entry_does_not_wait_for_a_survivor_that_has_lost_its_disk() {
-    let mut world = two_zones(1, (2, 2), COURSE);
+    let mut world = two_zones(1, (2, 2), WITH_SNAPSHOTS);
     compact_past(&mut world, 0, 1);
     world.heal();
     (0..2).for_each(|node| world.crash(node));
@@ -224,7 +224,7 @@ fn a_failover_entry_does_not_wait_for_a_survivor_that_has_lost_its_disk() {
 
 /// Three replicas in the leader's zone, and two in the other. The `absent` ones are down and need a snapshot.
 fn left_behind(seed: u64, absent: &[usize]) -> World {
-    let mut world = two_zones(seed, (3, 2), COURSE);
+    let mut world = two_zones(seed, (3, 2), WITH_SNAPSHOTS);
     lead(&mut world, 0);
     absent
         .iter()
@@ -257,7 +257,7 @@ fn the_leader_sends_the_snapshot_if_the_source_fails() {
         if seed % 4 >= 2 {
             until(&mut world, "a chunk", |world| {
                 (0..4).for_each(|_| world.turn(3));
-                world.bag.iter().any(|it| (it.from, it.to) == (id(3), id(4)) && it.bytes.len() > 3000)
+                world.network.iter().any(|it| (it.from, it.to) == (id(3), id(4)) && it.bytes.len() > 3000)
             });
         }
         world.crash(3);

@@ -1,9 +1,9 @@
-//! Crashes at every operation: in writing, renaming and proving a snapshot, in removing an old one and in cutting
-//! the log.
+//! Injects a crash at every I/O operation of writing, verifying, renaming and deleting snapshots, and of log
+//! compaction.
 
 use tidemill_core::io::sim::{SimDisk, SimRandom};
 
-use super::life::{Course, Life, Setup};
+use super::life::{Node, Recording, Setup};
 
 #[derive(Debug, Default)]
 struct Counts {
@@ -14,48 +14,48 @@ struct Counts {
     replayed_from_start: u64,
 }
 
-/// Crashes at operation `crash_at`, starts again, goes on to the end; `false` when the first life lasts shorter.
-fn crash_once(seed: u64, crash_at: u64, course: &Course, counts: &mut Counts) -> bool {
+/// Crashes at operation `crash_at`, restarts, and runs to the end. Returns false if the run ends before the crash.
+fn crash_once(seed: u64, crash_at: u64, input: &Recording, counts: &mut Counts) -> bool {
     let mut random = SimRandom::new(seed);
     let setup = Setup::new(&mut random);
     let disk = SimDisk::new(random.next_u64());
     disk.crash_at(crash_at);
     let mut acknowledged = 0;
-    let mut proven = 0;
-    if let Ok(mut life) = Life::open(&disk, &setup, course) {
-        let finished = life.run_until(&mut random, course.len());
-        acknowledged = life.committed;
-        proven = life.snapshots.status().newest_index;
-        counts.taken += life.snapshots.status().taken_count;
-        counts.compacted += life.snapshots.status().compacted_segment_count;
+    let mut verified = 0;
+    if let Ok(mut node) = Node::open(&disk, &setup, input) {
+        let finished = node.run_until(&mut random, input.len());
+        acknowledged = node.committed;
+        verified = node.snapshots.status().newest_index;
+        counts.taken += node.snapshots.status().taken_count;
+        counts.compacted += node.snapshots.status().compacted_segment_count;
         if finished {
             return false;
         }
     }
-    assert!(disk.is_crashed(), "seed {seed}: a start fails only by the crash");
+    assert!(disk.is_crashed(), "seed {seed}: only the crash may fail the run");
     counts.crashes += 1;
     disk.restart(seed ^ crash_at.wrapping_mul(0x9E37_79B9));
-    let mut life = match Life::open(&disk, &setup, course) {
-        Ok(life) => life,
+    let mut node = match Node::open(&disk, &setup, input) {
+        Ok(node) => node,
         Err(fatal) => panic!("seed {seed}, crash at {crash_at}: {fatal}"),
     };
-    let last = life.journal.last_index().get();
+    let last = node.journal.last_index().get();
     assert!(
         last >= acknowledged,
-        "seed {seed}, crash at {crash_at}: {acknowledged} were acknowledged, {last} are there"
+        "seed {seed}, crash at {crash_at}: {acknowledged} were acknowledged, {last} were recovered"
     );
-    let newest = life.snapshots.status().newest_index;
-    assert!(newest >= proven, "seed {seed}, crash at {crash_at}: proven at {proven}, found {newest}");
+    let newest = node.snapshots.status().newest_index;
+    assert!(newest >= verified, "seed {seed}, crash at {crash_at}: verified at {verified}, found {newest}");
     assert!(
         !disk.paths().iter().any(|path| path.extension().is_some_and(|end| end == "tmp")
             && path.starts_with(super::life::directory())),
-        "what was half-written is removed"
+        "temporary files are deleted"
     );
     counts.loaded += u64::from(newest > 0);
     counts.replayed_from_start += u64::from(newest == 0);
-    assert!(life.run_until(&mut random, course.len()), "seed {seed}: the second life has no crash");
-    counts.compacted += life.snapshots.status().compacted_segment_count;
-    life.check();
+    assert!(node.run_until(&mut random, input.len()), "seed {seed}: the second run has no crash");
+    counts.compacted += node.snapshots.status().compacted_segment_count;
+    node.check();
     let files = disk.paths().iter().filter(|path| path.starts_with(super::life::directory())).count();
     assert!(files <= 2, "at most two are kept");
     true
@@ -65,10 +65,10 @@ fn crash_once(seed: u64, crash_at: u64, course: &Course, counts: &mut Counts) ->
 fn a_crash_at_every_operation_leaves_a_usable_snapshot() {
     let mut counts = Counts::default();
     for seed in 1..=3 {
-        let course = Course::new(seed, 160);
-        // Every operation of the first course; of the others one in so many.
+        let input = Recording::new(seed, 160);
+        // Crash at every operation for the first seed, and at every 11th for the others.
         for crash_at in (0..).step_by(if seed == 1 { 1 } else { 11 }) {
-            if !crash_once(seed, crash_at, &course, &mut counts) {
+            if !crash_once(seed, crash_at, &input, &mut counts) {
                 break;
             }
         }

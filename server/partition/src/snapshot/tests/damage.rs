@@ -1,27 +1,27 @@
-//! Damaged snapshots, full disks, changed bytes.
+//! Corrupt snapshots, full or failing disks, and rollbacks.
 
 use std::path::PathBuf;
 
 use tidemill_core::exit::ExitCode;
 use tidemill_core::io::sim::{Fault, SimDisk, SimRandom};
 
-use super::life::{Course, IDENTITY, Life, Setup, directory};
+use super::life::{IDENTITY, Node, Recording, Setup, directory};
 use crate::snapshot::LoadAhead;
-use crate::snapshot::read::{load, prove};
+use crate::snapshot::read::{load, verify};
 
-/// A disk on which a whole course was lived, at least two snapshots taken; and what it was set up with.
-fn lived(seed: u64, course: &Course) -> (SimDisk, Setup) {
+/// Returns a disk after a complete run that took at least two snapshots, and the setup of that run.
+fn completed_run(seed: u64, input: &Recording) -> (SimDisk, Setup) {
     let mut random = SimRandom::new(seed);
     let mut setup = Setup::new(&mut random);
     setup.settings.log_bytes = 25_000;
     let disk = SimDisk::new(random.next_u64());
-    let mut life = Life::open(&disk, &setup, course).expect("an empty disk");
-    assert!(life.run_until(&mut random, course.len()), "nothing crashes");
-    assert!(life.snapshots.status().taken_count >= 2, "{:?}", life.snapshots.status());
+    let mut node = Node::open(&disk, &setup, input).expect("an empty disk");
+    assert!(node.run_until(&mut random, input.len()), "nothing crashes");
+    assert!(node.snapshots.status().taken_count >= 2, "{:?}", node.snapshots.status());
     (disk, setup)
 }
 
-/// Its snapshots, oldest first.
+/// The snapshot files on a disk, oldest first.
 fn snapshots(disk: &SimDisk) -> Vec<PathBuf> {
     disk.paths().into_iter().filter(|path| path.starts_with(directory())).collect()
 }
@@ -32,98 +32,98 @@ fn index_of(path: &std::path::Path) -> u64 {
 }
 
 #[test]
-fn restarts_replay_only_what_is_behind_the_newest() {
+fn a_restart_replays_only_the_log_after_the_newest_snapshot() {
     for seed in 1..=4 {
-        let course = Course::new(20 + seed, 150);
-        let (disk, setup) = lived(seed, &course);
+        let input = Recording::new(20 + seed, 150);
+        let (disk, setup) = completed_run(seed, &input);
         let newest = index_of(&snapshots(&disk)[1]);
-        let life = Life::open(&disk, &setup, &course).expect("nothing is damaged");
-        assert_eq!(life.replayed, course.len() - newest);
+        let node = Node::open(&disk, &setup, &input).expect("nothing is corrupt");
+        assert_eq!(node.replayed, input.len() - newest);
         assert_eq!(
-            life.snapshots.store().newest().expect("loaded").configuration,
+            node.snapshots.store().newest().expect("loaded").configuration,
             super::life::configuration()
         );
-        assert!(life.snapshots.covered().expect("two are kept").index < newest);
-        life.check();
+        assert!(node.snapshots.covered().expect("two are kept").index < newest);
+        node.check();
     }
 }
 
 #[test]
-fn a_snapshot_that_was_loaded_ahead_is_used_by_one_start() {
-    let course = Course::new(29, 150);
-    let (disk, setup) = lived(2, &course);
+fn a_preloaded_snapshot_is_used_only_once() {
+    let input = Recording::new(29, 150);
+    let (disk, setup) = completed_run(2, &input);
     let [older, newest] = snapshots(&disk).try_into().expect("two are kept");
     setup.settings.load_ahead(&*disk.files());
-    // The file is read no more.
+    // The first startup uses the preloaded state, so only the second one notices this.
     disk.corrupt(&newest, 70, 1);
     for used in [newest, older] {
-        let life = Life::open(&disk, &setup, &course).expect("one of them is good");
-        assert_eq!(life.replayed, course.len() - index_of(&used));
-        life.check();
+        let node = Node::open(&disk, &setup, &input).expect("one of them is good");
+        assert_eq!(node.replayed, input.len() - index_of(&used));
+        node.check();
     }
 }
 
 #[test]
-fn many_starts_with_little_to_do_leave_a_short_log() {
-    let course = Course::new(30, 60);
+fn frequent_restarts_leave_a_short_log() {
+    let input = Recording::new(30, 60);
     let mut random = SimRandom::new(1);
     let mut setup = Setup::new(&mut random);
     setup.settings.log_bytes = 100_000;
     let disk = SimDisk::new(1);
-    for until in 1..=course.len() {
-        let mut life = Life::open(&disk, &setup, &course).expect("nothing is damaged");
-        assert!(life.run_until(&mut random, until), "nothing crashes");
-        let segment_count = life.journal.handle().segment_bytes() / setup.options.segment_bytes_max;
+    for until in 1..=input.len() {
+        let mut node = Node::open(&disk, &setup, &input).expect("nothing is corrupt");
+        assert!(node.run_until(&mut random, until), "nothing crashes");
+        let segment_count = node.journal.handle().segment_bytes() / setup.options.segment_bytes_max;
         assert!(segment_count <= 10, "{segment_count} segments after {until} starts");
     }
 }
 
 #[test]
 fn a_damaged_newest_one_gives_way_to_the_one_before() {
-    let course = Course::new(31, 150);
+    let input = Recording::new(31, 150);
     let mut random = SimRandom::new(31);
     for _ in 0..25 {
-        let (disk, setup) = lived(7, &course);
+        let (disk, setup) = completed_run(7, &input);
         let [older, newest] = snapshots(&disk).try_into().expect("two are kept");
-        let length = disk.content(&newest).expect("there").len() as u64;
+        let length = disk.content(&newest).expect("the file exists").len() as u64;
         let at = match random.below(3) {
             0 => random.below(4096),
             1 => length - 1 - random.below(4096),
             _ => random.below(length),
         };
-        // Padding is covered by nothing and holds nothing: take a byte within a block.
-        let bytes = disk.content(&newest).expect("there");
+        // Padding is not covered by a checksum, so choose a byte within a block.
+        let bytes = disk.content(&newest).expect("the file exists");
         let at = (0..=at as usize).rev().find(|at| bytes[*at] != 0).expect("a block starts the file");
         disk.corrupt(&newest, at, 1 << random.below(8));
-        assert!(prove(&*disk.files(), &newest, IDENTITY, index_of(&newest), false).is_err(), "byte {at}");
-        let mut life = Life::open(&disk, &setup, &course).expect("the older one is good");
-        assert_eq!(life.replayed, course.len() - index_of(&older));
-        assert_eq!(snapshots(&disk), [older], "what is damaged and not needed goes");
-        life.snapshots.request();
-        assert!(life.run_until(&mut random, course.len()));
-        life.check();
+        assert!(verify(&*disk.files(), &newest, IDENTITY, index_of(&newest), false).is_err(), "byte {at}");
+        let mut node = Node::open(&disk, &setup, &input).expect("the older one is good");
+        assert_eq!(node.replayed, input.len() - index_of(&older));
+        assert_eq!(snapshots(&disk), [older], "the corrupt snapshot is deleted");
+        node.snapshots.request();
+        assert!(node.run_until(&mut random, input.len()));
+        node.check();
     }
 }
 
 #[test]
 fn both_damaged_is_told_unless_the_log_is_whole() {
-    let course = Course::new(33, 150);
+    let input = Recording::new(33, 150);
     for is_compacted in [true, false] {
         let mut random = SimRandom::new(3);
         let mut setup = Setup::new(&mut random);
         setup.settings.log_bytes = 25_000;
         setup.settings.retention_bytes = if is_compacted { 0 } else { u64::MAX };
         let disk = SimDisk::new(9);
-        let mut life = Life::open(&disk, &setup, &course).expect("an empty disk");
-        assert!(life.run_until(&mut random, course.len()));
-        assert_eq!(life.journal.first_index().get() > 1, is_compacted);
+        let mut node = Node::open(&disk, &setup, &input).expect("an empty disk");
+        assert!(node.run_until(&mut random, input.len()));
+        assert_eq!(node.journal.first_index().get() > 1, is_compacted);
         for path in snapshots(&disk) {
             disk.corrupt(&path, 70, 1);
         }
-        match Life::open(&disk, &setup, &course) {
-            Ok(life) => {
+        match Node::open(&disk, &setup, &input) {
+            Ok(node) => {
                 assert!(!is_compacted);
-                assert_eq!(life.replayed, course.len());
+                assert_eq!(node.replayed, input.len());
             }
             Err(fatal) => {
                 assert!(is_compacted, "{fatal}");
@@ -136,52 +136,52 @@ fn both_damaged_is_told_unless_the_log_is_whole() {
 }
 
 #[test]
-fn a_full_or_failing_disk_fails_the_snapshot_alone() {
-    let course = Course::new(35, 150);
+fn a_full_or_failing_disk_fails_only_the_snapshot() {
+    let input = Recording::new(35, 150);
     for seed in 0..24 {
         let mut random = SimRandom::new(seed);
         let mut setup = Setup::new(&mut random);
         setup.settings.log_bytes = u64::MAX;
         let disk = SimDisk::new(seed);
-        let mut life = Life::open(&disk, &setup, &course).expect("an empty disk");
-        assert!(life.run_until(&mut random, course.len() / 2));
-        (0..100).for_each(|_| assert!(life.turn(), "the next segment is prepared"));
-        life.snapshots.request();
+        let mut node = Node::open(&disk, &setup, &input).expect("an empty disk");
+        assert!(node.run_until(&mut random, input.len() / 2));
+        (0..100).for_each(|_| assert!(node.turn(), "the next segment is prepared"));
+        node.snapshots.request();
         let errno = [28, 5][seed as usize % 2];
-        // Nothing else is under way: the operations that follow are the snapshot's.
+        // No other I/O is in flight, so the next operations belong to the snapshot.
         disk.inject(disk.index() + seed / 2, Fault::Error(errno));
-        (0..200).for_each(|_| assert!(life.turn(), "seed {seed}"));
-        let status = *life.snapshots.status();
+        (0..200).for_each(|_| assert!(node.turn(), "seed {seed}"));
+        let status = *node.snapshots.status();
         assert_eq!(status.taken_count + status.failed_count, 1, "seed {seed}: {status:?}");
         assert_eq!(snapshots(&disk).len() as u64, status.taken_count, "seed {seed}");
-        assert!(life.run_until(&mut random, course.len()), "the partition goes on");
-        life.check();
+        assert!(node.run_until(&mut random, input.len()), "the partition continues");
+        node.check();
     }
 }
 
 #[test]
-fn taking_back_the_entry_of_a_snapshot_drops_it() {
-    let course = Course::new(37, 120);
+fn rolling_back_the_entry_of_a_snapshot_aborts_it() {
+    let input = Recording::new(37, 120);
     for turns in 0..30 {
         let mut random = SimRandom::new(turns);
         let mut setup = Setup::new(&mut random);
         setup.settings.log_bytes = u64::MAX;
         let disk = SimDisk::new(turns);
-        let mut life = Life::open(&disk, &setup, &course).expect("an empty disk");
-        assert!(life.run_until(&mut random, 100));
-        // Ahead of commit, and taken back: as a leader does that steps down.
-        let committed = life.committed;
+        let mut node = Node::open(&disk, &setup, &input).expect("an empty disk");
+        assert!(node.run_until(&mut random, 100));
+        // Apply uncommitted entries and roll them back later, like a leader that steps down.
+        let committed = node.committed;
         for index in 101..=110 {
-            let (bytes, _) = &course.entries[index - 1];
-            life.engine.apply(index as u64, bytes).expect("own records");
+            let (bytes, _) = &input.entries[index - 1];
+            node.engine.apply(index as u64, bytes).expect("own records");
         }
         let ahead = tidemill_journal::LogPosition {
             index: 110,
             chain: Some(1),
             term: 1,
-            next_position: life.engine.next_position(),
+            next_position: node.engine.next_position(),
         };
-        life.snapshots.request();
+        node.snapshots.request();
         for _ in 0..=turns {
             let now_ns = disk.now_ns();
             let point = crate::snapshot::SnapshotPoint {
@@ -190,45 +190,45 @@ fn taking_back_the_entry_of_a_snapshot_drops_it() {
                 configuration: &|_: &mut Vec<u8>| {},
                 is_copying: false,
             };
-            life.snapshots.drive(
-                &mut life.io,
-                &mut life.engine,
-                &mut life.journal,
-                &mut life.spill_files,
+            node.snapshots.drive(
+                &mut node.io,
+                &mut node.engine,
+                &mut node.journal,
+                &mut node.spill_files,
                 point,
                 now_ns,
             );
             let mut completions = Vec::new();
             let wait = std::time::Duration::from_micros(500);
-            tidemill_core::io::Io::wait(&mut life.io, Some(wait), &mut completions).expect("no crash");
+            tidemill_core::io::Io::wait(&mut node.io, Some(wait), &mut completions).expect("no crash");
             for completion in completions {
-                match life.snapshots.owns(completion.token) {
-                    true => life.snapshots.on_completion(&mut life.engine, completion, disk.now_ns()),
-                    false => drop(life.journal.on_completion(&mut life.io, completion).expect("no fault")),
+                match node.snapshots.owns(completion.token) {
+                    true => node.snapshots.on_completion(&mut node.engine, completion, disk.now_ns()),
+                    false => drop(node.journal.on_completion(&mut node.io, completion).expect("no fault")),
                 }
             }
         }
-        assert!(life.snapshots.is_taking(), "it waits for its entry at the latest");
-        life.engine.undo_after(committed);
-        assert_eq!(life.engine.digest(), course.digests[100]);
-        assert!(life.run_until(&mut random, course.len()));
+        assert!(node.snapshots.is_taking(), "it cannot finish before the commit");
+        node.engine.undo_after(committed);
+        assert_eq!(node.engine.digest(), input.digests[100]);
+        assert!(node.run_until(&mut random, input.len()));
         let found = snapshots(&disk);
-        assert!(found.iter().all(|path| index_of(path) != 110 || life.snapshots.status().taken_count == 1));
-        assert!(life.snapshots.status().failed_count >= 1);
-        life.check();
-        drop(life);
-        Life::open(&disk, &setup, &course).expect("a good snapshot or none").check();
+        assert!(found.iter().all(|path| index_of(path) != 110 || node.snapshots.status().taken_count == 1));
+        assert!(node.snapshots.status().failed_count >= 1);
+        node.check();
+        drop(node);
+        Node::open(&disk, &setup, &input).expect("a good snapshot or none").check();
     }
 }
 
-/// Any bytes: an error or the right state, never a panic.
+/// Loading a randomly mutated file returns an error or the correct state, and never panics.
 #[test]
-fn changed_files_are_refused_or_right() {
-    let course = Course::new(39, 150);
-    let (disk, _) = lived(5, &course);
+fn mutated_files_fail_to_load_or_load_correctly() {
+    let input = Recording::new(39, 150);
+    let (disk, _) = completed_run(5, &input);
     let path = snapshots(&disk).pop().expect("kept");
     let index = index_of(&path);
-    let good = disk.content(&path).expect("there");
+    let good = disk.content(&path).expect("the file exists");
     let mut random = SimRandom::new(1);
     let mut refused = 0;
     for _ in 0..400 {
@@ -258,14 +258,14 @@ fn changed_files_are_refused_or_right() {
         let cold = crate::ColdFileSettings::for_readers(&path, usize::MAX);
         let options = tidemill_core::io::OpenOptions { write: true, create: true, ..Default::default() };
         let file = files.open(&path, options).expect("an empty disk");
-        files.write_at(&file, 0, &bytes).expect("room");
-        let proven = prove(&*files, &path, IDENTITY, index, false).is_ok();
+        files.write_at(&file, 0, &bytes).expect("the disk has space");
+        let verified = verify(&*files, &path, IDENTITY, index, false).is_ok();
         let loaded = load(&*files, &path, IDENTITY, index, (&LoadAhead::default(), &cold));
-        assert_eq!(proven, loaded.is_ok(), "proof and load agree");
-        refused += u32::from(!proven);
+        assert_eq!(verified, loaded.is_ok(), "verification and loading agree");
+        refused += u32::from(!verified);
         if let Ok((meta, loaded)) = loaded {
             let digest = tidemill_engine::table::Registry::digest(&*loaded.state);
-            assert_eq!((meta.index, digest), (index, course.digests[index as usize]));
+            assert_eq!((meta.index, digest), (index, input.digests[index as usize]));
         }
     }
     assert!(refused > 200, "{refused} of 400 were refused");

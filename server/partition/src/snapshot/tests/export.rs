@@ -5,26 +5,26 @@ use std::path::Path;
 use tidemill_core::io::sim::{SimDisk, SimRandom};
 use tidemill_core::io::{Files, OpenOptions};
 
-use super::life::{Course, IDENTITY, Life, Setup, directory};
+use super::life::{IDENTITY, Node, Recording, Setup, directory};
 use crate::snapshot::export::Export;
 use crate::snapshot::open_up_to;
-use crate::snapshot::read::prove;
+use crate::snapshot::read::verify;
 use crate::spill::{BlockingSpill, ColdFileSettings, SpillFiles};
 
 #[test]
 fn an_export_is_a_full_snapshot_in_whatever_order_it_is_read() {
-    let (course, mut random, disk) = (Course::new(5, 300), SimRandom::new(1), SimDisk::new(1));
+    let (input, mut random, disk) = (Recording::new(5, 300), SimRandom::new(1), SimDisk::new(1));
     let mut setup = Setup::new(&mut random);
     (setup.settings.log_bytes, setup.settings.slice_bytes) = (u64::MAX, 2_000);
-    let mut life = Life::open(&disk, &setup, &course).unwrap();
-    assert!(life.run_until(&mut random, course.len()));
+    let mut node = Node::open(&disk, &setup, &input).unwrap();
+    assert!(node.run_until(&mut random, input.len()));
     let settings = ColdFileSettings { hot_bytes_max: 0, ..setup.settings.cold_file() };
     let mut spill = BlockingSpill::new(&disk, &settings, SpillFiles::default());
-    spill.shrink(life.engine.spilling());
-    life.spill_files = spill.into_files();
-    life.snapshots.request();
-    assert!(life.run_until(&mut random, course.len()));
-    assert_eq!(life.snapshots.status().checkpoint_count, 1);
+    spill.shrink(node.engine.spilling());
+    node.spill_files = spill.into_files();
+    node.snapshots.request();
+    assert!(node.run_until(&mut random, input.len()));
+    assert_eq!(node.snapshots.status().checkpoint_count, 1);
 
     let source = open_up_to(&disk, &directory(), IDENTITY, u64::MAX).unwrap().remove(0);
     let mut export = Export::new(&disk, source).unwrap();
@@ -41,7 +41,7 @@ fn an_export_is_a_full_snapshot_in_whatever_order_it_is_read() {
     let path = Path::new("/data/exported");
     let file = disk.open(path, OpenOptions { write: true, create: true, ..OpenOptions::default() }).unwrap();
     disk.write_at(&file, 0, &whole).unwrap();
-    let meta = prove(&disk, path, IDENTITY, course.len(), false).unwrap();
+    let meta = verify(&disk, path, IDENTITY, input.len(), false).unwrap();
     assert!(whole.starts_with(b"TMSN\x01") && meta.block_count > 8, "{meta:?}");
-    assert_eq!(meta.tables, life.engine.table_digests());
+    assert_eq!(meta.tables, node.engine.table_digests());
 }

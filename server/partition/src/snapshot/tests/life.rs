@@ -1,5 +1,5 @@
-//! One partition's storage on a simulated disk: an engine that applies a recorded course of entries, its journal, its
-//! snapshots.
+//! A test harness for one partition's storage on a simulated disk. It appends a recorded log to the journal, applies it
+//! to an engine, and takes snapshots.
 
 use std::path::{Path, PathBuf};
 
@@ -21,31 +21,31 @@ pub const DIRECTORY: &str = "/data/partition";
 pub const IDENTITY: Identity = Identity { cluster: 5, partition: 1 };
 
 /// Entries that an engine wrote, and its digest after each.
-pub struct Course {
+pub struct Recording {
     pub entries: Vec<(Vec<u8>, u32)>,
-    /// By index; the first one is that of an empty state.
+    /// Indexed by entry. The first is the digest of the empty state.
     pub digests: Vec<u64>,
 }
 
-impl Course {
+impl Recording {
     /// A random log of at least `length` entries.
     pub fn new(seed: u64, length: usize) -> Self {
         let mut harness = Harness::new();
-        // Few at first: the first entry, and so each snapshot, is not much larger than what follows.
+        // Deploy only a few models, so that the first entry and the snapshots are not much larger than other entries.
         harness.deploy(&FILES[..18]);
         let mut random = Random::new(seed);
         while harness.log.len() < length {
             step(&mut harness, &mut random);
         }
         let mut engine = Engine::new(EngineConfig::new(1, 1));
-        let mut course = Self { entries: Vec::new(), digests: vec![engine.digest()] };
+        let mut input = Self { entries: Vec::new(), digests: vec![engine.digest()] };
         for entry in &harness.log {
             engine.apply(entry.index, &entry.bytes).expect("own records");
             let count = tidemill_record::records(&entry.bytes).count() as u32;
-            course.entries.push((entry.bytes.clone(), count));
-            course.digests.push(engine.digest());
+            input.entries.push((entry.bytes.clone(), count));
+            input.digests.push(engine.digest());
         }
-        course
+        input
     }
 
     pub fn len(&self) -> u64 {
@@ -53,7 +53,7 @@ impl Course {
     }
 }
 
-/// How it is set up; all of it follows from the seed.
+/// Settings that are derived from a seed.
 #[derive(Clone)]
 pub struct Setup {
     pub options: Options,
@@ -84,7 +84,7 @@ impl Setup {
     }
 }
 
-/// What stands in the snapshots.
+/// The Raft configuration that is stored in the snapshots.
 pub fn configuration() -> Vec<u8> {
     let mut bytes = Vec::new();
     conf(&mut bytes);
@@ -99,22 +99,22 @@ pub fn directory() -> PathBuf {
     Path::new(DIRECTORY).join("snapshots")
 }
 
-/// One life of the process.
-pub struct Life<'a> {
+/// One run of the process, from startup until it is dropped.
+pub struct Node<'a> {
     pub io: SimIo,
     pub engine: Box<Engine>,
     pub journal: Journal,
     pub snapshots: Snapshots,
     pub spill_files: crate::SpillFiles,
     pub committed: u64,
-    /// Entries replayed at its start.
+    /// The number of entries that were replayed at startup.
     pub replayed: u64,
-    course: &'a Course,
+    input: &'a Recording,
     disk: SimDisk,
 }
 
-impl<'a> Life<'a> {
-    pub fn open(disk: &SimDisk, setup: &Setup, course: &'a Course) -> Result<Self, Fatal> {
+impl<'a> Node<'a> {
+    pub fn open(disk: &SimDisk, setup: &Setup, input: &'a Recording) -> Result<Self, Fatal> {
         let mut io = disk.io(16);
         let config = EngineConfig::new(1, 1);
         let (options, settings) = (setup.options.clone(), setup.settings.clone());
@@ -123,8 +123,8 @@ impl<'a> Life<'a> {
         let applied = loaded.map_or(0, |loaded| loaded.index);
         assert_eq!(
             engine.digest(),
-            course.digests[applied as usize],
-            "what was loaded is the state at {applied}"
+            input.digests[applied as usize],
+            "the loaded state matches entry {applied}"
         );
         let mut reader = journal.handle().reader();
         let failed = |error: &dyn std::fmt::Display| Fatal::new(tidemill_core::exit::ExitCode::Replay, error);
@@ -139,19 +139,19 @@ impl<'a> Life<'a> {
         snapshots.note_log_bytes(bytes, &journal);
         let committed = journal.durable_index().get();
         let disk = disk.clone();
-        let life = Self { io, engine, journal, snapshots, spill_files, committed, replayed, course, disk };
-        life.check();
-        Ok(life)
+        let node = Self { io, engine, journal, snapshots, spill_files, committed, replayed, input, disk };
+        node.check();
+        Ok(node)
     }
 
     pub fn check(&self) {
         let last = self.journal.last_index().get();
-        assert_eq!(self.engine.digest(), self.course.digests[last as usize], "the state after entry {last}");
+        assert_eq!(self.engine.digest(), self.input.digests[last as usize], "the state after entry {last}");
     }
 
-    /// Appends the next entry of the course; `false` when there is no room or none left.
+    /// Appends the next recorded entry. Returns false if the journal is full or no entry is left.
     pub fn append(&mut self) -> bool {
-        let Some((bytes, count)) = self.course.entries.get(self.journal.last_index().get() as usize) else {
+        let Some((bytes, count)) = self.input.entries.get(self.journal.last_index().get() as usize) else {
             return false;
         };
         let position = self.journal.next_position();
@@ -184,7 +184,7 @@ impl<'a> Life<'a> {
         );
     }
 
-    /// One turn; `false` once the disk has crashed.
+    /// Runs one event loop iteration. Returns false once the disk has crashed.
     pub fn turn(&mut self) -> bool {
         self.drive();
         let now_ns = self.disk.now_ns();
@@ -216,7 +216,7 @@ impl<'a> Life<'a> {
         !self.disk.is_crashed()
     }
 
-    /// Runs until `until` entries are durable and nothing is under way any more; `false` when the disk crashed.
+    /// Runs until entry `until` is durable and no I/O is in flight. Returns false if the disk crashed.
     pub fn run_until(&mut self, random: &mut SimRandom, until: u64) -> bool {
         for _ in 0..100_000 {
             let burst = random.below(4);
@@ -233,6 +233,6 @@ impl<'a> Life<'a> {
                 return true;
             }
         }
-        panic!("a life that does not end: {:?}", self.journal);
+        panic!("the run does not finish: {:?}", self.journal);
     }
 }

@@ -1,4 +1,4 @@
-//! Snapshots against the simulated disk: crashes, damage, full disks, restarts, transfers.
+//! Tests of snapshots on the simulated disk: crashes, corruption, full disks, restarts and transfers.
 
 mod compaction;
 mod crash;
