@@ -7,6 +7,7 @@ use crate::configuration::{Change, Configuration, ConfigurationChange, Transitio
 use crate::ids::NodeId;
 use crate::inflights::Inflights;
 use crate::progress::Progress;
+use crate::validate::validate_members;
 
 /// Why a configuration change is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -184,24 +185,8 @@ impl Changer {
     }
 
     fn checked(self) -> Self {
-        let configuration = &self.configuration;
-        for id in configuration.voters.iter().chain(configuration.outgoing.iter()) {
-            assert!(self.find(id).is_ok(), "no progress for {id}");
-            assert!(!configuration.learners.contains(id), "{id} is a learner and a voter");
-        }
-        for id in configuration.learners_next.iter() {
-            assert!(
-                configuration.outgoing.contains(id),
-                "{id} is in learners_next but is not an outgoing voter"
-            );
-        }
-        for member in &self.progress {
-            assert_eq!(member.learner, configuration.learners.contains(member.id), "flag of {}", member.id);
-        }
-        assert!(
-            configuration.is_joint() || configuration.learners_next.is_empty(),
-            "learners_next must be empty outside a joint configuration"
-        );
+        validate_members(&self.configuration, &self.progress)
+            .unwrap_or_else(|violation| panic!("{violation}"));
         self
     }
 }

@@ -7,7 +7,7 @@ use tidemill_core::ids::Index;
 /// The window of appends that a follower has not acknowledged.
 #[derive(Debug, Clone)]
 pub struct Inflights {
-    appends: VecDeque<(Index, u64)>,
+    pub(crate) appends: VecDeque<(Index, u64)>,
     count_max: usize,
     bytes_max: u64,
     bytes: u64,

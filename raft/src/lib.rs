@@ -48,6 +48,8 @@
 //!    entry in its log that names it.
 //! 7. Windows, queues and the output reuse their buffers, so the steady state does not allocate memory. Configuration
 //!    changes do allocate.
+//!
+//! [`Raft::validate`] checks the invariants of a single replica's state.
 
 mod confchange;
 mod configuration;
@@ -81,6 +83,7 @@ mod replies;
 mod snapshot;
 mod thrifty;
 mod transfer;
+mod validate;
 
 pub use confchange::{ChangeError, Changer, fresh_progress};
 pub use configuration::{Change, Configuration, ConfigurationChange, Transition};

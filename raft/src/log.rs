@@ -7,8 +7,8 @@
 //!     terms only    terms, chains, lengths           being written
 //! ```
 //!
-//! Invariants: the runs are sorted by index and by term, start right after the base, and cover everything up to `last`.
-//! The ring caches the last entries without gaps. `durable <= last` and `applied <= commit`.
+//! The runs are sorted by index and by term, start right after the base, and cover everything up to `last`. The ring
+//! caches the last entries without gaps.
 
 use std::collections::VecDeque;
 
@@ -19,25 +19,25 @@ use crate::ids::Chain;
 use crate::limits::TERM_RUN_COUNT_MAX;
 
 #[derive(Debug, Clone, Copy)]
-struct Slot {
+pub(crate) struct Slot {
     chain: Chain,
     length: u32,
     kind: EntryKind,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Run {
-    first: Index,
-    term: Term,
+pub(crate) struct Run {
+    pub(crate) first: Index,
+    pub(crate) term: Term,
 }
 
 /// The metadata of the log, without the contents of its entries.
 #[derive(Debug, Clone)]
 pub struct Log {
     base: EntryId,
-    runs: VecDeque<Run>,
-    ring: VecDeque<Slot>,
-    ring_capacity: usize,
+    pub(crate) runs: VecDeque<Run>,
+    pub(crate) ring: VecDeque<Slot>,
+    pub(crate) ring_capacity: usize,
     last: Index,
     pub(crate) durable: Index,
     pub(crate) commit: Index,

@@ -35,7 +35,7 @@ pub struct Progress {
     pub id: NodeId,
     /// The highest index up to which the member's log is durable and matches the leader's.
     pub matched: Index,
-    /// The next entry to send. Always above `matched`.
+    /// The next entry to send. Above `matched`, except possibly during a snapshot transfer.
     pub next: Index,
     /// How the log is replicated to the member.
     pub state: ProgressState,

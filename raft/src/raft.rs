@@ -79,7 +79,7 @@ pub struct Raft {
     pub(crate) failover: Box<Failover>,
     /// The zone of each node; empty without zones.
     pub(crate) zones: Vec<(NodeId, u32)>,
-    reported: Option<Leadership>,
+    pub(crate) reported: Option<Leadership>,
     pub(crate) output: Output,
 }
 
@@ -301,12 +301,7 @@ impl Raft {
             self.reported = Some(leadership);
             self.output.leadership = Some(leadership);
         }
-        assert!(
-            self.log.applied <= self.log.commit && self.log.commit <= self.log.last(),
-            "applied, commit, last"
-        );
-        assert!(self.log.durable <= self.log.last(), "durable entries exist");
-        assert_eq!(self.role == Role::Leader, self.leader == self.id, "only a leader follows itself");
+        self.validate_basics().unwrap_or_else(|violation| panic!("{violation}"));
     }
 
     fn dispatch(&mut self, message: &Message, entries: &[EntryMeta]) {

@@ -15,7 +15,7 @@ use crate::quorum::committed_jointly;
 use crate::raft::Raft;
 
 #[derive(Debug, Clone, Copy)]
-struct Read {
+pub(crate) struct Read {
     /// The round that confirms this read, or 0 before the first commit of the term.
     round: u64,
     request: RequestId,
@@ -26,11 +26,11 @@ struct Read {
 /// The leader's pending reads.
 #[derive(Debug)]
 pub(crate) struct Reads {
-    waiting: VecDeque<Read>,
+    pub(crate) waiting: VecDeque<Read>,
     /// The last round that was started.
-    round: u64,
+    pub(crate) round: u64,
     /// The last round that a quorum confirmed.
-    confirmed: u64,
+    pub(crate) confirmed: u64,
 }
 
 impl Reads {

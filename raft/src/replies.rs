@@ -11,16 +11,16 @@ use crate::message::{Body, Message};
 use crate::raft::Raft;
 
 #[derive(Debug, Clone, Copy)]
-struct Reply {
-    version: u64,
-    log: Index,
+pub(crate) struct Reply {
+    pub(crate) version: u64,
+    pub(crate) log: Index,
     message: Message,
 }
 
 /// Responses that are waiting for a write to become durable.
 #[derive(Debug)]
 pub(crate) struct Replies {
-    waiting: VecDeque<Reply>,
+    pub(crate) waiting: VecDeque<Reply>,
 }
 
 impl Replies {

@@ -22,10 +22,10 @@ const STALL_COUNT_MAX: u32 = 8;
 /// The sender's state of a snapshot transfer.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Stream {
-    last_included: EntryId,
-    total: u64,
-    sent: u64,
-    arrived: u64,
+    pub(crate) last_included: EntryId,
+    pub(crate) total: u64,
+    pub(crate) sent: u64,
+    pub(crate) arrived: u64,
     stalled_ticks: u32,
     stalls: u32,
     rewound: bool,
@@ -35,9 +35,9 @@ pub(crate) struct Stream {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Incoming {
     last_included: EntryId,
-    total: u64,
-    received: u64,
-    installing: bool,
+    pub(crate) total: u64,
+    pub(crate) received: u64,
+    pub(crate) installing: bool,
     /// The ticks since the last chunk arrived. Counted only while the log has corrupt entries.
     quiet_ticks: u32,
 }

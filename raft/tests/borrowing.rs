@@ -33,6 +33,7 @@ fn replica(base: u64, damages: &[Damage]) -> Raft {
 
 fn step(raft: &mut Raft, term: u64, body: Body) {
     raft.step(&Message { from: NodeId::new(3), to: NodeId::new(1), term: Term::new(term), body }, &[]);
+    raft.validate().unwrap();
 }
 
 fn heartbeat(raft: &mut Raft) {

@@ -169,7 +169,9 @@ fn feed(raft: &mut Raft, message: &Message, rng: &mut Rng) {
         }
     }
     raft.step(message, &entries);
+    raft.validate().unwrap();
     raft.tick();
+    raft.validate().unwrap();
     let installs = raft
         .output()
         .snapshots
@@ -183,6 +185,7 @@ fn feed(raft: &mut Raft, message: &Message, rng: &mut Rng) {
     }
     let (last, epoch) = (raft.log().last(), raft.log_epoch());
     raft.log_durable(last, epoch);
+    raft.validate().unwrap();
     raft.output().clear();
 }
 

@@ -60,6 +60,7 @@ fn replica_in(
 fn receive(raft: &mut Raft, from: u64, term: u64, body: Body, entries: &[EntryMeta]) {
     let (from, to) = (NodeId::new(from), NodeId::new(1));
     raft.step(&Message { from, to, term: Term::new(term), body }, entries);
+    raft.validate().unwrap();
 }
 
 fn heartbeat(raft: &mut Raft) {

@@ -57,6 +57,7 @@ fn newest(base: u64, recent_count: usize, term: u64) -> Raft {
 fn receive(raft: &mut Raft, (from, term): (u64, u64), body: Body, entries: &[EntryMeta]) -> Vec<Body> {
     let (from, to) = (NodeId::new(from), NodeId::new(1));
     raft.step(&Message { from, to, term: Term::new(term), body }, entries);
+    raft.validate().unwrap();
     if let Some(write) = raft.output().hard_state.take() {
         raft.hard_state_durable(write.version);
     }

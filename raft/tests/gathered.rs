@@ -22,6 +22,7 @@ fn entry(index: u64) -> EntryMeta {
 
 fn receive(raft: &mut Raft, from: u64, body: Body) {
     raft.step(&Message { from: NodeId::new(from), to: NodeId::new(1), term: Term::new(1), body }, &[]);
+    raft.validate().unwrap();
 }
 
 fn acknowledge(raft: &mut Raft, from: u64, index: u64) {

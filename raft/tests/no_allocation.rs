@@ -41,6 +41,7 @@ fn run_round(replicas: &mut [Raft; 3], messages: &mut Vec<Message>, entries: &mu
             entries.extend(range.map(entry));
         }
         replicas[message.to.get() as usize - 1].step(&message, entries);
+        replicas[message.to.get() as usize - 1].validate().unwrap();
     }
 }
 

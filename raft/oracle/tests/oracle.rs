@@ -179,6 +179,7 @@ impl Ours {
     fn process_output(&mut self, id: u64, entries: &[EntryMeta]) {
         loop {
             let (raft, journal) = &mut self.nodes[id as usize - 1];
+            raft.validate().unwrap();
             let output = std::mem::take(raft.output());
             for operation in &output.log {
                 match *operation {

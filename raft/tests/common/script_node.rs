@@ -113,6 +113,7 @@ impl Node {
     pub fn pump(&mut self, envelope: Option<&Envelope>) {
         for round in 0.. {
             assert!(round < 100, "the output never drains");
+            self.raft.validate().unwrap();
             let output = self.raft.output();
             let messages: Vec<_> = output.messages.drain(..).collect();
             let operations: Vec<_> = output.log.drain(..).collect();

@@ -115,8 +115,11 @@ impl Node {
         self.raft.as_ref().is_some_and(|raft| raft.leadership().role == Role::Leader)
     }
 
+    /// Returns the replica after validating it, so that its state is checked between any two calls.
     fn raft(&mut self) -> &mut Raft {
-        self.raft.as_mut().expect("the node is running")
+        let raft = self.raft.as_mut().expect("the node is running");
+        raft.validate().unwrap_or_else(|violation| panic!("replica {}: {violation}", self.id));
+        raft
     }
 
     /// Calls `act` on the replica and processes the output.
