@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use tidemill_backup::{BackupId, Key, Location, Overview, Progress, Wanted, delete, list, time_text};
+use tidemill_backup::{BackupId, Key, Location, Overview, Progress, RestoreTarget, delete, list, time_text};
+use tidemill_core::ids::BrokerId;
 use tidemill_recovery::{Restore, StoreSettings, verify_backup};
 
 use crate::connection::Connection;
@@ -298,10 +299,10 @@ fn check(arguments: &Verify) -> Result<(), CliError> {
 
 fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
     let wanted = match (arguments.to, arguments.id) {
-        (Some(To::Time(ms)), id) => Wanted::Time(ms, id),
-        (Some(To::Latest), None) => Wanted::Latest,
+        (Some(To::Time(ms)), id) => RestoreTarget::Time(ms, id),
+        (Some(To::Latest), None) => RestoreTarget::Latest,
         (Some(To::Latest), Some(_)) => return Err(other("a backup ID cannot be combined with --to latest")),
-        (None, Some(id)) => Wanted::Backup(id),
+        (None, Some(id)) => RestoreTarget::Backup(id),
         (None, None) => return Err(other("specify a backup ID or --to TIME")),
     };
     let restore = Restore {
@@ -309,7 +310,7 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
         wanted,
         copy: arguments.copy,
         data_dir: arguments.data_dir.clone(),
-        node_id: arguments.node_id,
+        node_id: BrokerId(arguments.node_id),
         cluster_size: arguments.cluster_size,
         replication_factor: arguments.replication_factor,
         cluster_name: arguments.cluster_name.clone(),

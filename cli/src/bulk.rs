@@ -67,7 +67,7 @@ pub fn run(connection: &Connection, options: &Options, action: Action<'_>) -> Re
     let mut request = action.request;
     request.insert("planOnly".to_owned(), true.into());
     let answer = connection.post_body(action.path, &Value::Object(request)).inspect_err(|error| {
-        if matches!(error, CliError::Answered { text, .. } if text.contains("filter criteria")) {
+        if error.has_reason(tidemill_dispatch::Reason::EmptyFilter) {
             output::note(&format!("the filter is empty; use --all to select all {things}"));
         }
     })?;

@@ -45,10 +45,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     connection.post_text(&format!("/v2/user-tasks/{key}/completion"), body).map_err(|error| {
         match (&error, denial) {
             (CliError::Answered { status: 404, .. }, Some(denial)) => job_error(denial),
-            // With a topic, the broker's message also explains that the key belongs to another one.
-            (CliError::Answered { status: 404, text }, None) if !text.contains("topic") => {
-                CliError::unknown_key(KIND, *key)
-            }
+            (_, None) if error.is_missing_key() => CliError::unknown_key(KIND, *key),
             _ => CliError::not_done_over_http(format!("cannot complete {key}"))(error),
         }
     })?;

@@ -111,7 +111,10 @@ pub async fn grpc_client(
             }
             cause => format!("cannot connect to a broker at {address} over TLS: {cause}; check --address and --ca"),
         };
-        CliError::Coded(Code::Unavailable, message)
+        // Rustls reports a failed handshake as invalid data.
+        let mut causes = std::iter::successors(std::error::Error::source(&error), |cause| cause.source());
+        let is_handshake = causes.any(|it| it.downcast_ref().map(std::io::Error::kind) == Some(std::io::ErrorKind::InvalidData));
+        if is_handshake { CliError::Tls(message) } else { CliError::Coded(Code::Unavailable, message) }
     })?;
     let topic = login.in_topic(topic, address).map_err(CliError::Other)?;
     Ok(GatewayClient::with_interceptor(channel, topic).max_decoding_message_size(64 << 20))
@@ -140,7 +143,11 @@ fn unreachable_http(address: &BrokerAddress, error: &HttpError) -> CliError {
         HttpErrorKind::Timeout => "check that the broker is running and not overloaded",
         _ => "check the address, which must start with https:// if and only if the broker uses TLS",
     };
-    CliError::Coded(Code::Unavailable, format!("the HTTP request to {address} failed: {error}; {advice}"))
+    let message = format!("the HTTP request to {address} failed: {error}; {advice}");
+    match error.kind {
+        HttpErrorKind::Unreachable | HttpErrorKind::Timeout => CliError::Coded(Code::Unavailable, message),
+        _ => CliError::Tls(message),
+    }
 }
 
 fn interrupted(error: impl std::fmt::Display) -> CliError {
@@ -241,7 +248,9 @@ impl Connection {
             return Ok(body);
         }
         let body = bytes_of(body).unwrap_or_default();
-        Err(CliError::from_response(response.status.as_u16(), &String::from_utf8_lossy(&body)))
+        let reason =
+            response.headers.get(tidemill_dispatch::REASON_HEADER).and_then(|value| value.to_str().ok());
+        Err(CliError::with_reason(response.status.as_u16(), &String::from_utf8_lossy(&body), reason))
     }
 
     fn send_empty(&self, method: Method, path: &str) -> Result<impl Read + use<>, CliError> {

@@ -3,7 +3,6 @@
 use clap::{Args, Subcommand};
 use serde_json::json;
 use tidemill_grpc::proto::gateway::DeleteResourceRequest;
-use tonic::Code;
 
 use super::connection::{Connection, block_on};
 use super::{CliError, output};
@@ -58,10 +57,8 @@ fn delete_resource(connection: &Connection, key: i64, with_history: bool) -> Res
         DeleteResourceRequest { resource_key: key, delete_history: Some(with_history), ..Default::default() };
     block_on(async { Ok(connection.client().await?.delete_resource(request).await) })?.map_err(|status| {
         const KIND: &str = "process definition, decision requirements graph or form";
-        match status.code() {
-            Code::NotFound if !status.message().contains("topic") => CliError::unknown_key(KIND, key),
-            _ => CliError::not_done(format!("cannot delete resource {key}"))(status).for_key(KIND, key),
-        }
+        let error = CliError::not_done(format!("cannot delete resource {key}"))(status);
+        if error.is_missing_key() { CliError::unknown_key(KIND, key) } else { error.for_key(KIND, key) }
     })?;
     let text = format!("deleted resource {key}{}", if with_history { " and its history" } else { "" });
     output::result(json!({"resourceKey": key, "historyDeleted": with_history}), &text);

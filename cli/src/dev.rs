@@ -11,9 +11,8 @@ use clap::Args;
 use serde_json::{Value, json};
 use std::os::unix::fs::PermissionsExt;
 use tempfile::TempDir;
-use tidemill_broker::config::{ConnectorKind, HistoryChoice, Settings};
+use tidemill_broker::config::{ConnectorKind, Development, HistoryChoice, Settings};
 use tidemill_broker::start::Endpoints;
-use tidemill_connectors::WebhookConfig;
 
 use super::login::Login;
 use super::{CliError, environment, json, output, parent, start};
@@ -23,7 +22,7 @@ const FREE_PORT: &str = "127.0.0.1:0";
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
-    /// Deploy the BPMN, DMN and form files in this directory, and redeploy them when they change
+    /// Deploy the BPMN, DMN, form and RPA files in this directory, and redeploy them when they change
     #[arg(long, value_name = "DIR")]
     deploy: Option<PathBuf>,
     /// Use a free port on 127.0.0.1 for each address that is not set, like port 0
@@ -87,36 +86,35 @@ fn apply_defaults(
     has_free_ports: bool,
     notes: &mut Vec<String>,
 ) -> Result<Option<TempDir>, CliError> {
-    let file = settings.config.as_deref().map(Settings::from_file).transpose();
-    let file = file.map_err(|error| CliError::Other(error.to_string()))?.unwrap_or_default();
-    settings.is_development = true;
-    if has_free_ports {
-        let free = || FREE_PORT.parse().ok();
-        settings.grpc_addr = settings.grpc_addr.take().or(file.grpc_addr).or_else(free);
-        settings.http_addr = settings.http_addr.take().or(file.http_addr).or_else(free);
-        settings.rest_addr = settings.rest_addr.take().or(file.rest_addr).or_else(free);
-    }
-    settings.mcp = settings.mcp.or(file.mcp).or(Some(true));
-    settings.history = settings.history.or(file.history).or(Some(HistoryChoice::Full));
-    settings.controlled_clock = settings.controlled_clock.or(file.controlled_clock).or(Some(true));
-    settings.allow_purge = settings.allow_purge.or(file.allow_purge).or(Some(true));
-    let defaults = tidemill_connectors::Settings {
-        connectors: Some(vec![ConnectorKind::Rest, ConnectorKind::Webhook]),
-        connector_allow: Some(["public", "private", "loopback"].map(str::to_owned).to_vec()),
-        ..Default::default()
+    let free = has_free_ports.then(|| FREE_PORT.parse().expect("the address is valid"));
+    let defaults = Settings {
+        grpc_addr: free.clone(),
+        http_addr: free.clone(),
+        rest_addr: free,
+        mcp: Some(true),
+        history: Some(HistoryChoice::Full),
+        controlled_clock: Some(true),
+        allow_purge: Some(true),
+        connectors: tidemill_connectors::Settings {
+            connectors: Some(vec![ConnectorKind::Rest, ConnectorKind::Webhook]),
+            connector_allow: Some(["public", "private", "loopback"].map(str::to_owned).to_vec()),
+            ..Default::default()
+        },
+        log: Some("warn".to_owned()),
+        ..Settings::default()
     };
-    settings.connectors = settings.connectors.clone().or(file.connectors).or(defaults);
+    *settings =
+        settings.clone().with_file().map_err(|error| CliError::Other(error.to_string()))?.or(defaults);
     if settings.connectors.webhook_addr.is_none() {
-        let default = WebhookConfig::DEFAULT_ADDRESS;
-        let is_in_use = !has_free_ports && TcpListener::bind(default).is_err();
+        let default = settings.connectors.webhook_addr();
+        let is_in_use = !has_free_ports && TcpListener::bind(&default).is_err();
         notes.extend(
             is_in_use
                 .then(|| format!("Another program is using {default}, so webhooks are on another port.")),
         );
         settings.connectors.webhook_addr = (has_free_ports || is_in_use).then(|| FREE_PORT.to_owned());
     }
-    settings.log = settings.log.take().or(file.log).or_else(|| Some("warn".to_owned()));
-    settings.data_dir = settings.data_dir.take().or(file.data_dir);
+    settings.development = Some(Development { is_temporary: settings.data_dir.is_none() });
     if settings.data_dir.is_some() {
         return Ok(None);
     }
@@ -128,8 +126,7 @@ fn apply_defaults(
             CliError::Other(format!("cannot create a temporary data directory: {error}; use --data-dir"))
         })?;
     settings.data_dir = Some(directory.path().to_owned());
-    settings.is_temporary = true;
-    settings.partitions = settings.partitions.or(file.partitions).or(Some(1));
+    settings.partitions = settings.partitions.or(Some(1));
     Ok(Some(directory))
 }
 

@@ -46,7 +46,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     if let Some(path) = &arguments.bundle {
         return bundle::write(path, &config.data_dir, &arguments.connection);
     }
-    let (choice, lack) = choice_for_all(config.io)?;
+    let (choice, lack) = choice_for_all(config.settings.io())?;
     let place = measuring_place(&config.data_dir);
     if place != config.data_dir {
         let (wanted, place) = (config.data_dir.display(), place.display());

@@ -2,12 +2,11 @@
 
 use serde_json::Value;
 use thiserror::Error;
+use tidemill_dispatch::{REASON_HEADER, Reason};
 use tonic::{Code, Status};
 
 /// Maximum length of a plain-text HTTP error that is quoted, in characters. A proxy may send a whole page.
 const QUOTED_CHARS_MAX: usize = 4_000;
-/// How the gateway reports a key whose partition does not exist. The text is the same as Zeebe's.
-const UNKNOWN_PARTITION: &str = "either it does not exist, or the gateway is not yet aware of it";
 const UNKNOWN_OUTCOME: &str = "; the command may have taken effect anyway, so check before you repeat it";
 
 /// The reason why a subcommand failed.
@@ -30,7 +29,12 @@ pub enum CliError {
         status: u16,
         /// The message in the response.
         text: String,
+        /// The name of a [`Reason`].
+        reason: Option<String>,
     },
+    /// The client and the broker cannot agree on TLS, so waiting does not help.
+    #[error("{0}")]
+    Tls(String),
     /// An error that the client has classified.
     #[error("{1}")]
     Coded(Code, String),
@@ -54,6 +58,11 @@ impl CliError {
 
     /// The error of an HTTP response. The body may be JSON, plain text, a proxy's HTML page, or empty.
     pub fn from_response(status: u16, body: &str) -> Self {
+        Self::with_reason(status, body, None)
+    }
+
+    /// Like [`Self::from_response`], with the value of the header for the reason.
+    pub fn with_reason(status: u16, body: &str, reason: Option<&str>) -> Self {
         let body = body.trim();
         let message = match serde_json::from_str::<Value>(body) {
             Ok(document) => {
@@ -73,7 +82,23 @@ impl CliError {
                 format!("the server responded with HTTP status {status} ({})", reason.unwrap_or("unknown"))
             }
         };
-        Self::Answered { status, text }
+        Self::Answered { status, text, reason: reason.map(str::to_owned) }
+    }
+
+    /// Whether the broker has named this reason.
+    pub fn has_reason(&self, expected: Reason) -> bool {
+        match self {
+            Self::Refused { status, .. } => {
+                status.metadata().get(REASON_HEADER).is_some_and(|it| it == expected.name())
+            }
+            Self::Answered { reason, .. } => reason.as_deref() == Some(expected.name()),
+            _ => false,
+        }
+    }
+
+    /// Whether the requested key does not exist. If it may belong to another topic, the broker's message is more helpful.
+    pub fn is_missing_key(&self) -> bool {
+        self.code() == Code::NotFound && !self.has_reason(Reason::WrongTopic)
     }
 
     /// Prefixes the error of a command that was sent over HTTP with the attempted action.
@@ -81,19 +106,28 @@ impl CliError {
         move |error| {
             let is_unknown = matches!(error, Self::Answered { status: 502 | 504, .. });
             let advice = if is_unknown { UNKNOWN_OUTCOME } else { "" };
-            Self::Coded(error.code(), format!("{}: {error}{advice}", doing.into()))
+            let text = format!("{}: {error}{advice}", doing.into());
+            error.with_text(text)
         }
     }
 
     /// Prefixes the message, and keeps the code.
     pub fn context(self, prefix: &str) -> Self {
-        Self::Coded(self.code(), format!("{prefix}: {self}"))
+        let text = format!("{prefix}: {self}");
+        self.with_text(text)
+    }
+
+    fn with_text(self, text: String) -> Self {
+        match self {
+            Self::Answered { status, reason, .. } => Self::Answered { status, text, reason },
+            _ => Self::Coded(self.code(), text),
+        }
     }
 
     /// Rewords the error of a request that was routed by a key. A key contains the number of its partition, so the gateway
     /// reports a mistyped key as an unavailable partition.
     pub fn for_key(self, kind: &str, key: i64) -> Self {
-        if self.to_string().contains(UNKNOWN_PARTITION) { Self::unknown_key(kind, key) } else { self }
+        if self.has_reason(Reason::UnknownPartition) { Self::unknown_key(kind, key) } else { self }
     }
 
     /// No entity of this kind has the key.
@@ -106,6 +140,7 @@ impl CliError {
         match self {
             Self::Refused { status, .. } => status.code(),
             Self::Coded(code, _) => *code,
+            Self::Tls(_) => Code::Unavailable,
             Self::Other(_) => Code::Unknown,
             Self::Answered { status, .. } => match status {
                 400 | 413 | 415 => Code::InvalidArgument,
@@ -228,8 +263,9 @@ mod tests {
 
     #[test]
     fn a_key_without_a_partition_is_not_found() {
-        let message = tidemill_dispatch::error::unknown_partition(0).message;
-        let error = CliError::not_done("cannot cancel")(Status::unavailable(message)).for_key("job", 123);
+        let mut status = Status::unavailable("any wording");
+        status.metadata_mut().insert(REASON_HEADER, "UNKNOWN_PARTITION".parse().unwrap());
+        let error = CliError::not_done("cannot cancel")(status).for_key("job", 123);
         assert_eq!(
             (code_name(error.code()), error.to_string()),
             ("NOT_FOUND".into(), "no job has the key 123".into())

@@ -38,12 +38,11 @@ pub struct Arguments {
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let other = |error: &dyn std::fmt::Display| CliError::Other(error.to_string());
-    let file = arguments.settings.config.as_deref().map(Settings::from_file).transpose();
-    let mut set = table_of(&file.map_err(|error| other(&error))?.unwrap_or_default())?;
-    set.extend(table_of(&arguments.settings)?);
+    let set = table_of(&arguments.settings.clone().with_file().map_err(|error| other(&error))?)?;
     let mut text = render(&set);
-    if let Some(sinks) = set.remove("sinks") {
-        text += &format!("\n{}", Table::from_iter([("sinks".to_owned(), sinks)]));
+    for table in set.into_iter().filter(|(_, value)| value.as_table().is_some_and(|table| !table.is_empty()))
+    {
+        text += &format!("\n{}", Table::from_iter([table]));
     }
     let settings: Settings = toml::from_str(&text).map_err(|error| other(&error))?;
     settings.resolve().map_err(|error| other(&error))?;

@@ -129,7 +129,7 @@ enum Verb {
     SaveTest(replay::SaveArguments),
     /// Deploy BPMN, DMN and form files
     ///
-    /// The deployment is atomic: if one file is invalid, nothing is deployed. A file that has not changed keeps its version.
+    /// The deployment is atomic: if one file is invalid, nothing is deployed. If no file has changed, all keep their versions.
     Deploy(deploy::Arguments),
     /// Start a process instance
     // Its own --version is the version of the process.
@@ -217,7 +217,7 @@ enum Verb {
     Cluster(cluster::Arguments),
     /// Show the settings of all brokers, or change one for the whole cluster
     Config(config::Arguments),
-    /// Create and list topics
+    /// Create, list and delete topics
     Topic(topic::Arguments),
     /// Manage the task listeners that apply to all user tasks
     Listeners(listeners::Arguments),

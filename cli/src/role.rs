@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use tidemill_identity::access::Directory;
-use tidemill_identity::{Allowance, Permission};
+use tidemill_identity::{EffectivePermissions, Permission};
 
 use super::{CliError, json, output};
 
@@ -34,9 +34,9 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let Verb::List(arguments) = &arguments.verb;
     let directory = arguments.users_file.as_deref().map(Directory::read).transpose();
     let directory = directory.map_err(|error| CliError::Other(error.to_string()))?.unwrap_or_default();
-    let built_in = directory.built_in_roles().map(|role| (role.name, role.allowance()));
-    let own = directory.own_roles().map(|(name, allowance)| (name, allowance.clone()));
-    let roles: Vec<(&str, Allowance)> = built_in.chain(own).collect();
+    let built_in = directory.built_in_roles().map(|role| (role.name, role.effective_permissions()));
+    let own = directory.custom_roles().map(|(name, allowance)| (name, allowance.clone()));
+    let roles: Vec<(&str, EffectivePermissions)> = built_in.chain(own).collect();
     if json::is_requested() {
         let roles =
             roles.iter().map(|(name, allowance)| json!({"name": name, "permissions": names(allowance)}));
@@ -50,7 +50,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let columns: Vec<&str> = ["PERMISSION"].into_iter().chain(roles.iter().map(|(name, ..)| *name)).collect();
     let columns: Vec<&str> = columns.into_iter().chain(["DESCRIPTION"]).collect();
     let row = |permission: &Permission| {
-        let has = |(_, allowance): &(&str, Allowance)| match allowance.ids(*permission) {
+        let has = |(_, allowance): &(&str, EffectivePermissions)| match allowance.ids(*permission) {
             Some(ids) => ids.join(", "),
             None if allowance.contains(*permission) => "yes".to_owned(),
             None => "-".to_owned(),
@@ -67,7 +67,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
 }
 
 /// The permissions of a role as files have them.
-fn names(allowance: &Allowance) -> Vec<String> {
+fn names(allowance: &EffectivePermissions) -> Vec<String> {
     let of = |permission: Permission| match allowance.ids(permission) {
         None => vec![permission.name().to_owned()],
         Some(ids) => ids.iter().map(|id| format!("{permission}@{id}")).collect(),

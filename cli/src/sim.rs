@@ -138,7 +138,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
 
 #[cfg(feature = "sabotage")]
 impl Arguments {
-    fn planted(&self) -> Result<Option<tidemill_partition::sabotage::Planted>, CliError> {
+    fn planted(&self) -> Result<Option<tidemill_partition::sabotage::InjectedFault>, CliError> {
         let Some(name) = &self.sabotage else { return Ok(None) };
         let all = tidemill_partition::sabotage::ALL;
         let found = all.iter().find(|(known, _)| known == name);

@@ -102,9 +102,9 @@ impl Remote {
                 CliError::Answered { status: 404, .. } => {
                     Self::refusal(format!("the broker at {address} is not a standby"))
                 }
-                CliError::Answered { status: 409, text } => Self::refusal(format!("{address}: {text}")),
-                CliError::Answered { status, text } => {
-                    CliError::Answered { status, text: format!("{address}: {text}") }
+                CliError::Answered { status: 409, text, .. } => Self::refusal(format!("{address}: {text}")),
+                CliError::Answered { status, text, reason } => {
+                    CliError::Answered { status, text: format!("{address}: {text}"), reason }
                 }
                 error => error,
             },

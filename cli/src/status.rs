@@ -121,8 +121,8 @@ fn show_standby(arguments: &Arguments, grpc_error: CliError) -> Result<(), CliEr
 
 /// Whether waiting can help. It cannot if the credentials or the TLS settings are wrong.
 fn is_transient(error: &CliError) -> bool {
-    let is_tls_error = !matches!(error, CliError::Refused { .. }) && error.to_string().contains("TLS");
-    !is_tls_error && !matches!(error.code(), Code::Unauthenticated | Code::PermissionDenied)
+    !matches!(error, CliError::Tls(_))
+        && !matches!(error.code(), Code::Unauthenticated | Code::PermissionDenied)
 }
 
 /// The name of a topic and its topology.

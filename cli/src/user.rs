@@ -208,7 +208,7 @@ fn add(Add { name, role, group, tenant, password_stdin, password, target }: &Add
             if !users.has(Entry::Group(group))? {
                 warn_of_undefined_group("users file", group);
             }
-            users.give(Entry::User(name), Membership::Groups, group)?;
+            users.assign(Entry::User(name), Membership::Groups, group)?;
         }
         Ok(())
     })

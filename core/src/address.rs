@@ -8,16 +8,13 @@ use std::fmt;
 use std::net::{Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::str::FromStr;
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use thiserror::Error;
 
 /// Default port of the gRPC endpoint.
 pub const GRPC_PORT: u16 = 26_500;
 /// Default port of the HTTP endpoint.
 pub const HTTP_PORT: u16 = 9_600;
-/// Default port of the REST API of Camunda 8.
-pub const REST_PORT: u16 = 8_080;
-/// Default port for connections from other brokers.
-pub const PEER_PORT: u16 = 26_502;
 
 /// A host name or IP address, and a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -175,6 +172,18 @@ fn split(text: &str) -> (&str, Option<&str>) {
 }
 
 /// Requires a port.
+impl Serialize for Address {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for Address {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        crate::settings::from_text(deserializer)
+    }
+}
+
 impl FromStr for Address {
     type Err = AddressError;
 

@@ -21,6 +21,7 @@ pub mod metrics;
 pub mod platform;
 pub mod ring;
 #[cfg(not(loom))]
+pub mod settings;
 pub mod shard;
 pub mod signal;
 pub mod size;

@@ -13,6 +13,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use tidemill_core::ids::BrokerId;
+
 use crate::limits::PEER_COUNT_MAX;
 
 /// The name ID of a broker, and the other cluster IDs seen under it. Clones share them. The default takes no part in
@@ -29,7 +31,7 @@ struct State {
     /// 0 for none.
     tag: u64,
     /// The cluster ID of each refused broker (from 1).
-    seen: BTreeMap<u32, u64>,
+    seen: BTreeMap<BrokerId, u64>,
 }
 
 impl Discovery {
@@ -43,7 +45,7 @@ impl Discovery {
     }
 
     /// The brokers (from 1) of other clusters that were in contact since the last call, each with its cluster ID.
-    pub fn take_seen(&self) -> BTreeMap<u32, u64> {
+    pub fn take_seen(&self) -> BTreeMap<BrokerId, u64> {
         std::mem::take(&mut self.state().seen)
     }
 
@@ -77,11 +79,13 @@ impl Discovery {
         name_id != 0 && name_id == self.name_id
     }
 
-    /// Records the cluster ID of a broker (from 1) whose connection was refused.
+    /// Records the cluster ID of a node whose connection was refused.
     pub fn record(&self, node: u32, cluster_id: u64) {
         let seen = &mut self.state().seen;
-        if seen.len() < PEER_COUNT_MAX {
-            seen.insert(node, cluster_id);
+        if let Some(broker) = BrokerId::of_node(node)
+            && seen.len() < PEER_COUNT_MAX
+        {
+            seen.insert(broker, cluster_id);
         }
     }
 }

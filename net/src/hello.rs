@@ -8,6 +8,8 @@
 //! The level is that of the newest formats that a broker knows ([`tidemill_core::level`]). Release 0.1 sends 0.
 //! [`crate::discovery`] explains the name id. Releases 0.1 and 0.2 send 0 and ignore it.
 
+use tidemill_core::ids::BrokerId;
+
 use crate::frame::{CONTROL_KIND_FIRST, Frame, FrameError, FrameHeader, HEADER_BYTES};
 
 /// Kind of a hello.
@@ -103,7 +105,7 @@ pub enum HelloError {
         caller: u32,
     },
     /// The hello is for another broker.
-    #[error("the peer expected broker {}, but this is broker {}", .receiver.wrapping_sub(1), .node.wrapping_sub(1))]
+    #[error("the peer expected broker {}, but this is broker {}", broker_of(*.receiver), broker_of(*.node))]
     Receiver {
         /// The expected broker, from 1. Users count from 0.
         receiver: u32,
@@ -115,8 +117,13 @@ pub enum HelloError {
     MissingNode,
     /// The caller has this broker's node id, from 1.
     #[error("the peer has this broker's node id, {}; either a contact point refers to this broker, or two brokers have \
-        the same --node-id", .0 - 1)]
+        the same --node-id", broker_of(*.0))]
     SameNode(u32),
+}
+
+/// Formats a node id as users see it.
+fn broker_of(node: u32) -> String {
+    BrokerId::of_node(node).map_or_else(|| "none".to_owned(), |broker| broker.to_string())
 }
 
 fn word(bytes: &[u8], at: usize) -> u32 {

@@ -15,8 +15,8 @@ fn start(choice: BackendChoice, node: u32, cluster_id: u64, name_id: u64, tls: O
 
 fn found(broker: &Broker) -> Option<u64> {
     let discovery = &broker.shards[0].hub.settings().discovery;
-    let (node, cluster_id) = discovery.take_seen().pop_first()?;
-    discovery.record(node, cluster_id);
+    let (other, cluster_id) = discovery.take_seen().pop_first()?;
+    discovery.record(other.node(), cluster_id);
     Some(cluster_id)
 }
 

@@ -11,6 +11,7 @@ use crate::common::{Broker, CLUSTER, drive, introduce, on_each};
 use rcgen::{
     BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, date_time_ymd,
 };
+use tidemill_core::ids::BrokerId;
 use tidemill_core::io::BackendChoice;
 use tidemill_core::time::Clock;
 use tidemill_net::limits::CONTACT_NODE_FIRST;
@@ -102,8 +103,8 @@ fn frames_of_any_size_go_both_ways_between_brokers_of_one_authority() {
     let authority = Authority::new();
     on_each(|choice| {
         let clock = Clock::system();
-        let tls = |node| Some(authority.tls(&certificate_name(node), &authority));
-        let mut brokers = vec![start(choice, 1, 1, tls(1)), start(choice, 2, 2, tls(2))];
+        let tls = |broker| Some(authority.tls(&certificate_name(BrokerId(broker)), &authority));
+        let mut brokers = vec![start(choice, 1, 1, tls(0)), start(choice, 2, 2, tls(1))];
         introduce(&mut brokers);
         let sizes = [0, 1, 100, 16 * 1024, 70_000, 3 << 20];
         for (number, bytes) in sizes.into_iter().enumerate() {
@@ -166,9 +167,9 @@ fn refused(choice: BackendChoice, good: PeerTls, other: PeerTls) {
 fn another_authority_is_refused_at_both_ends() {
     let (authority, stranger) = (Authority::new(), Authority::new());
     on_each(|choice| {
-        let good = authority.tls(&certificate_name(2), &authority);
+        let good = authority.tls(&certificate_name(BrokerId(1)), &authority);
         // It trusts our authority, but we do not trust its own.
-        refused(choice, good, stranger.tls(&certificate_name(1), &authority));
+        refused(choice, good, stranger.tls(&certificate_name(BrokerId(0)), &authority));
     });
 }
 
@@ -177,8 +178,8 @@ fn a_certificate_of_another_broker_is_refused() {
     let authority = Authority::new();
     on_each(|choice| {
         let clock = Clock::system();
-        let good = authority.tls(&certificate_name(2), &authority);
-        let third = authority.tls(&certificate_name(3), &authority);
+        let good = authority.tls(&certificate_name(BrokerId(1)), &authority);
+        let third = authority.tls(&certificate_name(BrokerId(2)), &authority);
         let mut brokers = vec![start(choice, 1, 1, Some(third)), start(choice, 2, 1, Some(good))];
         introduce(&mut brokers);
         brokers[0].shards[0].hub.send(2, 1, 3, &[b"I am 1"]).expect("room");
@@ -196,8 +197,8 @@ fn contact_points_are_verified_after_their_welcome() {
     let authority = Authority::new();
     on_each(|choice| {
         let clock = Clock::system();
-        for (name, is_good) in [(2, true), (3, false)] {
-            let first = authority.tls(&certificate_name(1), &authority);
+        for (name, is_good) in [(BrokerId(1), true), (BrokerId(2), false)] {
+            let first = authority.tls(&certificate_name(BrokerId(0)), &authority);
             let second = authority.tls(&certificate_name(name), &authority);
             let mut brokers = vec![start(choice, 1, 1, Some(first)), start(choice, 2, 1, Some(second))];
             let address = brokers[1].peer_listener.address();
@@ -255,8 +256,8 @@ fn plain_frames_and_nonsense_are_refused() {
 #[test]
 fn unusable_files_are_reported_by_name() {
     let (authority, folder) = (Authority::new(), Folder::new("files"));
-    let (certificate, key) = authority.sign(&certificate_name(1));
-    let (_, other_key) = authority.sign(&certificate_name(1));
+    let (certificate, key) = authority.sign(&certificate_name(BrokerId(0)));
+    let (_, other_key) = authority.sign(&certificate_name(BrokerId(0)));
     let certificate = folder.write("certificate.pem", &certificate);
     let key = folder.write("key.pem", &key);
     let other_key = folder.write("other.pem", &other_key);
@@ -282,10 +283,10 @@ fn unusable_files_are_reported_by_name() {
 fn an_unsuitable_certificate_is_reported_at_the_start() {
     use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
     let authority = Authority::new();
-    let name = certificate_name(2);
+    let name = certificate_name(BrokerId(1));
     let check = |usages: &[ExtendedKeyUsagePurpose], expected: Option<&str>| {
         let tls = authority.tls_of(&name, |params| params.extended_key_usages = usages.to_vec());
-        match (tls.check(2), expected) {
+        match (tls.check(BrokerId(1)), expected) {
             (Ok(accepted), None) => assert!(accepted.is_believed_here && accepted.until_s.is_some()),
             (Err(error), Some(expected)) => assert!(error.to_string().contains(expected), "{error}"),
             (checked, expected) => panic!("{usages:?}: {checked:?}, not {expected:?}"),
@@ -300,22 +301,23 @@ fn an_unsuitable_certificate_is_reported_at_the_start() {
 #[test]
 fn expiry_and_name_are_checked_at_the_start() {
     let authority = Authority::new();
-    let name = certificate_name(2);
+    let name = certificate_name(BrokerId(1));
     let until = |year: i32| authority.tls_of(&name, |params| params.not_after = date_time_ymd(year, 1, 1));
     // 2100-01-01T00:00:00Z.
-    assert_eq!(until(2100).check(2).expect("it is good").until_s, Some(4_102_444_800));
-    let error = until(2020).check(2).expect_err("it has expired").to_string();
+    assert_eq!(until(2100).check(BrokerId(1)).expect("it is good").until_s, Some(4_102_444_800));
+    let error = until(2020).check(BrokerId(1)).expect_err("it has expired").to_string();
     assert!(error.contains("expired"), "{error}");
-    let error = until(2100).check(3).expect_err("it is another broker's").to_string();
+    let error = until(2100).check(BrokerId(2)).expect_err("it is another broker's").to_string();
     assert!(error.contains("is not valid for broker-2.peers.tidemill"), "{error}");
-    assert!(authority.tls("*.peers.tidemill", &authority).check(3).is_ok(), "one for all");
-    let foreign = authority.tls(&name, &Authority::new()).check(2).expect("others may believe its authority");
+    assert!(authority.tls("*.peers.tidemill", &authority).check(BrokerId(2)).is_ok(), "one for all");
+    let foreign =
+        authority.tls(&name, &Authority::new()).check(BrokerId(1)).expect("others may believe its authority");
     assert!(!foreign.is_believed_here);
 }
 
 #[test]
 fn cluster_ids_are_discovered_over_tls() {
     let authority = Authority::new();
-    let tls = |node| Some(authority.tls(&certificate_name(node), &authority));
-    on_each(|choice| crate::discovery::check_both_learn(choice, [tls(1), tls(2)]));
+    let tls = |broker| Some(authority.tls(&certificate_name(BrokerId(broker)), &authority));
+    on_each(|choice| crate::discovery::check_both_learn(choice, [tls(0), tls(1)]));
 }

@@ -152,7 +152,7 @@ impl Raft {
             let received = receiver.snapshot_bytes_received();
             self.send(leader, Body::DelegateReply { to, received, failed });
         } else if !std::mem::replace(&mut receiver.snapshot_requested, true) {
-            self.output.snapshots.push(SnapshotEvent::Wanted { to });
+            self.output.snapshots.push(SnapshotEvent::Requested { to });
         }
     }
 

@@ -5,7 +5,7 @@ use tidemill_core::ids::{Index, Term};
 
 use crate::ids::NodeId;
 use crate::message::{AppendReply, Body, Message};
-use crate::output::{Role, Wanted};
+use crate::output::{PendingEntry, Role};
 use crate::quorum::{VoteResult, vote_result_jointly};
 use crate::raft::{Health, Raft};
 
@@ -54,7 +54,7 @@ impl Raft {
         // The current leader sends nothing to a replica that was removed, so only a response can depose that one.
         let must_respond = self.options.check_quorum
             || self.options.pre_vote
-            || !self.is_promotable()
+            || !self.may_campaign()
             || !self.configuration.contains(message.from);
         match message.body {
             Body::Append(_) | Body::Heartbeat { .. } if must_respond => {
@@ -97,7 +97,7 @@ impl Raft {
             return;
         }
         self.commit_implied_changes();
-        if self.is_promotable() {
+        if self.may_campaign() {
             self.election_elapsed = 0;
             self.leaderless_elections = self.leaderless_elections.saturating_add(1);
             // A leader with a slow or full disk is better than none.
@@ -124,7 +124,7 @@ impl Raft {
     }
 
     /// Whether this replica is eligible to become leader.
-    pub(crate) fn is_promotable(&self) -> bool {
+    pub(crate) fn may_campaign(&self) -> bool {
         let counts = self.can_dismiss_suspect_tail() || !self.may_have_lost_entries();
         (counts && self.configuration.is_voter(self.id) || self.may_lead_without_vote())
             && !self.is_installing()
@@ -143,7 +143,7 @@ impl Raft {
     }
 
     pub(crate) fn try_campaign(&mut self, how: Campaign) {
-        if self.role == Role::Leader || !self.is_promotable() {
+        if self.role == Role::Leader || !self.may_campaign() {
             return;
         }
         self.commit_implied_changes();
@@ -168,7 +168,7 @@ impl Raft {
         self.request_votes(term, how);
         if pre {
             // A pre-vote promises nothing, so nothing needs to be durable.
-            self.poll(self.id, true);
+            self.record_vote(self.id, true);
         } else {
             self.own_vote = Some(self.hard_state_version);
             self.count_own_vote();
@@ -198,7 +198,7 @@ impl Raft {
         if self.own_vote.is_some_and(|version| version <= self.hard_state_durable) {
             self.own_vote = None;
             assert!(self.role == Role::Candidate && self.hard_state.vote == self.id, "not a candidate");
-            self.poll(self.id, true);
+            self.record_vote(self.id, true);
         }
     }
 
@@ -241,11 +241,11 @@ impl Raft {
             Role::Follower | Role::Leader => false,
         };
         if expected {
-            self.poll(from, !rejected);
+            self.record_vote(from, !rejected);
         }
     }
 
-    fn poll(&mut self, from: NodeId, granted: bool) {
+    fn record_vote(&mut self, from: NodeId, granted: bool) {
         match self.progress_index(from) {
             Some(at) if from != self.id || self.may_vote() => {
                 self.progress[at].vote.get_or_insert(granted);
@@ -277,7 +277,7 @@ impl Raft {
         self.leader = NodeId::NONE;
         self.recovery.diverged = None;
         self.own_vote = None;
-        self.wanted = None;
+        self.pending_entry = None;
         self.election_elapsed = 0;
         self.heartbeat_elapsed = 0;
         self.draw_election_timeout();
@@ -337,6 +337,6 @@ impl Raft {
         }
         // The log may contain unapplied configuration changes. No new change may be proposed until they are applied.
         self.pending_configuration = self.log.last();
-        self.wanted = Some(Wanted::TermStart);
+        self.pending_entry = Some(PendingEntry::TermStart);
     }
 }

@@ -41,7 +41,7 @@ impl Raft {
     /// after each later change in the log. The order ends when the log may change, because that invalidates the check.
     pub fn order_failover(&mut self, survivors: MemberSet) {
         let is_needed = self.failover.order.is_some() || !self.has_recent_leader();
-        if is_needed && survivors.contains(self.id) && self.may_vote() && self.is_promotable() {
+        if is_needed && survivors.contains(self.id) && self.may_vote() && self.may_campaign() {
             let ticks = self.options.election_ticks.saturating_mul(ORDER_TIMEOUT_COUNT);
             self.failover.order = Some((survivors, ticks));
         }

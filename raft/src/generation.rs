@@ -5,7 +5,8 @@
 //! ```
 //!
 //! A generation starts when an operator shrinks a group that has lost its majority: to one replica by a forced
-//! recovery, or to half of its voters by a failover (`failover.rs`). Every other replica of an earlier generation is
+//! recovery, or to half of its voters by a failover (`failover.rs`). A restore also starts one.
+//! Every other replica of an earlier generation is
 //! *superseded*: it stops sending messages and must rejoin with an empty log and amnesia, as if it had lost its disk.
 //!
 //! Nearly all messages carry a term, and a term is durable before anything is promised in it. So the generation needs
@@ -26,7 +27,7 @@ const TERM_COUNT: u64 = 10_000_000_000;
 /// The interval between generation probes after startup.
 const PROBE_INTERVAL_TICKS: u32 = 2;
 
-/// The generation of `term`. It is 0 until the first forced recovery or failover.
+/// The generation of `term`. It is 0 until the first restore, forced recovery or failover.
 pub fn generation_of(term: Term) -> u64 {
     term.get() / TERM_COUNT
 }

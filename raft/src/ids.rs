@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use tidemill_core::ids::BrokerId;
+
 /// Identifies a replica of the partition. 0 is [`NodeId::NONE`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 #[repr(transparent)]
@@ -14,6 +16,16 @@ impl NodeId {
     /// Wraps a raw ID. 0 is [`NodeId::NONE`].
     pub const fn new(id: u64) -> Self {
         Self(id)
+    }
+
+    /// The replica on this broker.
+    pub const fn of(broker: BrokerId) -> Self {
+        Self(broker.get() as u64 + 1)
+    }
+
+    /// The replica's broker; `None` for [`NodeId::NONE`] and for IDs that no broker has.
+    pub fn broker(self) -> Option<BrokerId> {
+        u32::try_from(self.0.checked_sub(1)?).ok().map(BrokerId)
     }
 
     /// Returns the raw ID.
@@ -53,6 +65,16 @@ impl RequestId {
     /// Wraps a raw ID.
     pub const fn new(id: u64) -> Self {
         Self(id)
+    }
+
+    /// The replica on this broker.
+    pub const fn of(broker: BrokerId) -> Self {
+        Self(broker.get() as u64 + 1)
+    }
+
+    /// The replica's broker; `None` for [`NodeId::NONE`] and for IDs that no broker has.
+    pub fn broker(self) -> Option<BrokerId> {
+        u32::try_from(self.0.checked_sub(1)?).ok().map(BrokerId)
     }
 
     /// Returns the raw ID.

@@ -15,7 +15,7 @@
 //!    └──────────────────────────────────────┬────────────────────────────────────────────────┘
 //!                                           ▼
 //! output(): log operations ─▶ journal   hard state ─▶ vote file   messages ─▶ peers   commit ─▶ state machine
-//! wanted(): an entry that the leader has to append for Raft itself
+//! pending_entry(): an entry that the leader has to append for Raft itself
 //! ```
 //!
 //! After each input, the caller must:
@@ -23,16 +23,16 @@
 //! 1. Perform the log operations in order, using the entry data of the message that it passed to `step`.
 //! 2. Fill the outgoing messages with entries from the journal and send them.
 //! 3. Start writing the hard state.
-//! 4. Append the entry that [`Raft::wanted`] returns, if there is one.
+//! 4. Append the entry that [`Raft::pending_entry`] returns, if there is one.
 //!
-//! Messages can be sent immediately, because a message that depends on durable state is held back until that state is
-//! durable. The caller reports durability whenever the write completes.
+//! Messages can be sent immediately, because Raft holds back votes and acknowledgments until their state is durable.
+//! Vote requests and appends precede the sender's own write, and it counts itself only when the caller reports that.
 //!
 //! # Fault model
 //!
 //! Messages can be lost, duplicated, reordered and delayed. A corrupt message is detected by its checksum
 //! ([`message::codec`]). Replicas can crash and restart with their durable state. A disk can lose acknowledged entries
-//! at the end of the log ([`SuspectTail`]) or in the middle ([`Damage`]), or it can lose everything, which is called
+//! at the end of the log ([`SuspectTail`]) or in the middle ([`CorruptRange`]), or it can lose everything, which is called
 //! *amnesia* (see [`Boot`]). Byzantine faults are not tolerated.
 //!
 //! # Invariants
@@ -76,7 +76,7 @@ pub mod quorum;
 mod raft;
 mod read_index;
 mod recovery;
-mod regrouping;
+mod recovery_quorum;
 mod repair;
 mod replication;
 mod replies;
@@ -95,9 +95,9 @@ pub use log::Log;
 pub use member_set::{MEMBER_COUNT_MAX, MemberSet};
 #[cfg(feature = "sabotage")]
 pub use options::Sabotage;
-pub use options::{Boot, Damage, Options, ReadMode, SuspectTail};
+pub use options::{Boot, CorruptRange, Options, ReadMode, SuspectTail};
 pub use output::{
-    Alarm, HardStateWrite, Leadership, LogOperation, Output, ReadAnswer, Role, SnapshotEvent, Wanted,
+    Alarm, HardStateWrite, Leadership, LogOperation, Output, PendingEntry, ReadResult, Role, SnapshotEvent,
 };
 pub use progress::{Progress, ProgressState};
 pub use raft::Raft;

@@ -11,7 +11,7 @@ pub const REPLY_COUNT_MAX: usize = 1024;
 /// The maximum number of pending reads on a leader.
 pub const READ_COUNT_MAX: usize = 1024;
 /// The maximum number of corrupt ranges that are repaired entry by entry. Beyond that, a snapshot is cheaper.
-pub const DAMAGE_COUNT_MAX: usize = 64;
+pub const CORRUPT_RANGE_COUNT_MAX: usize = 64;
 /// The maximum number of messages in an output. An input causes at most a window of appends and a few more per member.
 pub const OUTPUT_MESSAGE_COUNT_MAX: usize = 65_536;
 /// The maximum number of in-flight appends to one replica.

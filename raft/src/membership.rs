@@ -6,7 +6,7 @@ use crate::confchange::{ChangeError, Changer, fresh_progress};
 use crate::configuration::{Configuration, ConfigurationChange};
 use crate::ids::NodeId;
 use crate::inflights::Inflights;
-use crate::output::{Role, Wanted};
+use crate::output::{PendingEntry, Role};
 use crate::raft::Raft;
 
 impl Raft {
@@ -70,8 +70,8 @@ impl Raft {
 
     pub(crate) fn leave_joint_when_applied(&mut self) {
         let due = self.configuration.auto_leave && self.log.applied >= self.pending_configuration;
-        if due && self.role == Role::Leader && self.wanted.is_none() && !self.transferee.is_some() {
-            self.wanted = Some(Wanted::LeaveJoint);
+        if due && self.role == Role::Leader && self.pending_entry.is_none() && !self.transferee.is_some() {
+            self.pending_entry = Some(PendingEntry::LeaveJoint);
             // Block further changes until that entry is applied.
             self.pending_configuration = Index::new(self.log.last().get() + 1);
         }

@@ -62,11 +62,11 @@ pub struct Options {
     /// the group has entered a later generation.
     pub generation_probe_ticks: u32,
     /// Batches proposals: they are not sent until the driver calls [`crate::Raft::replicate`].
-    pub gather_proposals: bool,
+    pub batch_proposals: bool,
     /// Piggybacks the commit index on the next append or heartbeat instead of sending it immediately, and defers
     /// entries for followers that the quorum does not need (thrifty replication). The driver flushes both with
     /// [`crate::Raft::send_deferred`].
-    pub gather_commits: bool,
+    pub defer_commits: bool,
     /// A leader commits its whole log before it transfers leadership, so that it can respond to all proposals. It waits
     /// for at most `election_ticks`.
     pub commit_before_transfer: bool,
@@ -107,8 +107,8 @@ impl Options {
             rank: 0,
             rank_ticks: 3,
             generation_probe_ticks: 0,
-            gather_proposals: false,
-            gather_commits: false,
+            batch_proposals: false,
+            defer_commits: false,
             commit_before_transfer: false,
             append_entry_count_max: 256,
             append_bytes_max: BATCH_BYTES_SOFT_MAX as u64,
@@ -160,7 +160,7 @@ impl SuspectTail {
 
 /// A range of corrupt entries in the middle of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Damage {
+pub struct CorruptRange {
     /// The first corrupt entry.
     pub first: Index,
     /// The last corrupt entry.
@@ -186,7 +186,7 @@ pub struct Boot<'a> {
     /// Entries lost from the end of the journal.
     pub suspect_tail: Option<SuspectTail>,
     /// Corrupt ranges in the middle of the journal.
-    pub damages: &'a [Damage],
+    pub corrupt_ranges: &'a [CorruptRange],
     /// The disk was lost, so this replica's votes and acknowledgments do not count until it has rejoined.
     pub amnesia: bool,
     /// Identifies the disk. It changes after each disk loss and at each start with amnesia. Responses carry it, so that
@@ -205,7 +205,7 @@ impl<'a> Boot<'a> {
             commit: applied,
             configuration,
             suspect_tail: None,
-            damages: &[],
+            corrupt_ranges: &[],
             amnesia: false,
             incarnation: 0,
         }

@@ -65,9 +65,9 @@ pub enum LogOperation {
     },
 }
 
-/// An entry that Raft itself needs the leader to append. See [`crate::Raft::wanted`].
+/// An entry that Raft itself needs the leader to append. See [`crate::Raft::pending_entry`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Wanted {
+pub enum PendingEntry {
     /// The empty entry that starts a term. Nothing else can be proposed before it.
     TermStart,
     /// The configuration change [`crate::ConfigurationChange::LEAVE`].
@@ -78,7 +78,7 @@ pub enum Wanted {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SnapshotEvent {
     /// `to` needs a snapshot. Call [`crate::Raft::send_snapshot`] once one is available.
-    Wanted {
+    Requested {
         /// The receiver.
         to: NodeId,
     },
@@ -91,7 +91,8 @@ pub enum SnapshotEvent {
         /// The size of the chunk, in bytes.
         length: u64,
     },
-    /// All chunks have arrived. Verify and install the snapshot, restart the journal after it, and make both durable.
+    /// All chunks have arrived. Verify the snapshot, make it durable, and restart the journal after it. The restart
+    /// may finish later, provided that startup can repeat it.
     /// Then call [`crate::Raft::snapshot_installed`], or [`crate::Raft::snapshot_refused`] on failure.
     Install {
         /// The last entry that the snapshot covers.
@@ -106,7 +107,7 @@ pub enum SnapshotEvent {
 
 /// The result of [`crate::Raft::read`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReadAnswer {
+pub struct ReadResult {
     /// The ID that the driver passed.
     pub request: RequestId,
     /// The read may be served once this index is applied. `None` if the read could not be confirmed.
@@ -175,7 +176,7 @@ pub struct Output {
     /// Snapshots to send, write or install.
     pub snapshots: Vec<SnapshotEvent>,
     /// Results of reads.
-    pub reads: Vec<ReadAnswer>,
+    pub reads: Vec<ReadResult>,
     /// Events to report to the operator.
     pub alarms: Vec<Alarm>,
 }

@@ -13,7 +13,7 @@ use crate::log::Log;
 use crate::member_set::MemberSet;
 use crate::message::{Body, Message};
 use crate::options::{Boot, Options};
-use crate::output::{HardStateWrite, Leadership, Output, Role, Wanted};
+use crate::output::{HardStateWrite, Leadership, Output, PendingEntry, Role};
 use crate::progress::Progress;
 use crate::read_index::Reads;
 use crate::recovery::{Nack, Recovery};
@@ -56,7 +56,7 @@ pub struct Raft {
     pub(crate) congested_ticks: u32,
     pub(crate) heartbeat_elapsed: u32,
     pub(crate) election_timeout: u32,
-    /// The number of failed elections since the last message from a leader.
+    /// The election timeouts and refused vote requests since the last message from a leader.
     pub(crate) leaderless_elections: u32,
     /// The remaining ticks during which this replica probes its peers for a later generation.
     pub(crate) generation_probe_ticks: u32,
@@ -68,7 +68,7 @@ pub struct Raft {
     pub(crate) transfer_awaits_commit: bool,
     pub(crate) pending_configuration: Index,
     pub(crate) uncommitted_bytes: u64,
-    pub(crate) wanted: Option<Wanted>,
+    pub(crate) pending_entry: Option<PendingEntry>,
     pub(crate) replies: Replies,
     pub(crate) reads: Reads,
     pub(crate) recovery: Recovery,
@@ -95,7 +95,8 @@ impl Raft {
         let commit = boot.commit.min(log.last()).max(boot.applied);
         (log.applied, log.commit, log.durable) = (boot.applied, commit, log.last());
         let inflights = Inflights::new(options.inflight_count_max, options.inflight_bytes_max);
-        let recovery = Recovery::new(boot.suspect_tail, boot.damages, (boot.amnesia, boot.incarnation), &log);
+        let recovery =
+            Recovery::new(boot.suspect_tail, boot.corrupt_ranges, (boot.amnesia, boot.incarnation), &log);
         let mut raft = Self {
             id: options.id,
             hard_state: boot.hard_state,
@@ -118,7 +119,7 @@ impl Raft {
             transfer_awaits_commit: false,
             pending_configuration: Index::ZERO,
             uncommitted_bytes: 0,
-            wanted: None,
+            pending_entry: None,
             replies: Replies::new(),
             reads: Reads::new(),
             recovery,
@@ -224,8 +225,8 @@ impl Raft {
     /// The entry that Raft itself needs the leader to append, if any. Append it to the journal, then call
     /// [`Raft::propose`], or [`Raft::propose_change`] with [`crate::ConfigurationChange::LEAVE`]. It is returned until
     /// it has been proposed.
-    pub fn wanted(&self) -> Option<Wanted> {
-        self.wanted
+    pub fn pending_entry(&self) -> Option<PendingEntry> {
+        self.pending_entry
     }
 
     /// This replica's ID.
@@ -322,8 +323,8 @@ impl Raft {
             }
             Body::VoteReply { pre, rejected } => self.on_vote_reply(from, pre, rejected),
             Body::Snapshot(chunk) => self.on_snapshot(from, &chunk),
-            Body::SnapshotReply { index, offset, rejected, leaderless } => {
-                self.on_snapshot_reply(from, index, offset, rejected, leaderless);
+            Body::SnapshotReply { index, offset, rejected, sender_is_not_leader } => {
+                self.on_snapshot_reply(from, index, offset, rejected, sender_is_not_leader);
             }
             Body::DelegateSnapshot { to, first, last } => self.on_delegate_snapshot(from, to, first, last),
             Body::DelegateReply { to, received, failed } => {

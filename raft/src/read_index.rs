@@ -10,7 +10,7 @@ use crate::ids::{NodeId, RequestId};
 use crate::limits::READ_COUNT_MAX;
 use crate::message::Body;
 use crate::options::ReadMode;
-use crate::output::{ReadAnswer, Role};
+use crate::output::{ReadResult, Role};
 use crate::quorum::committed_jointly;
 use crate::raft::Raft;
 
@@ -45,14 +45,14 @@ impl Reads {
 
 impl Raft {
     /// Requests the index that must be applied before a linearizable read can be served. The result is a
-    /// [`ReadAnswer`]. There is no result if a message to or from the leader is lost.
+    /// [`ReadResult`]. There is no result if a message to or from the leader is lost.
     pub fn read(&mut self, request: RequestId) {
         if self.role == Role::Leader {
             self.on_read(self.id, request);
         } else if self.leader.is_some() {
             self.send(self.leader, Body::Read { request });
         } else {
-            self.output.reads.push(ReadAnswer { request, index: None });
+            self.output.reads.push(ReadResult { request, index: None });
         }
         self.finish_input();
     }
@@ -141,14 +141,14 @@ impl Raft {
     fn complete_read(&mut self, read: Read, index: Option<Index>) {
         let request = read.request;
         if read.from == self.id {
-            self.output.reads.push(ReadAnswer { request, index });
+            self.output.reads.push(ReadResult { request, index });
         } else if let Some(index) = index {
             self.send(read.from, Body::ReadReply { request, index });
         }
     }
 
     pub(crate) fn on_read_reply(&mut self, request: RequestId, index: Index) {
-        self.output.reads.push(ReadAnswer { request, index: Some(index) });
+        self.output.reads.push(ReadResult { request, index: Some(index) });
     }
 
     pub(crate) fn drop_reads(&mut self) {

@@ -34,11 +34,11 @@ use tidemill_core::ids::{Index, Term};
 
 use crate::entry::EntryId;
 use crate::ids::NodeId;
-use crate::limits::DAMAGE_COUNT_MAX;
+use crate::limits::CORRUPT_RANGE_COUNT_MAX;
 use crate::log::Log;
 use crate::member_set::{MEMBER_COUNT_MAX, MemberSet};
 use crate::message::{Body, Losses, Message};
-use crate::options::{Damage, SuspectTail};
+use crate::options::{CorruptRange, SuspectTail};
 use crate::output::{Alarm, Role};
 use crate::progress::Progress;
 use crate::quorum::committed_jointly;
@@ -65,7 +65,7 @@ pub(crate) struct Recovery {
     pub(crate) suspect_tail: Option<SuspectTail>,
     /// The latest response of each peer, from a later term than that of the lost entries.
     pub(crate) nacks: Vec<Nack>,
-    pub(crate) damages: Vec<Damage>,
+    pub(crate) corrupt_ranges: Vec<CorruptRange>,
     pub(crate) repair_ticks: u32,
     pub(crate) repair_peer: usize,
     /// Replicas outside the known configuration that have sent a message since the corruption was found.
@@ -86,24 +86,24 @@ pub(crate) struct Recovery {
 impl Recovery {
     pub(crate) fn new(
         suspect_tail: Option<SuspectTail>,
-        damages: &[Damage],
+        corrupt_ranges: &[CorruptRange],
         (amnesia, incarnation): (bool, u64),
         log: &Log,
     ) -> Self {
-        assert!(damages.len() <= DAMAGE_COUNT_MAX, "too many corrupt ranges to repair");
+        assert!(corrupt_ranges.len() <= CORRUPT_RANGE_COUNT_MAX, "too many corrupt ranges to repair");
         assert!(
-            damages.iter().all(|damage| damage.first <= damage.last && damage.last < log.last()),
+            corrupt_ranges.iter().all(|corrupt| corrupt.first <= corrupt.last && corrupt.last < log.last()),
             "a corrupt range must be followed by an intact entry; otherwise it is a suspect tail"
         );
         let suspect_tail = suspect_tail.filter(|suspect_tail| {
             (suspect_tail.last_term, suspect_tail.last_index) > (log.last_term(), log.last())
         });
-        let mut own = Vec::with_capacity(DAMAGE_COUNT_MAX);
-        own.extend_from_slice(damages);
+        let mut own = Vec::with_capacity(CORRUPT_RANGE_COUNT_MAX);
+        own.extend_from_slice(corrupt_ranges);
         Self {
             suspect_tail,
             nacks: Vec::with_capacity(2 * MEMBER_COUNT_MAX),
-            damages: own,
+            corrupt_ranges: own,
             repair_ticks: 0,
             repair_peer: 0,
             unknown_peers: MemberSet::EMPTY,
@@ -402,7 +402,7 @@ impl Raft {
 
     /// Ends the amnesia of a replica that turns out to be an initial member of a new group, and so has never voted. The
     /// preferred leader campaigns shortly afterward.
-    pub fn found(&mut self) {
+    pub fn bootstrap(&mut self) {
         assert!(self.recovery.amnesia && self.hard_state == Default::default(), "the replica must be new");
         assert!(
             self.log.last() == Index::ZERO && self.configuration.is_voter(self.id),

@@ -19,7 +19,7 @@ use tidemill_core::ids::Index;
 use crate::entry::{EntryId, EntryMeta};
 use crate::ids::{Chain, NodeId};
 use crate::message::{Append, Body};
-use crate::options::{Damage, SuspectTail};
+use crate::options::{CorruptRange, SuspectTail};
 use crate::output::{LogOperation, Role};
 use crate::raft::Raft;
 
@@ -28,26 +28,26 @@ const REQUESTS_PER_PEER_MAX: usize = 4;
 
 impl Raft {
     /// The corrupt ranges that have not been repaired yet.
-    pub fn damages(&self) -> &[Damage] {
-        &self.recovery.damages
+    pub fn corrupt_ranges(&self) -> &[CorruptRange] {
+        &self.recovery.corrupt_ranges
     }
 
     pub(crate) fn has_corrupt_entries(&self) -> bool {
-        !self.recovery.damages.is_empty()
+        !self.recovery.corrupt_ranges.is_empty()
     }
 
     pub(crate) fn is_corrupt_at(&self, index: Index) -> bool {
         self.corrupt_range_at(index).is_some()
     }
 
-    fn corrupt_range_at(&self, index: Index) -> Option<&Damage> {
-        self.recovery.damages.iter().find(|damage| damage.first <= index && index <= damage.last)
+    fn corrupt_range_at(&self, index: Index) -> Option<&CorruptRange> {
+        self.recovery.corrupt_ranges.iter().find(|corrupt| corrupt.first <= index && index <= corrupt.last)
     }
 
     /// The chain value at `index`, if it is known. Within a corrupt range, only that of the last entry is known.
     pub(crate) fn known_chain(&self, index: Index) -> Option<Chain> {
         match self.corrupt_range_at(index) {
-            Some(damage) => (damage.last == index).then_some(damage.chain_of_last),
+            Some(corrupt) => (corrupt.last == index).then_some(corrupt.chain_of_last),
             None => self.log.chain(index),
         }
     }
@@ -55,28 +55,28 @@ impl Raft {
     /// Whether an append starts or ends inside a corrupt range, where it cannot be matched until the range is repaired.
     pub(crate) fn splits_corrupt_range(&self, append: &Append) -> bool {
         let (previous, last) = (append.previous_index, append.last_index());
-        let inside = |index: Index| self.corrupt_range_at(index).is_some_and(|damage| damage.last != index);
+        let inside = |index: Index| self.corrupt_range_at(index).is_some_and(|corrupt| corrupt.last != index);
         inside(previous) || inside(last)
     }
 
     /// The index at which a conflict at `index` starts. If the last entry of a corrupt range differs, any of them may.
     pub(crate) fn start_of_conflict(&self, index: Index) -> Index {
-        self.corrupt_range_at(index).map_or(index, |damage| damage.first)
+        self.corrupt_range_at(index).map_or(index, |corrupt| corrupt.first)
     }
 
     pub(crate) fn drop_corrupt_ranges_after(&mut self, last: Index) {
-        let count = self.recovery.damages.len();
-        self.recovery.damages.retain(|damage| damage.last <= last);
-        if self.recovery.damages.len() < count {
+        let count = self.recovery.corrupt_ranges.len();
+        self.recovery.corrupt_ranges.retain(|corrupt| corrupt.last <= last);
+        if self.recovery.corrupt_ranges.len() < count {
             self.recovery.repair_request_count = 0;
         }
     }
 
     /// Drops the corrupt entries up to `index`, which a snapshot now covers.
     pub(crate) fn drop_corrupt_ranges_up_to(&mut self, index: Index) {
-        self.recovery.damages.retain_mut(|damage| {
-            damage.first = damage.first.max(index.next());
-            damage.first <= damage.last
+        self.recovery.corrupt_ranges.retain_mut(|corrupt| {
+            corrupt.first = corrupt.first.max(index.next());
+            corrupt.first <= corrupt.last
         });
         self.recovery.repair_request_count = 0;
     }
@@ -88,14 +88,14 @@ impl Raft {
     }
 
     fn first_unanswered_repair(&self) -> Option<Index> {
-        let damages = &self.recovery.damages;
-        let request_count_max = REQUESTS_PER_PEER_MAX * self.repair_peers().count() * damages.len();
+        let corrupt_ranges = &self.recovery.corrupt_ranges;
+        let request_count_max = REQUESTS_PER_PEER_MAX * self.repair_peers().count() * corrupt_ranges.len();
         let is_exhausted = self.recovery.repair_request_count >= request_count_max;
-        damages.iter().map(|damage| damage.first).min().filter(|_| is_exhausted)
+        corrupt_ranges.iter().map(|corrupt| corrupt.first).min().filter(|_| is_exhausted)
     }
 
     /// The suspect tail that would result from discarding the corrupt entries, or `None` if they should not be
-    /// discarded. The driver must persist it before calling [`Raft::discard_damaged_tail`].
+    /// discarded. The driver must persist it before calling [`Raft::discard_corrupt_tail`].
     pub fn irreparable_tail(&self) -> Option<SuspectTail> {
         let first = self.first_unanswered_repair()?;
         let has_leader = self.role == Role::Follower && self.has_recent_leader() && !self.is_installing();
@@ -104,7 +104,7 @@ impl Raft {
     }
 
     /// Discards the corrupt entries and all later ones, so that the leader can replace them.
-    pub fn discard_damaged_tail(&mut self) {
+    pub fn discard_corrupt_tail(&mut self) {
         let suspect_tail = self.irreparable_tail().expect("the driver checked irreparable_tail");
         let first = self.first_unanswered_repair().expect("implied by irreparable_tail");
         self.note_suspect_tail(suspect_tail);
@@ -114,7 +114,7 @@ impl Raft {
 
     /// Whether any entry up to `index` is missing, uncommitted or corrupt here, so that a snapshot would help.
     pub fn lacks_entries_up_to(&self, index: Index) -> bool {
-        index > self.log.commit || self.recovery.damages.iter().any(|damage| damage.first <= index)
+        index > self.log.commit || self.recovery.corrupt_ranges.iter().any(|corrupt| corrupt.first <= index)
     }
 
     /// Whether the log continues the snapshot whose last entry is `snapshot`, as far as this replica can tell. If not,
@@ -127,7 +127,7 @@ impl Raft {
             (Some(chain), _) => chain == snapshot.chain,
             (None, None) => self.log.term(snapshot.index) == Some(snapshot.term),
             // The entry after the corrupt range has a known term, and terms never decrease.
-            (None, Some(damage)) => self.log.term(damage.last.next()) >= Some(snapshot.term),
+            (None, Some(corrupt)) => self.log.term(corrupt.last.next()) >= Some(snapshot.term),
         }
     }
 
@@ -158,22 +158,22 @@ impl Raft {
         }
         self.recovery.repair_ticks = 0;
         // For each range, the peers are asked round-robin. Those that have the entry respond.
-        let which = self.recovery.repair_request_count / peer_count % self.recovery.damages.len();
-        let damage = self.recovery.damages[which];
+        let which = self.recovery.repair_request_count / peer_count % self.recovery.corrupt_ranges.len();
+        let corrupt = self.recovery.corrupt_ranges[which];
         self.recovery.repair_peer = (self.recovery.repair_peer + 1) % peer_count;
         let to = self.repair_peers().nth(self.recovery.repair_peer).expect("the index is below the count");
         self.recovery.repair_request_count = self.recovery.repair_request_count.saturating_add(1);
         if to != self.id {
-            self.request_repair(to, damage);
+            self.request_repair(to, corrupt);
         }
     }
 
-    fn request_repair(&mut self, to: NodeId, damage: Damage) {
+    fn request_repair(&mut self, to: NodeId, corrupt: CorruptRange) {
         let is_stuck = !self.has_recent_leader() && self.first_irreparable().is_some();
         let wants_snapshot = is_stuck && self.live_incoming_snapshot().is_none();
         self.send(
             to,
-            Body::RepairRequest { index: damage.last, chain: damage.chain_of_last, wants_snapshot },
+            Body::RepairRequest { index: corrupt.last, chain: corrupt.chain_of_last, wants_snapshot },
         );
     }
 
@@ -184,16 +184,18 @@ impl Raft {
         }
         let commit = self.log.commit;
         for entry in entries.iter().filter(|entry| entry.index <= commit) {
-            let damages = &mut self.recovery.damages;
-            let Some(at) = damages.iter().position(|damage| damage.first == entry.index) else { continue };
-            let is_last = damages[at].last == entry.index;
-            if is_last && damages[at].chain_of_last != entry.chain {
+            let corrupt_ranges = &mut self.recovery.corrupt_ranges;
+            let Some(at) = corrupt_ranges.iter().position(|corrupt| corrupt.first == entry.index) else {
+                continue;
+            };
+            let is_last = corrupt_ranges[at].last == entry.index;
+            if is_last && corrupt_ranges[at].chain_of_last != entry.chain {
                 continue;
             }
             if is_last {
-                damages.swap_remove(at);
+                corrupt_ranges.swap_remove(at);
             } else {
-                damages[at].first = entry.index.next();
+                corrupt_ranges[at].first = entry.index.next();
             }
             self.restore(entry);
         }
@@ -230,22 +232,22 @@ impl Raft {
         entries: &[EntryMeta],
     ) {
         let [entry] = entries else { return };
-        let is_requested = |damage: &Damage| damage.last == index && damage.chain_of_last == chain;
-        let Some(at) = self.recovery.damages.iter().position(is_requested) else { return };
+        let is_requested = |corrupt: &CorruptRange| corrupt.last == index && corrupt.chain_of_last == chain;
+        let Some(at) = self.recovery.corrupt_ranges.iter().position(is_requested) else { return };
         // Do not repair during a snapshot installation: entries that the snapshot covers must no longer be applied.
         if entry.index != index || entry.chain != chain || self.is_installing() {
             return;
         }
         self.restore(entry);
-        let damage = &mut self.recovery.damages[at];
-        if damage.first == index {
-            self.recovery.damages.swap_remove(at);
+        let corrupt = &mut self.recovery.corrupt_ranges[at];
+        if corrupt.first == index {
+            self.recovery.corrupt_ranges.swap_remove(at);
             return;
         }
-        damage.last = Index::new(index.get() - 1);
-        damage.chain_of_last = entry.chain_before;
+        corrupt.last = Index::new(index.get() - 1);
+        corrupt.chain_of_last = entry.chain_before;
         // The same peer probably has the previous entry too.
-        let damage = *damage;
-        self.request_repair(from, damage);
+        let corrupt = *corrupt;
+        self.request_repair(from, corrupt);
     }
 }

@@ -10,7 +10,7 @@ use crate::configuration::{Change, ConfigurationChange};
 use crate::entry::{EntryKind, EntryMeta};
 use crate::ids::NodeId;
 use crate::message::{Append, AppendReply, Body};
-use crate::output::{Role, Wanted};
+use crate::output::{PendingEntry, Role};
 use crate::progress::ProgressState;
 use crate::quorum::committed_jointly;
 use crate::raft::Raft;
@@ -75,7 +75,7 @@ impl Raft {
         if self.role != Role::Leader || self.health.is_silent() {
             return Err(ProposeError::NotLeader { leader: self.leader });
         }
-        if self.wanted == Some(Wanted::TermStart) {
+        if self.pending_entry == Some(PendingEntry::TermStart) {
             return Err(ProposeError::TermNotStarted { term: self.hard_state.term });
         }
         if self.progress_index(self.id).is_none() {
@@ -118,10 +118,10 @@ impl Raft {
     }
 
     /// Replicates `entry`, which the leader has appended to its journal and which need not be durable yet. Also used
-    /// for the entry that starts a term ([`Raft::wanted`]).
+    /// for the entry that starts a term ([`Raft::pending_entry`]).
     pub fn propose(&mut self, entry: &EntryMeta) -> Result<(), ProposeError> {
-        if self.wanted == Some(Wanted::TermStart) {
-            self.wanted = None;
+        if self.pending_entry == Some(PendingEntry::TermStart) {
+            self.pending_entry = None;
         } else {
             self.check_proposal(entry.length)?;
         }
@@ -136,8 +136,8 @@ impl Raft {
         change: &ConfigurationChange,
     ) -> Result<(), ProposeError> {
         assert!(entry.kind == EntryKind::Configuration, "expected a configuration entry");
-        if self.wanted == Some(Wanted::LeaveJoint) && change.leaves_joint() {
-            self.wanted = None;
+        if self.pending_entry == Some(PendingEntry::LeaveJoint) && change.leaves_joint() {
+            self.pending_entry = None;
         } else {
             self.check_change(change, entry.length)?;
         }
@@ -152,13 +152,13 @@ impl Raft {
         assert!(entry.chain_before == self.log.last_chain(), "the entry must chain to the last one");
         self.log.push(entry);
         self.uncommitted_bytes += u64::from(entry.length);
-        if !self.options.gather_proposals {
+        if !self.options.batch_proposals {
             self.broadcast_append();
         }
         self.finish_input();
     }
 
-    /// Sends batched proposals (`gather_proposals`) to the followers that the quorum needs. The other followers receive
+    /// Sends batched proposals (`batch_proposals`) to the followers that the quorum needs. The other followers receive
     /// them through [`Raft::send_deferred`].
     pub fn replicate(&mut self) {
         if self.role != Role::Leader || self.health.is_silent() {
@@ -309,7 +309,7 @@ impl Raft {
         let has_committed = self.maybe_commit();
         if has_committed {
             self.announce_commit();
-        } else if id != self.id && !self.options.gather_commits && self.lacks_commit(at) {
+        } else if id != self.id && !self.options.defer_commits && self.lacks_commit(at) {
             self.send_append(at, true);
         }
         if id != self.id {
@@ -325,7 +325,7 @@ impl Raft {
     pub(crate) fn announce_commit(&mut self) {
         self.transfer_if_nonvoter();
         self.release_early_reads();
-        if !self.options.gather_commits {
+        if !self.options.defer_commits {
             self.broadcast_append();
         }
     }

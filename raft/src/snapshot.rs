@@ -1,6 +1,6 @@
 //! Chunked snapshot transfer to a replica that needs entries which the leader has compacted. The receiver responds with
-//! the next offset that it expects and the sender resumes from there, so lost chunks and restarts are harmless. If a
-//! snapshot replaces corrupt entries, the receiver keeps the entries after it.
+//! the next offset that it expects and the sender resumes from there, so lost chunks are resent. A receiver that restarts
+//! begins at offset 0. If a snapshot replaces corrupt entries, the receiver keeps the entries after it.
 //!
 //! A replica without a leader *borrows* a snapshot from any peer if none can repair its corrupt entries, because it may
 //! be the only replica that can be elected. A snapshot contains only committed state, so any replica can send it. For
@@ -54,7 +54,7 @@ impl Raft {
             let member = &mut self.progress[at];
             member.snapshot_requested = true;
             let to = member.id;
-            self.output.snapshots.push(SnapshotEvent::Wanted { to });
+            self.output.snapshots.push(SnapshotEvent::Requested { to });
         }
     }
 
@@ -63,7 +63,7 @@ impl Raft {
         let Some(at) = self.progress_index(to).filter(|_| !self.has_recent_leader()) else { return };
         if !self.progress[at].snapshot_requested {
             self.progress[at].snapshot_requested = true;
-            self.output.snapshots.push(SnapshotEvent::Wanted { to });
+            self.output.snapshots.push(SnapshotEvent::Requested { to });
         }
     }
 
@@ -115,7 +115,7 @@ impl Raft {
 
     fn send_chunks(&mut self, at: usize) {
         let (chunk_bytes, count) = (self.options.snapshot_chunk_bytes, self.options.snapshot_chunk_count_max);
-        let (to, leaderless) = (self.progress[at].id, self.role != Role::Leader);
+        let (to, sender_is_not_leader) = (self.progress[at].id, self.role != Role::Leader);
         let delegated = self.progress[at].assignment.is_some();
         while let Some(stream) = self.progress[at].stream.as_mut()
             && stream.sent < stream.total
@@ -126,7 +126,14 @@ impl Raft {
             stream.sent += length;
             self.send(
                 to,
-                Body::Snapshot(SnapshotChunk { last_included, offset, length, total, leaderless, delegated }),
+                Body::Snapshot(SnapshotChunk {
+                    last_included,
+                    offset,
+                    length,
+                    total,
+                    sender_is_not_leader,
+                    delegated,
+                }),
             );
         }
     }
@@ -137,21 +144,23 @@ impl Raft {
         index: Index,
         offset: u64,
         rejected: bool,
-        leaderless: bool,
+        sender_is_not_leader: bool,
     ) {
-        let Some(at) = self.progress_index(from).filter(|_| leaderless != (self.role == Role::Leader)) else {
+        let Some(at) =
+            self.progress_index(from).filter(|_| sender_is_not_leader != (self.role == Role::Leader))
+        else {
             return;
         };
         if rejected {
             self.fail_delegation(at);
         }
         let member = &mut self.progress[at];
-        member.recently_active |= !leaderless && (!member.amnesiac || member.learner);
+        member.recently_active |= !sender_is_not_leader && (!member.amnesiac || member.learner);
         let Some(stream) = member.stream.as_mut().filter(|stream| stream.last_included.index == index) else {
             return;
         };
         // A borrowed snapshot is finished once all of it has arrived; no append response follows.
-        if rejected || (leaderless && member.assignment.is_none() && offset == stream.total) {
+        if rejected || (sender_is_not_leader && member.assignment.is_none() && offset == stream.total) {
             self.abort_snapshot(at);
             return;
         }
@@ -204,16 +213,17 @@ impl Raft {
 
     pub(crate) fn on_snapshot(&mut self, from: NodeId, chunk: &SnapshotChunk) {
         assert!(
-            chunk.leaderless || self.role == Role::Follower,
+            chunk.sender_is_not_leader || self.role == Role::Follower,
             "only a follower handles a leader's messages"
         );
-        let (last_included, leaderless) = (chunk.last_included, chunk.leaderless);
+        let (last_included, sender_is_not_leader) = (chunk.last_included, chunk.sender_is_not_leader);
         let is_valid = chunk.length >= 1
             && chunk.total >= 1
             && chunk.offset.checked_add(chunk.length).is_some_and(|end| end <= chunk.total);
         // A borrowed snapshot is only needed without a leader, a delegated one only with it, and a candidate needs none.
-        let is_borrowed = leaderless && !chunk.delegated;
-        let is_late = leaderless && (self.has_recent_leader() == is_borrowed || self.role != Role::Follower);
+        let is_borrowed = sender_is_not_leader && !chunk.delegated;
+        let is_late =
+            sender_is_not_leader && (self.has_recent_leader() == is_borrowed || self.role != Role::Follower);
         if !is_valid || is_late {
             return;
         }
@@ -269,15 +279,18 @@ impl Raft {
             self.output.snapshots.push(SnapshotEvent::Install { last_included });
         }
         self.incoming = Some(incoming);
-        if self.is_installing() && incoming.total <= self.options.snapshot_chunk_bytes && !leaderless {
+        if self.is_installing()
+            && incoming.total <= self.options.snapshot_chunk_bytes
+            && !sender_is_not_leader
+        {
             return; // With a single chunk, the acknowledgment after the installation is enough.
         }
         self.reply_to_chunk(from, chunk, incoming.received, false);
     }
 
     fn reply_to_chunk(&mut self, to: NodeId, chunk: &SnapshotChunk, offset: u64, rejected: bool) {
-        let (index, leaderless) = (chunk.last_included.index, chunk.leaderless);
-        self.send(to, Body::SnapshotReply { index, offset, rejected, leaderless });
+        let (index, sender_is_not_leader) = (chunk.last_included.index, chunk.sender_is_not_leader);
+        self.send(to, Body::SnapshotReply { index, offset, rejected, sender_is_not_leader });
     }
 
     /// The last entry of the snapshot that is arriving, unless its sender seems to be gone.
@@ -324,7 +337,7 @@ impl Raft {
         self.finish_input();
     }
 
-    /// Reports that the received snapshot is corrupt, or that its configuration does not include this replica.
+    /// Reports that the incoming snapshot could not be written, verified or loaded. The sender aborts the transfer.
     pub fn snapshot_refused(&mut self) {
         let Some(incoming) = self.incoming.take() else { return };
         if self.leader.is_some() {
@@ -332,7 +345,7 @@ impl Raft {
                 index: incoming.last_included.index,
                 offset: 0,
                 rejected: true,
-                leaderless: false,
+                sender_is_not_leader: false,
             };
             self.send(self.leader, body);
         }

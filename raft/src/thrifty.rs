@@ -15,7 +15,7 @@ const WAITING_ENTRY_COUNT_MAX: u64 = 64;
 impl Raft {
     /// After a commit, chooses enough eager followers for a quorum from those that have the last committed entry.
     pub(crate) fn choose_eager_followers(&mut self) {
-        if !self.options.gather_commits {
+        if !self.options.defer_commits {
             return;
         }
         let count = self.progress.len();
@@ -40,7 +40,7 @@ impl Raft {
     }
 
     fn is_deferred(&self, member: &Progress) -> bool {
-        self.options.gather_commits
+        self.options.defer_commits
             && !member.is_eager
             && member.state == ProgressState::Replicate
             && member.id != self.transferee
@@ -55,7 +55,7 @@ impl Raft {
         self.role == Role::Leader && self.progress.iter().any(|member| member.id != self.id && lacks(member))
     }
 
-    /// Sends the deferred entries and commit indexes (`gather_commits`).
+    /// Sends the deferred entries and commit indexes (`defer_commits`).
     pub fn send_deferred(&mut self) {
         if self.role != Role::Leader || self.health.is_silent() {
             return;

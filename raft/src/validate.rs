@@ -5,8 +5,8 @@ use tidemill_core::ids::Index;
 use tidemill_core::invariant::{Violation, ensure};
 
 use crate::configuration::Configuration;
-use crate::limits::{DAMAGE_COUNT_MAX, READ_COUNT_MAX, REPLY_COUNT_MAX};
-use crate::output::{Role, Wanted};
+use crate::limits::{CORRUPT_RANGE_COUNT_MAX, READ_COUNT_MAX, REPLY_COUNT_MAX};
+use crate::output::{PendingEntry, Role};
 use crate::progress::{Progress, ProgressState};
 use crate::raft::Raft;
 
@@ -69,21 +69,25 @@ impl Raft {
             // It need not be a voter: see `nonvoter_leader.rs`.
             ensure!(!self.health.is_silent(), role, self.health);
             ensure!(!self.is_installing(), role);
-            ensure!(!self.has_corrupt_entries(), role, self.damages());
+            ensure!(!self.has_corrupt_entries(), role, self.corrupt_ranges());
             ensure!(self.suspect_tail().is_none(), role, self.suspect_tail());
             ensure!(!self.is_amnesiac() || self.may_lead_without_vote(), role);
         }
-        let (wanted, pending, transferee) = (self.wanted, self.pending_configuration, self.transferee);
+        let (pending_entry, pending, transferee) =
+            (self.pending_entry, self.pending_configuration, self.transferee);
         if role != Role::Leader {
-            ensure!(wanted.is_none() && !transferee.is_some(), role, wanted, transferee);
+            ensure!(pending_entry.is_none() && !transferee.is_some(), role, pending_entry, transferee);
             ensure!(pending == Index::ZERO, role, pending);
             ensure!(self.uncommitted_bytes == 0, role, self.uncommitted_bytes);
             return Ok(());
         }
         let (log, configuration) = (&self.log, &self.configuration);
         ensure!(durable_version == version, durable_version, version);
-        ensure!(wanted == Some(Wanted::TermStart) || log.last_term() == hard_state.term, log.last_term());
-        ensure!(wanted != Some(Wanted::LeaveJoint) || configuration.auto_leave, configuration);
+        ensure!(
+            pending_entry == Some(PendingEntry::TermStart) || log.last_term() == hard_state.term,
+            log.last_term()
+        );
+        ensure!(pending_entry != Some(PendingEntry::LeaveJoint) || configuration.auto_leave, configuration);
         ensure!(pending <= log.last().next(), pending, log.last());
         ensure!(transferee != self.id);
         if transferee.is_some() && configuration.is_voter(self.id) {
@@ -124,8 +128,8 @@ impl Raft {
 
     fn validate_recovery(&self) -> Result<(), Violation> {
         let log = &self.log;
-        ensure!(self.damages().len() <= DAMAGE_COUNT_MAX, self.damages().len());
-        for range in self.damages() {
+        ensure!(self.corrupt_ranges().len() <= CORRUPT_RANGE_COUNT_MAX, self.corrupt_ranges().len());
+        for range in self.corrupt_ranges() {
             // A corrupt entry cannot be applied, and corruption at the end of the log is a suspect tail.
             ensure!(log.applied < range.first && range.first <= range.last, range, log.applied);
             ensure!(range.last < log.last(), range, log.last());
@@ -184,7 +188,7 @@ mod tests {
     use super::*;
     use crate::message::{Body, Message};
     use crate::{
-        Boot, Chain, Damage, EntryId, EntryKind, EntryMeta, HardState, Log, MemberSet, NodeId, Options,
+        Boot, Chain, CorruptRange, EntryId, EntryKind, EntryMeta, HardState, Log, MemberSet, NodeId, Options,
     };
 
     /// Replica 1 as the leader of three in term 1, with one entry that is not durable yet.
@@ -223,7 +227,11 @@ mod tests {
         check("reads.confirmed <= reads.round", |raft| raft.reads.confirmed = 1);
         check("!self.has_corrupt_entries()", |raft| {
             let index = Index::FIRST;
-            raft.recovery.damages.push(Damage { first: index, last: index, chain_of_last: Chain::new(1) });
+            raft.recovery.corrupt_ranges.push(CorruptRange {
+                first: index,
+                last: index,
+                chain_of_last: Chain::new(1),
+            });
         });
     }
 }

@@ -4,8 +4,8 @@
 use tidemill_core::ids::{Index, Term};
 use tidemill_raft::message::{Body, Message};
 use tidemill_raft::{
-    Boot, Chain, Configuration, Damage, EntryId, EntryKind, EntryMeta, HardState, Log, MemberSet, NodeId,
-    Options, Raft, SnapshotEvent,
+    Boot, Chain, Configuration, CorruptRange, EntryId, EntryKind, EntryMeta, HardState, Log, MemberSet,
+    NodeId, Options, Raft, SnapshotEvent,
 };
 
 fn chain(index: u64) -> Chain {
@@ -13,7 +13,7 @@ fn chain(index: u64) -> Chain {
 }
 
 /// Replica 1 of three, with entries `base + 1..=9`. Only replica 3 is a voter.
-fn replica(base: u64, damages: &[Damage]) -> Raft {
+fn replica(base: u64, corrupt_ranges: &[CorruptRange]) -> Raft {
     let mut log = Log::new(EntryId { index: Index::new(base), term: Term::new(1), chain: chain(base) }, 1024);
     for index in base + 1..=9 {
         log.push(&EntryMeta {
@@ -28,7 +28,10 @@ fn replica(base: u64, damages: &[Damage]) -> Raft {
     let mut configuration = Configuration::of_voters(MemberSet::of(&[3]).unwrap());
     configuration.learners = MemberSet::of(&[1, 2]).unwrap();
     let hard_state = HardState { term: Term::new(1), vote: NodeId::NONE };
-    Raft::new(Options::new(NodeId::new(1)), Boot { damages, ..Boot::new(hard_state, log, configuration) })
+    Raft::new(
+        Options::new(NodeId::new(1)),
+        Boot { corrupt_ranges, ..Boot::new(hard_state, log, configuration) },
+    )
 }
 
 fn step(raft: &mut Raft, term: u64, body: Body) {
@@ -60,7 +63,7 @@ fn wants_snapshot(raft: &mut Raft, ticks: u32, has_recent_leader: bool) -> usize
 #[test]
 fn a_replica_borrows_a_snapshot_when_its_leader_is_gone() {
     let two = Index::new(2);
-    let mut raft = replica(0, &[Damage { first: two, last: two, chain_of_last: chain(2) }]);
+    let mut raft = replica(0, &[CorruptRange { first: two, last: two, chain_of_last: chain(2) }]);
     assert_eq!(wants_snapshot(&mut raft, 1000, true), 0, "the leader will send the entries");
     assert!(wants_snapshot(&mut raft, 1000, false) > 0);
 }
@@ -74,5 +77,5 @@ fn a_replica_lends_a_snapshot_when_its_leader_is_gone() {
     assert!(raft.output().snapshots.is_empty(), "only the leader sends snapshots");
     (0..1000).for_each(|_| raft.tick());
     step(&mut raft, 0, request);
-    assert_eq!(raft.output().snapshots, [SnapshotEvent::Wanted { to: NodeId::new(3) }]);
+    assert_eq!(raft.output().snapshots, [SnapshotEvent::Requested { to: NodeId::new(3) }]);
 }

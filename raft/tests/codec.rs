@@ -1,6 +1,6 @@
 //! Frame encoding: messages round-trip, invalid frames are rejected, and no decoded message makes a replica panic.
 
-use crate::sim::chance::Rng;
+use crate::sim::rng::Rng;
 use tidemill_core::ids::{Index, PartitionId, Term};
 use tidemill_raft::message::batch::{self, Batch};
 use tidemill_raft::message::codec::{self, CodecError, FRAME_HEADER_BYTES};
@@ -53,11 +53,11 @@ fn any_body(rng: &mut Rng) -> Body {
                 offset,
                 length: round,
                 total: count,
-                leaderless: yes,
+                sender_is_not_leader: yes,
                 delegated: yes && no,
             })
         }
-        8 => Body::SnapshotReply { index: a, offset, rejected: yes, leaderless: no },
+        8 => Body::SnapshotReply { index: a, offset, rejected: yes, sender_is_not_leader: no },
         9 => Body::TimeoutNow,
         10 => Body::TransferLeader,
         11 => Body::Read { request: RequestId::new(round) },

@@ -183,7 +183,7 @@ fn a_snapshot_of_another_log_is_not_acknowledged() {
             offset: 0,
             length: 10,
             total: 10,
-            leaderless: false,
+            sender_is_not_leader: false,
             delegated: false,
         };
         let responses = receive(&mut raft, (2, NEW_TERM), Body::Snapshot(chunk), &[]);

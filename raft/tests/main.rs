@@ -1,15 +1,15 @@
 //! All integration tests in one binary. `cargo test -p tidemill-raft borrowing::` runs those of one file.
 
+mod batching;
 mod borrowing;
 mod changes;
 mod codec;
 mod common;
-mod damaged;
+mod corruption;
 mod divergence;
-mod gathered;
+mod etcd_data;
 mod interaction;
 mod no_allocation;
-mod reference_data;
 mod scenarios;
 mod sim;
 mod simulation;

@@ -4,7 +4,7 @@ use tidemill_core::ids::{Index, Term};
 use tidemill_raft::message::{AppendReply, Body, Losses, Message};
 use tidemill_raft::{
     Alarm, Boot, Chain, Change, Configuration, ConfigurationChange, EntryId, EntryKind, EntryMeta, HardState,
-    Log, MemberSet, NodeId, Options, ProposeError, Raft, Role, SuspectTail, Transition, Wanted,
+    Log, MemberSet, NodeId, Options, PendingEntry, ProposeError, Raft, Role, SuspectTail, Transition,
     next_generation,
 };
 
@@ -76,7 +76,7 @@ fn leader() -> Raft {
     raft.campaign();
     durable(&mut raft);
     raft.step(&message(2, 1, Body::VoteReply { pre: false, rejected: false }), &[]);
-    assert_eq!(raft.wanted(), Some(Wanted::TermStart));
+    assert_eq!(raft.pending_entry(), Some(PendingEntry::TermStart));
     raft.propose(&entry(1, 1)).unwrap();
     durable(&mut raft);
     raft.output().clear();

@@ -62,7 +62,7 @@ fn one_seed() {
     eprintln!("{counts:#?}");
 }
 
-/// A seed identifies a run only for one version of the code, so `damaged.rs` has the same case as a fixed scenario.
+/// A seed identifies a run only for one version of the code, so `corruption.rs` has the same case as a fixed scenario.
 #[test]
 fn a_leader_is_elected_when_only_a_learner_has_the_lost_entries() {
     run(5_071_611);

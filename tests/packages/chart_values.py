@@ -14,7 +14,7 @@ import threading
 import tomllib
 
 import yaml
-from tests.packages.release.image import ENVIRONMENT
+from tests.packages.release.image import ENVIRONMENT, PRODUCTION
 
 from tests.harness import (
     DISCONNECTED,
@@ -239,7 +239,7 @@ class Loopback(contextlib.ExitStack):
 
     def environment(self, container):
         fields = {"metadata.name": f"{NAME}-0", f"metadata.labels['{INDEX_LABEL}']": "0"}
-        found = dict(ENVIRONMENT)
+        found = ENVIRONMENT | PRODUCTION.environment
         for source in container.get("envFrom", []):
             found |= {source.get("prefix", "") + name: it for name, it in self.secrets[source["secretRef"]["name"]].items()}
         for variable in container.get("env", []):

@@ -2,6 +2,7 @@
 //! instructions are counted. The HTTP/2 library is not in it.
 
 use tidemill_cluster::{Topic, TopicDirectory};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::limits::FRAME_BYTES_MAX;
 use tidemill_core::ring::{Consumer, Producer, ring};
 use tidemill_core::wake::{Sleeper, waker};
@@ -55,7 +56,7 @@ fn gateway() -> (SimulatedGateway, Shard) {
         long_poll_ms: 10_000,
         started_ms: 0,
     };
-    let link = ShardLink { producer, consumer, partitions: vec![1] };
+    let link = ShardLink { producer, consumer, partitions: vec![PartitionId::FIRST] };
     let shard = Shard { commands, answers, _sleepers: [gateway_sleeper, shard_sleeper] };
     (SimulatedGateway::new(&config, vec![link]), shard)
 }

@@ -19,6 +19,7 @@ use tidemill_broker::start::BenchClient;
 use tidemill_core::address::Address;
 use tidemill_core::exit::Fatal;
 use tidemill_core::histogram::Histogram;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::ring::ClaimError;
 use tidemill_record::frame::{AnswerFrame, CommandFrame, FrameKind, RefusalFrame};
 use tidemill_record::value::{JobValue, MessageValue, Value};
@@ -262,7 +263,7 @@ impl Client {
                 return Ok(());
             }
             if now > until {
-                let leader = self.visitor.leader(PARTITION);
+                let leader = self.visitor.leader(PartitionId::of(PARTITION));
                 return Err(CliError::Other(format!(
                     "no response from the cluster (partition leader: {leader:?}): {}",
                     self.last_error
@@ -453,7 +454,7 @@ impl Client {
             "peer": "tidemill", "record": format!("{:?}", self.record), "in_flight": in_flight,
             "size": self.bytes, "records": records, "records_per_s": per_second, "p50_us": us(0.5),
             "p99_us": us(0.99), "max_us": latency.max_ns() as f64 / 1e3, "errors": self.errors,
-            "last_error": self.last_error, "leader": self.visitor.leader(PARTITION),
+            "last_error": self.last_error, "leader": self.visitor.leader(PartitionId::of(PARTITION)),
         });
         let each = |sum: f64| (!cluster.processes.is_empty() && records > 0).then(|| sum / records as f64);
         let mut rows = vec![Row {

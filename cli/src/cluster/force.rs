@@ -8,11 +8,12 @@ use std::path::PathBuf;
 use clap::Args;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tidemill_core::ids::BrokerId;
 use tidemill_feel::temporal::LocalDateTime;
 
 use crate::{CliError, json, output};
 use tidemill_cluster::joined;
-use tidemill_directory::Survivor;
+use tidemill_directory::StoppedBroker;
 use tidemill_partition::{BrokerSurvey, Verdict, judge};
 
 /// Command-line options.
@@ -42,9 +43,9 @@ struct Item {
 }
 
 impl Item {
-    fn text(&self, me: u32) -> String {
+    fn text(&self, me: BrokerId) -> String {
         match &self.verdict {
-            Verdict::GoesOn => "none; a majority of replicas survives".to_owned(),
+            Verdict::HasQuorum => "none; a majority of replicas survives".to_owned(),
             Verdict::Force(broker) if *broker == me => "continue with this replica only".to_owned(),
             Verdict::Force(broker) => {
                 format!("run this command on broker {broker}, which has the longest log")
@@ -59,7 +60,7 @@ impl Item {
 
     fn name(&self) -> &'static str {
         match self.verdict {
-            Verdict::GoesOn => "goesOn",
+            Verdict::HasQuorum => "goesOn",
             Verdict::Force(_) => "force",
             Verdict::Ordered(_) => "ordered",
             Verdict::Ask(_) => "ask",
@@ -91,22 +92,24 @@ fn read_others(arguments: &Arguments, own: &BrokerSurvey) -> Result<Vec<BrokerSu
 
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let survivor = Survivor::open(&arguments.data_dir).map_err(CliError::Other)?;
+    let survivor = StoppedBroker::open(&arguments.data_dir).map_err(CliError::Other)?;
     let own = survivor.survey().map_err(CliError::Other)?;
     let mut heard = read_others(arguments, &own)?;
     heard.push(own.clone());
-    if let Some(here) = heard.iter().find(|of| arguments.lost.contains(&of.broker)) {
+    let lost = BrokerId::list(&arguments.lost);
+    if let Some(here) = heard.iter().find(|of| lost.contains(&of.broker)) {
         return Err(CliError::Other(format!(
             "broker {} cannot be declared lost, because its state was provided",
             here.broker
         )));
     }
     let partitions = survivor.partitions().into_iter();
-    let wanted = partitions.filter(|(partition, _)| arguments.partition.is_none_or(|it| it == *partition));
+    let wanted =
+        partitions.filter(|(partition, _)| arguments.partition.is_none_or(|it| it == partition.get()));
     let mut plan: Vec<Item> = wanted
         .map(|(partition, members)| {
-            let verdict = judge(partition, &members, &arguments.lost, &heard);
-            Item { partition, verdict }
+            let verdict = judge(partition, &members, &lost, &heard);
+            Item { partition: partition.get(), verdict }
         })
         .collect();
     if plan.is_empty() {

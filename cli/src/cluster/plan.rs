@@ -5,6 +5,7 @@ use serde_json::json;
 
 use crate::{CliError, json, output};
 use tidemill_cluster::{Distribution, Layout, Tolerance};
+use tidemill_core::ids::{BrokerId, PartitionId};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -75,18 +76,18 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         return Err(CliError::Other(format!("no broker is in the zone '{zone}'")));
     }
     let layout = Layout { zones: zones.clone(), preferred_zones: prefer_zones.clone(), ..Layout::default() };
-    let node_ids: Vec<u32> = (0..brokers).collect();
-    let placement: Vec<Vec<u32>> = (1..=partitions)
+    let node_ids: Vec<BrokerId> = BrokerId::below(brokers).collect();
+    let placement: Vec<Vec<BrokerId>> = PartitionId::up_to(partitions)
         .map(|partition| layout.distribute(&node_ids, partition, replication_factor))
         .collect();
-    let tolerance = |members: &[u32]| {
-        let zone = |broker: &u32| zones.get(*broker as usize).map(String::as_str);
+    let tolerance = |members: &[BrokerId]| {
+        let zone = |broker: &BrokerId| zones.get(broker.index()).map(String::as_str);
         json!(Tolerance::of(&members.iter().map(zone).collect::<Vec<_>>()))
     };
     let (mut led, mut held) = (vec![0; node_ids.len()], vec![0; node_ids.len()]);
     for members in &placement {
-        led[members[0] as usize] += 1;
-        members.iter().for_each(|broker| held[*broker as usize] += 1);
+        led[members[0].index()] += 1;
+        members.iter().for_each(|broker| held[broker.index()] += 1);
     }
     let (leaders, copies) = (Spread::of(&led), Spread::of(&held));
     if json::is_requested() {
@@ -112,7 +113,10 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
                 Some(rank) => format!("F{rank}"),
             };
             let survives = super::status::survives(&tolerance(members));
-            std::iter::once(partition.to_string()).chain((0..brokers).map(cell)).chain([survives]).collect()
+            std::iter::once(partition.to_string())
+                .chain(BrokerId::below(brokers).map(cell))
+                .chain([survives])
+                .collect()
         })
         .collect();
     let names: Vec<String> = (0..brokers).map(|broker| format!("B{broker}")).collect();

@@ -3,12 +3,17 @@
 //! A key is `partition << 51 | counter`, a positive `i64`. Clients and exporters see it, so the layout is fixed.
 
 use std::fmt;
+use std::num::ParseIntError;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
 
 /// Bits of a key below the partition number.
 pub const KEY_COUNTER_BITS: u32 = 51;
 
 /// Number of a partition, from 1.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(try_from = "u32", into = "u32")]
 #[repr(transparent)]
 pub struct PartitionId(u16);
 
@@ -23,9 +28,109 @@ impl PartitionId {
         if id >= 1 && id <= Self::MAX.0 as u32 { Some(Self(id as u16)) } else { None }
     }
 
+    /// For constants and numbers that are known to be in range. Panics outside of `1..=MAX`.
+    pub const fn of(id: u32) -> Self {
+        Self::new(id).expect("a partition number is between 1 and 4095")
+    }
+
+    /// The first `count` partitions. It ends at [`PartitionId::MAX`].
+    pub fn up_to(count: u32) -> impl Iterator<Item = Self> + Clone {
+        (1..=count).map_while(Self::new)
+    }
+
+    /// The number minus 1, as an index into tables per partition.
+    pub const fn index(self) -> usize {
+        self.0 as usize - 1
+    }
+
     /// The number, as on the wire.
     pub const fn get(self) -> u32 {
         self.0 as u32
+    }
+}
+
+impl TryFrom<u32> for PartitionId {
+    type Error = &'static str;
+
+    fn try_from(id: u32) -> Result<Self, Self::Error> {
+        Self::new(id).ok_or("the partition number is out of range")
+    }
+}
+
+impl From<PartitionId> for u32 {
+    fn from(id: PartitionId) -> Self {
+        id.get()
+    }
+}
+
+impl From<PartitionId> for i64 {
+    fn from(id: PartitionId) -> Self {
+        id.0.into()
+    }
+}
+
+/// The bare number, because messages and log fields show lists of partitions in this format.
+impl fmt::Debug for PartitionId {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.0, formatter)
+    }
+}
+
+/// Number of a broker, from 0, as users see it.
+///
+/// Gossip, peer frames and Raft number the same brokers from 1, as *nodes*, and use 0 for none.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(transparent)]
+#[repr(transparent)]
+pub struct BrokerId(pub u32);
+
+impl BrokerId {
+    /// Broker 0.
+    pub const FIRST: Self = Self(0);
+
+    /// The broker with this node number; `None` for 0.
+    pub fn of_node(node: u32) -> Option<Self> {
+        node.checked_sub(1).map(Self)
+    }
+
+    /// The node number, from 1.
+    pub const fn node(self) -> u32 {
+        self.0.saturating_add(1)
+    }
+
+    /// The number, from 0.
+    pub const fn get(self) -> u32 {
+        self.0
+    }
+
+    /// The number, as an index into tables per broker.
+    pub const fn index(self) -> usize {
+        self.0 as usize
+    }
+
+    /// The first `count` brokers.
+    pub fn below(count: u32) -> impl Iterator<Item = Self> + Clone {
+        (0..count).map(Self)
+    }
+
+    /// The brokers with these numbers.
+    pub fn list(numbers: &[u32]) -> Vec<Self> {
+        numbers.iter().copied().map(Self).collect()
+    }
+}
+
+/// The bare number, because messages and log fields show lists of brokers in this format.
+impl fmt::Debug for BrokerId {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.0, formatter)
+    }
+}
+
+impl FromStr for BrokerId {
+    type Err = ParseIntError;
+
+    fn from_str(text: &str) -> Result<Self, ParseIntError> {
+        text.parse().map(Self)
     }
 }
 
@@ -204,7 +309,7 @@ macro_rules! display_as_number {
     )*};
 }
 
-display_as_number!(PartitionId, ShardId, Term, Index, Position, Key);
+display_as_number!(PartitionId, BrokerId, ShardId, Term, Index, Position, Key);
 
 #[cfg(test)]
 mod tests {
@@ -235,6 +340,8 @@ mod tests {
         assert_eq!(Key::new(PartitionId::FIRST, Key::COUNTER_MAX + 1), None);
         assert_eq!(PartitionId::new(0), None);
         assert_eq!(PartitionId::new(4096), None);
+        assert_eq!([0, 1].map(BrokerId::of_node), [None, Some(BrokerId::FIRST)]);
+        assert_eq!(format!("{:?} {}", BrokerId::list(&[0, 2]), BrokerId(2).node()), "[0, 2] 3");
         assert_eq!(Position::new(0), None);
         assert_eq!(Position::new(-1), Some(Position::NONE));
         assert_eq!(Index::ZERO.previous(), None);

@@ -1,6 +1,6 @@
 //! Portable types and limits that all layers share.
 //!
-//! This crate has no dependencies and makes no system calls. It is the only part of `core/` that `workflow/` may use. The
+//! This crate makes no system calls. It is the only part of `core/` that `workflow/` may use. The
 //! runtime, `tidemill-core`, re-exports its modules for the other layers.
 
 pub mod alloc_counter;

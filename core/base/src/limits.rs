@@ -133,8 +133,6 @@ pub const SEGMENT_SPARE_COUNT_MAX: usize = 2;
 pub const SNAPSHOT_SLICE_BYTES: usize = 256 * KIB;
 /// I/O operations of one shard in flight: of its journals, and two per peer connection.
 pub const IO_DEPTH: usize = 512;
-/// Bytes of log after which a partition takes a snapshot. A start replays about this much at most.
-pub const SNAPSHOT_LOG_BYTES_DEFAULT: usize = 64 * MIB;
 /// Lower limit of that setting, so that snapshots do not follow one another without a pause.
 pub const SNAPSHOT_LOG_BYTES_MIN: usize = 64 * KIB;
 /// Log of one partition that is kept for readers of records, although snapshots cover it.

@@ -1,5 +1,7 @@
 //! Information about a broker.
 
+use tidemill_core::ids::BrokerId;
+
 /// State of a broker. Within one incarnation, later states take precedence.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
@@ -42,6 +44,13 @@ pub struct Member {
     pub shard_count: u16,
     /// Version of the software.
     pub version: String,
+}
+
+impl Member {
+    /// Its broker; `None` if a peer has sent the node id 0.
+    pub fn broker(&self) -> Option<BrokerId> {
+        BrokerId::of_node(self.node)
+    }
 }
 
 /// Role of a broker in a partition.

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use tidemill_core::ids::BrokerId;
 use tidemill_core::io::{AlignedBuffer, WriteBuffer};
 
 use super::link::{Link, Sending, State};
@@ -81,10 +82,10 @@ impl PeerHub {
         let at = self.peers.iter().find(|peer| peer.node == link.node());
         let address = at.map(|peer| peer.addresses[peer.address_at % peer.addresses.len()]);
         // The number of a contact point is meaningless to users.
-        let broker = Some(link.node()).filter(|node| *node < CONTACT_NODE_FIRST).map(|node| node - 1);
+        let broker = Some(link.node()).filter(|node| *node < CONTACT_NODE_FIRST).and_then(BrokerId::of_node);
         if link.attempts == 0 || link.attempts.is_power_of_two() {
             tracing::warn!(
-                broker,
+                broker = broker.map(BrokerId::get),
                 ?address,
                 "cannot establish a trusted connection to another broker: {error}"
             );

@@ -17,6 +17,7 @@ mod settings;
 
 pub use settings::HubSettings;
 
+use tidemill_core::ids::BrokerId;
 use tidemill_core::io::sim::SimRandom;
 use tidemill_core::io::{Socket, Token};
 use tidemill_core::level::{AgreedLevel, Level};
@@ -147,7 +148,7 @@ impl PeerHub {
         }
         if self.now_ns >= self.next_release_warning_ns {
             self.next_release_warning_ns = self.now_ns + RELEASE_WARNING_INTERVAL_NS;
-            let broker = node.wrapping_sub(1);
+            let broker = BrokerId::of_node(node).map(BrokerId::get);
             tracing::error!(
                 broker,
                 "refusing a broker that runs an older release: this cluster needs Tidemill {agreed} or later"

@@ -25,6 +25,7 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::time_provider::TimeProvider;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, ServerConnection};
+use tidemill_core::ids::BrokerId;
 
 use own_certificate::OwnCertificate;
 use verifier::{ClockTime, ClusterAuthorityVerifier};
@@ -69,10 +70,9 @@ pub enum SessionError {
     Name(String),
 }
 
-/// The name that the certificate of a broker must contain. `node` counts from 1, names from 0.
-pub fn certificate_name(node: u32) -> String {
-    assert!(node != 0, "node ids count from 1");
-    format!("broker-{}.peers.tidemill", node - 1)
+/// The name that the certificate of a broker must contain.
+pub fn certificate_name(broker: BrokerId) -> String {
+    format!("broker-{broker}.peers.tidemill")
 }
 
 /// The TLS configuration of a broker. Clones share it.
@@ -114,10 +114,10 @@ impl PeerTls {
     ///
     /// # Errors
     /// Other brokers would reject the certificate.
-    pub fn check(&self, node: u32) -> Result<Accepted, TlsError> {
+    pub fn check(&self, broker: BrokerId) -> Result<Accepted, TlsError> {
         // Before 1970 no certificate is valid.
         let now = ClockTime.current_time().unwrap_or(UnixTime::since_unix_epoch(Duration::ZERO));
-        self.own.check(node, now)
+        self.own.check(broker, now)
     }
 
     /// A session for an outbound connection.

@@ -12,6 +12,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{CertificateError, Error, RootCertStore};
+use tidemill_core::ids::BrokerId;
 
 use super::{TlsError, certificate_name};
 
@@ -58,7 +59,7 @@ impl OwnCertificate {
     }
 
     /// Checks the certificate of broker `node` (from 1) against the requirements of its peers.
-    pub(super) fn check(&self, node: u32, now: UnixTime) -> Result<Accepted, TlsError> {
+    pub(super) fn check(&self, broker: BrokerId, now: UnixTime) -> Result<Accepted, TlsError> {
         let refused = |message: String| TlsError::Refused { path: self.path.clone(), message };
         let mut is_believed_here = true;
         for (usage, name) in [(Use::Server, "serverAuth"), (Use::Client, "clientAuth")] {
@@ -81,7 +82,7 @@ impl OwnCertificate {
                 Err(error) => return Err(refused(error.to_string())),
             }
         }
-        let wanted = certificate_name(node);
+        let wanted = certificate_name(broker);
         let name = ServerName::try_from(wanted.clone()).expect("a name");
         let parsed =
             ParsedCertificate::try_from(&self.chain[0]).map_err(|error| refused(error.to_string()))?;

@@ -8,6 +8,7 @@ use rustls::client::verify_server_name;
 use rustls::pki_types::ServerName;
 use rustls::server::ParsedCertificate;
 
+use tidemill_core::ids::BrokerId;
 use tidemill_core::io::{AlignedBuffer, WriteBuffer};
 
 use super::{SessionError, certificate_name};
@@ -115,7 +116,7 @@ impl Session {
     /// # Errors
     /// The certificate belongs to another broker.
     pub fn check_name(&self, node: u32) -> Result<(), SessionError> {
-        let name = certificate_name(node);
+        let name = certificate_name(BrokerId::of_node(node).expect("callers have checked the node id"));
         let wrong = || SessionError::Name(name.clone());
         let shown = self.connection.peer_certificates().and_then(|chain| chain.first()).ok_or_else(wrong)?;
         let certificate = ParsedCertificate::try_from(shown)?;

@@ -11,14 +11,14 @@ use raft::{GetEntriesContext, StateRole, Storage};
 use tidemill_core::ids::{Index, Term};
 use tidemill_raft::message::{Body, Message};
 use tidemill_raft::{
-    Boot, Chain, Configuration, EntryKind, EntryMeta, HardState, Log, LogOperation, MemberSet, NodeId,
-    Options, EntryId, Raft, Role, Wanted,
+    Boot, Chain, Configuration, EntryId, EntryKind, EntryMeta, HardState, Log, LogOperation, MemberSet,
+    NodeId, Options, PendingEntry, Raft, Role,
 };
 
-#[path = "../../tests/sim/chance.rs"]
+#[path = "../../tests/sim/rng.rs"]
 #[allow(dead_code)]
-mod chance;
-use chance::Rng;
+mod rng;
+use rng::Rng;
 
 /// The state to compare: term, vote, leader, whether the replica leads, commit index, and the terms of all entries.
 type Summary = (u64, u64, u64, bool, u64, Vec<u64>);
@@ -168,7 +168,7 @@ impl Ours {
     fn append(&mut self, id: u64) {
         let (raft, journal) = &mut self.nodes[id as usize - 1];
         let (index, term) = (raft.log().last().next(), raft.hard_state().term);
-        let chain = Chain::new(chance::mix(raft.log().last_chain().get() ^ index.get() << 32 ^ term.get()));
+        let chain = Chain::new(rng::mix(raft.log().last_chain().get() ^ index.get() << 32 ^ term.get()));
         let chain_before = raft.log().last_chain();
         let meta = EntryMeta { index, term, chain_before, chain, length: 1, kind: EntryKind::Normal };
         journal.push(meta);
@@ -204,7 +204,7 @@ impl Ours {
             if let Some(write) = output.hard_state {
                 raft.hard_state_durable(write.version);
             }
-            if raft.wanted() == Some(Wanted::TermStart) {
+            if raft.pending_entry() == Some(PendingEntry::TermStart) {
                 self.append(id);
                 continue;
             }

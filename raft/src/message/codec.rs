@@ -157,12 +157,12 @@ fn numbers_of(body: &Body) -> (u8, u16, [u64; 7]) {
                 (index(c.last_included.index), c.last_included.term.get(), c.last_included.chain.get());
             (
                 7,
-                flags(&[c.leaderless, c.delegated]),
+                flags(&[c.sender_is_not_leader, c.delegated]),
                 [last_included.0, last_included.1, last_included.2, c.offset, c.length, c.total, 0],
             )
         }
-        Body::SnapshotReply { index: at, offset, rejected, leaderless } => {
-            (8, flags(&[rejected, leaderless]), [index(at), offset, 0, 0, 0, 0, 0])
+        Body::SnapshotReply { index: at, offset, rejected, sender_is_not_leader } => {
+            (8, flags(&[rejected, sender_is_not_leader]), [index(at), offset, 0, 0, 0, 0, 0])
         }
         Body::TimeoutNow => (9, 0, [0; 7]),
         Body::TransferLeader => (10, 0, [0; 7]),
@@ -294,12 +294,15 @@ fn body_of(kind: u8, bits: u16, numbers: &[u64; 7]) -> Result<Body, CodecError> 
             offset: numbers[3],
             length: numbers[4],
             total: numbers[5],
-            leaderless: bit(0),
+            sender_is_not_leader: bit(0),
             delegated: bit(0) && bit(1),
         }),
-        8 => {
-            Body::SnapshotReply { index: index(0), offset: numbers[1], rejected: bit(0), leaderless: bit(1) }
-        }
+        8 => Body::SnapshotReply {
+            index: index(0),
+            offset: numbers[1],
+            rejected: bit(0),
+            sender_is_not_leader: bit(1),
+        },
         9 => Body::TimeoutNow,
         10 => Body::TransferLeader,
         11 => Body::Read { request },

@@ -85,7 +85,7 @@ pub struct SnapshotChunk {
     /// The size of the snapshot, in bytes.
     pub total: u64,
     /// The sender is not the leader. The message has no term unless it is `delegated`.
-    pub leaderless: bool,
+    pub sender_is_not_leader: bool,
     /// The leader of the message's term asked the sender to send the snapshot.
     pub delegated: bool,
 }
@@ -147,7 +147,7 @@ pub enum Body {
         /// The receiver cannot use the snapshot.
         rejected: bool,
         /// The snapshot's sender is not the leader.
-        leaderless: bool,
+        sender_is_not_leader: bool,
     },
     /// The leader asks a follower to send its snapshot to another one.
     DelegateSnapshot {
@@ -228,8 +228,8 @@ impl Body {
     pub(crate) fn has_term(&self) -> bool {
         match self {
             Self::Read { .. } | Self::RepairRequest { .. } | Self::RepairReply { .. } => false,
-            Self::Snapshot(chunk) => !chunk.leaderless || chunk.delegated,
-            Self::SnapshotReply { leaderless, .. } => !leaderless,
+            Self::Snapshot(chunk) => !chunk.sender_is_not_leader || chunk.delegated,
+            Self::SnapshotReply { sender_is_not_leader, .. } => !sender_is_not_leader,
             _ => true,
         }
     }
@@ -238,7 +238,7 @@ impl Body {
     pub(crate) fn is_from_leader(&self) -> bool {
         match self {
             Self::Append(_) | Self::Heartbeat { .. } | Self::DelegateSnapshot { .. } => true,
-            Self::Snapshot(chunk) => !chunk.leaderless,
+            Self::Snapshot(chunk) => !chunk.sender_is_not_leader,
             _ => false,
         }
     }

@@ -6,7 +6,7 @@ use tidemill_core::ids::{Index, Term};
 use tidemill_raft::message::{Body, Message};
 use tidemill_raft::{
     Chain, Configuration, ConfigurationChange, EntryId, EntryKind, EntryMeta, HardState, LogOperation,
-    NodeId, Raft, Role, SnapshotEvent, Wanted,
+    NodeId, PendingEntry, Raft, Role, SnapshotEvent,
 };
 
 #[derive(Debug, Clone)]
@@ -130,9 +130,9 @@ impl Node {
             for event in &snapshots {
                 self.on_snapshot(*event, envelope);
             }
-            match self.raft.wanted() {
-                Some(Wanted::TermStart) => assert!(self.append("", None)),
-                Some(Wanted::LeaveJoint) => {
+            match self.raft.pending_entry() {
+                Some(PendingEntry::TermStart) => assert!(self.append("", None)),
+                Some(PendingEntry::LeaveJoint) => {
                     assert!(self.append("EntryConfChangeV2", Some(ConfigurationChange::LEAVE)));
                 }
                 None if snapshots.is_empty() => return,
@@ -178,7 +178,7 @@ impl Node {
 
     pub fn on_snapshot(&mut self, event: SnapshotEvent, envelope: Option<&Envelope>) {
         match event {
-            SnapshotEvent::Wanted { to } => {
+            SnapshotEvent::Requested { to } => {
                 assert!(self.raft.send_snapshot(to, self.latest.last_included, 1))
             }
             SnapshotEvent::Install { last_included } => {
@@ -262,7 +262,7 @@ impl Node {
             offset: 0,
             length: 1,
             total: 1,
-            leaderless: false,
+            sender_is_not_leader: false,
             delegated: false,
         };
         let term = self.raft.hard_state().term;

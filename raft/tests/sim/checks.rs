@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tidemill_core::ids::Index;
-use tidemill_raft::{Alarm, Chain, NodeId, ReadAnswer, RequestId, Role};
+use tidemill_raft::{Alarm, Chain, NodeId, ReadResult, RequestId, Role};
 
 use super::node::Node;
 
@@ -44,7 +44,7 @@ impl Checks {
         self.reads.insert(request.get(), self.acknowledged);
     }
 
-    pub fn reads(&mut self, at: NodeId, responses: &[ReadAnswer]) {
+    pub fn reads(&mut self, at: NodeId, responses: &[ReadResult]) {
         for answer in responses {
             let expected = self.reads.remove(&answer.request.get());
             if let (Some(index), Some(expected)) = (answer.index, expected) {

@@ -3,10 +3,11 @@
 use tidemill_core::ids::{Index, Term};
 use tidemill_raft::message::Message;
 use tidemill_raft::{
-    Chain, Configuration, ConfigurationChange, Damage, EntryId, EntryKind, EntryMeta, HardState, SuspectTail,
+    Chain, Configuration, ConfigurationChange, CorruptRange, EntryId, EntryKind, EntryMeta, HardState,
+    SuspectTail,
 };
 
-use super::chance::mix;
+use super::rng::mix;
 
 /// An entry with its payload.
 #[derive(Debug, Clone, Copy)]
@@ -62,15 +63,15 @@ pub struct Disk {
 }
 
 /// The corrupt ranges that startup would find. The entry after a range provides the chain value of its last entry.
-pub fn damages_of(journal: &[Entry]) -> Vec<Damage> {
-    let mut damages: Vec<Damage> = Vec::new();
+pub fn damages_of(journal: &[Entry]) -> Vec<CorruptRange> {
+    let mut corrupt_ranges: Vec<CorruptRange> = Vec::new();
     for pair in journal.windows(2).filter(|pair| pair[0].damaged) {
         let last = pair[0].meta.index;
-        match damages.last_mut().filter(|damage| damage.last.next() == last) {
-            Some(damage) => damage.last = last,
-            None => damages.push(Damage { first: last, last, chain_of_last: Chain::default() }),
+        match corrupt_ranges.last_mut().filter(|corrupt| corrupt.last.next() == last) {
+            Some(corrupt) => corrupt.last = last,
+            None => corrupt_ranges.push(CorruptRange { first: last, last, chain_of_last: Chain::default() }),
         }
-        damages.last_mut().expect("the list is not empty").chain_of_last = pair[1].meta.chain_before;
+        corrupt_ranges.last_mut().expect("the list is not empty").chain_of_last = pair[1].meta.chain_before;
     }
-    damages
+    corrupt_ranges
 }

@@ -17,7 +17,7 @@ impl World {
             } else if self.rng.permille(self.rates.crash) {
                 self.crash(at);
             } else {
-                self.discard_damaged_tail(at);
+                self.discard_corrupt_tail(at);
             }
         }
         if self.rng.permille(self.rates.partition) {
@@ -47,7 +47,7 @@ impl World {
         let others_healthy = (0..self.nodes.len()).all(|other| other == at || self.nodes[other].is_healthy());
         let others_healthy = others_healthy && self.nodes.iter().all(tolerates_data_loss);
         self.checks.restarted(self.nodes[at].id);
-        if !others_healthy || !self.rng.permille(self.rates.damage) {
+        if !others_healthy || !self.rng.permille(self.rates.corrupt) {
             self.nodes[at].start(false);
             return;
         }
@@ -92,11 +92,11 @@ impl World {
     }
 
     /// Discards corrupt entries that no peer can repair.
-    pub fn discard_damaged_tail(&mut self, at: usize) {
+    pub fn discard_corrupt_tail(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         let Some(suspect_tail) = node.raft.as_ref().and_then(Raft::irreparable_tail) else { return };
         node.disk.suspect_tail = Some(suspect_tail);
-        node.input(&mut self.checks, Raft::discard_damaged_tail);
+        node.input(&mut self.checks, Raft::discard_corrupt_tail);
         self.checks.count("corrupt tails discarded");
     }
 

@@ -5,12 +5,12 @@ use tidemill_core::ids::Index;
 use tidemill_raft::message::{Body, Message};
 use tidemill_raft::{
     Alarm, Boot, Chain, Configuration, ConfigurationChange, EntryId, HardState, HardStateWrite, Log,
-    LogOperation, NodeId, Options, Raft, Role, SnapshotEvent, Wanted,
+    LogOperation, NodeId, Options, PendingEntry, Raft, Role, SnapshotEvent,
 };
 
-use super::chance::mix;
 use super::checks::Checks;
 use super::disk::{Disk, Entry, Envelope, Snapshot, damages_of};
+use super::rng::mix;
 
 #[derive(Debug)]
 pub struct Node {
@@ -72,9 +72,10 @@ impl Node {
             term = meta.term;
             log.push(&meta);
         }
-        let damages = damages_of(&self.journal);
+        let corrupt_ranges = damages_of(&self.journal);
         let mut boot = Boot::new(self.disk.hard_state, log, self.state.configuration);
-        (boot.suspect_tail, boot.damages, boot.amnesia) = (self.disk.suspect_tail, &damages, amnesia);
+        (boot.suspect_tail, boot.corrupt_ranges, boot.amnesia) =
+            (self.disk.suspect_tail, &corrupt_ranges, amnesia);
         boot.commit = self.disk.commit;
         self.options.seed = mix(self.options.seed);
         boot.incarnation = self.incarnation;
@@ -108,7 +109,7 @@ impl Node {
 
     /// Whether the replica is running without amnesia or corrupt ranges. It may still have a suspect tail.
     pub fn is_intact(&self) -> bool {
-        self.raft.as_ref().is_some_and(|raft| !raft.is_amnesiac() && raft.damages().is_empty())
+        self.raft.as_ref().is_some_and(|raft| !raft.is_amnesiac() && raft.corrupt_ranges().is_empty())
     }
 
     pub fn is_leader(&self) -> bool {
@@ -165,9 +166,9 @@ impl Node {
             }
             let busy = !output.snapshots.is_empty();
             output.clear();
-            match self.raft().wanted() {
-                Some(Wanted::TermStart) => self.append(0, None),
-                Some(Wanted::LeaveJoint) => self.append(0, Some(ConfigurationChange::LEAVE)),
+            match self.raft().pending_entry() {
+                Some(PendingEntry::TermStart) => self.append(0, None),
+                Some(PendingEntry::LeaveJoint) => self.append(0, Some(ConfigurationChange::LEAVE)),
                 None if busy => {}
                 None => return,
             }
@@ -228,7 +229,7 @@ impl Node {
 
     fn on_snapshot(&mut self, event: SnapshotEvent, envelope: Option<&Envelope>, checks: &mut Checks) {
         match event {
-            SnapshotEvent::Wanted { to } => {
+            SnapshotEvent::Requested { to } => {
                 let last_included = self.disk.snapshot.last_included;
                 self.raft().send_snapshot(to, last_included, 350);
             }
@@ -350,7 +351,7 @@ impl Node {
         let raft = self.raft.as_mut().expect("the node is running");
         if last_included.index <= old
             || raft.log().durable() < last_included.index
-            || !raft.damages().is_empty()
+            || !raft.corrupt_ranges().is_empty()
         {
             return;
         }

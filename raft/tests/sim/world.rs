@@ -6,10 +6,10 @@ use tidemill_raft::{
     Change, Configuration, ConfigurationChange, MemberSet, NodeId, Options, RequestId, Role, Transition,
 };
 
-use super::chance::Rng;
 use super::checks::Checks;
 use super::disk::{Entry, Envelope};
 use super::node::Node;
+use super::rng::Rng;
 
 /// The fault rates of one run, per mille.
 #[derive(Debug)]
@@ -19,7 +19,7 @@ pub struct Rates {
     pub delay: u64,
     pub crash: u64,
     pub restart: u64,
-    pub damage: u64,
+    pub corrupt: u64,
     pub partition: u64,
     pub change: u64,
     pub misread: u64,
@@ -58,7 +58,7 @@ impl World {
             delay: rng.pick(&[0, 300, 700]),
             crash: rng.pick(&[0, 3, 15, 40]),
             restart: rng.pick(&[100, 100, 800]),
-            damage: rng.pick(&[0, 300, 700]),
+            corrupt: rng.pick(&[0, 300, 700]),
             partition: rng.pick(&[0, 10, 40]),
             change: rng.pick(&[0, 10, 40]),
             misread: rng.pick(&[0, 0, 10]),
@@ -82,7 +82,7 @@ impl World {
             options.snapshot_chunk_count_max = 2;
             options.seed = rng.next();
             // Either batch like the broker, or send immediately like etcd/raft.
-            (options.gather_proposals, options.gather_commits) = (gathers, gathers);
+            (options.batch_proposals, options.defer_commits) = (gathers, gathers);
             options.commit_before_transfer = gathers;
             prepare(&mut options);
             Node::new(options, configuration)
@@ -122,7 +122,7 @@ impl World {
             format!(
                 "{}: {:?} last {} durable {} commit {} applied {} suspect tail {:?} amnesia {} damages {:?} [{}]\n   {}",
                 node.id, is, log.last(), log.durable(), log.commit(), log.applied(), raft.suspect_tail(),
-                raft.is_amnesiac(), raft.damages(), raft.configuration(),
+                raft.is_amnesiac(), raft.corrupt_ranges(), raft.configuration(),
                 raft.progress().iter().map(|member| format!("{}: {member}", member.id)).collect::<Vec<_>>().join("; ")
             )
         }).collect();
@@ -192,9 +192,9 @@ impl World {
         if self.nodes[to].raft.is_some() {
             if self.trace {
                 let raft = self.nodes[to].raft.as_ref().expect("the node is running");
-                let (suspect_tail, damages) = (raft.suspect_tail(), raft.damages());
+                let (suspect_tail, corrupt_ranges) = (raft.suspect_tail(), raft.corrupt_ranges());
                 eprintln!(
-                    "{} {:?} [{}] {suspect_tail:?} {damages:?}",
+                    "{} {:?} [{}] {suspect_tail:?} {corrupt_ranges:?}",
                     self.round,
                     envelope.message,
                     raft.configuration()
@@ -325,7 +325,7 @@ impl World {
             self.nodes[at].input(&mut self.checks, tidemill_raft::Raft::tick);
             self.drive_disk(at, 1000);
             self.nodes[at].apply(100, &mut self.checks);
-            self.discard_damaged_tail(at);
+            self.discard_corrupt_tail(at);
             if self.nodes[at].is_leader() {
                 self.heal_members(at);
                 if self.round.is_multiple_of(4) {
@@ -342,7 +342,7 @@ impl World {
 
     /// Sends batched proposals, and sends deferred messages with a probability of `rate` per mille.
     fn flush_batched(&mut self, at: usize, rate: u64) {
-        if self.nodes[at].options.gather_proposals {
+        if self.nodes[at].options.batch_proposals {
             self.nodes[at].input(&mut self.checks, tidemill_raft::Raft::replicate);
             if self.rng.permille(rate) {
                 self.nodes[at].input(&mut self.checks, tidemill_raft::Raft::send_deferred);

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::ids::BrokerId;
 use tidemill_net::gossip::MemberState;
 use tidemill_net::inquiry::Inquiry;
 
@@ -20,7 +21,7 @@ const NODE_IDS_ENTRY: &str = "node-ids";
 #[serde(rename_all = "kebab-case")]
 pub struct Admission {
     /// The assigned node ID, if one was requested.
-    pub node_id: Option<u32>,
+    pub node_id: Option<BrokerId>,
     /// The cluster's name; empty if it has none.
     pub cluster_name: String,
     /// The initial number of brokers.
@@ -93,39 +94,41 @@ impl ClusterView {
         address: u64,
         defaults_to_first: bool,
         submit: impl FnOnce(Vec<u8>),
-    ) -> Result<u32, String> {
+    ) -> Result<BrokerId, String> {
         let (catalog, peers) = (self.catalog(), self.peers());
-        let peer = |id: u32| peers.iter().find(|peer| peer.member.node == id + 1);
-        let is_running = |id: u32| {
-            id + 1 == self.node() || peer(id).is_some_and(|it| it.member.state == MemberState::Alive)
+        let peer = |id: BrokerId| peers.iter().find(|peer| peer.broker == id);
+        let is_running = |id: BrokerId| {
+            id == self.broker_id() || peer(id).is_some_and(|it| it.member.state == MemberState::Alive)
         };
         if let Some(peer) = peers.iter().find(|peer| hash_of(&peer.member.peer_address) == address) {
-            let id = peer.member.node - 1;
+            let id = peer.broker;
             return match is_running(id) {
                 true => Err(format!("broker {id} is still running with this broker's peer address")),
                 false => Ok(id),
             };
         }
         let (metadata, placement) = (catalog.metadata(), catalog.placement());
-        let mut assigned: BTreeMap<u32, u64> =
+        let mut assigned: BTreeMap<BrokerId, u64> =
             serde_json::from_str(metadata.get(NODE_IDS_ENTRY).unwrap_or("{}"))
                 .map_err(|error| format!("the assigned node IDs are malformed: {error}"))?;
         // A broker may have moved, and left its address to a new one.
         if let Some((id, _)) = assigned.iter().find(|(id, other)| **other == address && !is_running(**id)) {
             return Ok(*id);
         }
-        if defaults_to_first && !is_running(0) {
-            return Ok(0);
+        if defaults_to_first && !is_running(BrokerId::FIRST) {
+            return Ok(BrokerId::FIRST);
         }
         if !catalog.has_metadata() {
             return Err("it assigns node IDs only while partition 1 has a leader, and after `tidemill cluster upgrade \
                         --finish`; or set --node-id"
                 .to_owned());
         }
-        let is_free = |id: &u32| {
+        let is_free = |id: &BrokerId| {
             !placement.has_had(*id) && !is_running(*id) && peer(*id).is_none() && !assigned.contains_key(id)
         };
-        let id = (0..BROKER_COUNT_MAX).find(is_free).ok_or("all node IDs have been used; set --node-id")?;
+        let id = BrokerId::below(BROKER_COUNT_MAX)
+            .find(is_free)
+            .ok_or("all node IDs have been used; set --node-id")?;
         assigned.values_mut().filter(|other| **other == address).for_each(|other| *other = 0);
         assigned.insert(id, address);
         submit(
@@ -145,14 +148,16 @@ mod tests {
 
     #[test]
     fn each_address_gets_its_own_node_id() {
-        let view =
-            ClusterView::new(1, String::new(), PartitionMap::new(Distribution::new(3, 1, 3).unwrap(), 0, 1));
-        let peer = |node, state, address: &str| {
-            let mut peer = test_peer(node, state, Vec::new());
+        let view = ClusterView::new(
+            String::new(),
+            PartitionMap::new(Distribution::new(3, 1, 3).unwrap(), BrokerId(0), 1),
+        );
+        let peer = |broker, state, address: &str| {
+            let mut peer = test_peer(broker, state, Vec::new());
             peer.member.peer_address = address.to_owned();
             peer
         };
-        view.set_peers(vec![peer(2, MemberState::Dead, "wiped:1"), peer(4, MemberState::Alive, "joined:1")]);
+        view.set_peers(vec![peer(1, MemberState::Dead, "wiped:1"), peer(3, MemberState::Alive, "joined:1")]);
         let commit = |command: Vec<u8>| {
             let value = MetadataValue::take(&command).unwrap();
             let revision = value.revision + 1;
@@ -161,13 +166,13 @@ mod tests {
         };
         let request = |peer_address| {
             let inquiry = inquiry(Some(NodeIdRequest { peer_address, defaults_to_first: true }));
-            view.admit(&inquiry, "", commit).ok().and_then(|it| it.node_id)
+            view.admit(&inquiry, "", commit).ok().and_then(|it| it.node_id).map(BrokerId::get)
         };
         assert_eq!([request("wiped:1"), request("a:1"), request("a:1")], [Some(1), None, None]);
         view.catalog().confirm(true);
         assert_eq!(["joined:1", "joined:1"].map(request), [None, None], "it is running");
         assert_eq!(["a:1", "b:1", "b:1", "a:1"].map(request), [None, None, Some(5), Some(4)]);
-        view.set_peers(vec![peer(4, MemberState::Alive, "joined:1"), peer(5, MemberState::Alive, "moved:1")]);
+        view.set_peers(vec![peer(3, MemberState::Alive, "joined:1"), peer(4, MemberState::Alive, "moved:1")]);
         assert_eq!(["a:1", "a:1"].map(request), [None, Some(6)]);
     }
 }

@@ -14,6 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_net::gossip::MemberState;
 use tidemill_net::limits::{BACK_OFF_NS_MAX, CONNECT_NS_MAX, SILENCE_NS_MAX};
 
@@ -88,7 +89,7 @@ pub struct Claim {
 pub struct Candidate {
     token: u64,
     /// The brokers of the last proposal.
-    brokers: Vec<u32>,
+    brokers: Vec<BrokerId>,
     /// The oldest one first.
     proposals: Vec<u64>,
 }
@@ -122,33 +123,33 @@ pub fn storable(random: u64) -> u64 {
 
 impl ClusterView {
     /// The running peers (from 0), each with its announcement if it is a candidate.
-    pub fn announcements(&self) -> BTreeMap<u32, Option<Announcement>> {
+    pub fn announcements(&self) -> BTreeMap<BrokerId, Option<Announcement>> {
         let peers = self.locked();
-        let alive = peers.iter().map(|peer| &peer.member).filter(|it| it.state == MemberState::Alive);
-        alive.map(|member| (member.node - 1, Release::of(member).candidate)).collect()
+        let alive = peers.iter().filter(|peer| peer.member.state == MemberState::Alive);
+        alive.map(|peer| (peer.broker, Release::of(&peer.member).candidate)).collect()
     }
 }
 
 /// A candidate during one process.
 #[derive(Debug)]
 pub struct Candidacy {
-    broker: u32,
+    broker: BrokerId,
     initial: Distribution,
     /// The ID that follows from the cluster's name. Candidates connect with it, and so do the clusters that releases up to
     /// 0.3 have bootstrapped.
     default_id: u64,
     /// Why this broker must not bootstrap a cluster.
     refusal: Option<String>,
-    /// The cluster ID of each broker (from 0) that has refused a connection.
-    refused_by: BTreeMap<u32, u64>,
+    /// The cluster ID of each broker that has refused a connection.
+    refused_by: BTreeMap<BrokerId, u64>,
     first_heard_ns: Option<u64>,
 }
 
 impl Candidacy {
     /// Starts without knowledge of any other broker. With a `refusal`, the broker can only join a cluster.
-    pub fn new(broker: u32, initial: Distribution, default_id: u64, refusal: Option<String>) -> Self {
+    pub fn new(broker: BrokerId, initial: Distribution, default_id: u64, refusal: Option<String>) -> Self {
         assert!(
-            refusal.is_some() || broker < initial.broker_count(),
+            refusal.is_some() || broker.get() < initial.broker_count(),
             "only initial brokers bootstrap a cluster"
         );
         Self { broker, initial, default_id, refusal, refused_by: BTreeMap::new(), first_heard_ns: None }
@@ -160,8 +161,8 @@ impl Candidacy {
         Announcement { token: if self.refusal.is_none() { candidate.token } else { 0 }, proposal }
     }
 
-    /// Notes that a broker (from 0) belongs to a cluster.
-    pub fn note_cluster(&mut self, broker: u32, cluster_id: u64) {
+    /// Notes that a broker belongs to a cluster.
+    pub fn note_cluster(&mut self, broker: BrokerId, cluster_id: u64) {
         self.refused_by.insert(broker, cluster_id);
     }
 
@@ -169,14 +170,14 @@ impl Candidacy {
     pub fn decide(
         &mut self,
         candidate: &Candidate,
-        peers: &BTreeMap<u32, Option<Announcement>>,
+        peers: &BTreeMap<BrokerId, Option<Announcement>>,
         elapsed_ns: u64,
     ) -> Decision {
         if let Some(cluster_id) = self.refused_by.values().find(|id| candidate.proposals.contains(id)) {
             return Decision::Bootstrap(*cluster_id);
         }
         let members = peers.iter().filter(|(_, announcement)| announcement.is_none());
-        let mut clusters: BTreeMap<u32, u64> =
+        let mut clusters: BTreeMap<BrokerId, u64> =
             members.map(|(broker, _)| (*broker, self.default_id)).collect();
         clusters.extend(&self.refused_by);
         if !clusters.is_empty() {
@@ -189,7 +190,7 @@ impl Candidacy {
     }
 
     /// Chooses the cluster with the most brokers. Any other one is probably a leftover volume.
-    fn choose(&mut self, clusters: &BTreeMap<u32, u64>, elapsed_ns: u64) -> Decision {
+    fn choose(&mut self, clusters: &BTreeMap<BrokerId, u64>, elapsed_ns: u64) -> Decision {
         let count = |id: u64| clusters.values().filter(|other| **other == id).count();
         let best = clusters.values().copied().max_by_key(|id| count(*id)).expect("there is a cluster");
         if clusters.values().any(|id| *id != best && count(*id) == count(best)) {
@@ -211,17 +212,18 @@ impl Candidacy {
     fn propose(
         &self,
         candidate: &Candidate,
-        peers: &BTreeMap<u32, Option<Announcement>>,
+        peers: &BTreeMap<BrokerId, Option<Announcement>>,
         elapsed_ns: u64,
     ) -> Decision {
         let count = self.initial.broker_count();
         let founders = peers.iter().filter_map(|(broker, it)| Some((*broker, (*it)?)));
-        let mut founders: BTreeMap<u32, Announcement> =
-            founders.filter(|(broker, it)| *broker < count && it.token != 0).collect();
+        let mut founders: BTreeMap<BrokerId, Announcement> =
+            founders.filter(|(broker, it)| broker.get() < count && it.token != 0).collect();
         founders.insert(self.broker, self.announcement(candidate));
-        let brokers: BTreeSet<u32> = founders.keys().copied().collect();
-        let missing: Vec<u32> = (0..count).filter(|broker| !brokers.contains(broker)).collect();
-        let is_silent = |broker: &u32| *broker != self.broker && !peers.contains_key(broker);
+        let brokers: BTreeSet<BrokerId> = founders.keys().copied().collect();
+        let missing: Vec<BrokerId> =
+            BrokerId::below(count).filter(|broker| !brokers.contains(broker)).collect();
+        let is_silent = |broker: &BrokerId| *broker != self.broker && !peers.contains_key(broker);
         let may_proceed = if missing.is_empty() {
             count > 1 || elapsed_ns >= CANDIDATE_LISTEN_NS
         } else {
@@ -252,13 +254,13 @@ impl Candidacy {
     }
 
     /// Whether these brokers are a majority, also of each initial partition. The others can only join as learners.
-    fn is_quorum(&self, brokers: &BTreeSet<u32>) -> bool {
-        let has_majority = |partition: u32| {
+    fn is_quorum(&self, brokers: &BTreeSet<BrokerId>) -> bool {
+        let has_majority = |partition: PartitionId| {
             let present = self.initial.members(partition).filter(|member| brokers.contains(member));
             2 * present.count() > self.initial.replication_factor() as usize
         };
         2 * brokers.len() > self.initial.broker_count() as usize
-            && (1..=self.initial.partition_count()).all(has_majority)
+            && PartitionId::up_to(self.initial.partition_count()).all(has_majority)
     }
 }
 

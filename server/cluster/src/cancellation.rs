@@ -5,6 +5,7 @@
 //! cancelled by deleting its range.
 
 use serde::Deserialize;
+use tidemill_core::ids::BrokerId;
 use tidemill_core::level::Level;
 use tidemill_record::{ChangeCause, TopicStage};
 
@@ -72,7 +73,7 @@ impl ClusterView {
     /// The reason why the change cannot be cancelled.
     pub fn plan_rollback(&self, placement: &ReplicaPlacement) -> Result<Option<ClusterRow>, ChangeError> {
         let topics = self.created_topics();
-        let partitions = topics.iter().flat_map(|it| it.range().map(|id| (id, it.replication_factor)));
+        let partitions = topics.iter().flat_map(|it| it.ids().map(|id| (id, it.replication_factor)));
         if placement.moves_left(partitions).is_empty() {
             return Ok(None);
         }
@@ -98,7 +99,8 @@ impl ClusterView {
             }
         }
         let (brokers, previous) = placement.previous();
-        let is_missing = |broker: &&u32| !placement.brokers().contains(broker) && !self.is_alive(**broker);
+        let is_missing =
+            |broker: &&BrokerId| !placement.brokers().contains(broker) && !self.is_alive(**broker);
         if let Some(broker) = brokers.iter().find(is_missing) {
             return Err(ChangeError::Unreachable(format!(
                 "cancelling the change would add broker {broker} again, but it is not reachable; start it first"
@@ -121,6 +123,7 @@ impl ClusterView {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_core::ids::PartitionId;
     use tidemill_net::gossip::MemberState;
 
     use super::*;
@@ -128,15 +131,15 @@ mod tests {
 
     /// Three initial members with three partitions of two replicas, and a fourth broker.
     fn cluster() -> (ClusterView, ReplicaPlacement) {
-        let map = PartitionMap::new(Distribution::new(3, 3, 2).unwrap(), 0, 1);
-        let view = ClusterView::new(1, "h0:26500".into(), map);
+        let map = PartitionMap::new(Distribution::new(3, 3, 2).unwrap(), BrokerId(0), 1);
+        let view = ClusterView::new("h0:26500".into(), map);
         view.level().raise(Level::LATEST);
         set_alive(&view, &[1, 2, 3]);
         (view, ReplicaPlacement::founded_by(3))
     }
 
     fn set_alive(view: &ClusterView, brokers: &[u32]) {
-        view.set_peers(brokers.iter().map(|it| test_peer(it + 1, MemberState::Alive, Vec::new())).collect());
+        view.set_peers(brokers.iter().map(|it| test_peer(*it, MemberState::Alive, Vec::new())).collect());
     }
 
     fn change(view: &ClusterView, placement: &mut ReplicaPlacement, request: ChangeRequest) {
@@ -147,7 +150,7 @@ mod tests {
         for (partition, brokers, _) in placement.moves_left(view.map().factors()) {
             placement.learn([ClusterRow {
                 change: placement.change() + 1,
-                partition,
+                partition: partition.get(),
                 brokers,
                 ..ClusterRow::default()
             }]);
@@ -167,22 +170,33 @@ mod tests {
         assert_eq!(view.plan_rollback(&placement), Ok(None), "it is finished");
         let before = placement.clone();
 
-        change(&view, &mut placement, ChangeRequest { add: vec![3], ..ChangeRequest::default() });
-        let (brokers, former) = (vec![1, 2, 3], vec![0]);
+        change(
+            &view,
+            &mut placement,
+            ChangeRequest { add: BrokerId::list(&[3]), ..ChangeRequest::default() },
+        );
+        let (brokers, former) = (BrokerId::list(&[1, 2, 3]), BrokerId::list(&[0]));
         let change = placement.change() + 1;
         placement.learn([ClusterRow { change, partition: 2, brokers, former, ..ClusterRow::default() }]);
         set_alive(&view, &[1, 2]);
         placement.preview(view.plan_rollback(&placement).unwrap().unwrap(), 4);
         assert_eq!((placement.brokers(), placement.layout()), (before.brokers(), before.layout()));
-        assert_eq!(placement.moves_left(view.map().factors()), [(2, vec![1, 2, 0], vec![1, 2, 3])]);
+        assert_eq!(
+            placement.moves_left(view.map().factors()),
+            [(PartitionId::of(2), BrokerId::list(&[1, 2, 0]), BrokerId::list(&[1, 2, 3]))]
+        );
         assert_eq!(view.plan_rollback(&placement), Ok(None));
     }
 
     #[test]
     fn a_removed_broker_must_be_running_to_come_back() {
         let (view, mut placement) = cluster();
-        change(&view, &mut placement, ChangeRequest { remove: vec![2], ..ChangeRequest::default() });
-        assert_eq!(view.plan_rollback(&placement).unwrap().unwrap().brokers, [0, 1, 2]);
+        change(
+            &view,
+            &mut placement,
+            ChangeRequest { remove: BrokerId::list(&[2]), ..ChangeRequest::default() },
+        );
+        assert_eq!(view.plan_rollback(&placement).unwrap().unwrap().brokers, BrokerId::list(&[0, 1, 2]));
         set_alive(&view, &[1]);
         assert!(matches!(view.plan_rollback(&placement), Err(ChangeError::Unreachable(_))));
     }
@@ -191,18 +205,23 @@ mod tests {
     fn a_failover_is_not_cancelled() {
         let (view, mut placement) = cluster();
         let layout = Layout { zones: ["a", "a", "b"].map(String::from).into(), ..Layout::default() };
-        placement.preview(ClusterRow { brokers: vec![0, 1, 2], layout, ..ClusterRow::default() }, 4);
+        placement
+            .preview(ClusterRow { brokers: BrokerId::list(&[0, 1, 2]), layout, ..ClusterRow::default() }, 4);
         assert!(view.plan_rollback(&placement).unwrap_err().to_string().contains("before the upgrade"));
         placement.preview(view.plan_failover(&placement, "b").unwrap().unwrap(), 4);
         assert!(view.plan_rollback(&placement).unwrap_err().to_string().contains("zone failover"));
         placement.preview(view.plan_failback(&placement, "b").unwrap().unwrap(), 4);
-        assert_eq!(view.plan_rollback(&placement).unwrap().unwrap().brokers, [0, 1]);
+        assert_eq!(view.plan_rollback(&placement).unwrap().unwrap().brokers, BrokerId::list(&[0, 1]));
     }
 
     #[test]
     fn ranges_that_were_created_since_the_change_fit_the_previous_brokers() {
         let (view, mut placement) = cluster();
-        let request = ChangeRequest { add: vec![3], replication_factor: Some(4), ..ChangeRequest::default() };
+        let request = ChangeRequest {
+            add: BrokerId::list(&[3]),
+            replication_factor: Some(4),
+            ..ChangeRequest::default()
+        };
         change(&view, &mut placement, request);
         let range = |name: &str, first_partition, extends, stage| Topic {
             name: name.into(),

@@ -10,6 +10,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::Topic;
+use tidemill_core::invariant::{Violation, ensure};
 use tidemill_core::level::Level;
 use tidemill_record::value::{ClusterValue, MetadataValue, TopicValue, Value};
 
@@ -164,6 +165,23 @@ impl Catalog {
         }
     }
 
+    /// Checks the metadata store and the topics, and that the values that shards read without the lock agree with them.
+    ///
+    /// # Errors
+    /// The first invariant that does not hold.
+    pub fn validate(&self) -> Result<(), Violation> {
+        let known = self.locked();
+        ensure!(
+            self.metadata_revision() == known.metadata.revision()
+                && self.change() == known.placement.change()
+        );
+        ensure!(self.len() == known.topics.len());
+        ensure!(self.is_confirmed() || !self.has_metadata());
+        ensure!(known.topics.is_sorted_by(|first, second| first.end() <= second.first_partition));
+        ensure!(known.topics.last().is_none_or(|last| last.end() == known.end), known.end);
+        known.metadata.validate()
+    }
+
     fn locked(&self) -> MutexGuard<'_, Known> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -305,6 +323,8 @@ fn put_behind_length(bytes: &mut Vec<u8>, flag: u32, put: impl FnOnce(&mut Vec<u
 
 #[cfg(test)]
 mod tests {
+    use tidemill_core::ids::BrokerId;
+
     use super::*;
     use crate::Policy;
 
@@ -345,7 +365,7 @@ mod tests {
         let layout = crate::Layout { zones, preferred_zones, factors: vec![(1, 1, 3), (2, 4, 2)] };
         let roster = ClusterRow {
             change: 1,
-            brokers: vec![0, 1, 2],
+            brokers: BrokerId::list(&[0, 1, 2]),
             first_partition: 2,
             layout,
             ..ClusterRow::default()
@@ -353,8 +373,8 @@ mod tests {
         let moved = ClusterRow {
             change: 2,
             partition: 1,
-            brokers: vec![2],
-            former: vec![0, 1],
+            brokers: BrokerId::list(&[2]),
+            former: BrokerId::list(&[0, 1]),
             ..ClusterRow::default()
         };
         let rows = vec![roster, moved];

@@ -1,6 +1,7 @@
 //! Turns an operator's request into the next list of brokers in the catalog, or refuses it because it is unsafe.
 
 use serde::Deserialize;
+use tidemill_core::ids::BrokerId;
 use tidemill_core::level::Level;
 use tidemill_net::gossip::MemberState;
 use tidemill_record::ChangeCause;
@@ -13,9 +14,9 @@ use crate::{BROKER_COUNT_MAX, ClusterRow, ClusterView, Layout, Release, ReplicaP
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ChangeRequest {
     /// Brokers to add.
-    pub add: Vec<u32>,
+    pub add: Vec<BrokerId>,
     /// Brokers to remove.
-    pub remove: Vec<u32>,
+    pub remove: Vec<BrokerId>,
     /// The new replication factor.
     pub replication_factor: Option<u32>,
     /// The new number of partitions.
@@ -40,13 +41,13 @@ pub enum ChangeError {
 }
 
 impl ClusterView {
-    /// The zone that a broker (from 0) was started with, as far as this broker has heard.
-    pub fn announced_zone(&self, broker: u32) -> Option<String> {
-        if broker + 1 == self.node() {
+    /// The zone that a broker was started with, as far as this broker has heard.
+    pub fn announced_zone(&self, broker: BrokerId) -> Option<String> {
+        if broker == self.broker_id() {
             return self.zone().map(str::to_owned);
         }
         let peers = self.locked();
-        Release::of(&peers.iter().find(|peer| peer.member.node == broker + 1)?.member).zone
+        Release::of(&peers.iter().find(|peer| peer.broker == broker)?.member).zone
     }
 
     /// The CHANGE command for a request; `None` if the cluster is already as requested.
@@ -119,7 +120,7 @@ impl ClusterView {
     pub(crate) fn change_row(
         &self,
         placement: &ReplicaPlacement,
-        brokers: Vec<u32>,
+        brokers: Vec<BrokerId>,
         layout: Layout,
         cause: ChangeCause,
     ) -> ClusterRow {
@@ -138,7 +139,7 @@ impl ClusterView {
             );
         }
         for topic in &topics {
-            for partition in topic.first_partition..topic.end() {
+            for partition in topic.ids() {
                 let [old, new] =
                     [before, after].map(|it| it.tolerance(&it.wanted(partition, topic.replication_factor)));
                 let name = &topic.name;
@@ -173,7 +174,7 @@ impl ClusterView {
         &self,
         placement: &ReplicaPlacement,
         request: &ChangeRequest,
-    ) -> Result<Vec<u32>, ChangeError> {
+    ) -> Result<Vec<BrokerId>, ChangeError> {
         if request.add.len().max(request.remove.len()) > BROKER_COUNT_MAX as usize {
             return Err(ChangeError::Invalid(format!("a cluster has at most {BROKER_COUNT_MAX} brokers")));
         }
@@ -197,7 +198,7 @@ impl ClusterView {
             if brokers.contains(&broker) {
                 continue;
             }
-            if broker >= BROKER_COUNT_MAX {
+            if broker.get() >= BROKER_COUNT_MAX {
                 return Err(ChangeError::Invalid(format!(
                     "a node ID must be less than {BROKER_COUNT_MAX}, not {broker}"
                 )));
@@ -213,24 +214,27 @@ impl ClusterView {
         Ok(brokers)
     }
 
-    pub(crate) fn is_alive(&self, broker: u32) -> bool {
-        let is_it = |node: u32| node == broker + 1;
-        is_it(self.node())
+    pub(crate) fn is_alive(&self, broker: BrokerId) -> bool {
+        broker == self.broker_id()
             || self
                 .locked()
                 .iter()
-                .any(|peer| is_it(peer.member.node) && peer.member.state == MemberState::Alive)
+                .any(|peer| peer.broker == broker && peer.member.state == MemberState::Alive)
     }
 
     /// The zones of these brokers. A cluster starts to use zones when all brokers have one and they are not all the same.
-    fn zones_of(&self, placement: &ReplicaPlacement, brokers: &[u32]) -> Result<Vec<String>, ChangeError> {
+    fn zones_of(
+        &self,
+        placement: &ReplicaPlacement,
+        brokers: &[BrokerId],
+    ) -> Result<Vec<String>, ChangeError> {
         let has_zones = !placement.layout().zones.is_empty();
-        let zone = |broker: &u32| {
+        let zone = |broker: &BrokerId| {
             self.announced_zone(*broker)
                 .or_else(|| placement.zone_of(*broker).map(str::to_owned))
                 .ok_or(*broker)
         };
-        match brokers.iter().map(zone).collect::<Result<Vec<String>, u32>>() {
+        match brokers.iter().map(zone).collect::<Result<Vec<String>, BrokerId>>() {
             Ok(zones) if has_zones => Ok(zones),
             Ok(zones)
                 if self.level().get() >= Level::RELEASE_0_3 && zones.iter().any(|it| *it != zones[0]) =>
@@ -251,8 +255,8 @@ impl ClusterView {
         row: &ClusterRow,
     ) -> Result<(), ChangeError> {
         for (partition, initial) in self.map().factors() {
-            let factor = row.layout.factor(partition, initial);
-            if factor >= placement.layout().factor(partition, initial) {
+            let factor = row.layout.factor(partition.get(), initial);
+            if factor >= placement.layout().factor(partition.get(), initial) {
                 continue;
             }
             let wanted = row.layout.distribute(&row.brokers, partition, factor);

@@ -54,6 +54,8 @@ pub fn save(directory: &Path, placement: &ReplicaPlacement) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_core::ids::BrokerId;
+
     use super::*;
 
     #[test]
@@ -64,7 +66,7 @@ mod tests {
         assert_eq!(placement, ReplicaPlacement::founded_by(3));
         let roster = ClusterRow {
             change: 1,
-            brokers: vec![0, 1, 2, 3],
+            brokers: BrokerId::list(&[0, 1, 2, 3]),
             first_partition: 4,
             cause: tidemill_record::ChangeCause::Request,
             ..ClusterRow::default()
@@ -72,8 +74,8 @@ mod tests {
         let moved = ClusterRow {
             change: 2,
             partition: 2,
-            brokers: vec![1, 2, 3],
-            former: vec![0],
+            brokers: BrokerId::list(&[1, 2, 3]),
+            former: BrokerId::list(&[0]),
             ..ClusterRow::default()
         };
         placement.learn([roster, moved]);

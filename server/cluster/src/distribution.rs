@@ -2,6 +2,7 @@
 //! the first of them should lead it. Each broker computes this itself, so all must be started with the same numbers.
 
 use thiserror::Error;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::limits::PARTITION_COUNT_MAX;
 pub use tidemill_record::limits::BROKER_COUNT_MAX;
 
@@ -73,28 +74,32 @@ impl Distribution {
         self.replication_factor
     }
 
-    /// The brokers (from 0) with a replica of a partition (from 1). The first one should lead, and the next ones should
+    /// The brokers with a replica of a partition. The first one should lead, and the next ones should
     /// take over, in order.
-    pub fn members(&self, partition: u32) -> impl Iterator<Item = u32> + use<> {
-        assert!((1..=self.partition_count).contains(&partition), "partition {partition} is none");
+    pub fn members(&self, partition: PartitionId) -> impl Iterator<Item = BrokerId> + use<> {
+        assert!(partition.get() <= self.partition_count, "partition {partition} is none");
         let count = self.broker_count;
-        (0..self.replication_factor).map(move |place| (partition - 1 + place) % count)
+        (0..self.replication_factor).map(move |place| BrokerId((partition.index() as u32 + place) % count))
     }
 
     /// Index of a broker in the members of a partition; 0 should lead.
-    pub fn rank(&self, partition: u32, broker: u32) -> Option<u32> {
+    pub fn rank(&self, partition: PartitionId, broker: BrokerId) -> Option<u32> {
         self.members(partition).position(|member| member == broker).map(|place| place as u32)
     }
 
     /// The partitions with a replica on a broker, in order.
-    pub fn hosted_by(&self, broker: u32) -> Vec<u32> {
-        assert!(broker < self.broker_count, "broker {broker} is none");
-        (1..=self.partition_count).filter(|partition| self.rank(*partition, broker).is_some()).collect()
+    pub fn hosted_by(&self, broker: BrokerId) -> Vec<PartitionId> {
+        assert!(broker.get() < self.broker_count, "broker {broker} is none");
+        PartitionId::up_to(self.partition_count)
+            .filter(|partition| self.rank(*partition, broker).is_some())
+            .collect()
     }
 
     /// The partitions that a broker should lead.
-    pub fn led_by(&self, broker: u32) -> Vec<u32> {
-        (1..=self.partition_count).filter(|partition| self.rank(*partition, broker) == Some(0)).collect()
+    pub fn led_by(&self, broker: BrokerId) -> Vec<PartitionId> {
+        PartitionId::up_to(self.partition_count)
+            .filter(|partition| self.rank(*partition, broker) == Some(0))
+            .collect()
     }
 }
 
@@ -107,12 +112,13 @@ mod tests {
         let distribution = Distribution::new(8, 24, 4).unwrap();
         // Clients count partitions from 1, this loop from 0.
         for partition in 0..24 {
-            let members: Vec<u32> = distribution.members(partition + 1).collect();
+            let members: Vec<u32> =
+                distribution.members(PartitionId::of(partition + 1)).map(BrokerId::get).collect();
             let expected: Vec<u32> = (0..4).map(|place| (partition + place) % 8).collect();
             assert_eq!(members, expected, "partition {partition}: the leader, then the next three");
         }
-        assert!((0..8).all(|broker| distribution.led_by(broker).len() == 3));
-        assert!((0..8).all(|broker| distribution.hosted_by(broker).len() == 12));
+        assert!(BrokerId::below(8).all(|broker| distribution.led_by(broker).len() == 3));
+        assert!(BrokerId::below(8).all(|broker| distribution.hosted_by(broker).len() == 12));
     }
 
     #[test]
@@ -121,17 +127,15 @@ mod tests {
             let distribution = Distribution::new(brokers, partitions, factor).unwrap();
             let mut held = 0;
             for partition in 1..=partitions {
-                let mut members: Vec<u32> = distribution.members(partition).collect();
-                assert!(
-                    members.iter().enumerate().all(|(place, member)| {
-                        distribution.rank(partition, *member) == Some(place as u32)
-                    })
-                );
+                let mut members: Vec<BrokerId> = distribution.members(PartitionId::of(partition)).collect();
+                assert!(members.iter().enumerate().all(|(place, member)| {
+                    distribution.rank(PartitionId::of(partition), *member) == Some(place as u32)
+                }));
                 members.sort_unstable();
                 members.dedup();
                 assert_eq!(members.len(), factor as usize);
             }
-            for broker in 0..brokers {
+            for broker in BrokerId::below(brokers) {
                 let even = partitions * factor / brokers;
                 let hosted = distribution.hosted_by(broker).len() as u32;
                 assert!(hosted.abs_diff(even) <= factor, "{hosted} of {even}");

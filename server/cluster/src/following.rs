@@ -3,6 +3,7 @@
 //! reachable, and whether its replicas are healthy.
 
 use serde::Serialize;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_net::gossip::{DiskHealth, RoleKind};
 
 use super::{ClusterView, Peer};
@@ -10,8 +11,8 @@ use super::{ClusterView, Peer};
 /// A replica that does not follow a leader on this broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LaggingReplica {
-    /// Number of its broker, from 0.
-    pub broker: u32,
+    /// Its broker.
+    pub broker: BrokerId,
     /// Number of missing entries.
     pub missing_entries: u64,
     /// Whether the replica answers its leader.
@@ -22,9 +23,9 @@ pub struct LaggingReplica {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ReplicaNotFollowing {
     /// The partition.
-    pub partition: u32,
-    /// Number of the replica's broker, from 0.
-    pub broker: u32,
+    pub partition: PartitionId,
+    /// The replica's broker.
+    pub broker: BrokerId,
     /// The reason, as a text for operators.
     pub reason: String,
 }
@@ -33,12 +34,12 @@ const SAYS_SO: &str = "it reports that it is not replicating; see that broker's 
 
 impl ClusterView {
     /// Stores the lagging replicas of a partition whose leader is on this broker.
-    pub fn set_lagging_replicas(&self, partition: u32, lagging: Vec<LaggingReplica>) {
+    pub fn set_lagging_replicas(&self, partition: PartitionId, lagging: Vec<LaggingReplica>) {
         let mut known = self.lagging_replicas.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         if lagging.is_empty() {
-            known.remove(&partition);
+            known.remove(&partition.get());
         } else {
-            known.insert(partition, lagging);
+            known.insert(partition.get(), lagging);
         }
     }
 
@@ -50,15 +51,14 @@ impl ClusterView {
         let mut found = Vec::new();
         for partition in self.map().partitions().filter(|partition| led.contains_key(partition)) {
             for broker in self.map().members(partition) {
-                let node = broker + 1;
-                let mut lagging = known.get(&partition).into_iter().flatten();
+                let mut lagging = known.get(&partition.get()).into_iter().flatten();
                 let reason = if let Some(replica) = lagging.find(|replica| replica.broker == broker) {
                     Some(reason_of_leader(replica))
-                } else if node == self.node() {
-                    let role = own.iter().find(|role| u32::from(role.partition) == partition);
+                } else if broker == self.broker_id() {
+                    let role = own.iter().find(|role| u32::from(role.partition) == partition.get());
                     role.filter(|role| !role.healthy).map(|_| self.own_reason())
                 } else {
-                    let peer = peers.iter().find(|peer| peer.member.node == node);
+                    let peer = peers.iter().find(|peer| peer.broker == broker);
                     reason_of_peer(peer, partition).map(str::to_owned)
                 };
                 found.extend(reason.map(|reason| ReplicaNotFollowing { partition, broker, reason }));
@@ -81,13 +81,13 @@ fn reason_of_leader(replica: &LaggingReplica) -> String {
     }
 }
 
-fn reason_of_peer(peer: Option<&Peer>, partition: u32) -> Option<&'static str> {
+fn reason_of_peer(peer: Option<&Peer>, partition: PartitionId) -> Option<&'static str> {
     let Some(peer) = peer.filter(|peer| peer.member.state.is_reachable()) else {
         return Some("its broker is not reachable");
     };
     // Without a report from the broker, its replicas count as healthy.
     let status = peer.status.as_ref()?;
-    match status.roles.iter().find(|role| u32::from(role.partition) == partition) {
+    match status.roles.iter().find(|role| u32::from(role.partition) == partition.get()) {
         None => Some("its broker has not created the replica yet"),
         Some(role) if role.healthy => None,
         Some(_) if status.disk == DiskHealth::Full => Some("its disk is nearly full"),
@@ -108,10 +108,10 @@ mod tests {
 
     /// Three brokers with replicas of partition 1; broker 0 is its leader.
     fn view() -> Arc<ClusterView> {
-        let map = PartitionMap::new(Distribution::new(3, 1, 3).unwrap(), 0, 1);
-        let view = ClusterView::new(1, "h0:26500".into(), map);
-        view.leaders().note(1, 1, 4);
-        view.set_role(1, RoleKind::Leader, Condition::Healthy);
+        let map = PartitionMap::new(Distribution::new(3, 1, 3).unwrap(), BrokerId(0), 1);
+        let view = ClusterView::new("h0:26500".into(), map);
+        view.leaders().note(PartitionId::FIRST, BrokerId(0), 4);
+        view.set_role(PartitionId::FIRST, RoleKind::Leader, Condition::Healthy);
         Arc::new(view)
     }
 
@@ -120,32 +120,32 @@ mod tests {
     }
 
     fn brokers(view: &ClusterView) -> Vec<u32> {
-        view.replicas_not_following().into_iter().map(|replica| replica.broker).collect()
+        view.replicas_not_following().into_iter().map(|replica| replica.broker.get()).collect()
     }
 
     #[test]
     fn replicas_that_do_not_follow_are_named() {
         let view = view();
-        let peer = |node, state, healthy| test_peer(node, state, follower(healthy));
+        let peer = |broker, state, healthy| test_peer(broker, state, follower(healthy));
         let (alive, dead) = (MemberState::Alive, MemberState::Dead);
-        view.set_peers(vec![peer(2, alive, true), peer(3, MemberState::Suspect, true)]);
+        view.set_peers(vec![peer(1, alive, true), peer(2, MemberState::Suspect, true)]);
         assert!(brokers(&view).is_empty());
-        view.set_peers(vec![peer(2, alive, false), peer(3, dead, true)]);
+        view.set_peers(vec![peer(1, alive, false), peer(2, dead, true)]);
         assert_eq!(brokers(&view), [1, 2]);
-        view.set_peers(vec![peer(2, alive, true), peer(3, alive, true)]);
-        let lagging = LaggingReplica { broker: 2, missing_entries: 59, is_reachable: true };
-        view.set_lagging_replicas(1, vec![lagging]);
+        view.set_peers(vec![peer(1, alive, true), peer(2, alive, true)]);
+        let lagging = LaggingReplica { broker: BrokerId(2), missing_entries: 59, is_reachable: true };
+        view.set_lagging_replicas(PartitionId::FIRST, vec![lagging]);
         let found = view.replicas_not_following();
         assert!(brokers(&view) == [2] && found[0].reason.contains("59"), "{found:?}");
-        view.set_lagging_replicas(1, vec![]);
-        view.set_role(1, RoleKind::Leader, Condition::Unhealthy);
+        view.set_lagging_replicas(PartitionId::FIRST, vec![]);
+        view.set_role(PartitionId::FIRST, RoleKind::Leader, Condition::Unhealthy);
         assert_eq!(brokers(&view), [0]);
     }
 
     #[test]
     fn without_a_leader_no_replica_can_follow() {
         let view = view();
-        view.set_role(1, RoleKind::Inactive, Condition::Unhealthy);
+        view.set_role(PartitionId::FIRST, RoleKind::Inactive, Condition::Unhealthy);
         assert!(brokers(&view).is_empty());
     }
 }

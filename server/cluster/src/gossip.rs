@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
+use tidemill_core::ids::BrokerId;
 use tidemill_core::level::Level;
 use tidemill_net::PeerHub;
 use tidemill_net::gossip::{
@@ -124,13 +125,13 @@ impl GossipDriver {
     }
 
     /// See [`Gossip::note_congestion`].
-    pub fn note_congestion(&mut self, node: u32) {
-        self.gossip.note_congestion(node);
+    pub fn note_congestion(&mut self, broker: BrokerId) {
+        self.gossip.note_congestion(broker.node());
     }
 
     fn ignore(&mut self, message: &Message, now_ms: u64) {
         let Some(address) = self.foreign_brokers.note(message, now_ms) else { return };
-        let broker = message.from.wrapping_sub(1);
+        let broker = BrokerId::of_node(message.from).map(BrokerId::get);
         tracing::warn!(
             broker,
             %address,
@@ -226,7 +227,7 @@ impl GossipDriver {
 
     fn log_state(&self, node: u32) {
         let Some(member) = self.gossip.member(node) else { return };
-        let (broker, address) = (node.wrapping_sub(1), &member.peer_address);
+        let (broker, address) = (member.broker().map(BrokerId::get), &member.peer_address);
         match member.state {
             MemberState::Alive => tracing::info!(broker, %address, "a broker is reachable"),
             MemberState::Suspect => tracing::warn!(broker, %address, "a broker is not responding"),
@@ -239,15 +240,14 @@ impl GossipDriver {
         let me = self.gossip.node();
         let known = self.gossip.members().filter(|(member, _)| member.node != me);
         let peers: Vec<Peer> = known
-            .filter(|(member, _)| (1..=BROKER_COUNT_MAX).contains(&member.node))
-            .map(|(member, status)| Peer {
-                addresses: self.host_names.addresses(&member.peer_address),
-                member: member.clone(),
-                status: status.cloned(),
+            .filter_map(|(member, status)| {
+                let broker = member.broker().filter(|broker| broker.get() < BROKER_COUNT_MAX)?;
+                let addresses = self.host_names.addresses(&member.peer_address);
+                Some(Peer { broker, member: member.clone(), status: status.cloned(), addresses })
             })
             .collect();
         for peer in &peers {
-            hub.set_peer(peer.member.node, &peer.addresses);
+            hub.set_peer(peer.broker.node(), &peer.addresses);
         }
         self.view.set_peers_of(self.cluster_id, peers);
     }
@@ -271,8 +271,8 @@ mod tests {
             shard_count: 1,
             version: String::new(),
         };
-        let map = PartitionMap::new(Distribution::new(3, 3, 3).unwrap(), 0, 1);
-        let view = Arc::new(ClusterView::new(1, String::new(), map));
+        let map = PartitionMap::new(Distribution::new(3, 3, 3).unwrap(), BrokerId(0), 1);
+        let view = Arc::new(ClusterView::new(String::new(), map));
         let (keep, _kept) = std::sync::mpsc::channel();
         let settings =
             GossipSettings { shape_id: 7, me: member(1), contacts: vec![], known: vec![], seed: 1, keep };

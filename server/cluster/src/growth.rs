@@ -1,5 +1,6 @@
 //! Plans the partitions that an operator adds to a topic, or refuses them.
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_core::limits::PARTITION_COUNT_MAX;
 use tidemill_record::TopicStage;
@@ -66,7 +67,7 @@ impl ClusterView {
             stage: TopicStage::Creating,
             ..topic.clone()
         };
-        let mut members = added.range().flat_map(|id| placement.founders(id, added.replication_factor));
+        let mut members = added.ids().flat_map(|id| placement.founders(id, added.replication_factor));
         match members.find(|broker| !self.is_alive(*broker)) {
             Some(broker) => Err(ChangeError::Unreachable(format!(
                 "broker {broker} would get a replica of a new partition, but it is not reachable; start it, or remove it in \
@@ -90,9 +91,9 @@ impl ClusterView {
     }
 
     /// The range that the topic of a partition was created with.
-    pub fn initial_range(&self, partition: u32) -> Topic {
+    pub fn initial_range(&self, partition: PartitionId) -> Topic {
         let (initial, default) = (self.map().initial_partition(partition), self.map().distribution());
-        let found = self.catalog().topics().into_iter().find(|range| range.contains(initial));
+        let found = self.catalog().topics().into_iter().find(|range| range.contains(initial.get()));
         found.unwrap_or_else(|| Topic::default_one(default.partition_count(), default.replication_factor()))
     }
 }

@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_record::value::{ClusterValue, FactorRange};
 
 /// The zones and replication factors that determine the placement of partitions on a list of brokers.
@@ -72,14 +73,14 @@ impl Layout {
     }
 
     /// The brokers that should have a replica of a partition, in the order in which they should lead it.
-    pub fn distribute(&self, brokers: &[u32], partition: u32, factor: u32) -> Vec<u32> {
-        let (count, start) = (brokers.len(), partition as usize - 1);
+    pub fn distribute(&self, brokers: &[BrokerId], partition: PartitionId, factor: u32) -> Vec<BrokerId> {
+        let (count, start) = (brokers.len(), partition.index());
         let factor = (factor as usize).min(count);
         if self.zones.is_empty() {
             return (0..factor).map(|place| brokers[(start + place) % count]).collect();
         }
         assert_eq!(self.zones.len(), count, "each broker has a zone");
-        let mut zones = BTreeMap::<&str, Vec<u32>>::new();
+        let mut zones = BTreeMap::<&str, Vec<BrokerId>>::new();
         for (zone, broker) in self.zones.iter().zip(brokers) {
             zones.entry(zone).or_default().push(*broker);
         }
@@ -90,7 +91,7 @@ impl Layout {
                 brokers.rotate_left(turn);
             }
         }
-        let mut ring: Vec<(usize, &str, u32)> = Vec::with_capacity(count);
+        let mut ring: Vec<(usize, &str, BrokerId)> = Vec::with_capacity(count);
         for (zone, brokers) in &zones {
             ring.extend(brokers.iter().enumerate().map(|(round, broker)| (round, *zone, *broker)));
         }
@@ -102,7 +103,7 @@ impl Layout {
             let turn = |zone: &str| (names.partition_point(|name| *name < zone) + start) % names.len();
             ring.sort_by_key(|(round, zone, _)| (*round, turn(zone)));
         }
-        let mut chosen: Vec<(&str, u32)> = Vec::with_capacity(factor);
+        let mut chosen: Vec<(&str, BrokerId)> = Vec::with_capacity(factor);
         while chosen.len() < factor {
             let key =
                 |zone: &str| (chosen.iter().filter(|(other, _)| *other == zone).count(), self.rank(zone));
@@ -149,17 +150,17 @@ mod tests {
 
     use super::*;
 
-    fn layout(zones: &str, preferred: &str) -> (Layout, Vec<u32>) {
+    fn layout(zones: &str, preferred: &str) -> (Layout, Vec<BrokerId>) {
         let names = |text: &str| text.chars().map(String::from).collect();
         let layout = Layout { zones: names(zones), preferred_zones: names(preferred), factors: Vec::new() };
-        (layout, (0..zones.len() as u32).collect())
+        (layout, BrokerId::below(zones.len() as u32).collect())
     }
 
-    fn zones_of<'l>(layout: &'l Layout, members: &[u32]) -> Vec<Option<&'l str>> {
-        members.iter().map(|broker| Some(layout.zones[*broker as usize].as_str())).collect()
+    fn zones_of<'l>(layout: &'l Layout, members: &[BrokerId]) -> Vec<Option<&'l str>> {
+        members.iter().map(|broker| Some(layout.zones[broker.index()].as_str())).collect()
     }
 
-    fn largest_share(layout: &Layout, members: &[u32]) -> usize {
+    fn largest_share(layout: &Layout, members: &[BrokerId]) -> usize {
         let zones = zones_of(layout, members);
         zones.iter().map(|zone| zones.iter().filter(|other| *other == zone).count()).max().unwrap()
     }
@@ -172,18 +173,19 @@ mod tests {
                 let zones: String =
                     (0..count).map(|at| ['a', 'b', 'c'][number / 3_usize.pow(at) % 3]).collect();
                 let (layout, brokers) = layout(&zones, preferred);
-                let subset =
-                    |bits: u32| brokers.iter().copied().filter(|at| bits >> at & 1 == 1).collect::<Vec<_>>();
+                let subset = |bits: u32| {
+                    brokers.iter().copied().filter(|at| bits >> at.get() & 1 == 1).collect::<Vec<_>>()
+                };
                 for factor in 1..=count {
                     let choices = (1..1_u32 << count).filter(|bits| bits.count_ones() == factor);
                     let best = choices.map(|bits| largest_share(&layout, &subset(bits))).min().unwrap();
                     for partition in 1..=6 {
-                        let members = layout.distribute(&brokers, partition, factor);
+                        let members = layout.distribute(&brokers, PartitionId::of(partition), factor);
                         assert_eq!(members.iter().collect::<BTreeSet<_>>().len(), factor as usize);
                         assert_eq!(largest_share(&layout, &members), best, "{zones} {preferred} {members:?}");
                         let first = layout.zones.iter().map(|zone| layout.rank(zone)).min().unwrap();
                         assert_eq!(
-                            layout.rank(&layout.zones[members[0] as usize]),
+                            layout.rank(&layout.zones[members[0].index()]),
                             first,
                             "{zones} {members:?}"
                         );
@@ -197,7 +199,9 @@ mod tests {
     fn brokers_take_turns_as_leaders() {
         for (zones, preferred, expected) in [("aabbc", "", [6; 5]), ("aabbc", "b", [0, 0, 15, 15, 0])] {
             let ((layout, brokers), mut led) = (layout(zones, preferred), [0; 5]);
-            (1..=30).for_each(|partition| led[layout.distribute(&brokers, partition, 3)[0] as usize] += 1);
+            (1..=30).for_each(|partition| {
+                led[layout.distribute(&brokers, PartitionId::of(partition), 3)[0].index()] += 1
+            });
             assert_eq!(led, expected);
         }
     }
@@ -207,7 +211,11 @@ mod tests {
     fn the_rule_is_stable() {
         let members = |zones, preferred, factor| {
             let (layout, brokers) = layout(zones, preferred);
-            [1, 2, 3].map(|partition| layout.distribute(&brokers, partition, factor))
+            [1, 2, 3].map(|partition| {
+                Vec::from_iter(
+                    layout.distribute(&brokers, PartitionId::of(partition), factor).iter().map(|it| it.get()),
+                )
+            })
         };
         assert_eq!(members("aaaa", "", 2), [[0, 1], [1, 2], [2, 3]]);
         assert_eq!(members("aabbc", "", 3), [[0, 2, 4], [2, 4, 1], [4, 1, 3]]);

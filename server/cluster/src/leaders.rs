@@ -3,6 +3,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use tidemill_core::ids::{BrokerId, PartitionId};
+
 /// Bits of a word that contain the node id.
 const NODE_BITS: u32 = 16;
 
@@ -21,21 +23,22 @@ impl Leaders {
         Self { words, version: AtomicU64::new(0) }
     }
 
-    /// Records a leader (from 1) and its term. Earlier terms are ignored.
-    pub fn note(&self, partition: u32, node: u32, term: u64) {
+    /// Records a leader and its term. Earlier terms are ignored.
+    pub fn note(&self, partition: PartitionId, leader: BrokerId, term: u64) {
+        let node = leader.node();
         assert!(node < 1 << NODE_BITS && term < 1 << (64 - NODE_BITS), "node {node}, term {term}");
-        let Some(word) = partition.checked_sub(1).and_then(|at| self.words.get(at as usize)) else { return };
+        let Some(word) = self.words.get(partition.index()) else { return };
         let told = term << NODE_BITS | u64::from(node);
         if word.load(Ordering::Relaxed) < told && word.fetch_max(told, Ordering::AcqRel) < told {
             self.version.fetch_add(1, Ordering::AcqRel);
         }
     }
 
-    /// The leader, counted from 1, and its term.
-    pub fn leader(&self, partition: u32) -> Option<(u32, u64)> {
-        let word = self.words.get(partition.checked_sub(1)? as usize)?.load(Ordering::Acquire);
+    /// The leader and its term.
+    pub fn leader(&self, partition: PartitionId) -> Option<(BrokerId, u64)> {
+        let word = self.words.get(partition.index())?.load(Ordering::Acquire);
         let node = (word & ((1 << NODE_BITS) - 1)) as u32;
-        (node != 0).then_some((node, word >> NODE_BITS))
+        Some((BrokerId::of_node(node)?, word >> NODE_BITS))
     }
 
     /// A counter that grows with each change.
@@ -51,14 +54,14 @@ mod tests {
     #[test]
     fn a_later_term_wins() {
         let leaders = Leaders::new(2);
-        assert_eq!(leaders.leader(1), None);
-        leaders.note(1, 3, 5);
-        leaders.note(1, 2, 4);
-        assert_eq!((leaders.leader(1), leaders.version()), (Some((3, 5)), 1));
-        leaders.note(1, 1, 6);
-        assert_eq!((leaders.leader(1), leaders.version()), (Some((1, 6)), 2));
-        leaders.note(9, 1, 1);
-        leaders.note(0, 1, 1);
-        assert_eq!((leaders.leader(0), leaders.leader(9), leaders.leader(2)), (None, None, None));
+        assert_eq!(leaders.leader(PartitionId::FIRST), None);
+        leaders.note(PartitionId::FIRST, BrokerId(2), 5);
+        leaders.note(PartitionId::FIRST, BrokerId(1), 4);
+        assert_eq!((leaders.leader(PartitionId::FIRST), leaders.version()), (Some((BrokerId(2), 5)), 1));
+        leaders.note(PartitionId::FIRST, BrokerId(0), 6);
+        assert_eq!((leaders.leader(PartitionId::FIRST), leaders.version()), (Some((BrokerId(0), 6)), 2));
+        leaders.note(PartitionId::of(9), BrokerId(0), 1);
+
+        assert_eq!((leaders.leader(PartitionId::of(9)), leaders.leader(PartitionId::of(2))), (None, None));
     }
 }

@@ -10,7 +10,6 @@
 
 pub mod admission;
 pub mod bootstrap;
-mod broker_id;
 mod cancellation;
 mod catalog;
 mod changes;
@@ -43,7 +42,6 @@ pub mod topology;
 mod view;
 mod zone_changes;
 
-pub use broker_id::BrokerId;
 pub use cancellation::{CancelRequest, GrowthCancellation};
 pub use catalog::{Catalog, CatalogContents};
 pub use changes::{ChangeError, ChangeRequest};

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use crate::Topic;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::limits::PARTITION_COUNT_MAX;
 
 use super::shard_assignment::ShardAssignment;
@@ -26,7 +27,7 @@ pub struct PartitionMap {
     /// The placement that is durable in the data directory.
     placement: RwLock<ReplicaPlacement>,
     placement_change: AtomicU64,
-    node_id: u32,
+    broker: BrokerId,
     shard_count: usize,
     /// Flags, replication factor and shard of each partition; 0 for none.
     words: Vec<AtomicU64>,
@@ -38,17 +39,17 @@ pub struct PartitionMap {
 }
 
 impl PartitionMap {
-    /// The map of broker `node_id` (from 0) with `shard_count` shards, containing the default topic.
-    pub fn new(distribution: Distribution, node_id: u32, shard_count: usize) -> Self {
+    /// The map of a broker with `shard_count` shards, containing the default topic.
+    pub fn new(distribution: Distribution, broker: BrokerId, shard_count: usize) -> Self {
         let placement = ReplicaPlacement::founded_by(distribution.broker_count());
-        Self::with_placement(distribution, placement, node_id, shard_count)
+        Self::with_placement(distribution, placement, broker, shard_count)
     }
 
     /// The same for a cluster whose brokers or placement have changed.
     pub fn with_placement(
         distribution: Distribution,
         placement: ReplicaPlacement,
-        node_id: u32,
+        broker: BrokerId,
         shard_count: usize,
     ) -> Self {
         assert!((1..=usize::from(u16::MAX)).contains(&shard_count), "{shard_count} shards");
@@ -56,7 +57,7 @@ impl PartitionMap {
             distribution,
             placement_change: AtomicU64::new(placement.change()),
             placement: RwLock::new(placement),
-            node_id,
+            broker,
             shard_count,
             words: (0..=PARTITION_COUNT_MAX).map(|_| AtomicU64::new(0)).collect(),
             extended: (0..=PARTITION_COUNT_MAX).map(|_| AtomicU32::new(0)).collect(),
@@ -71,7 +72,7 @@ impl PartitionMap {
     /// Adds a range, unless it is known or deleted. The shards share the partitions that this broker should
     /// lead, and all its replicas, evenly ([`ShardAssignment`]). Only one thread may call this at a time.
     pub fn add(&self, topic: &Topic) {
-        if !self.contains(topic.first_partition) && !topic.is_deleted() {
+        if !topic.ids().next().is_some_and(|first| self.contains(first)) && !topic.is_deleted() {
             topic.range().for_each(|id| {
                 self.extended[id as usize].store(topic.extends.unwrap_or(0), Ordering::Release)
             });
@@ -81,28 +82,28 @@ impl PartitionMap {
 
     /// Removes a partition of a deleted topic. Its serving shard and its members can still be looked up, because other
     /// threads may have listed the partition just before.
-    pub fn remove(&self, partition: u32) {
+    pub fn remove(&self, partition: PartitionId) {
         if self.contains(partition) {
             self.hold(partition, false);
-            self.words[partition as usize].fetch_and(!KNOWN, Ordering::AcqRel);
+            self.words[partition.get() as usize].fetch_and(!KNOWN, Ordering::AcqRel);
         }
     }
 
     /// One of the partitions that the topic of a partition was created with.
-    pub fn initial_partition(&self, partition: u32) -> u32 {
-        let first = self.extended.get(partition as usize).map(|first| first.load(Ordering::Acquire));
-        first.filter(|first| *first > 0).unwrap_or(partition)
+    pub fn initial_partition(&self, partition: PartitionId) -> PartitionId {
+        let first = self.extended.get(partition.get() as usize).map(|first| first.load(Ordering::Acquire));
+        first.and_then(PartitionId::new).unwrap_or(partition)
     }
 
     fn extend(&self, first: u32, count: u32, factor: u32) {
         assert!(first > self.last_partition(), "partition {first} is there");
         let placement = self.placement();
         let mut held = Vec::new();
-        for partition in first..first + count {
-            if placement.is_held(partition, factor, self.node_id) {
+        for partition in (first..first + count).map(PartitionId::of) {
+            if placement.is_held(partition, factor, self.broker) {
                 let members = placement.members(partition, factor);
                 // A replica that remains only until the partition has moved should not lead.
-                let rank = members.iter().position(|member| *member == self.node_id).unwrap_or(usize::MAX);
+                let rank = members.iter().position(|member| *member == self.broker).unwrap_or(usize::MAX);
                 held.push((rank, partition));
             } else {
                 self.put(partition, factor, self.forwarding_shard(partition, placement.brokers().len()), 0);
@@ -123,14 +124,14 @@ impl PartitionMap {
     /// The shard that serves a partition without a local replica. It will own the replica if the partition moves here.
     /// That is most likely after one broker has joined: the new broker should then lead each (brokers + 1)th partition,
     /// so these are distributed over all shards.
-    fn forwarding_shard(&self, partition: u32, broker_count: usize) -> usize {
-        let (place, stride) = (partition as usize - 1, broker_count + 1);
+    fn forwarding_shard(&self, partition: PartitionId, broker_count: usize) -> usize {
+        let (place, stride) = (partition.index(), broker_count + 1);
         (place % stride + place / stride) % self.shard_count
     }
 
-    fn put(&self, partition: u32, factor: u32, shard: usize, held: u64) {
+    fn put(&self, partition: PartitionId, factor: u32, shard: usize, held: u64) {
         let word = KNOWN | held | u64::from(factor) << SHARD_BITS | shard as u64;
-        self.words[partition as usize].store(word, Ordering::Release);
+        self.words[partition.get() as usize].store(word, Ordering::Release);
     }
 
     /// The durable placement.
@@ -151,8 +152,8 @@ impl PartitionMap {
     }
 
     /// Sets whether this broker has a replica.
-    pub fn hold(&self, partition: u32, holds: bool) {
-        let word = &self.words[partition as usize];
+    pub fn hold(&self, partition: PartitionId, holds: bool) {
+        let word = &self.words[partition.get() as usize];
         assert!(word.load(Ordering::Acquire) & KNOWN != 0, "partition {partition} is none");
         if holds && word.fetch_or(HELD, Ordering::AcqRel) & HELD == 0 {
             self.held_count.fetch_add(1, Ordering::AcqRel);
@@ -163,23 +164,28 @@ impl PartitionMap {
     }
 
     /// Whether this broker should have a replica according to the placement.
-    pub fn should_hold(&self, partition: u32) -> bool {
-        self.placement().is_held(partition, self.factor(partition), self.node_id)
+    pub fn should_hold(&self, partition: PartitionId) -> bool {
+        self.placement().is_held(partition, self.factor(partition), self.broker)
     }
 
     /// The replication factor that a partition was created with; 0 when it does not exist.
-    pub fn factor(&self, partition: u32) -> u32 {
+    pub fn factor(&self, partition: PartitionId) -> u32 {
         ((self.word(partition) & !KNOWN & !HELD) >> SHARD_BITS) as u32
     }
 
     /// All partitions with the replication factors that they were created with.
-    pub fn factors(&self) -> impl Iterator<Item = (u32, u32)> + '_ {
+    pub fn factors(&self) -> impl Iterator<Item = (PartitionId, u32)> + '_ {
         self.partitions().map(|partition| (partition, self.factor(partition)))
     }
 
     /// The initial brokers of a partition.
-    pub fn founders(&self, partition: u32) -> Vec<u32> {
+    pub fn founders(&self, partition: PartitionId) -> Vec<BrokerId> {
         self.placement().founders(partition, self.factor(partition))
+    }
+
+    /// The broker that this map belongs to.
+    pub fn broker_id(&self) -> BrokerId {
+        self.broker
     }
 
     /// The initial distribution of the default topic.
@@ -187,8 +193,8 @@ impl PartitionMap {
         &self.distribution
     }
 
-    fn word(&self, partition: u32) -> u64 {
-        self.words.get(partition as usize).map_or(0, |word| word.load(Ordering::Acquire))
+    fn word(&self, partition: PartitionId) -> u64 {
+        self.words.get(partition.get() as usize).map_or(0, |word| word.load(Ordering::Acquire))
     }
 
     /// The highest partition number.
@@ -197,22 +203,22 @@ impl PartitionMap {
     }
 
     /// All partitions of all topics, in order.
-    pub fn partitions(&self) -> impl Iterator<Item = u32> + '_ {
-        (1..=self.last_partition()).filter(|partition| self.contains(*partition))
+    pub fn partitions(&self) -> impl Iterator<Item = PartitionId> + '_ {
+        PartitionId::up_to(self.last_partition()).filter(|partition| self.contains(*partition))
     }
 
     /// Whether the partition exists.
-    pub fn contains(&self, partition: u32) -> bool {
+    pub fn contains(&self, partition: PartitionId) -> bool {
         self.word(partition) & KNOWN != 0
     }
 
     /// The shard that serves a partition; the first one when it does not exist.
-    pub fn shard_of(&self, partition: u32) -> usize {
+    pub fn shard_of(&self, partition: PartitionId) -> usize {
         (self.word(partition) & ((1 << SHARD_BITS) - 1)) as usize
     }
 
     /// Whether this broker has a replica.
-    pub fn is_held(&self, partition: u32) -> bool {
+    pub fn is_held(&self, partition: PartitionId) -> bool {
         self.word(partition) & HELD != 0
     }
 
@@ -221,9 +227,9 @@ impl PartitionMap {
         self.held_count.load(Ordering::Acquire) as usize
     }
 
-    /// The brokers (from 0) with a replica of a partition, in the order in which they should lead it. Empty when the
+    /// The brokers with a replica of a partition, in the order in which they should lead it. Empty when the
     /// partition does not exist.
-    pub fn members(&self, partition: u32) -> Vec<u32> {
+    pub fn members(&self, partition: PartitionId) -> Vec<BrokerId> {
         match self.word(partition) {
             0 => Vec::new(),
             _ => self.placement().members(partition, self.factor(partition)),
@@ -231,9 +237,9 @@ impl PartitionMap {
     }
 
     /// The partitions with a replica on a broker.
-    pub fn hosted_by(&self, broker: u32) -> Vec<u32> {
+    pub fn hosted_by(&self, broker: BrokerId) -> Vec<PartitionId> {
         let placement = self.placement();
-        let held = |partition: &u32| placement.is_held(*partition, self.factor(*partition), broker);
+        let held = |partition: &PartitionId| placement.is_held(*partition, self.factor(*partition), broker);
         self.partitions().filter(held).collect()
     }
 
@@ -243,12 +249,12 @@ impl PartitionMap {
     }
 
     /// The partitions that a shard serves, with or without a local replica.
-    pub fn served_by_shard(&self, shard: usize) -> Vec<u32> {
+    pub fn served_by_shard(&self, shard: usize) -> Vec<PartitionId> {
         self.partitions().filter(|partition| self.shard_of(*partition) == shard).collect()
     }
 
     /// The partitions that a shard serves with a local replica.
-    pub fn held_by_shard(&self, shard: usize) -> Vec<u32> {
+    pub fn held_by_shard(&self, shard: usize) -> Vec<PartitionId> {
         self.served_by_shard(shard).into_iter().filter(|partition| self.is_held(*partition)).collect()
     }
 }
@@ -257,38 +263,42 @@ impl PartitionMap {
 mod tests {
     use super::*;
 
-    fn map(brokers: u32, partitions: u32, factor: u32, node_id: u32, shards: usize) -> PartitionMap {
-        PartitionMap::new(Distribution::new(brokers, partitions, factor).unwrap(), node_id, shards)
+    fn ids(numbers: &[u32]) -> Vec<PartitionId> {
+        numbers.iter().copied().map(PartitionId::of).collect()
+    }
+
+    fn map(brokers: u32, partitions: u32, factor: u32, broker: u32, shards: usize) -> PartitionMap {
+        PartitionMap::new(Distribution::new(brokers, partitions, factor).unwrap(), BrokerId(broker), shards)
     }
 
     #[test]
     fn a_single_broker_assigns_partitions_round_robin() {
         let map = map(1, 5, 1, 0, 2);
-        let shards: Vec<usize> = (1..=5).map(|partition| map.shard_of(partition)).collect();
+        let shards: Vec<usize> = (1..=5).map(|partition| map.shard_of(PartitionId::of(partition))).collect();
         assert_eq!(shards, [0, 1, 0, 1, 0]);
-        assert_eq!(map.held_by_shard(1), [2, 4]);
+        assert_eq!(map.held_by_shard(1), ids(&[2, 4]));
     }
 
     #[test]
     fn held_partitions_are_spread_whatever_their_numbers() {
         // Broker 0 of 4 has replicas of 1, 5, 9 and 13, which are all odd.
         let map = map(4, 16, 1, 0, 2);
-        assert_eq!((map.held_by_shard(0), map.held_by_shard(1)), (vec![1, 9], vec![5, 13]));
+        assert_eq!((map.held_by_shard(0), map.held_by_shard(1)), (ids(&[1, 9]), ids(&[5, 13])));
         assert_eq!(
             map.served_by_shard(0).len() + map.served_by_shard(1).len(),
             16,
             "each partition is served"
         );
-        assert!(!map.is_held(2) && !map.is_held(0) && !map.is_held(17));
+        assert!(!map.is_held(PartitionId::of(2)) && !map.is_held(PartitionId::of(17)));
     }
 
     #[test]
     fn a_broker_that_joins_leads_on_all_its_shards() {
         for (founders, shards) in [(2, 2), (3, 2), (3, 4), (4, 3), (7, 8)] {
             let distribution = Distribution::new(founders, 48, 2).unwrap();
-            let map = PartitionMap::new(distribution, founders, shards);
+            let map = PartitionMap::new(distribution, BrokerId(founders), shards);
             assert_eq!(map.held_count(), 0);
-            let led = Distribution::new(founders + 1, 48, 2).unwrap().led_by(founders);
+            let led = Distribution::new(founders + 1, 48, 2).unwrap().led_by(BrokerId(founders));
             let on = |shard| led.iter().filter(|partition| map.shard_of(**partition) == shard).count();
             let counts: Vec<usize> = (0..shards).map(on).collect();
             assert!(counts.iter().max().unwrap() - counts.iter().min().unwrap() <= 1, "{counts:?}");
@@ -298,7 +308,7 @@ mod tests {
     #[test]
     fn topics_go_on_with_the_shards_turns_and_keep_their_own_factor() {
         let map = map(4, 3, 1, 0, 2);
-        assert_eq!((map.held_by_shard(0), map.held_by_shard(1)), (vec![1], vec![]));
+        assert_eq!((map.held_by_shard(0), map.held_by_shard(1)), (ids(&[1]), vec![]));
         let topic = |first_partition, partition_count, replication_factor| Topic {
             first_partition,
             partition_count,
@@ -308,15 +318,25 @@ mod tests {
         map.add(&topic(4, 2, 3));
         map.add(&topic(4, 2, 3));
         map.add(&topic(6, 1, 4));
-        assert_eq!(map.members(4), [3, 0, 1]);
-        assert_eq!((map.members(5), map.members(6)), (vec![0, 1, 2], vec![1, 2, 3, 0]));
+        assert_eq!(map.members(PartitionId::of(4)), BrokerId::list(&[3, 0, 1]));
+        assert_eq!(
+            (map.members(PartitionId::of(5)), map.members(PartitionId::of(6))),
+            (BrokerId::list(&[0, 1, 2]), BrokerId::list(&[1, 2, 3, 0]))
+        );
         assert_eq!(
             (map.held_by_shard(0), map.held_by_shard(1)),
-            (vec![1, 6], vec![4, 5]),
+            (ids(&[1, 6]), ids(&[4, 5])),
             "1 and 5 are to be led"
         );
         assert_eq!((map.last_partition(), map.held_count()), (6, 4));
-        assert_eq!(map.hosted_by(3), [4, 6]);
-        assert_eq!((map.contains(7), map.members(7), map.shard_of(7)), (false, vec![], 0));
+        assert_eq!(map.hosted_by(BrokerId(3)), ids(&[4, 6]));
+        assert_eq!(
+            (
+                map.contains(PartitionId::of(7)),
+                map.members(PartitionId::of(7)),
+                map.shard_of(PartitionId::of(7))
+            ),
+            (false, vec![], 0)
+        );
     }
 }

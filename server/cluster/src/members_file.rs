@@ -7,6 +7,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 
 use serde::{Deserialize, Serialize};
 use tidemill_core::background;
+use tidemill_core::ids::BrokerId;
 use tidemill_core::io::{RealFiles, replace_file};
 use tidemill_net::gossip::{MEMBER_COUNT_MAX, Member, MemberState, TEXT_BYTES_MAX};
 
@@ -19,7 +20,7 @@ struct Contents {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 struct Known {
-    node_id: u32,
+    node_id: BrokerId,
     /// A string, because TOML has only signed integers.
     incarnation: String,
     peer_address: String,
@@ -41,12 +42,12 @@ pub fn load(directory: &Path) -> Vec<Member> {
     });
     let usable = |known: &Known| {
         let texts = [&known.peer_address, &known.grpc_address, &known.version];
-        texts.iter().all(|text| text.len() <= TEXT_BYTES_MAX) && known.node_id < u32::MAX
+        texts.iter().all(|text| text.len() <= TEXT_BYTES_MAX) && known.node_id.get() < u32::MAX
     };
     let known = contents.broker.into_iter().filter(usable).take(MEMBER_COUNT_MAX);
     known
         .map(|known| Member {
-            node: known.node_id + 1,
+            node: known.node_id.node(),
             incarnation: known.incarnation.parse().unwrap_or(0),
             state: MemberState::Alive,
             peer_address: known.peer_address,
@@ -58,13 +59,15 @@ pub fn load(directory: &Path) -> Vec<Member> {
 }
 
 fn save(directory: &Path, members: &[Member]) -> std::io::Result<()> {
-    let broker = members.iter().map(|member| Known {
-        node_id: member.node - 1,
-        incarnation: member.incarnation.to_string(),
-        peer_address: member.peer_address.clone(),
-        grpc_address: member.gateway_address.clone(),
-        shards: member.shard_count,
-        version: member.version.clone(),
+    let broker = members.iter().filter_map(|member| {
+        Some(Known {
+            node_id: member.broker()?,
+            incarnation: member.incarnation.to_string(),
+            peer_address: member.peer_address.clone(),
+            grpc_address: member.gateway_address.clone(),
+            shards: member.shard_count,
+            version: member.version.clone(),
+        })
     });
     let text = toml::to_string(&Contents { broker: broker.collect() }).map_err(std::io::Error::other)?;
     Ok(replace_file(&RealFiles, &place(directory), text.as_bytes())?)

@@ -12,6 +12,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidemill_core::ids::PartitionId;
+use tidemill_core::invariant::{Violation, ensure};
 use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
 use tidemill_record::frame::encoded;
@@ -75,6 +77,21 @@ impl Metadata {
                 "the cluster's configuration has reached its limit of {METADATA_STORE_BYTES_MAX} bytes, so nothing was \
                  changed; remove sinks or settings that are no longer needed"
             ));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn validate(&self) -> Result<(), Violation> {
+        for (name, (revision, content)) in &self.entries {
+            ensure!(
+                !name.is_empty()
+                    && !content.is_empty()
+                    && name.len() + content.len() <= METADATA_ENTRY_BYTES_MAX,
+                name
+            );
+            ensure!((1..=self.revision).contains(revision), name, revision, self.revision);
+            // Each change has its own revision and replaces one entry.
+            ensure!(self.entries.values().filter(|(other, _)| other == revision).count() == 1, revision);
         }
         Ok(())
     }
@@ -147,7 +164,8 @@ impl MetadataUpdate {
     pub fn new(view: Arc<ClusterView>, clock: Clock, name: &str) -> Self {
         let now_ns = clock.monotonic_ns();
         // It has a fixed length, so that it can be replaced in a full store.
-        let barrier = Some(format!("{:04x}-{:016x}-{now_ns:016x}", view.node(), clock.wall().ms()));
+        let barrier =
+            Some(format!("{:04x}-{:016x}-{now_ns:016x}", view.broker_id().node(), clock.wall().ms()));
         let (name, deadline_ns) = (name.to_owned(), now_ns + CHANGE_NS_MAX);
         Self { view, clock, name, deadline_ns, barrier, sent: None, may_be_committed: false }
     }
@@ -180,7 +198,10 @@ impl MetadataUpdate {
             return Err(self.timeout());
         }
         let is_due = self.sent.as_ref().is_none_or(|sent| now_ns >= sent.resend_ns);
-        if !is_due || !self.view.catalog().is_confirmed() || !self.view.live_leaders().contains_key(&1) {
+        if !is_due
+            || !self.view.catalog().is_confirmed()
+            || !self.view.live_leaders().contains_key(&PartitionId::FIRST)
+        {
             return Ok(UpdateStep::Wait);
         }
         let content = match self.sent.take().map(|sent| sent.content).or_else(|| self.barrier.clone()) {
@@ -248,6 +269,7 @@ impl MetadataWriter {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_core::ids::BrokerId;
     use tidemill_core::time::{SimulatedTime, Timestamp};
     use tidemill_net::gossip::RoleKind;
     use tidemill_record::value::Value;
@@ -257,11 +279,11 @@ mod tests {
 
     /// An update of the entry `a`, on a broker whose copy has the content `old`.
     fn start() -> (MetadataUpdate, SimulatedTime) {
-        let map = PartitionMap::new(Distribution::new(1, 1, 1).unwrap(), 0, 1);
-        let view = Arc::new(ClusterView::new(1, String::new(), map));
+        let map = PartitionMap::new(Distribution::new(1, 1, 1).unwrap(), BrokerId(0), 1);
+        let view = Arc::new(ClusterView::new(String::new(), map));
         view.level().raise(Level::RELEASE_0_4);
-        view.set_role(1, RoleKind::Leader, Condition::Healthy);
-        view.leaders().note(1, 1, 1);
+        view.set_role(PartitionId::FIRST, RoleKind::Leader, Condition::Healthy);
+        view.leaders().note(PartitionId::FIRST, BrokerId(0), 1);
         view.catalog().confirm(true);
         let (clock, time) = Clock::simulated(Timestamp(1));
         let update = MetadataUpdate::new(view, clock, "a");

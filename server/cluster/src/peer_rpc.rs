@@ -18,9 +18,9 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tidemill_core::background;
+use tidemill_core::ids::BrokerId;
 use tidemill_core::wake::Waker;
 
-use crate::BrokerId;
 use crate::peer_frames::PeerFrameKind;
 
 /// Requests that wait for the threads of one service.

@@ -1,5 +1,5 @@
 //! The brokers of the cluster and the placement of partitions: the initial state, and all changes in the catalog of the
-//! first partition. Brokers count from 0 here.
+//! first partition.
 //!
 //! A list of brokers applies to partitions that are created while it is the latest one. The desired placement of a
 //! partition follows from the latest list by the rule of its [`Layout`]. Its current placement is that of its
@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
 use tidemill_record::ChangeCause;
 use tidemill_record::value::{ClusterValue, Value};
@@ -26,11 +27,11 @@ pub struct ClusterRow {
     /// The partition, or 0 for the list of brokers.
     pub partition: u32,
     /// The brokers of the cluster, or the new members of the partition in the order in which they should lead it.
-    pub brokers: Vec<u32>,
+    pub brokers: Vec<BrokerId>,
     /// The members that leave, and keep their replicas until the move is complete. If the partition only gains members,
     /// all the previous ones.
     #[serde(default)]
-    pub former: Vec<u32>,
+    pub former: Vec<BrokerId>,
     /// For a list of brokers: the first partition that is created on them.
     #[serde(default)]
     pub first_partition: u32,
@@ -61,13 +62,13 @@ mod cause_name {
     }
 }
 
-fn numbers(list: &str) -> Option<Vec<u32>> {
+fn numbers(list: &str) -> Option<Vec<BrokerId>> {
     list.split(',').filter(|_| !list.is_empty()).map(|text| text.parse().ok()).collect()
 }
 
 /// Encodes a list of brokers for a record.
-pub fn joined(brokers: &[u32]) -> String {
-    brokers.iter().map(u32::to_string).collect::<Vec<_>>().join(",")
+pub fn joined(ids: &[impl ToString]) -> String {
+    ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
 }
 
 impl ClusterRow {
@@ -112,7 +113,7 @@ impl ClusterRow {
 /// The brokers of the cluster, the formats that they have agreed on, and the placement of partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaPlacement {
-    founders: Vec<u32>,
+    founders: Vec<BrokerId>,
     /// Lists of brokers, in the order of their changes.
     rosters: Vec<ClusterRow>,
     moved: BTreeMap<u32, ClusterRow>,
@@ -124,12 +125,12 @@ static DEFAULT_LAYOUT: Layout =
     Layout { zones: Vec::new(), preferred_zones: Vec::new(), factors: Vec::new() };
 
 /// A necessary move: the partition, its new members and its current ones.
-pub type Move = (u32, Vec<u32>, Vec<u32>);
+pub type Move = (PartitionId, Vec<BrokerId>, Vec<BrokerId>);
 
 impl ReplicaPlacement {
     /// The initial placement in a cluster of `broker_count` brokers.
     pub fn founded_by(broker_count: u32) -> Self {
-        let founders = (0..broker_count).collect();
+        let founders = BrokerId::below(broker_count).collect();
         let level = Level::RELEASE_0_1;
         Self { founders, rosters: Vec::new(), moved: BTreeMap::new(), change: 0, level }
     }
@@ -179,7 +180,7 @@ impl ReplicaPlacement {
     }
 
     /// The current brokers of the cluster, in order.
-    pub fn brokers(&self) -> &[u32] {
+    pub fn brokers(&self) -> &[BrokerId] {
         self.rosters.last().map_or(&self.founders, |roster| &roster.brokers)
     }
 
@@ -199,7 +200,7 @@ impl ReplicaPlacement {
     }
 
     /// The brokers and the layout before their last change.
-    pub(crate) fn previous(&self) -> (&[u32], &Layout) {
+    pub(crate) fn previous(&self) -> (&[BrokerId], &Layout) {
         let roster = self.rosters.iter().nth_back(1);
         roster.map_or((&self.founders, &DEFAULT_LAYOUT), |roster| (&roster.brokers, &roster.layout))
     }
@@ -210,7 +211,7 @@ impl ReplicaPlacement {
     }
 
     /// The zone of a current or former broker.
-    pub fn zone_of(&self, broker: u32) -> Option<&str> {
+    pub fn zone_of(&self, broker: BrokerId) -> Option<&str> {
         self.rosters.iter().rev().find_map(|roster| {
             let at = roster.brokers.iter().position(|other| *other == broker)?;
             roster.layout.zones.get(at).map(String::as_str)
@@ -218,7 +219,7 @@ impl ReplicaPlacement {
     }
 
     /// The zones of all current and former brokers.
-    pub fn zones(&self) -> BTreeMap<u32, &str> {
+    pub fn zones(&self) -> BTreeMap<BrokerId, &str> {
         let all = self.rosters.iter().flat_map(|roster| roster.brokers.iter().zip(&roster.layout.zones));
         let mut zones = BTreeMap::new();
         zones.extend(all.map(|(broker, zone)| (*broker, zone.as_str())));
@@ -226,7 +227,7 @@ impl ReplicaPlacement {
     }
 
     /// The current and former brokers of a zone.
-    pub fn brokers_in_zone(&self, zone: &str) -> Vec<u32> {
+    pub fn brokers_in_zone(&self, zone: &str) -> Vec<BrokerId> {
         self.zones().into_iter().filter(|(_, other)| *other == zone).map(|(broker, _)| broker).collect()
     }
 
@@ -239,17 +240,17 @@ impl ReplicaPlacement {
     }
 
     /// The losses that a partition with these members survives.
-    pub fn tolerance(&self, members: &[u32]) -> Tolerance {
+    pub fn tolerance(&self, members: &[BrokerId]) -> Tolerance {
         Tolerance::of(&members.iter().map(|broker| self.zone_of(*broker)).collect::<Vec<_>>())
     }
 
     /// The brokers that must be reachable for a move to start: the new members, or all that remain if there will be fewer.
-    pub fn needed_for_move(to: &[u32], from: &[u32]) -> Vec<u32> {
+    pub fn needed_for_move(to: &[BrokerId], from: &[BrokerId]) -> Vec<BrokerId> {
         to.iter().copied().filter(|broker| to.len() < from.len() || !from.contains(broker)).collect()
     }
 
     /// Whether the broker is or was part of the cluster.
-    pub fn has_had(&self, broker: u32) -> bool {
+    pub fn has_had(&self, broker: BrokerId) -> bool {
         let lists = self.rosters.iter().map(|roster| &roster.brokers);
         lists.chain([&self.founders]).any(|list| list.contains(&broker))
     }
@@ -261,7 +262,7 @@ impl ReplicaPlacement {
     }
 
     /// The current brokers and those that still have a replica of these partitions, in order.
-    pub fn brokers_in_use(&self, partitions: impl Iterator<Item = (u32, u32)>) -> Vec<u32> {
+    pub fn brokers_in_use(&self, partitions: impl Iterator<Item = (PartitionId, u32)>) -> Vec<BrokerId> {
         let mut all = self.brokers().to_vec();
         for (partition, factor) in partitions {
             all.extend(self.members(partition, factor));
@@ -272,13 +273,13 @@ impl ReplicaPlacement {
         all
     }
 
-    fn roster_of(&self, partition: u32) -> Option<&ClusterRow> {
-        self.rosters.iter().rev().find(|roster| roster.first_partition <= partition)
+    fn roster_of(&self, partition: PartitionId) -> Option<&ClusterRow> {
+        self.rosters.iter().rev().find(|roster| roster.first_partition <= partition.get())
     }
 
     /// The initial brokers of a partition. They never change. Here and below, `factor` is the replication factor that
     /// the partition was created with.
-    pub fn founders(&self, partition: u32, factor: u32) -> Vec<u32> {
+    pub fn founders(&self, partition: PartitionId, factor: u32) -> Vec<BrokerId> {
         match self.roster_of(partition) {
             Some(roster) => roster.layout.distribute(&roster.brokers, partition, factor),
             None => DEFAULT_LAYOUT.distribute(&self.founders, partition, factor),
@@ -286,42 +287,44 @@ impl ReplicaPlacement {
     }
 
     /// Whether a partition was ever moved. Its founders are then irrelevant.
-    pub fn has_moved(&self, partition: u32) -> bool {
-        self.moved.contains_key(&partition)
+    pub fn has_moved(&self, partition: PartitionId) -> bool {
+        self.moved.contains_key(&partition.get())
     }
 
     /// The current or, during a move, the new members of a partition, in the order in which they should lead it.
-    pub fn members(&self, partition: u32, factor: u32) -> Vec<u32> {
-        self.moved.get(&partition).map_or_else(|| self.founders(partition, factor), |row| row.brokers.clone())
+    pub fn members(&self, partition: PartitionId, factor: u32) -> Vec<BrokerId> {
+        self.moved
+            .get(&partition.get())
+            .map_or_else(|| self.founders(partition, factor), |row| row.brokers.clone())
     }
 
     /// Former members that keep their replicas until the move is complete.
-    pub fn former(&self, partition: u32) -> &[u32] {
-        self.moved.get(&partition).map_or(&[], |row| &row.former)
+    pub fn former(&self, partition: PartitionId) -> &[BrokerId] {
+        self.moved.get(&partition.get()).map_or(&[], |row| &row.former)
     }
 
     /// The partitions with an incomplete move.
-    pub fn moving_partitions(&self) -> impl Iterator<Item = u32> + '_ {
-        self.moved.values().filter(|row| row.is_moving()).map(|row| row.partition)
+    pub fn moving_partitions(&self) -> impl Iterator<Item = PartitionId> + '_ {
+        self.moved.values().filter(|row| row.is_moving()).filter_map(|row| PartitionId::new(row.partition))
     }
 
     /// Number of the change that moves a partition, while the move is incomplete.
-    pub fn moving(&self, partition: u32) -> Option<u64> {
-        self.moved.get(&partition).filter(|row| row.is_moving()).map(|row| row.change)
+    pub fn moving(&self, partition: PartitionId) -> Option<u64> {
+        self.moved.get(&partition.get()).filter(|row| row.is_moving()).map(|row| row.change)
     }
 
     /// Whether a broker should have a replica now.
-    pub fn is_held(&self, partition: u32, factor: u32, broker: u32) -> bool {
+    pub fn is_held(&self, partition: PartitionId, factor: u32, broker: BrokerId) -> bool {
         self.members(partition, factor).contains(&broker) || self.former(partition).contains(&broker)
     }
 
     /// The desired members of a partition with the current brokers.
-    pub fn wanted(&self, partition: u32, factor: u32) -> Vec<u32> {
-        self.layout().distribute(self.brokers(), partition, self.layout().factor(partition, factor))
+    pub fn wanted(&self, partition: PartitionId, factor: u32) -> Vec<BrokerId> {
+        self.layout().distribute(self.brokers(), partition, self.layout().factor(partition.get(), factor))
     }
 
     /// All necessary moves of these partitions, given with their replication factors.
-    pub fn moves_left(&self, partitions: impl Iterator<Item = (u32, u32)>) -> Vec<Move> {
+    pub fn moves_left(&self, partitions: impl Iterator<Item = (PartitionId, u32)>) -> Vec<Move> {
         let left = partitions.filter_map(|(partition, factor)| {
             let (members, wanted) = (self.members(partition, factor), self.wanted(partition, factor));
             let is_left = members != wanted || self.moving(partition).is_some();
@@ -337,9 +340,9 @@ impl ReplicaPlacement {
     /// redirected.
     pub fn next_move(
         &self,
-        partitions: impl Iterator<Item = (u32, u32)>,
-        stuck: &[u32],
-        can_move: impl Fn(u32, &[u32]) -> bool,
+        partitions: impl Iterator<Item = (PartitionId, u32)>,
+        stuck: &[PartitionId],
+        can_move: impl Fn(PartitionId, &[BrokerId]) -> bool,
     ) -> Option<Move> {
         let is_busy = self.moving_partitions().any(|partition| !stuck.contains(&partition));
         let mut free = partitions.filter(|(partition, _)| !is_busy || self.moving(*partition).is_some());
@@ -357,16 +360,16 @@ mod tests {
     use super::*;
 
     fn roster(change: u64, brokers: &[u32], first_partition: u32) -> ClusterRow {
-        ClusterRow { change, brokers: brokers.to_vec(), first_partition, ..ClusterRow::default() }
+        ClusterRow { change, brokers: BrokerId::list(brokers), first_partition, ..ClusterRow::default() }
     }
 
     fn moved(change: u64, partition: u32, brokers: &[u32], former: &[u32]) -> ClusterRow {
-        let (brokers, former) = (brokers.to_vec(), former.to_vec());
+        let (brokers, former) = (BrokerId::list(brokers), BrokerId::list(former));
         ClusterRow { change, partition, brokers, former, ..ClusterRow::default() }
     }
 
-    fn all() -> impl Iterator<Item = (u32, u32)> {
-        (1..=4).map(|partition| (partition, 2))
+    fn all() -> impl Iterator<Item = (PartitionId, u32)> {
+        PartitionId::up_to(4).map(|partition| (partition, 2))
     }
 
     #[test]
@@ -377,36 +380,47 @@ mod tests {
         let mut change = 1;
         while let Some((partition, to, from)) = placement.next_move(all(), &[], |_, _| true) {
             assert_eq!(placement.moves_left(all())[0].0, partition);
-            let former: Vec<u32> = from.iter().copied().filter(|broker| !to.contains(broker)).collect();
+            let former: Vec<BrokerId> = from.iter().copied().filter(|broker| !to.contains(broker)).collect();
             change += 1;
-            placement.learn([moved(change, partition, &to, &former)]);
+            let row = ClusterRow { change, partition: partition.get(), brokers: to, ..ClusterRow::default() };
+            placement.learn([ClusterRow { former: former.clone(), ..row.clone() }]);
             if !former.is_empty() {
                 assert_eq!(placement.next_move(all(), &[], |_, _| true), None, "one at a time");
                 assert!(placement.is_held(partition, 2, former[0]), "until it has arrived");
                 change += 1;
-                placement.learn([moved(change, partition, &to, &[])]);
+                placement.learn([ClusterRow { change, ..row }]);
             }
         }
-        let held: Vec<Vec<u32>> =
+        let held: Vec<Vec<BrokerId>> =
             all().map(|(partition, factor)| placement.members(partition, factor)).collect();
-        assert_eq!(held, [vec![0, 1], vec![1, 2], vec![2, 0], vec![0, 1]], "as if three had founded it");
-        assert!(placement.moves_left(all()).is_empty() && placement.brokers_in_use(all()) == [0, 1, 2]);
-        assert_eq!((placement.founders(2, 2), placement.founders(5, 2)), (vec![1, 0], vec![1, 2]));
+        assert_eq!(
+            held,
+            [[0, 1], [1, 2], [2, 0], [0, 1]].map(|it| it.map(BrokerId)),
+            "as if three had founded it"
+        );
+        assert!(
+            placement.moves_left(all()).is_empty()
+                && placement.brokers_in_use(all()) == BrokerId::list(&[0, 1, 2])
+        );
+        assert_eq!(
+            (placement.founders(PartitionId::of(2), 2), placement.founders(PartitionId::of(5), 2)),
+            (BrokerId::list(&[1, 0]), BrokerId::list(&[1, 2]))
+        );
     }
 
     #[test]
     fn a_blocked_partition_does_not_delay_others_and_targets_may_change() {
         let mut placement = ReplicaPlacement::founded_by(2);
         placement.learn([roster(1, &[0, 1, 2], 5)]);
-        let next = placement.next_move(all(), &[], |partition, _| partition != 2);
+        let next = placement.next_move(all(), &[], |partition, _| partition.get() != 2);
         let (partition, to, _) = next.expect("a move");
-        assert_eq!((partition, to), (3, vec![2, 0]));
+        assert_eq!((partition, to), (PartitionId::of(3), BrokerId::list(&[2, 0])));
         placement.learn([moved(2, 3, &[2, 0], &[1])]);
         // The new broker is removed before the partition has arrived there.
         placement.learn([roster(3, &[0, 1], 5)]);
         let next = placement.next_move(all(), &[], |_, _| true);
-        assert_eq!(next, Some((3, vec![0, 1], vec![2, 0])));
-        assert_eq!(placement.brokers_in_use(all()), [0, 1, 2]);
+        assert_eq!(next, Some((PartitionId::of(3), BrokerId::list(&[0, 1]), BrokerId::list(&[2, 0]))));
+        assert_eq!(placement.brokers_in_use(all()), BrokerId::list(&[0, 1, 2]));
     }
 
     /// A partition that has lost its majority cannot finish its move. Others must move nevertheless.
@@ -414,12 +428,19 @@ mod tests {
     fn a_stuck_move_does_not_delay_others() {
         let mut placement = ReplicaPlacement::founded_by(2);
         placement.learn([roster(1, &[0, 1, 2], 5), moved(2, 2, &[1, 2], &[0])]);
-        let is_led = |partition: u32, _: &[u32]| partition != 2;
+        let is_led = |partition: PartitionId, _: &[BrokerId]| partition.get() != 2;
         assert_eq!(placement.next_move(all(), &[], is_led), None, "one at a time");
-        assert_eq!(placement.next_move(all(), &[2], is_led), Some((3, vec![2, 0], vec![0, 1])));
+        assert_eq!(
+            placement.next_move(all(), &[PartitionId::of(2)], is_led),
+            Some((PartitionId::of(3), BrokerId::list(&[2, 0]), BrokerId::list(&[0, 1])))
+        );
         placement.learn([moved(3, 3, &[2, 0], &[1])]);
-        assert_eq!(placement.moving_partitions().collect::<Vec<_>>(), [2, 3]);
-        assert_eq!(placement.next_move(all(), &[2], is_led), None, "one at a time beside it");
+        assert_eq!(placement.moving_partitions().map(PartitionId::get).collect::<Vec<_>>(), [2, 3]);
+        assert_eq!(
+            placement.next_move(all(), &[PartitionId::of(2)], is_led),
+            None,
+            "one at a time beside it"
+        );
     }
 
     #[test]
@@ -430,6 +451,6 @@ mod tests {
         let mut back = ReplicaPlacement::founded_by(2);
         back.learn(rows.into_iter().rev());
         assert_eq!(forth, back);
-        assert_eq!((forth.change(), forth.moving(1)), (4, None));
+        assert_eq!((forth.change(), forth.moving(PartitionId::FIRST)), (4, None));
     }
 }

@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn brokers_tell_what_they_know_and_use() {
         let of = |version: &str| {
-            let member = test_peer(2, MemberState::Alive, Vec::new()).member;
+            let member = test_peer(1, MemberState::Alive, Vec::new()).member;
             let Release { known, agreed, .. } =
                 Release::of(&Member { version: version.to_owned(), ..member });
             (known, agreed)

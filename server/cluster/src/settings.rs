@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use tidemill_core::ids::BrokerId;
 use tidemill_record::value::JOB_POLICY_ENTRIES;
 
 use crate::{ClusterView, Metadata};
@@ -136,14 +137,14 @@ impl SharedSettings {
     }
 }
 
-fn registration_entry(broker: u32) -> String {
+fn registration_entry(broker: BrokerId) -> String {
     format!("brokers/{broker}")
 }
 
 impl ClusterView {
-    /// The values that a broker (from 0) was last started with; `None` if it has registered none.
-    pub fn settings_of(&self, broker: u32) -> Option<SettingValues> {
-        if broker + 1 == self.node() {
+    /// The values that a broker was last started with; `None` if it has registered none.
+    pub fn settings_of(&self, broker: BrokerId) -> Option<SettingValues> {
+        if broker == self.broker_id() {
             return Some(self.settings().own());
         }
         serde_json::from_str(self.catalog().metadata().get(&registration_entry(broker))?).ok()
@@ -151,7 +152,7 @@ impl ClusterView {
 
     /// The METADATA PUT command that registers this broker's values; `None` if the store has them.
     pub fn register_settings(&self, metadata: &Metadata) -> Option<Vec<u8>> {
-        let (name, own) = (registration_entry(self.node() - 1), self.settings().own());
+        let (name, own) = (registration_entry(self.broker_id()), self.settings().own());
         let content = serde_json::to_string(&own).expect("texts are JSON");
         (!own.is_empty() && metadata.get(&name) != Some(&content))
             .then(|| metadata.put_command(&name, &content))
@@ -189,8 +190,10 @@ mod tests {
     #[test]
     fn values_are_compared_until_they_have_an_override() {
         let setting = OnlineSetting::BackupRetentionSeconds;
-        let view =
-            ClusterView::new(1, String::new(), PartitionMap::new(Distribution::new(2, 1, 2).unwrap(), 0, 1));
+        let view = ClusterView::new(
+            String::new(),
+            PartitionMap::new(Distribution::new(2, 1, 2).unwrap(), BrokerId(0), 1),
+        );
         view.settings().set_own([(setting.name().to_owned(), "5".to_owned())].into());
         let commit = |revision, entries: &[(&str, &str)]| {
             let values = entries.iter().map(|(name, content)| MetadataValue { name, revision, content });

@@ -25,18 +25,20 @@ impl ShardAssignment {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_core::ids::{BrokerId, PartitionId};
+
     use crate::Topic;
     use crate::{Distribution, PartitionMap};
 
     /// Difference between the highest and the lowest count of a shard.
-    fn spread(map: &PartitionMap, counts: impl Fn(u32) -> bool) -> usize {
+    fn spread(map: &PartitionMap, counts: impl Fn(PartitionId) -> bool) -> usize {
         let count =
             |shard| map.held_by_shard(shard).into_iter().filter(|partition| counts(*partition)).count();
         let counts: Vec<usize> = (0..map.shard_count()).map(count).collect();
         counts.iter().max().unwrap() - counts.iter().min().unwrap()
     }
 
-    fn check(map: &PartitionMap, broker: u32, what: &str) {
+    fn check(map: &PartitionMap, broker: BrokerId, what: &str) {
         let rank = |partition| map.members(partition).iter().position(|member| *member == broker);
         assert!(spread(map, |partition| rank(partition) == Some(0)) <= 1, "led: {what}");
         assert!(spread(map, |_| true) <= 1, "all: {what}");
@@ -47,7 +49,8 @@ mod tests {
         for brokers in 1..=9 {
             for factor in 1..=brokers.min(5) {
                 for partitions in [1, 2, 3, 5, 8, 12, 24, 37, 64] {
-                    for (broker, shards) in (0..brokers).flat_map(|it| (1..=6).map(move |count| (it, count)))
+                    for (broker, shards) in
+                        BrokerId::below(brokers).flat_map(|it| (1..=6).map(move |count| (it, count)))
                     {
                         let distribution = Distribution::new(brokers, partitions, factor).unwrap();
                         let map = PartitionMap::new(distribution, broker, shards);
@@ -65,7 +68,7 @@ mod tests {
 
     #[test]
     fn new_topics_keep_the_distribution_even() {
-        for (broker, shards) in (0..4).flat_map(|it| (1..=6).map(move |count| (it, count))) {
+        for (broker, shards) in BrokerId::below(4).flat_map(|it| (1..=6).map(move |count| (it, count))) {
             let map = PartitionMap::new(Distribution::new(4, 5, 3).unwrap(), broker, shards);
             for (partition_count, replication_factor) in [(1, 4), (1, 2), (3, 1), (7, 4), (1, 4), (2, 3)] {
                 let first_partition = map.last_partition() + 1;

@@ -128,6 +128,11 @@ impl Topic {
         self.first_partition..self.end()
     }
 
+    /// The partitions of this range.
+    pub fn ids(&self) -> impl Iterator<Item = PartitionId> + use<> {
+        self.range().filter_map(PartitionId::new)
+    }
+
     /// This range, and the added ones that have reached a stage.
     pub fn ranges(&self, stage: TopicStage) -> impl Iterator<Item = Range<u32>> {
         std::iter::once(self).chain(self.added.iter().filter(move |it| it.stage >= stage)).map(Self::range)

@@ -1,5 +1,7 @@
 //! The topology of the cluster, as the gateway reports it to clients.
 
+use tidemill_core::ids::BrokerId;
+
 use crate::topics::Topic;
 
 /// Provides the current topology. Gateway threads call it, so it must not block.
@@ -7,7 +9,7 @@ pub trait TopologySource: Send + Sync {
     /// The current topology.
     fn topology(&self) -> Topology;
     /// Number of this broker.
-    fn node(&self) -> u32;
+    fn broker_id(&self) -> BrokerId;
     /// Whether this broker is healthy, for the health checks.
     fn is_healthy(&self) -> bool {
         true
@@ -48,8 +50,8 @@ impl Topology {
 /// A broker.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Broker {
-    /// Number of the broker, from 0.
-    pub node_id: u32,
+    /// Its ID.
+    pub node_id: BrokerId,
     /// Host for clients.
     pub host: String,
     /// Port for clients.

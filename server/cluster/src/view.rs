@@ -1,6 +1,5 @@
 //! A broker's view of its cluster, shared by its shards, gateway threads and helpers. The first shard's gossip writes
-//! it, and each shard writes the roles of its own replicas. Brokers count from 1 here, as in consensus, and from 0 for
-//! users.
+//! it, and each shard writes the roles of its own replicas.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -9,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::topology::{Broker, Health, Replica, Role, Topology, TopologySource};
 use crate::{Topic, TopicDirectory};
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_core::limits::{PARTITION_COUNT_MAX, PARTITIONS_PER_SHARD_MAX};
 use tidemill_net::Discovery;
@@ -23,6 +23,8 @@ pub const SHARD_PARTITION_COUNT_MAX: u32 = PARTITIONS_PER_SHARD_MAX as u32;
 /// Another broker.
 #[derive(Clone, Debug)]
 pub struct Peer {
+    /// Its ID.
+    pub broker: BrokerId,
     /// Its membership according to gossip.
     pub member: Member,
     /// Its published status.
@@ -34,8 +36,6 @@ pub struct Peer {
 /// A broker's view of its cluster.
 #[derive(Debug)]
 pub struct ClusterView {
-    /// This broker, from 1.
-    node: u32,
     /// Address of this broker for clients.
     gateway_address: String,
     zone: Option<String>,
@@ -97,9 +97,8 @@ fn unpack(byte: u8) -> (RoleKind, Condition) {
 }
 
 impl ClusterView {
-    /// The view of a broker (from 1) that knows no other one yet.
-    pub fn new(node: u32, gateway_address: String, map: PartitionMap) -> Self {
-        assert!(node >= 1, "brokers count from 1 here");
+    /// The view of a broker that knows no other one yet.
+    pub fn new(gateway_address: String, map: PartitionMap) -> Self {
         let (default, shards) = (*map.distribution(), map.shard_count() as u32);
         let factor = map.placement().layout().factor(1, default.replication_factor());
         let topic = Topic::default_one(default.partition_count(), factor);
@@ -112,7 +111,6 @@ impl ClusterView {
         let catalog = Catalog::new(default.partition_count(), placement);
         let topic_directory = topic_directory.with_settings(Arc::clone(catalog.settings()));
         Self {
-            node,
             gateway_address,
             zone: None,
             cluster_id: AtomicU64::new(0),
@@ -204,9 +202,9 @@ impl ClusterView {
     }
 
     /// The labels of a partition's metrics.
-    pub fn metric_labels(&self, partition: u32) -> [(&'static str, String); 2] {
+    pub fn metric_labels(&self, partition: PartitionId) -> [(&'static str, String); 2] {
         let topics = self.catalog.topics();
-        let topic = topics.iter().find(|topic| topic.contains(partition));
+        let topic = topics.iter().find(|topic| topic.contains(partition.get()));
         let name = topic.map_or(crate::DEFAULT_TOPIC, |topic| &topic.name).to_owned();
         [("partition", partition.to_string()), ("topic", name)]
     }
@@ -216,14 +214,9 @@ impl ClusterView {
         &self.problems
     }
 
-    /// This broker, from 1.
-    pub fn node(&self) -> u32 {
-        self.node
-    }
-
     /// This broker.
-    pub fn broker_id(&self) -> crate::BrokerId {
-        crate::BrokerId::of_node(self.node)
+    pub fn broker_id(&self) -> BrokerId {
+        self.map.broker_id()
     }
 
     /// The partitions and their replicas.
@@ -236,10 +229,10 @@ impl ClusterView {
         &self.level
     }
 
-    /// The newest formats that another broker (from 1) knows; those of the first release while it is unknown.
-    pub fn known_level(&self, node: u32) -> Level {
+    /// The newest formats that another broker knows; those of the first release while it is unknown.
+    pub fn known_level(&self, broker: BrokerId) -> Level {
         let peers = self.locked();
-        let peer = peers.iter().find(|peer| peer.member.node == node);
+        let peer = peers.iter().find(|peer| peer.broker == broker);
         peer.map_or(Level::RELEASE_0_1, |peer| Release::of(&peer.member).known)
     }
 
@@ -259,8 +252,8 @@ impl ClusterView {
     }
 
     /// The leader of a partition, if it is another broker.
-    pub fn leads_elsewhere(&self, partition: u32) -> Option<u32> {
-        self.leaders.leader(partition).map(|(node, _)| node).filter(|node| *node != self.node)
+    pub fn leads_elsewhere(&self, partition: PartitionId) -> Option<BrokerId> {
+        self.leaders.leader(partition).map(|(broker, _)| broker).filter(|broker| *broker != self.broker_id())
     }
 
     pub(super) fn locked(&self) -> MutexGuard<'_, Vec<Peer>> {
@@ -287,7 +280,9 @@ impl ClusterView {
         for peer in members {
             let roles = peer.status.iter().flat_map(|status| &status.roles);
             for role in roles.filter(|role| role.role == RoleKind::Leader) {
-                self.leaders.note(u32::from(role.partition), peer.member.node, role.term);
+                if let Some(partition) = PartitionId::new(role.partition.into()) {
+                    self.leaders.note(partition, peer.broker, role.term);
+                }
             }
         }
         *self.locked() = peers;
@@ -300,8 +295,8 @@ impl ClusterView {
     }
 
     /// Sets role and condition of a local replica.
-    pub fn set_role(&self, partition: u32, role: RoleKind, condition: Condition) {
-        let slot = &self.roles[partition as usize - 1];
+    pub fn set_role(&self, partition: PartitionId, role: RoleKind, condition: Condition) {
+        let slot = &self.roles[partition.index()];
         let byte = pack(role, condition);
         if slot.load(Ordering::Relaxed) != byte {
             slot.store(byte, Ordering::Release);
@@ -320,25 +315,25 @@ impl ClusterView {
     }
 
     /// The term in which this broker leads a partition; `None` if it does not.
-    pub fn own_term(&self, partition: u32) -> Option<u64> {
-        let (role, _) = unpack(self.roles.get(partition as usize - 1)?.load(Ordering::Acquire));
+    pub fn own_term(&self, partition: PartitionId) -> Option<u64> {
+        let (role, _) = unpack(self.roles.get(partition.index())?.load(Ordering::Acquire));
         let (leader, term) = self.leaders.leader(partition)?;
-        (role == RoleKind::Leader && leader == self.node).then_some(term)
+        (role == RoleKind::Leader && leader == self.broker_id()).then_some(term)
     }
 
     /// The roles of the local replicas.
     pub fn own_roles(&self) -> Vec<PartitionRole> {
         let held = self.map.partitions().filter(|partition| self.map.is_held(*partition));
         held.map(|partition| {
-            let (mut role, condition) = unpack(self.roles[partition as usize - 1].load(Ordering::Acquire));
+            let (mut role, condition) = unpack(self.roles[partition.index()].load(Ordering::Acquire));
             let healthy = condition == Condition::Healthy;
-            let (leader, term) = self.leaders.leader(partition).unwrap_or_default();
+            let (leader, term) = self.leaders.leader(partition).unzip();
             // The shard may not yet have noticed a new leader. With the successor's term, other brokers would take this
             // one for the leader until the next election.
-            if role == RoleKind::Leader && leader != self.node {
+            if role == RoleKind::Leader && leader != Some(self.broker_id()) {
                 role = RoleKind::Follower;
             }
-            PartitionRole { partition: partition as u16, role, healthy, term }
+            PartitionRole { partition: partition.get() as u16, role, healthy, term: term.unwrap_or(0) }
         })
         .collect()
     }
@@ -347,7 +342,7 @@ impl ClusterView {
     pub fn is_disk_slow(&self) -> bool {
         let mut held = self.map.partitions().filter(|partition| self.map.is_held(*partition));
         held.any(|partition| {
-            unpack(self.roles[partition as usize - 1].load(Ordering::Acquire)).1 == Condition::SlowDisk
+            unpack(self.roles[partition.index()].load(Ordering::Acquire)).1 == Condition::SlowDisk
         })
     }
 
@@ -361,15 +356,15 @@ impl ClusterView {
         self.disk_full.load(Ordering::Acquire)
     }
 
-    /// The reachable brokers (from 0) whose disks are nearly full, including this one.
-    pub fn brokers_with_full_disk(&self) -> Vec<u32> {
+    /// The reachable brokers whose disks are nearly full, including this one.
+    pub fn brokers_with_full_disk(&self) -> Vec<BrokerId> {
         let is_full = |peer: &&Peer| {
             let disk = peer.status.as_ref().map(|status| status.disk);
             peer.member.state.is_reachable() && disk == Some(DiskHealth::Full)
         };
-        let mut brokers: Vec<u32> =
-            self.locked().iter().filter(is_full).map(|peer| peer.member.node - 1).collect();
-        brokers.extend(self.is_disk_full().then_some(self.node - 1));
+        let mut brokers: Vec<BrokerId> =
+            self.locked().iter().filter(is_full).map(|peer| peer.broker).collect();
+        brokers.extend(self.is_disk_full().then_some(self.broker_id()));
         brokers.sort_unstable();
         brokers
     }
@@ -385,11 +380,11 @@ impl ClusterView {
         self.ready.load(Ordering::Acquire)
     }
 
-    fn broker(&self, node: u32, address: &str, roles: &[PartitionRole], reachable: bool) -> Broker {
+    fn broker(&self, broker: BrokerId, address: &str, roles: &[PartitionRole], reachable: bool) -> Broker {
         let (host, port) = address.rsplit_once(':').unwrap_or((address, "0"));
         let replica = |role: &PartitionRole| {
-            let leads =
-                self.leaders.leader(u32::from(role.partition)).is_some_and(|(leader, _)| leader == node);
+            let leader = PartitionId::new(role.partition.into()).and_then(|id| self.leaders.leader(id));
+            let leads = leader.is_some_and(|(leader, _)| leader == broker);
             Replica {
                 partition_id: u32::from(role.partition),
                 role: match role.role {
@@ -402,7 +397,7 @@ impl ClusterView {
             }
         };
         Broker {
-            node_id: node - 1,
+            node_id: broker,
             host: host.trim_matches(['[', ']']).to_owned(),
             port: port.parse().unwrap_or(0),
             partitions: roles.iter().map(replica).collect(),
@@ -419,15 +414,14 @@ impl TopologySource for ViewTopology {
         let view = &*self.0;
         let mut own = view.own_roles();
         own.iter_mut().for_each(|role| role.healthy &= view.is_ready());
-        let mut brokers = vec![view.broker(view.node, &view.gateway_address, &own, true)];
+        let mut brokers = vec![view.broker(view.broker_id(), &view.gateway_address, &own, true)];
         let placement = view.map.placement().clone();
         let in_use = placement.brokers_in_use(view.map.factors());
-        let is_told =
-            |peer: &&Peer| peer.member.state.is_reachable() && in_use.contains(&(peer.member.node - 1));
+        let is_told = |peer: &&Peer| peer.member.state.is_reachable() && in_use.contains(&peer.broker);
         for peer in view.locked().iter().filter(is_told) {
             let roles = peer.status.as_ref().map_or(&[][..], |status| &status.roles);
             let alive = peer.member.state == MemberState::Alive;
-            brokers.push(view.broker(peer.member.node, &peer.member.gateway_address, roles, alive));
+            brokers.push(view.broker(peer.broker, &peer.member.gateway_address, roles, alive));
         }
         brokers.sort_by_key(|broker| broker.node_id);
         let distribution = view.map.distribution();
@@ -444,8 +438,8 @@ impl TopologySource for ViewTopology {
         }
     }
 
-    fn node(&self) -> u32 {
-        self.0.node - 1
+    fn broker_id(&self) -> BrokerId {
+        self.0.broker_id()
     }
 
     fn is_healthy(&self) -> bool {
@@ -459,8 +453,8 @@ pub(super) mod tests {
     use crate::Distribution;
 
     fn view() -> Arc<ClusterView> {
-        let map = PartitionMap::new(Distribution::new(3, 3, 2).unwrap(), 0, 1);
-        Arc::new(ClusterView::new(1, "h0:26500".into(), map))
+        let map = PartitionMap::new(Distribution::new(3, 3, 2).unwrap(), BrokerId(0), 1);
+        Arc::new(ClusterView::new("h0:26500".into(), map))
     }
 
     /// If a replaced leader published its role with the successor's term, commands for the partition would be sent to
@@ -469,12 +463,12 @@ pub(super) mod tests {
     fn a_leader_that_was_replaced_does_not_claim_the_next_term() {
         let view = view();
         let role = || (view.own_roles()[0].role, view.own_roles()[0].term);
-        view.leaders().note(1, 1, 2);
-        view.set_role(1, RoleKind::Leader, Condition::Healthy);
+        view.leaders().note(PartitionId::FIRST, BrokerId(0), 2);
+        view.set_role(PartitionId::FIRST, RoleKind::Leader, Condition::Healthy);
         assert_eq!(role(), (RoleKind::Leader, 2));
-        view.leaders().note(1, 2, 3);
+        view.leaders().note(PartitionId::FIRST, BrokerId(1), 3);
         assert_eq!(role(), (RoleKind::Follower, 3), "its shard has not noticed yet");
-        view.leaders().note(1, 1, 4);
+        view.leaders().note(PartitionId::FIRST, BrokerId(0), 4);
         assert_eq!(role(), (RoleKind::Leader, 4));
     }
 
@@ -483,38 +477,39 @@ pub(super) mod tests {
         let view = view();
         view.set_ready(true);
         let told = || (view.own_roles()[0].healthy, view.is_disk_slow());
-        view.set_role(1, RoleKind::Leader, Condition::Healthy);
+        view.set_role(PartitionId::FIRST, RoleKind::Leader, Condition::Healthy);
         assert_eq!(told(), (true, false));
-        view.set_role(1, RoleKind::Leader, Condition::SlowDisk);
+        view.set_role(PartitionId::FIRST, RoleKind::Leader, Condition::SlowDisk);
         assert_eq!(told(), (false, true));
         let replica = ViewTopology(view.clone()).topology().brokers[0].partitions[0];
         assert_eq!((replica.partition_id, replica.health), (1, Health::Unhealthy));
     }
 
-    pub(crate) fn peer(node: u32, state: MemberState, roles: Vec<PartitionRole>) -> Peer {
+    pub(crate) fn peer(broker: u32, state: MemberState, roles: Vec<PartitionRole>) -> Peer {
+        let broker = BrokerId(broker);
         let member = Member {
-            node,
+            node: broker.node(),
             incarnation: 1,
             state,
             peer_address: String::new(),
-            gateway_address: format!("h{}:26500", node - 1),
+            gateway_address: format!("h{broker}:26500"),
             shard_count: 1,
             version: String::new(),
         };
         let status = Status { version: 1, healthy: true, disk: Default::default(), roles };
-        Peer { member, status: Some(status), addresses: Vec::new() }
+        Peer { broker, member, status: Some(status), addresses: Vec::new() }
     }
 
     #[test]
     fn the_topology_has_one_leader_per_partition_and_only_reachable_brokers() {
         let view = view();
         view.set_ready(true);
-        view.set_role(1, RoleKind::Leader, Condition::Healthy);
-        view.leaders().note(1, 1, 3);
+        view.set_role(PartitionId::FIRST, RoleKind::Leader, Condition::Healthy);
+        view.leaders().note(PartitionId::FIRST, BrokerId(0), 3);
         let role = |partition, role, term| PartitionRole { partition, role, healthy: true, term };
         view.set_peers(vec![
-            peer(2, MemberState::Alive, vec![role(1, RoleKind::Leader, 2), role(2, RoleKind::Leader, 1)]),
-            peer(3, MemberState::Dead, vec![role(3, RoleKind::Leader, 1)]),
+            peer(1, MemberState::Alive, vec![role(1, RoleKind::Leader, 2), role(2, RoleKind::Leader, 1)]),
+            peer(2, MemberState::Dead, vec![role(3, RoleKind::Leader, 1)]),
         ]);
         let topology = ViewTopology(view.clone()).topology();
         let told: Vec<_> = topology
@@ -522,7 +517,7 @@ pub(super) mod tests {
             .iter()
             .map(|broker| {
                 let roles = broker.partitions.iter().map(|replica| (replica.partition_id, replica.role));
-                (broker.node_id, broker.host.as_str(), roles.collect::<Vec<_>>())
+                (broker.node_id.get(), broker.host.as_str(), roles.collect::<Vec<_>>())
             })
             .collect();
         let expected = [
@@ -530,6 +525,9 @@ pub(super) mod tests {
             (1, "h1", vec![(1, Role::Follower), (2, Role::Leader)]),
         ];
         assert_eq!(told, expected);
-        assert_eq!((view.leads_elsewhere(2), view.leads_elsewhere(1)), (Some(2), None));
+        assert_eq!(
+            (view.leads_elsewhere(PartitionId::of(2)), view.leads_elsewhere(PartitionId::FIRST)),
+            (Some(BrokerId(1)), None)
+        );
     }
 }

@@ -3,6 +3,7 @@
 //! A failover removes the brokers of a zone and lowers the replication factors as far as necessary. The catalog keeps its
 //! earlier lists of brokers, so a failback finds what to restore in the last one that had the zone.
 
+use tidemill_core::ids::BrokerId;
 use tidemill_record::ChangeCause;
 
 use crate::{ChangeError, ChangeRequest, ClusterRow, ClusterView, Layout, ReplicaPlacement, Topic};
@@ -21,7 +22,7 @@ impl ClusterView {
             return Ok(None);
         }
         let all = placement.brokers().iter().copied().zip(placement.layout().zones.iter().cloned());
-        let (brokers, zones): (Vec<u32>, Vec<String>) = all.filter(|(_, other)| other != zone).unzip();
+        let (brokers, zones): (Vec<BrokerId>, Vec<String>) = all.filter(|(_, other)| other != zone).unzip();
         if brokers.is_empty() {
             return Err(ChangeError::Invalid(format!("all brokers of the cluster are in the zone '{zone}'")));
         }
@@ -48,7 +49,7 @@ impl ClusterView {
             return Ok(None);
         };
         let all = before.brokers.iter().zip(&before.layout.zones);
-        let add: Vec<u32> = all.filter(|(_, other)| *other == zone).map(|(broker, _)| *broker).collect();
+        let add: Vec<BrokerId> = all.filter(|(_, other)| *other == zone).map(|(broker, _)| *broker).collect();
         for broker in &add {
             let current =
                 self.announced_zone(*broker).or_else(|| placement.zone_of(*broker).map(str::to_owned));
@@ -92,6 +93,7 @@ pub(crate) fn set_factor(layout: &mut Layout, topic: &Topic, factor: u32) {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_core::ids::PartitionId;
     use tidemill_core::level::Level;
     use tidemill_net::gossip::MemberState;
 
@@ -100,15 +102,19 @@ mod tests {
 
     /// Two zones, `a` and `b`, with a default topic of four replicas.
     fn two_zones() -> (ClusterView, ReplicaPlacement, Layout) {
-        let map = PartitionMap::new(Distribution::new(4, 1, 4).unwrap(), 0, 1);
-        let view = ClusterView::new(1, "h0:26500".into(), map);
+        let map = PartitionMap::new(Distribution::new(4, 1, 4).unwrap(), BrokerId(0), 1);
+        let view = ClusterView::new("h0:26500".into(), map);
         view.level().raise(Level::LATEST);
-        view.set_peers((2..=4).map(|node| test_peer(node, MemberState::Alive, Vec::new())).collect());
+        view.set_peers((1..=3).map(|broker| test_peer(broker, MemberState::Alive, Vec::new())).collect());
         let names = |text: &str| text.chars().map(String::from).collect::<Vec<_>>();
         let layout = Layout { zones: names("aabb"), preferred_zones: names("ba"), ..Layout::default() };
         let mut placement = ReplicaPlacement::founded_by(4);
         placement.preview(
-            ClusterRow { brokers: vec![0, 1, 2, 3], layout: layout.clone(), ..ClusterRow::default() },
+            ClusterRow {
+                brokers: BrokerId::list(&[0, 1, 2, 3]),
+                layout: layout.clone(),
+                ..ClusterRow::default()
+            },
             2,
         );
         (view, placement, layout)
@@ -142,7 +148,10 @@ mod tests {
         assert_eq!(view.plan_failback(&placement, "b"), Ok(None));
 
         placement.preview(view.plan_failover(&placement, "b").unwrap().unwrap(), 2);
-        assert_eq!((placement.wanted(1, 4), view.plan_failover(&placement, "b")), (vec![0, 1], Ok(None)));
+        assert_eq!(
+            (placement.wanted(PartitionId::FIRST, 4), view.plan_failover(&placement, "b")),
+            (BrokerId::list(&[0, 1]), Ok(None))
+        );
         assert_eq!(view.plan_failback(&placement, "b").unwrap().unwrap().layout, layout);
 
         let request = ChangeRequest {

@@ -11,39 +11,40 @@ use std::path::Path;
 use std::thread;
 use std::time::Instant;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::{Io, PortableIo, Token};
 use tidemill_core::metrics::Registry;
 use tidemill_core::stages::StageHistograms;
 use tidemill_engine::EngineConfig;
 use tidemill_journal::{Identity, Options};
 use tidemill_partition::snapshot::{
-    CheckpointSettings, Helper, LoadAhead, ROW_BYTES_USUAL, SnapshotSettings,
+    CheckpointSettings, Helper, LoadAhead, ROW_BYTES_DEFAULT, SnapshotSettings,
 };
 use tidemill_partition::{
     ComparisonMetrics, ConsensusSettings, LagMetrics, Partition, PartitionSettings, QueryMetrics,
 };
 
-fn settings(directory: &Path, cluster: u64, partition: u32, count: u32) -> PartitionSettings {
+fn settings(directory: &Path, cluster: u64, partition: PartitionId, count: u32) -> PartitionSettings {
     let registry = Registry::default();
     let directory = directory.join(format!("partitions/{partition}"));
-    let journal = Options::new(Identity { cluster, partition }, Token::new(0, 0));
+    let journal = Options::new(Identity { cluster, partition: partition.get() }, Token::new(0, 0));
     PartitionSettings {
         snapshots: SnapshotSettings {
             directory: directory.join("snapshots"),
             identity: journal.identity,
             token_base: Token::new(0, 2 << Options::TOKEN_BITS),
             direct: true,
-            slice_bytes: ROW_BYTES_USUAL,
+            slice_bytes: ROW_BYTES_DEFAULT,
             log_bytes: u64::MAX / 2,
             retention_bytes: u64::MAX / 2,
             ahead: LoadAhead::default(),
             last_spill_file: std::sync::Arc::default(),
             hot_bytes_max: std::env::var("HOT_BYTES_MAX")
                 .map_or(usize::MAX, |text| text.parse().expect("bytes")),
-            checkpoints: CheckpointSettings::USUAL,
+            checkpoints: CheckpointSettings::DEFAULT,
         },
         helper: Helper::inline(),
-        engine: EngineConfig::new(partition, count),
+        engine: EngineConfig::new(partition.get(), count),
         directory,
         journal,
         consensus: ConsensusSettings::alone(),
@@ -67,8 +68,9 @@ fn main() {
     let cluster = cluster.parse().expect("a number");
     thread::scope(|scope| {
         for partition in partitions {
-            let number = partition.parse().expect("the number of a partition");
-            let settings = settings(Path::new(directory), cluster, number, partitions.len() as u32);
+            let number = partition.parse::<u32>().expect("the number of a partition");
+            let settings =
+                settings(Path::new(directory), cluster, PartitionId::of(number), partitions.len() as u32);
             scope.spawn(move || {
                 let mut io = PortableIo::new(256).expect("threads for it");
                 let began = Instant::now();

@@ -44,13 +44,13 @@ impl Partition {
     }
 
     /// Reads the state. If spilled rows are needed, starts to load them and returns `None`.
-    pub fn look<R>(&mut self, read: impl FnOnce(&State) -> R) -> Option<R> {
+    pub fn try_read_state<R>(&mut self, read: impl FnOnce(&State) -> R) -> Option<R> {
         let rows = match self.state.engine.look(read) {
             Ok(found) => return Some(found),
             Err(rows) => rows,
         };
         if self.spill.waiting.has_room() {
-            let number = self.spill.waiting.add(Work::Look, None);
+            let number = self.spill.waiting.add(Work::Prefetch, None);
             self.spill.wait(&mut self.state.engine, number, &rows);
         }
         None
@@ -122,7 +122,7 @@ impl Partition {
                         result.err()
                     }
                     Work::Query(query) => partition.state.execute_query(query, partition.log.last_index()),
-                    Work::Look | Work::Own => None,
+                    Work::Prefetch | Work::Own => None,
                 });
             match missing {
                 None => self.spill.waiting.done(number, &work),
@@ -143,7 +143,7 @@ impl Partition {
             match work {
                 Work::Command(waiting) => self.state.refuse_request(waiting.request_id, committed),
                 Work::Query(query) => self.state.refuse_query(&query, committed),
-                Work::Look | Work::Own => {}
+                Work::Prefetch | Work::Own => {}
             }
         }
     }

@@ -10,6 +10,7 @@
 
 use std::collections::VecDeque;
 
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::metrics::{Counter, Labels, Registry};
 use tidemill_engine::Engine;
 use tidemill_engine::table::{DIGEST_VERSION, TableDigest};
@@ -63,7 +64,7 @@ struct ReceivedDigests {
 
 /// Compares the tables of one replica with those of the others.
 pub(crate) struct ConsistencyCheck {
-    partition: u32,
+    partition: PartitionId,
     /// The number of entries between two checks.
     interval: u64,
     metrics: ComparisonMetrics,
@@ -109,7 +110,7 @@ fn encode(own: &OwnDigests) -> Vec<u8> {
 }
 
 impl ConsistencyCheck {
-    pub(crate) fn new(partition: u32, interval: u64, metrics: ComparisonMetrics) -> Self {
+    pub(crate) fn new(partition: PartitionId, interval: u64, metrics: ComparisonMetrics) -> Self {
         assert!(interval >= 1, "the interval must be positive");
         Self {
             partition,
@@ -164,7 +165,10 @@ impl ConsistencyCheck {
     /// Stores the digests that another replica has sent.
     pub(crate) fn on_digests(&mut self, from: NodeId, body: &[u8]) {
         let Some((index, digests)) = decode(body) else {
-            tracing::debug!(partition = self.partition, "ignoring state checksums in an unknown format");
+            tracing::debug!(
+                partition = self.partition.get(),
+                "ignoring state checksums in an unknown format"
+            );
             return;
         };
         self.received.retain(|known| known.from != from || known.index != index);
@@ -210,9 +214,9 @@ impl ConsistencyCheck {
             };
             metrics.different.increment();
             differs_at.get_or_insert(own.index);
-            let (index, broker) = (own.index, other.from.get() - 1);
+            let (index, broker) = (own.index, other.from.broker().map(BrokerId::get));
             tracing::error!(
-                partition,
+                partition = partition.get(),
                 index,
                 table,
                 broker,

@@ -1,6 +1,6 @@
 //! The leader's work: turns commands and internal work, such as due timers, into log entries.
 
-use tidemill_core::ids::{Index, Position};
+use tidemill_core::ids::{BrokerId, Index, Position};
 use tidemill_core::level::Level;
 use tidemill_core::time::Now;
 use tidemill_engine::positions::RECOVERY_DELAY_NS;
@@ -331,7 +331,7 @@ impl Partition {
         let is_joint = self.consensus.raft.configuration().is_joint();
         let is_seed = self.is_member() && self.membership.join.is_seed();
         if is_seed && self.membership.has_voting_majority(&self.consensus.raft) {
-            tracing::info!(partition = self.id, "a majority of the replicas has the restored data");
+            tracing::info!(partition = self.id.get(), "a majority of the replicas has the restored data");
             self.membership.join.enter(ReplicaState::Member, &mut self.hard_state);
         }
         // While the disk says `Forced`, a restart would repeat the recovery, so no other replica may get entries yet.
@@ -347,16 +347,16 @@ impl Partition {
             MemberStep::Change(changes) => {
                 if self.propose_change(&changes).is_ok() {
                     tracing::info!(
-                        partition = self.id,
+                        partition = self.id.get(),
                         "changing the partition's membership: {}",
                         steps_text(&changes)
                     );
                 }
             }
             MemberStep::HandOver(next_leader) => {
-                let broker = next_leader.get() - 1;
+                let broker = next_leader.broker().map(BrokerId::get);
                 tracing::info!(
-                    partition = self.id,
+                    partition = self.id.get(),
                     broker,
                     "this replica is leaving the group; transferring leadership"
                 );
@@ -366,19 +366,20 @@ impl Partition {
     }
 
     /// Performs a forced recovery (see `recovery/mod.rs`). One entry makes this replica the only member, and another
-    /// advances the key counter. The partition accepts commands once both are committed.
+    /// advances the key counter. Once both are committed, the partition accepts commands. After a restore, it first
+    /// waits for a majority of its replicas.
     fn run_forced_recovery(&mut self, now: Now, scratch: &mut [u8]) {
         assert!(self.is_serving() && self.membership.is_forced(), "only a forced leader recovers");
         if self.forced_at > self.consensus.term_start {
             if self.log.committed().min(self.state.applied()) >= self.forced_at {
                 if self.settings.engine.is_restored {
                     tracing::info!(
-                        partition = self.id,
+                        partition = self.id.get(),
                         "recovery is complete; the partition accepts commands"
                     );
                 } else {
                     tracing::warn!(
-                        partition = self.id,
+                        partition = self.id.get(),
                         "forced recovery is complete; the partition continues with this replica's data"
                     );
                 }

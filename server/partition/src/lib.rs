@@ -79,5 +79,5 @@ pub use recovery::{
     judge, judge_failover,
 };
 pub use settings::{ConsensusSettings, EmptyReplica, PartitionSettings};
-pub use spill::{ColdFileSettings, SpillFiles};
-pub use state_machine::{EffectKind, MemoryRoom, Pressure, QueryMetrics, Refusal, aborted};
+pub use spill::{SpillFiles, SpillSettings};
+pub use state_machine::{EffectKind, MemoryHeadroom, Pressure, QueryMetrics, Refusal, aborted};

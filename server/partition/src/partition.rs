@@ -7,7 +7,7 @@
 use std::fmt;
 
 use tidemill_core::exit::{ExitCode, Fatal};
-use tidemill_core::ids::Index;
+use tidemill_core::ids::{Index, PartitionId};
 use tidemill_core::io::{Completion, Io};
 use tidemill_core::limits;
 use tidemill_core::shard::Context;
@@ -30,7 +30,7 @@ use crate::membership::{Membership, ReplicaState};
 use crate::pacing::Pacing;
 use crate::snapshot::{SnapshotDriver, SnapshotStatus, Snapshots};
 use crate::spill::Spill;
-use crate::state_machine::{EffectKind, MemoryRoom, Pressure, Refusal, StateMachine, refusal};
+use crate::state_machine::{EffectKind, MemoryHeadroom, Pressure, Refusal, StateMachine, refusal};
 use crate::{LaggingReplica, PartitionSettings, Peers, RecordMetrics, ReplicaFrame};
 
 /// gRPC's RESOURCE_EXHAUSTED.
@@ -44,7 +44,7 @@ const _: () = assert!(size_of::<Partition>() <= 12 << 10);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unavailable {
     /// The partition's ID.
-    pub partition: u32,
+    pub partition: PartitionId,
     /// The reason.
     pub cause: UnavailableCause,
 }
@@ -68,9 +68,12 @@ impl fmt::Display for Unavailable {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let partition = self.partition;
         match self.cause {
-            // Broker IDs start at 0, Raft node IDs at 1.
             UnavailableCause::LedBy(leader) => {
-                write!(formatter, "partition {partition} is led by broker {}", leader.get() - 1)
+                write!(
+                    formatter,
+                    "partition {partition} is led by broker {}",
+                    crate::consensus::broker(leader)
+                )
             }
             UnavailableCause::NoLeader => write!(
                 formatter,
@@ -104,7 +107,7 @@ pub struct PartitionMemory {
 
 /// One replica of one partition.
 pub struct Partition {
-    pub(crate) id: u32,
+    pub(crate) id: PartitionId,
     pub(crate) log: ReplicaLog,
     pub(crate) consensus: Consensus,
     pub(crate) hard_state: HardStateFile,
@@ -132,13 +135,13 @@ pub struct Partition {
     /// Retained for reopening the replica within the process.
     pub(crate) settings: Box<PartitionSettings>,
     pub(crate) restart_count: u64,
-    pub(crate) lacks_streams: bool,
+    pub(crate) has_lost_streams: bool,
 }
 
 /// Accessors and status.
 impl Partition {
     /// The partition's ID.
-    pub fn id(&self) -> u32 {
+    pub fn id(&self) -> PartitionId {
         self.id
     }
 
@@ -184,7 +187,7 @@ impl Partition {
     }
 
     /// The number of uncommitted entries.
-    pub fn waiting_entries(&self) -> u32 {
+    pub fn uncommitted_entry_count(&self) -> u32 {
         u32::try_from(self.log.uncommitted_count()).unwrap_or(u32::MAX)
     }
 
@@ -198,7 +201,8 @@ impl Partition {
         self.consensus.raft.configuration()
     }
 
-    /// Whether this replica is the leader, has applied its entire log, and has committed the first entry of its term.
+    /// Whether this replica is the leader, and has committed and applied the first entry of its term. It may still refuse
+    /// commands, for example during a recovery or a transfer of leadership.
     pub fn is_serving(&self) -> bool {
         self.consensus.is_serving(self.log.committed(), self.state.applied())
     }
@@ -254,8 +258,8 @@ impl Partition {
     }
 
     /// The number of corrupt log ranges that have not been repaired from other replicas yet.
-    pub fn damage_count(&self) -> usize {
-        self.consensus.raft.damages().len()
+    pub fn corrupt_range_count(&self) -> usize {
+        self.consensus.raft.corrupt_ranges().len()
     }
 
     /// The entries that may have been lost from the end of the log, until the other replicas have resolved this.
@@ -264,16 +268,16 @@ impl Partition {
     }
 
     /// Whether this replica is durably a member, its log is intact, and all desired members are voters.
-    pub fn is_whole(&self) -> bool {
+    pub fn is_fully_replicated(&self) -> bool {
         let counts = self.is_member() && self.hard_state.status().state == ReplicaState::Member;
-        let has_intact_log = self.damage_count() == 0 && self.suspect_tail().is_none();
+        let has_intact_log = self.corrupt_range_count() == 0 && self.suspect_tail().is_none();
         counts && has_intact_log && self.membership.is_complete(&self.consensus.raft)
     }
 
     /// Whether this replica is healthy: it is a voter if it should be, its log is intact, and it keeps up with the
     /// leader. A leader must be able to commit.
     pub fn is_in_sync(&self) -> bool {
-        let has_intact_log = self.damage_count() == 0 && self.suspect_tail().is_none();
+        let has_intact_log = self.corrupt_range_count() == 0 && self.suspect_tail().is_none();
         let raft = &self.consensus.raft;
         // Until a learner is promoted, its group tolerates one failure less.
         let awaits_promotion =
@@ -293,7 +297,7 @@ impl Partition {
 
     /// Whether this replica is the leader and the group has durably reached the configuration in the catalog, so that
     /// the removed replicas are no longer needed.
-    pub fn has_arrived(&self) -> bool {
+    pub fn has_reached_target(&self) -> bool {
         // Otherwise, a crash could restore a configuration that needs the vote of a deleted replica.
         let is_durable = self.hard_state.durable_committed().get() >= self.membership.configured_at();
         let is_alone = self.consensus.is_alone();
@@ -336,16 +340,16 @@ impl Partition {
     }
 
     /// Returns `true` once after the replica was reopened, which drops its job streams.
-    pub fn take_lack_of_streams(&mut self) -> bool {
-        std::mem::take(&mut self.lacks_streams)
+    pub fn take_streams_lost(&mut self) -> bool {
+        std::mem::take(&mut self.has_lost_streams)
     }
 }
 
 /// Runtime settings.
 impl Partition {
     /// Sets the memory that is available to this partition.
-    pub fn set_memory_room(&mut self, room: MemoryRoom) {
-        self.state.set_memory_room(room);
+    pub fn set_memory_headroom(&mut self, room: MemoryHeadroom) {
+        self.state.set_memory_headroom(room);
         self.spill.set_hot_bytes_max(room.hot_rows);
     }
 
@@ -496,7 +500,7 @@ impl Partition {
     }
 
     /// Records that a pushed job did not reach its client. The job is yielded when this replica is the leader.
-    pub fn give_back(&mut self, job_key: i64) {
+    pub fn note_undelivered_job(&mut self, job_key: i64) {
         self.state.undelivered.add(job_key);
     }
 
@@ -512,7 +516,7 @@ impl Partition {
         self.consensus.raft.replicate();
         self.consensus.send_messages(&mut self.log, &mut self.snapshots, peers);
         self.membership.join.send_messages(peers);
-        self.snapshots.send_pieces(&self.consensus.raft, self.consensus.is_leader(), peers);
+        self.snapshots.send_chunks(&self.consensus.raft, self.consensus.is_leader(), peers);
         self.consistency.exchange(&self.consensus.raft, self.log.committed(), peers);
         self.consensus.send_lag_notices(peers);
         self.consensus.take_failure().map_or(Ok(()), Err)
@@ -601,7 +605,10 @@ impl Partition {
             }
             ReplicaFrame::Consensus if body.len() >= FRAME_HEADER_BYTES => {}
             ReplicaFrame::Consensus => {
-                return tracing::debug!(partition = self.id, "ignoring a consensus message without a header");
+                return tracing::debug!(
+                    partition = self.id.get(),
+                    "ignoring a consensus message without a header"
+                );
             }
         }
         let (header, payload) = body.split_at(FRAME_HEADER_BYTES);
@@ -619,7 +626,7 @@ impl Partition {
         if is_from_leader {
             self.state.undelivered.note_leader_contact();
         }
-        self.snapshots.note_piece(&message);
+        self.snapshots.note_chunk(&message);
         self.consensus.step(&message);
         self.pump_with(payload, now.monotonic_ns);
     }
@@ -744,7 +751,7 @@ impl Partition {
         }
         let (mut reason, agreed) = self.consistency.take_overruled().expect("checked above");
         let is_log_complete = self.log.journal().first_index().get() == 1;
-        let discarded = self.snapshots.snapshots.discard_taken_behind(&*io.files(), agreed, is_log_complete);
+        let discarded = self.snapshots.snapshots.discard_taken_after(&*io.files(), agreed, is_log_complete);
         if let Err(why) = discarded {
             reason.push_str("; ");
             reason.push_str(&why);

@@ -6,7 +6,7 @@ use tidemill_core::ids::Index;
 use tidemill_engine::limits::STEPS_IN_BATCH_SOFT;
 use tidemill_engine::{ApplyError, Reading};
 use tidemill_journal::ENTRY_HEADER_BYTES;
-use tidemill_raft::{Alarm, ConfigurationChange, EntryKind, LogOperation, Wanted};
+use tidemill_raft::{Alarm, ConfigurationChange, EntryKind, LogOperation, PendingEntry};
 
 use crate::Partition;
 use crate::cold_work::Missing;
@@ -49,8 +49,8 @@ impl Partition {
             self.report_alarms();
             let is_leader = self.consensus.is_leader();
             self.snapshots.on_events(&mut self.consensus.raft, is_leader, payload);
-            // A member that restarts without the entry that added it would use an earlier configuration, in which it
-            // may be the only voter.
+            // The end of amnesia is stored only once the entry that added this member is durable here. Otherwise a
+            // restart could use an earlier configuration, in which it may be the only voter.
             if self.consensus.raft.is_amnesiac()
                 || self.membership.configured_at() <= self.log.stored_commit()
             {
@@ -121,8 +121,8 @@ impl Partition {
         {
             self.membership.restore_change(index.get(), change);
         }
-        if self.consensus.raft.damages().is_empty() {
-            tracing::info!(partition = self.id, "the log was repaired from the other replicas");
+        if self.consensus.raft.corrupt_ranges().is_empty() {
+            tracing::info!(partition = self.id.get(), "the log was repaired from the other replicas");
         }
     }
 
@@ -227,14 +227,16 @@ impl Partition {
                     is_superseded = true;
                     let kept = self.settings.directory.join("superseded-journal");
                     tracing::error!(
-                        partition,
+                        partition = partition.get(),
                         "{}; this replica moves its files to {} and its sibling directories, and rejoins with an empty log",
                         alarm_text(&alarm),
                         kept.display()
                     );
                 }
-                Alarm::SuspectTailDismissed { .. } => tracing::warn!(partition, "{}", alarm_text(&alarm)),
-                other => tracing::error!(partition, "{}", alarm_text(&other)),
+                Alarm::SuspectTailDismissed { .. } => {
+                    tracing::warn!(partition = partition.get(), "{}", alarm_text(&alarm))
+                }
+                other => tracing::error!(partition = partition.get(), "{}", alarm_text(&other)),
             }
         }
         if is_superseded {
@@ -244,15 +246,15 @@ impl Partition {
 
     /// Appends the entry that Raft requests. Returns `false` if there is none, or if the journal's buffers are full.
     fn append_requested_entry(&mut self) -> bool {
-        match self.consensus.raft.wanted() {
+        match self.consensus.raft.pending_entry() {
             None => false,
-            Some(Wanted::TermStart) => {
+            Some(PendingEntry::TermStart) => {
                 let Some(meta) = self.append_without_records(&[], EntryKind::Normal) else { return false };
                 self.consensus.term_start = meta.index.get();
                 self.consensus.raft.propose(&meta).expect("Raft requested this entry");
                 true
             }
-            Some(Wanted::LeaveJoint) => {
+            Some(PendingEntry::LeaveJoint) => {
                 let change = ConfigurationChange::LEAVE;
                 let mut payload = Vec::new();
                 change.encode(&mut payload);
@@ -276,7 +278,10 @@ impl Partition {
             None => return,
             Some(Ok(installed)) => self.install_snapshot(installed),
             Some(Err(reason)) => {
-                tracing::error!(partition = self.id, "rejected a snapshot from another broker: {reason}");
+                tracing::error!(
+                    partition = self.id.get(),
+                    "rejected a snapshot from another broker: {reason}"
+                );
                 self.consensus.raft.snapshot_refused();
             }
         }
@@ -296,9 +301,9 @@ impl Partition {
         self.log.continue_snapshot(position, keeps_log);
         self.membership.adopt(configuration, index, keeps_log);
         self.membership.note_failover_entry(&mut self.consensus.raft);
-        self.snapshots.snapshots.log_restarts(self.log.journal());
+        self.snapshots.snapshots.note_log_restart(self.log.journal());
         self.consistency.forget_after(0);
-        tracing::info!(partition = self.id, index, bytes = meta.bytes, keeps_log, "snapshot installed");
+        tracing::info!(partition = self.id.get(), index, bytes = meta.bytes, keeps_log, "snapshot installed");
         self.consensus.raft.snapshot_installed(entry_id(position), &configuration);
     }
 }

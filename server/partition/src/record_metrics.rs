@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::{Counter, Labels, Registry, SeriesLimit};
 use tidemill_record::value::{ElementKind, JobBatchValue, JobPlace};
 use tidemill_record::{
@@ -21,7 +22,7 @@ const EVENT_SLOTS: usize = 16;
 #[derive(Clone, Debug)]
 pub struct RecordMetrics {
     registry: Registry,
-    partition: u32,
+    partition: PartitionId,
     job_types: SeriesLimit,
     written: Counter,
     processed: Counter,
@@ -44,7 +45,7 @@ struct JobCounters {
 
 impl RecordMetrics {
     /// Registers the counters of a partition.
-    pub fn register(registry: &Registry, partition: u32, job_types: &SeriesLimit) -> Self {
+    pub fn register(registry: &Registry, partition: PartitionId, job_types: &SeriesLimit) -> Self {
         let number = partition.to_string();
         let counter = |name: &str, help: &str, labels: Labels<'_>| {
             let mut all = vec![("partition", number.as_str())];
@@ -170,7 +171,7 @@ impl RecordMetrics {
         // Job types beyond the series limit are not stored either, which bounds the map.
         let label = match self.jobs.contains_key(job_type) {
             true => job_type,
-            false => self.job_types.label(self.partition, job_type),
+            false => self.job_types.label(self.partition.get(), job_type),
         };
         self.last_job = match self.jobs.get(label) {
             Some(known) => *known,
@@ -231,7 +232,7 @@ mod tests {
     #[test]
     fn records_are_counted_under_zeebe_metric_names() {
         let registry = Registry::new();
-        let mut metrics = RecordMetrics::register(&registry, 3, &SeriesLimit::default());
+        let mut metrics = RecordMetrics::register(&registry, PartitionId::of(3), &SeriesLimit::default());
         let mut entry = Vec::new();
         let bpmn_element_type = BpmnElementType::Process;
         let process = encoded(&ProcessInstanceValue { bpmn_element_type, ..ProcessInstanceValue::default() });
@@ -260,7 +261,8 @@ mod tests {
     fn job_types_beyond_the_bound_share_a_series() {
         let registry = Registry::new();
         let types = SeriesLimit::default();
-        let mut partitions = [1, 2].map(|partition| RecordMetrics::register(&registry, partition, &types));
+        let mut partitions =
+            [1, 2].map(|partition| RecordMetrics::register(&registry, PartitionId::of(partition), &types));
         for number in 0..SeriesLimit::COUNT_MAX {
             let mut entry = Vec::new();
             event(&mut entry, ValueType::Job, JobIntent::Created, &job(&format!("order-{number}")));

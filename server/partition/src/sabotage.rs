@@ -5,7 +5,7 @@ use std::cell::Cell;
 
 /// An injected fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Planted {
+pub enum InjectedFault {
     /// Votes are sent before they are durable.
     SkipDurableVote,
     /// The leader commits entries without a quorum.
@@ -21,36 +21,36 @@ pub enum Planted {
 }
 
 /// All faults with their names.
-pub const ALL: [(&str, Planted); 6] = [
-    ("skip-durable-vote", Planted::SkipDurableVote),
-    ("acknowledge-before-quorum", Planted::AcknowledgeBeforeQuorum),
-    ("drop-chain-check", Planted::DropChainCheck),
-    ("skip-undo", Planted::SkipUndo),
-    ("retry-after-hand-over", Planted::RetryAfterHandOver),
-    ("apply-twice", Planted::ApplyTwice),
+pub const ALL: [(&str, InjectedFault); 6] = [
+    ("skip-durable-vote", InjectedFault::SkipDurableVote),
+    ("acknowledge-before-quorum", InjectedFault::AcknowledgeBeforeQuorum),
+    ("drop-chain-check", InjectedFault::DropChainCheck),
+    ("skip-undo", InjectedFault::SkipUndo),
+    ("retry-after-hand-over", InjectedFault::RetryAfterHandOver),
+    ("apply-twice", InjectedFault::ApplyTwice),
 ];
 
 thread_local! {
     // A simulator run uses only one thread.
-    static PLANTED: Cell<Option<Planted>> = const { Cell::new(None) };
+    static PLANTED: Cell<Option<InjectedFault>> = const { Cell::new(None) };
 }
 
 /// Injects a fault on this thread. `None` removes it.
-pub fn plant(fault: Option<Planted>) {
+pub fn inject(fault: Option<InjectedFault>) {
     PLANTED.set(fault);
 }
 
 /// Whether this fault is injected on this thread.
-pub fn is_planted(fault: Planted) -> bool {
+pub fn is_injected(fault: InjectedFault) -> bool {
     PLANTED.get() == Some(fault)
 }
 
 /// The fault to inject into Raft.
 pub fn of_consensus() -> tidemill_raft::Sabotage {
     match PLANTED.get() {
-        Some(Planted::SkipDurableVote) => tidemill_raft::Sabotage::SkipDurableVote,
-        Some(Planted::AcknowledgeBeforeQuorum) => tidemill_raft::Sabotage::AcknowledgeBeforeQuorum,
-        Some(Planted::DropChainCheck) => tidemill_raft::Sabotage::DropChainCheck,
+        Some(InjectedFault::SkipDurableVote) => tidemill_raft::Sabotage::SkipDurableVote,
+        Some(InjectedFault::AcknowledgeBeforeQuorum) => tidemill_raft::Sabotage::AcknowledgeBeforeQuorum,
+        Some(InjectedFault::DropChainCheck) => tidemill_raft::Sabotage::DropChainCheck,
         _ => tidemill_raft::Sabotage::None,
     }
 }

@@ -15,11 +15,11 @@ use crate::{ComparisonMetrics, LagMetrics, QueryMetrics, RecordMetrics};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EmptyReplica {
     /// It starts as a voter. The caller guarantees that its broker has never had a replica of the partition.
-    Founds,
+    Bootstraps,
     /// It waits until a leader adds it as a learner.
     Joins,
     /// It queries the other initial members (`membership/bootstrap.rs`), as brokers up to release 0.3 expect.
-    Asks,
+    QueriesPeers,
 }
 
 /// A replica's identity, its group's members and the Raft timing.
@@ -49,7 +49,7 @@ pub struct ConsensusSettings {
     /// The random seed for election timeouts and disk incarnations. It must differ at each startup.
     pub seed: u64,
     /// The chunk size of snapshot transfers, in bytes.
-    pub snapshot_piece_bytes: u64,
+    pub snapshot_chunk_bytes: u64,
     /// The number of entries between two state consistency checks.
     pub compare_every: u64,
 }
@@ -58,7 +58,7 @@ pub struct ConsensusSettings {
 pub const TICK_NS_DEFAULT: u64 = 25_000_000;
 /// A check is cheap: the table checksums are a few hundred bytes and take microseconds to compute.
 pub const COMPARE_EVERY_DEFAULT: u64 = 1024;
-/// With the default tick, the election timeout is 250 to 500 ms.
+/// With the default tick, the election timeout is 250 to 500 ms, plus a delay for the rank.
 pub const ELECTION_TICKS_DEFAULT: u32 = 10;
 
 impl ConsensusSettings {
@@ -77,7 +77,7 @@ impl ConsensusSettings {
             founders: Configuration::of_voters(members),
             target: members,
             has_moved: false,
-            if_empty: EmptyReplica::Asks,
+            if_empty: EmptyReplica::QueriesPeers,
             zones: Vec::new(),
             rank: rank as u32,
             tick_ns: TICK_NS_DEFAULT,
@@ -85,7 +85,7 @@ impl ConsensusSettings {
             heartbeat_ticks: 2,
             seed,
             compare_every: COMPARE_EVERY_DEFAULT,
-            snapshot_piece_bytes: limits::SNAPSHOT_SLICE_BYTES as u64,
+            snapshot_chunk_bytes: limits::SNAPSHOT_SLICE_BYTES as u64,
         }
     }
 

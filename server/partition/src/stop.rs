@@ -36,14 +36,18 @@ impl Partition {
         let waited_ns = now_ns.saturating_sub(since_ns);
         self.refuse_waiting();
         if waited_ns >= HAND_OVER_NS_MAX {
-            tracing::warn!(partition, leads, "leadership transfer timed out during shutdown");
+            tracing::warn!(
+                partition = partition.get(),
+                leads,
+                "leadership transfer timed out during shutdown"
+            );
             return true;
         }
         if !leads {
             let leader = self.consensus.raft.leadership().leader;
-            if leader.is_some() {
-                let (broker, ms) = (leader.get() - 1, waited_ns / 1_000_000);
-                tracing::info!(partition, broker, ms, "leadership transferred");
+            if let Some(broker) = leader.broker() {
+                let (broker, ms) = (broker.get(), waited_ns / 1_000_000);
+                tracing::info!(partition = partition.get(), broker, ms, "leadership transferred");
             }
             return leader.is_some();
         }
@@ -107,10 +111,10 @@ impl Partition {
         settings.consensus.seed = settings.consensus.seed.wrapping_add(SEED_STEP);
         let next = Self::open(io, settings)?;
         let former = std::mem::replace(self, next);
-        self.snapshots.snapshots.succeed(&former.snapshots.snapshots);
+        self.snapshots.snapshots.continue_from(&former.snapshots.snapshots);
         self.log.journal_mut().replace(former.log.into_journal(), io);
         self.set_disk_full(former.disk_full);
-        (self.restart_count, self.lacks_streams) = (former.restart_count + 1, true);
+        (self.restart_count, self.has_lost_streams) = (former.restart_count + 1, true);
         Ok(())
     }
 }

@@ -12,7 +12,7 @@
 
 use tidemill_core::ids::Index;
 use tidemill_core::invariant::{Violation, ensure};
-use tidemill_raft::{Role, Wanted};
+use tidemill_raft::{PendingEntry, Role};
 
 use crate::Partition;
 
@@ -72,7 +72,7 @@ impl Partition {
         ensure!(raft_log.last().get() == last, raft_log.last(), last);
         if let Some(chain) = raft_log.chain(raft_log.last())
             && raft_log.last() > raft_log.base().index
-            && raft.damages().is_empty()
+            && raft.corrupt_ranges().is_empty()
         {
             ensure!(chain.get() == journal.last_chain(), chain, journal.last_chain(), last);
         }
@@ -88,9 +88,9 @@ impl Partition {
             ensure!(is_leader, term);
             ensure!(!self.membership.ignores_consensus(), self.membership.join.state());
             ensure!(
-                (term_start == 0) == (raft.wanted() == Some(Wanted::TermStart)),
+                (term_start == 0) == (raft.pending_entry() == Some(PendingEntry::TermStart)),
                 term_start,
-                raft.wanted()
+                raft.pending_entry()
             );
             // The term is unknown once the entry has been compacted.
             let start_term = raft_log.term(Index::new(term_start)).filter(|_| term_start > 0);

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use tidemill_backup::{BackupError, Location, Moment, PartitionManifest, Progress, Store};
+use tidemill_backup::{BackupError, Location, PartitionManifest, Progress, RestorePoint, Store};
 use tidemill_cluster::Lineage;
 use tidemill_documents::{DocumentError, DocumentStore, Documents, Import};
 
@@ -45,12 +45,12 @@ pub(crate) fn back_up(
 
 /// Writes the documents of a backup to `target`, and returns their number.
 pub(crate) fn restore(
-    (store, moment): (&Store, &Moment),
+    (store, restore_point): (&Store, &RestorePoint),
     target: &Location,
     progress: &Progress,
 ) -> Result<u64, BackupError> {
     let mut import = Import::new(DocumentStore::open(target).map_err(failed)?);
-    moment.read_documents(store, &mut |bytes| import.push(bytes).map_err(failed), progress)?;
+    restore_point.read_documents(store, &mut |bytes| import.push(bytes).map_err(failed), progress)?;
     import.finish().map_err(failed)
 }
 

@@ -9,8 +9,9 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
+use tidemill_cluster::ClusterView;
 use tidemill_cluster::peer_rpc::{CallError, PeerRequest, PeerRpc, ServiceId};
-use tidemill_cluster::{BrokerId, ClusterView};
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
 use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
@@ -34,8 +35,8 @@ const CLEANUP_INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum Request {
-    Status { partition: u32 },
-    Open { partition: u32 },
+    Status { partition: PartitionId },
+    Open { partition: PartitionId },
     Read { session: u64, name: String, offset: u64 },
     Close { session: u64 },
 }
@@ -69,8 +70,8 @@ pub struct HistoryPeers {
 }
 
 impl HistoryPeers {
-    fn replica(&self, broker: BrokerId, partition: u32) -> Option<PeerReplica> {
-        let is_available = broker != self.view.broker_id() && self.view.is_reachable_broker(broker.node());
+    fn replica(&self, broker: BrokerId, partition: PartitionId) -> Option<PeerReplica> {
+        let is_available = broker != self.view.broker_id() && self.view.is_reachable_broker(broker);
         Some(PeerReplica {
             rpc: self.rpc.clone().filter(|_| is_available)?,
             broker,
@@ -81,17 +82,17 @@ impl HistoryPeers {
 }
 
 impl Cluster for HistoryPeers {
-    fn tenant(&self, partition: u32) -> Option<String> {
+    fn tenant(&self, partition: PartitionId) -> Option<String> {
         let topics = self.view.topic_directory().topics();
         topics
             .iter()
-            .find(|topic| topic.contains(partition) && !topic.tenant.is_empty())
+            .find(|topic| topic.contains(partition.get()) && !topic.tenant.is_empty())
             .map(|topic| topic.tenant.clone())
     }
 
     /// A broker from which the partition has moved may have the only copy, so all peers count, also removed ones.
-    fn replicas(&self, partition: u32) -> Vec<Box<dyn Replica>> {
-        let brokers = self.view.peers().into_iter().map(|peer| BrokerId::of_node(peer.member.node));
+    fn replicas(&self, partition: PartitionId) -> Vec<Box<dyn Replica>> {
+        let brokers = self.view.peers().into_iter().map(|peer| peer.broker);
         let replicas = brokers.filter_map(|broker| self.replica(broker, partition));
         replicas.map(|replica| Box::new(replica) as _).collect()
     }
@@ -104,7 +105,7 @@ impl Cluster for HistoryPeers {
 struct PeerReplica {
     rpc: Arc<PeerRpc>,
     broker: BrokerId,
-    partition: u32,
+    partition: PartitionId,
     session: Option<u64>,
 }
 
@@ -205,7 +206,7 @@ impl Server {
         self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn status(&self, partition: u32) -> io::Result<Option<Status>> {
+    fn status(&self, partition: PartitionId) -> io::Result<Option<Status>> {
         Ok(self.history.export(partition)?.map(|export| export.status))
     }
 
@@ -224,7 +225,7 @@ impl Server {
                     .export(partition)?
                     .ok_or_else(|| io::Error::other("the broker has no history for this partition"))?;
                 let (files, now_ns) = (export.files()?, self.clock.monotonic_ns());
-                let session = now_ns ^ u64::from(partition).reverse_bits();
+                let session = now_ns ^ u64::from(partition.get()).reverse_bits();
                 self.sessions().insert(session, Session { export, file: None, used_ns: now_ns });
                 Ok(Response::Opened { session, files })
             }
@@ -254,24 +255,25 @@ impl Server {
         let now_ns = self.clock.monotonic_ns();
         self.sessions().retain(|_, session| now_ns.saturating_sub(session.used_ns) < SESSION_IDLE_NS);
         let map = self.peers.view.map();
-        let has_moved = |partition: &u32| {
+        let has_moved = |partition: &PartitionId| {
             map.contains(*partition) && !map.is_held(*partition) && !self.sinks.follows(*partition)
         };
         for partition in self.history.stored_partitions().into_iter().filter(has_moved) {
             let Ok(Some(own)) = self.status(partition) else { continue };
-            let has_all = |broker: &u32| {
-                let other = self
-                    .peers
-                    .replica(BrokerId(*broker), partition)
-                    .and_then(|replica| replica.status().ok()?);
+            let has_all = |broker: &BrokerId| {
+                let other =
+                    self.peers.replica(*broker, partition).and_then(|replica| replica.status().ok()?);
                 other
                     .is_some_and(|other| other.place.index >= own.place.index && other.gap_end <= own.gap_end)
             };
             if map.members(partition).iter().all(has_all) && has_moved(&partition) {
                 match self.history.remove(partition) {
-                    Ok(()) => tracing::info!(partition, "removed the history of a partition that has moved"),
+                    Ok(()) => tracing::info!(
+                        partition = partition.get(),
+                        "removed the history of a partition that has moved"
+                    ),
                     Err(error) => tracing::warn!(
-                        partition,
+                        partition = partition.get(),
                         "cannot remove the history of a partition that has moved: {error}"
                     ),
                 }

@@ -16,16 +16,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tidemill_backup::standby::Layout;
 use tidemill_backup::{
-    BackupId, Begun, Location, Moment, Progress, Store, StoredTopic, Verified, Wanted, join_copy,
-    restore_token,
+    BackupId, BackupMetadata, Location, Progress, RestorePoint, RestoreTarget, Store, StoredTopic, Verified,
+    join_copy, restore_token,
 };
 use tidemill_cluster::bootstrap::BootstrapRecord;
 use tidemill_cluster::{
     ClusterRow, PartitionMap, Policy, ReplicaPlacement, Topic, cluster_file, topics_file,
 };
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
 use tidemill_directory::{
-    DataDirectory, HistoryChoice, Identity, RESTORING, STANDBY, Survivor, make_durable, store_mode,
+    DataDirectory, HistoryChoice, Identity, RESTORING, STANDBY, StoppedBroker, create_dir_durably, store_mode,
 };
 use tidemill_journal::checksum;
 use tidemill_record::value::{ClusterValue, TopicValue, Value};
@@ -43,13 +44,13 @@ pub struct Restore {
     /// The store that contains the backup.
     pub store: StoreSettings,
     /// The state to restore.
-    pub wanted: Wanted,
+    pub wanted: RestoreTarget,
     /// Distinguishes clusters that are restored to the same state. By default, a number is claimed in the store.
     pub copy: Option<u32>,
     /// The data directory to create.
     pub data_dir: PathBuf,
     /// The broker's node ID in the new cluster.
-    pub node_id: u32,
+    pub node_id: BrokerId,
     /// The number of brokers in the new cluster. Defaults to the initial size of the original cluster.
     pub cluster_size: Option<u32>,
     /// The replication factor of the default topic. Defaults to the original one, capped at the cluster size.
@@ -72,11 +73,11 @@ pub struct Restored {
     /// The copy number of the new cluster; 0 for a standalone broker.
     pub copy: u32,
     /// The node IDs of the new cluster.
-    pub brokers: Vec<u32>,
+    pub brokers: Vec<BrokerId>,
     /// Partitions whose data this broker has.
-    pub with_data: Vec<u32>,
+    pub with_data: Vec<PartitionId>,
     /// Partitions that it will replicate from other brokers.
-    pub without_data: Vec<u32>,
+    pub without_data: Vec<PartitionId>,
     /// The topics besides the default one, and added ranges. Their replication factors are part of the restored state.
     pub topics: Vec<Topic>,
     /// The number of documents that this broker restored, and their store.
@@ -107,7 +108,7 @@ pub fn require_empty(path: &Path) -> Result<(), String> {
 /// Prepares a directory that is new, empty or left by an unfinished restore, and refuses any other. Returns the token
 /// that identifies this restore in the store, which survives an interruption.
 fn prepare_directory(path: &Path) -> Result<u64, String> {
-    make_durable(path).map_err(path_error(path))?;
+    create_dir_durably(path).map_err(path_error(path))?;
     let marker = path.join(RESTORING);
     let names = contents(path)?;
     if !marker.exists() {
@@ -137,22 +138,22 @@ fn prepare_directory(path: &Path) -> Result<u64, String> {
 
 impl Restore {
     /// The identity of the new cluster, without its ID.
-    fn identity(&self, begun: &Begun) -> Result<Identity, String> {
-        let cluster_size = self.cluster_size.unwrap_or(begun.founder_count);
-        let default_factor = begun.replication_factor.min(cluster_size);
-        let cluster_name = self.cluster_name.clone().unwrap_or_else(|| begun.cluster_name.clone());
-        if !begun.changes.is_empty() && cluster_size != begun.founder_count {
+    fn identity(&self, metadata: &BackupMetadata) -> Result<Identity, String> {
+        let cluster_size = self.cluster_size.unwrap_or(metadata.founder_count);
+        let default_factor = metadata.replication_factor.min(cluster_size);
+        let cluster_name = self.cluster_name.clone().unwrap_or_else(|| metadata.cluster_name.clone());
+        if !metadata.changes.is_empty() && cluster_size != metadata.founder_count {
             return Err(format!(
                 "brokers were added or removed after the cluster was created; restore it with --cluster-size {} and \
                  brokers {:?}, then resize it once it is running",
-                begun.founder_count, begun.brokers
+                metadata.founder_count, metadata.brokers
             ));
         }
         let identity = Identity {
             // This release restores all brokers of the new cluster.
             level: Level::LATEST,
             cluster_id: 0,
-            partitions: begun.partition_count,
+            partitions: metadata.partition_count,
             node_id: self.node_id,
             cluster_size,
             replication_factor: self.replication_factor.unwrap_or(default_factor),
@@ -161,15 +162,15 @@ impl Restore {
             } else {
                 cluster_name
             },
-            joined: !begun.changes.is_empty() && self.node_id >= cluster_size,
+            joined: !metadata.changes.is_empty() && self.node_id.get() >= cluster_size,
             restored: true,
             promoted: false,
             bootstrap: None,
         };
         identity.check().map_err(|error| error.to_string())?;
         // After a change, the backup's own placement applies.
-        match begun.topics.iter().find(|topic| {
-            begun.changes.is_empty() && !topic.is_deleted() && topic.replication_factor > cluster_size
+        match metadata.topics.iter().find(|topic| {
+            metadata.changes.is_empty() && !topic.is_deleted() && topic.replication_factor > cluster_size
         }) {
             Some(range) if range.extends.is_some() => Err(format!(
                 "partitions with replication factor {} were added to topic {}; the new cluster needs at least that many \
@@ -184,25 +185,25 @@ impl Restore {
         }
     }
 
-    /// Assigns the new cluster's ID, which is unique to the cluster but equal on all of its brokers. Returns the copy
-    /// number.
+    /// Assigns the new cluster's ID, and returns the copy number. Brokers get the same ID only if they restore the same
+    /// backup and time with the same name, size and copy number.
     fn assign_cluster_id(
         &self,
         identity: &mut Identity,
-        (store, moment): (&Store, &Moment),
+        (store, restore_point): (&Store, &RestorePoint),
         token: u64,
     ) -> Result<u32, String> {
-        if identity.cluster_size == 1 && moment.begun.changes.is_empty() {
+        if identity.cluster_size == 1 && restore_point.metadata.changes.is_empty() {
             identity.cluster_id = token;
             return Ok(0);
         }
-        let (name, size, begun) = (&identity.cluster_name, identity.cluster_size, &moment.begun);
-        let time_ms = moment.time_ms().unwrap_or_default();
-        let named = format!("{name}\n{}\n{size}\n{time_ms}", begun.nonce);
+        let (name, size, metadata) = (&identity.cluster_name, identity.cluster_size, &restore_point.metadata);
+        let time_ms = restore_point.time_ms().unwrap_or_default();
+        let named = format!("{name}\n{}\n{size}\n{time_ms}", metadata.nonce);
         let cluster = checksum(named.as_bytes());
         let copy = match self.copy {
             Some(copy) => copy,
-            None => join_copy(store, begun.id, cluster, identity.node_id, token).map_err(|error| {
+            None => join_copy(store, metadata.id, cluster, identity.node_id, token).map_err(|error| {
                 format!(
                     "{error}; if the store is read-only, pass --copy N, using the same number for all brokers and a \
                      different number for each restored cluster"
@@ -225,23 +226,23 @@ impl Restore {
             ));
         }
         let store = self.store.open().map_err(|error| error.to_string())?;
-        let mut moment = Moment::find(&store, self.wanted).map_err(|error| error.to_string())?;
-        self.prepare(&store, &mut moment, progress)?;
-        self.write_directory(&store, moment, None, progress)
+        let mut restore_point = RestorePoint::find(&store, self.wanted).map_err(|error| error.to_string())?;
+        self.prepare(&store, &mut restore_point, progress)?;
+        self.write_directory(&store, restore_point, None, progress)
     }
 
     /// Adds the catalog's changes since the backup to a moment, and checks that this broker can be restored to it.
     pub(super) fn prepare(
         &self,
         store: &Store,
-        moment: &mut Moment,
+        restore_point: &mut RestorePoint,
         progress: &Progress,
     ) -> Result<Layout, String> {
-        apply_catalog_changes(store, moment, progress)?;
-        let begun = &moment.begun;
-        let identity = self.identity(begun)?;
-        let has_documents = moment.has_documents(store).map_err(|error| error.to_string())?;
-        let has_peers = identity.cluster_size > 1 || !begun.changes.is_empty();
+        apply_catalog_changes(store, restore_point, progress)?;
+        let metadata = &restore_point.metadata;
+        let identity = self.identity(metadata)?;
+        let has_documents = restore_point.has_documents(store).map_err(|error| error.to_string())?;
+        let has_peers = identity.cluster_size > 1 || !metadata.changes.is_empty();
         if has_documents && has_peers && self.document_store.is_none() {
             return Err(
                 "the backup contains documents; specify the new cluster's store with --document-store"
@@ -249,49 +250,49 @@ impl Restore {
             );
         }
         if let Some(target) = self.document_store.as_ref().filter(|_| has_documents) {
-            documents::check_owner(target, &begun.lineage())?;
+            documents::check_owner(target, &metadata.lineage())?;
         }
-        layout(&identity, begun)
+        layout(&identity, metadata)
     }
 
     /// Writes the data directory for a moment that was prepared. A standby passes the store that it has followed.
     pub(super) fn write_directory(
         &self,
         store: &Store,
-        moment: Moment,
+        restore_point: RestorePoint,
         standby_of: Option<String>,
         progress: &Progress,
     ) -> Result<Restored, String> {
-        let (path, begun) = (&self.data_dir, &moment.begun);
-        let mut identity = self.identity(begun)?;
-        let has_documents = moment.has_documents(store).map_err(|error| error.to_string())?;
+        let (path, metadata) = (&self.data_dir, &restore_point.metadata);
+        let mut identity = self.identity(metadata)?;
+        let has_documents = restore_point.has_documents(store).map_err(|error| error.to_string())?;
         let token = prepare_directory(path)?;
-        let copy = self.assign_cluster_id(&mut identity, (store, &moment), token)?;
-        let lineage = begun.lineage().child(identity.cluster_id, begun.id.get(), standby_of);
-        let overrides = begun.overrides.clone();
+        let copy = self.assign_cluster_id(&mut identity, (store, &restore_point), token)?;
+        let lineage = metadata.lineage().child(identity.cluster_id, metadata.id.get(), standby_of);
+        let overrides = metadata.overrides.clone();
         identity.bootstrap =
             Some(BootstrapRecord { lineage: Some(lineage), overrides, ..BootstrapRecord::default() });
-        if !begun.changes.is_empty() {
-            cluster_file::save(path, &placement(begun)?).map_err(path_error(path))?;
+        if !metadata.changes.is_empty() {
+            cluster_file::save(path, &placement(metadata)?).map_err(path_error(path))?;
         }
-        let topics: Vec<Topic> = begun.topics.iter().map(topic).collect();
+        let topics: Vec<Topic> = metadata.topics.iter().map(topic).collect();
         topics_file::save(path, &topics).map_err(path_error(path))?;
         let directory = DataDirectory::create(path, &identity).map_err(|error| error.to_string())?;
         if directory.topics() != topics {
-            return Err(format!("the topics of backup {} are inconsistent", begun.id));
+            return Err(format!("the topics of backup {} are inconsistent", metadata.id));
         }
-        let (with_data, without_data) = self.write(directory, store, &moment, progress)?;
+        let (with_data, without_data) = self.write(directory, store, &restore_point, progress)?;
         // One broker restores them for the whole cluster.
-        let restores_documents = has_documents && with_data.contains(&1);
+        let restores_documents = has_documents && with_data.contains(&PartitionId::FIRST);
         let documents =
-            restores_documents.then(|| self.write_documents(store, &moment, progress)).transpose()?;
+            restores_documents.then(|| self.write_documents(store, &restore_point, progress)).transpose()?;
         store_mode(path, HistoryChoice::Full).map_err(path_error(path))?;
         let marker = path.join(RESTORING);
         fs::remove_file(&marker).map_err(path_error(&marker))?;
         File::open(path).and_then(|directory| directory.sync_all()).map_err(path_error(path))?;
-        let (backup, time_ms) = (begun.id, moment.time_ms());
-        let brokers = layout(&identity, begun)?.brokers;
-        let warnings = moment.warnings;
+        let (backup, time_ms) = (metadata.id, restore_point.time_ms());
+        let brokers = layout(&identity, metadata)?.brokers;
+        let warnings = restore_point.warnings;
         Ok(Restored {
             identity,
             backup,
@@ -309,12 +310,12 @@ impl Restore {
     fn write_documents(
         &self,
         store: &Store,
-        moment: &Moment,
+        restore_point: &RestorePoint,
         progress: &Progress,
     ) -> Result<(u64, Location), String> {
         let target =
             self.document_store.clone().map_or_else(|| documents::default_location(&self.data_dir), Ok)?;
-        let count = documents::restore((store, moment), &target, progress);
+        let count = documents::restore((store, restore_point), &target, progress);
         Ok((count.map_err(|error| format!("cannot restore the documents to {target}: {error}"))?, target))
     }
 
@@ -322,31 +323,31 @@ impl Restore {
         &self,
         directory: DataDirectory,
         store: &Store,
-        moment: &Moment,
+        restore_point: &RestorePoint,
         progress: &Progress,
-    ) -> Result<(Vec<u32>, Vec<u32>), String> {
+    ) -> Result<(Vec<PartitionId>, Vec<PartitionId>), String> {
         let held = directory.hosted();
-        let survivor = Survivor::of(Arc::new(directory))?;
+        let broker_data = StoppedBroker::of(Arc::new(directory))?;
         let (mut with_data, mut without_data) = (Vec::new(), Vec::new());
-        for (partition, members) in survivor.partitions() {
+        for (partition, members) in broker_data.partitions() {
             if !held.contains(&partition) {
                 continue;
             }
             if members.first() != Some(&self.node_id) {
-                survivor.order_rejoin(partition)?;
+                broker_data.order_rejoin(partition)?;
                 without_data.push(partition);
                 continue;
             }
             with_data.push(partition);
         }
         in_parallel(&with_data, |partition| {
-            let directory = survivor.directory();
+            let directory = broker_data.directory();
             let (path, cluster_id) = (directory.partition_path(partition), directory.identity().cluster_id);
-            moment
-                .restore_partition(store, partition, &path, cluster_id, progress)
+            restore_point
+                .restore_partition(store, partition.get(), &path, cluster_id, progress)
                 .map_err(|error| error.to_string())?;
-            restore_history((store, moment), partition, &self.data_dir, progress)?;
-            survivor.order_restored(partition)
+            restore_history((store, restore_point), partition, &self.data_dir, progress)?;
+            broker_data.order_restored(partition)
         })?;
         Ok((with_data, without_data))
     }
@@ -360,25 +361,29 @@ pub fn verify_backup(settings: StoreSettings, id: BackupId, progress: &Progress)
     let store = settings.open().map_err(|error| error.to_string())?;
     let restore = Restore {
         store: settings,
-        wanted: Wanted::Backup(id),
+        wanted: RestoreTarget::Backup(id),
         copy: None,
         data_dir: PathBuf::new(),
-        node_id: 0,
+        node_id: BrokerId::FIRST,
         cluster_size: None,
         replication_factor: None,
         cluster_name: None,
         document_store: None,
     };
-    let plan = |moment: &mut Moment| {
-        apply_catalog_changes(&store, moment, progress)?;
-        restore.identity(&moment.begun)?;
-        placement(&moment.begun).map(drop)
+    let plan = |restore_point: &mut RestorePoint| {
+        apply_catalog_changes(&store, restore_point, progress)?;
+        restore.identity(&restore_point.metadata)?;
+        placement(&restore_point.metadata).map(drop)
     };
     tidemill_backup::verify(&store, id, plan, progress).map_err(|error| error.to_string())
 }
 
 /// Applies the changes of topics and brokers between the backup and the moment.
-fn apply_catalog_changes(store: &Store, moment: &mut Moment, progress: &Progress) -> Result<(), String> {
+fn apply_catalog_changes(
+    store: &Store,
+    restore_point: &mut RestorePoint,
+    progress: &Progress,
+) -> Result<(), String> {
     let (mut topics, mut changes) = (Vec::new(), Vec::new());
     let mut learn = |record: &RecordView<'_>| match record.header.value_type {
         ValueType::Topic => {
@@ -391,26 +396,31 @@ fn apply_catalog_changes(store: &Store, moment: &mut Moment, progress: &Progress
         }
         _ => {}
     };
-    moment.catalog_records(store, &mut learn, progress).map_err(|error| error.to_string())?;
+    restore_point.catalog_records(store, &mut learn, progress).map_err(|error| error.to_string())?;
     for range in topics {
-        match moment.begun.topics.iter_mut().find(|known| known.first_partition == range.first_partition) {
+        match restore_point
+            .metadata
+            .topics
+            .iter_mut()
+            .find(|known| known.first_partition == range.first_partition)
+        {
             Some(known) => known.stage = range.stage,
-            None => moment.begun.topics.push(range),
+            None => restore_point.metadata.topics.push(range),
         }
     }
-    moment.begun.changes.extend(changes);
+    restore_point.metadata.changes.extend(changes);
     Ok(())
 }
 
 /// The brokers and partitions of the restored cluster.
-fn layout(identity: &Identity, begun: &Begun) -> Result<Layout, String> {
-    let is_original = begun.changes.is_empty();
+fn layout(identity: &Identity, metadata: &BackupMetadata) -> Result<Layout, String> {
+    let is_original = metadata.changes.is_empty();
     let placement =
-        if is_original { ReplicaPlacement::founded_by(identity.cluster_size) } else { placement(begun)? };
+        if is_original { ReplicaPlacement::founded_by(identity.cluster_size) } else { placement(metadata)? };
     let map = PartitionMap::with_placement(identity.distribution(), placement.clone(), identity.node_id, 1);
-    begun.topics.iter().for_each(|stored| map.add(&topic(stored)));
+    metadata.topics.iter().for_each(|stored| map.add(&topic(stored)));
     // A broker that is being removed is still needed for the partitions that have not moved yet.
-    let mut brokers: Vec<u32> = map.partitions().flat_map(|partition| map.members(partition)).collect();
+    let mut brokers: Vec<BrokerId> = map.partitions().flat_map(|partition| map.members(partition)).collect();
     brokers.extend(placement.brokers());
     brokers.sort_unstable();
     brokers.dedup();
@@ -423,7 +433,10 @@ fn layout(identity: &Identity, begun: &Begun) -> Result<Layout, String> {
 }
 
 /// Calls `work` for each partition on several threads. After a failure, no more partitions are started.
-fn in_parallel(partitions: &[u32], work: impl Fn(u32) -> Result<(), String> + Sync) -> Result<(), String> {
+fn in_parallel(
+    partitions: &[PartitionId],
+    work: impl Fn(PartitionId) -> Result<(), String> + Sync,
+) -> Result<(), String> {
     let (next, core_count) =
         (AtomicUsize::new(0), std::thread::available_parallelism().map_or(1, usize::from));
     let run = || {
@@ -444,9 +457,9 @@ fn in_parallel(partitions: &[u32], work: impl Fn(u32) -> Result<(), String> + Sy
     })
 }
 
-fn placement(begun: &Begun) -> Result<ReplicaPlacement, String> {
-    let mut placement = ReplicaPlacement::founded_by(begun.founder_count);
-    let rows = begun.changes.iter().map(|row| serde_json::from_value::<ClusterRow>(row.clone()));
+fn placement(metadata: &BackupMetadata) -> Result<ReplicaPlacement, String> {
+    let mut placement = ReplicaPlacement::founded_by(metadata.founder_count);
+    let rows = metadata.changes.iter().map(|row| serde_json::from_value::<ClusterRow>(row.clone()));
     let rows: Vec<ClusterRow> =
         rows.collect::<Result<_, _>>().map_err(|error| format!("the backup's brokers: {error}"))?;
     placement.learn(rows);

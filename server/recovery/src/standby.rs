@@ -7,8 +7,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tidemill_backup::standby::{Layout, Mirror, Promotion, RecoveryPoint, Status, Updater};
-use tidemill_backup::{BackupError, Location, Moment, Progress, Store, Stored, time_text};
+use tidemill_backup::{BackupError, Location, Progress, RestorePoint, Store, StoreContents, time_text};
 use tidemill_core::background::Backoff;
+use tidemill_core::ids::BrokerId;
 use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
 use tidemill_shard::disk_space::free_bytes;
@@ -33,7 +34,7 @@ pub struct StandbySettings {
     /// Why the broker cannot be one of several.
     pub cluster_refusal: Option<String>,
     pub data_dir: PathBuf,
-    pub node_id: u32,
+    pub node_id: BrokerId,
     pub cluster_size: Option<u32>,
     pub partitions: Option<u32>,
     pub replication_factor: Option<u32>,
@@ -50,7 +51,7 @@ pub struct Standby {
     /// Why the last check or restore failed.
     failure: Mutex<Option<String>>,
     /// The brokers of the last successful periodic check.
-    required_brokers: Mutex<Vec<u32>>,
+    required_brokers: Mutex<Vec<BrokerId>>,
     /// The latest time, in epoch ms, to which its own store can restore an earlier promotion from the same source.
     promoted_ms: Mutex<Option<i64>>,
 }
@@ -70,7 +71,7 @@ impl Standby {
     }
 
     /// The broker's node ID.
-    pub fn node_id(&self) -> u32 {
+    pub fn node_id(&self) -> BrokerId {
         self.settings.node_id
     }
 
@@ -106,8 +107,8 @@ impl Standby {
             let store = settings.open()?;
             let promoted =
                 tidemill_backup::clusters(&store)?.into_iter().filter(|(it, _)| it.standby_of == source);
-            let times =
-                promoted.map(|(it, _)| Stored::read(&store, it.log_id).map(|stored| stored.restorable_ms()));
+            let times = promoted
+                .map(|(it, _)| StoreContents::read(&store, it.log_id).map(|stored| stored.restorable_ms()));
             Ok(times.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().max())
         };
         Task::start_for("standby-store", self, move |standby| {
@@ -191,19 +192,19 @@ impl Standby {
 
     /// Finds a point in the source store. A broker needs this if its mirror is corrupt, or was created after other
     /// brokers had accepted the promotion.
-    fn find_in_source(&self, point: RecoveryPoint) -> Result<(Arc<Store>, Moment), String> {
+    fn find_in_source(&self, point: RecoveryPoint) -> Result<(Arc<Store>, RestorePoint), String> {
         let store = self.settings.source.open().map_err(|error| error.to_string())?;
-        let moment = Moment::find(&store, point.wanted()).map_err(|error| error.to_string())?;
-        if moment.begun.began_ms != point.backup_ms {
+        let moment = RestorePoint::find(&store, point.wanted()).map_err(|error| error.to_string())?;
+        if moment.metadata.began_ms != point.backup_ms {
             return Err(format!("backup {} in {store} is a different backup with the same ID", point.backup));
         }
         Ok((store, moment))
     }
 
     /// Checks the settings against a state, and adds the catalog's changes to it.
-    fn prepare(&self, restore: &Restore, store: &Store, moment: &mut Moment) -> Result<Layout, String> {
+    fn prepare(&self, restore: &Restore, store: &Store, moment: &mut RestorePoint) -> Result<Layout, String> {
         let layout = restore.prepare(store, moment, &Progress::default())?;
-        let stored = moment.begun.partition_count;
+        let stored = moment.metadata.partition_count;
         if let Some(given) = self.settings.partitions.filter(|given| *given != stored) {
             return Err(format!("--partitions is {given}, but the primary was created with {stored}"));
         }
@@ -222,7 +223,7 @@ impl Standby {
             require_empty(&self.settings.data_dir)?;
         }
         let restore = self.restore_of(point, None);
-        match self.mirror.moment(point) {
+        match self.mirror.restore_point(point) {
             Ok(mut moment) => self.prepare(&restore, self.mirror.store(), &mut moment),
             Err(error) => {
                 let (store, mut moment) =
@@ -266,12 +267,12 @@ impl Standby {
     fn restore(&self, promotion: &Promotion) -> Result<(), String> {
         let (point, source) = (promotion.point, &self.settings.source.location);
         let restore = self.restore_of(point, Some(promotion.copy));
-        let run = |store: &Store, mut moment: Moment| {
+        let run = |store: &Store, mut moment: RestorePoint| {
             require_layout(promotion, &self.prepare(&restore, store, &mut moment)?)?;
             self.progress.read_bytes.store(0, Ordering::Relaxed);
             restore.write_directory(store, moment, Some(source.to_string()), &self.progress).map(drop)
         };
-        let moment = self.mirror.moment(point).map_err(|error| error.to_string());
+        let moment = self.mirror.restore_point(point).map_err(|error| error.to_string());
         let Err(reason) = moment.and_then(|moment| run(self.mirror.store(), moment)) else { return Ok(()) };
         tracing::warn!("cannot restore from the mirror: {reason}; trying {source}");
         let result = self.find_in_source(point).and_then(|(store, moment)| run(&store, moment));

@@ -55,7 +55,7 @@ pub async fn deploy(options: &LoadOptions, connector: &dyn Connector) -> Result<
     let answer = loop {
         match client.deploy_resource(request.clone()).await {
             Ok(answer) => break answer.into_inner(),
-            Err(status) if is_passing(&status) && begin.elapsed() < LEADER_WAIT => {
+            Err(status) if is_transient(&status) && begin.elapsed() < LEADER_WAIT => {
                 tokio::time::sleep(LOOK_AGAIN).await;
             }
             Err(status) => return Err(failed(reason(&status))),
@@ -73,7 +73,7 @@ pub async fn deploy(options: &LoadOptions, connector: &dyn Connector) -> Result<
 
 /// Whether a broker reports that a partition currently has no leader. Such a status has no source, because the
 /// connection works.
-fn is_passing(status: &Status) -> bool {
+fn is_transient(status: &Status) -> bool {
     status.code() == Code::Unavailable && std::error::Error::source(status).is_none()
 }
 

@@ -18,7 +18,7 @@ use std::time::Duration;
 use prost::Message;
 use tidemill_grpc::metadata::IDEMPOTENCY_METADATA;
 use tidemill_grpc::{GRPC_PREFIX_BYTES, encoded_message};
-use tidemill_http2::{Answer, ClientConnection, Ending};
+use tidemill_http2::{ClientConnection, ClientEvent, ResponseEnd};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tonic::Status;
@@ -208,7 +208,7 @@ impl<'a> Connection<'a> {
     fn poll(&mut self, requests: &Requests, context: &mut Context<'_>) -> Poll<io::Error> {
         loop {
             self.begin_calls(requests, context);
-            let is_leaving = self.http2.is_over() && self.http2.open_count() == 0;
+            let is_leaving = self.http2.is_draining() && self.http2.open_count() == 0;
             match self.write(context).and_then(|has_written| Ok(self.read(context)? || has_written)) {
                 Ok(_) if is_leaving => return Poll::Ready(io::ErrorKind::ConnectionAborted.into()),
                 Ok(true) => {}
@@ -219,7 +219,7 @@ impl<'a> Connection<'a> {
     }
 
     fn begin_calls(&mut self, requests: &Requests, context: &Context<'_>) {
-        while self.http2.has_room() && requests.poll(context).is_ready() {
+        while self.http2.has_capacity() && requests.poll(context).is_ready() {
             let request = requests.waiting.borrow_mut().pop_front().expect("there is one");
             let head = [
                 (":method", "POST"),
@@ -281,15 +281,15 @@ impl<'a> Connection<'a> {
 }
 
 /// Gives what came to its caller. Returns the number of a call that goes on though its caller is gone.
-fn deliver(answer: Answer<'_, SharedInbox>) -> Option<u32> {
+fn deliver(answer: ClientEvent<'_, SharedInbox>) -> Option<u32> {
     match answer {
         // One is the connection's, one is this one.
-        Answer::Part { number, call, end: None, .. } if Rc::strong_count(&call) == 2 => Some(number),
-        Answer::Part { call, data, end, .. } => {
+        ClientEvent::Part { number, call, end: None, .. } if Rc::strong_count(&call) == 2 => Some(number),
+        ClientEvent::Part { call, data, end, .. } => {
             call.borrow_mut().put(data, end.map(status_of));
             None
         }
-        Answer::Leaving { refused } => {
+        ClientEvent::GoAway { refused } => {
             let status = Status::unavailable("the gateway is shutting down");
             refused.into_iter().for_each(|inbox| inbox.borrow_mut().put(&[], Some(status.clone())));
             None
@@ -297,10 +297,10 @@ fn deliver(answer: Answer<'_, SharedInbox>) -> Option<u32> {
     }
 }
 
-fn status_of(end: Ending) -> Status {
+fn status_of(end: ResponseEnd) -> Status {
     match end {
-        Ending::Reset => Status::unavailable("the gateway reset the stream"),
-        Ending::Whole { status, headers } => Status::from_header_map(&headers).unwrap_or_else(|| {
+        ResponseEnd::Reset => Status::unavailable("the gateway reset the stream"),
+        ResponseEnd::Complete { status, headers } => Status::from_header_map(&headers).unwrap_or_else(|| {
             Status::unknown(format!("the response is not a gRPC response: {status}; is this a gRPC address?"))
         }),
     }

@@ -8,6 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::commands;
 use tidemill_dispatch::simulated::{CallId, ClientCall};
+use tidemill_record::query::{GetDigest, GetInstance, ListIncidents, Request};
 
 use super::history::ClientRequest;
 use super::host::POISON;
@@ -260,17 +261,21 @@ impl Client {
     fn query(&self, oracle: &Oracle, rng: &mut Rng) -> (ClientCall, ClientRequest) {
         let (ledger, partition) = (&oracle.ledger, i64::from(rng.pick(&oracle.catalog.partitions())));
         if rng.permille(200) {
-            let question = rng.pick(&["incidents", "digest"]);
-            return (ClientCall::Query(question, -1, partition_id(partition)), ClientRequest::Look);
+            let query =
+                if rng.pick(&[true, false]) { ListIncidents {}.encode(-1) } else { GetDigest {}.encode(-1) };
+            return (ClientCall::Query(query, partition_id(partition)), ClientRequest::Look);
         }
         let count = ledger.instances.len();
         let Some(instance) = pick(ledger.instances.keys().copied(), count, rng) else {
-            return (ClientCall::Query("incidents", -1, partition_id(partition)), ClientRequest::Look);
+            return (
+                ClientCall::Query(ListIncidents {}.encode(-1), partition_id(partition)),
+                ClientRequest::Look,
+            );
         };
         let had_ended = ledger.has_ended(instance);
         let partition = tidemill_record::partition_of_key(instance);
         (
-            ClientCall::Query("instance", instance, partition_id(partition)),
+            ClientCall::Query(GetInstance { key: instance }.encode(-1), partition_id(partition)),
             ClientRequest::Query { instance, had_ended },
         )
     }

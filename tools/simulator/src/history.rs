@@ -252,9 +252,9 @@ impl History {
             }
             (ClientRequest::Query { instance, had_ended }, Reply::Query(reply)) => {
                 let ended = ledger.has_ended(*instance);
-                if reply.found {
+                if let Some(json) = &reply.json {
                     self.expect(!had_ended, request, || "it had ended before, and is back".to_owned());
-                    let key = number_in(&reply.json, "\"processInstanceKey\":");
+                    let key = number_in(json, "\"processInstanceKey\":");
                     self.expect(key == Some(*instance), request, || format!("the answer is of {key:?}"));
                 } else {
                     self.expect(ended, request, || "it goes on, but was not found".to_owned());
@@ -274,7 +274,7 @@ impl History {
         returned_ns: Option<u64>,
     ) {
         let found = |heard: &Reply| match heard {
-            Reply::Query(reply) if !reply.found => Observed::Absent,
+            Reply::Query(reply) if reply.json.is_none() => Observed::Absent,
             _ => Observed::Present,
         };
         let saw = match heard {

@@ -10,7 +10,7 @@ use std::sync::mpsc::channel;
 
 use tidemill_cluster::ClusterView;
 use tidemill_core::exit::Fatal;
-use tidemill_core::ids::ShardId;
+use tidemill_core::ids::{PartitionId, ShardId};
 use tidemill_core::io::Token;
 use tidemill_core::io::sim::{SimDisk, SimTime};
 use tidemill_core::limits;
@@ -122,7 +122,7 @@ impl Host {
             files: self.disk.files(),
             directory: &directory_of(partition),
             identity: Identity { cluster: self.site.cluster_id, partition },
-            founders: Bootstrap::default().consensus(&self.site.view(), partition).founders,
+            founders: Bootstrap::default().consensus(&self.site.view(), PartitionId::of(partition)).founders,
         })
     }
 
@@ -139,9 +139,11 @@ impl Host {
         let mailbox = ShardMailbox::between(&mut shard_sides);
         let (mut membership, mut parts) = (None, Vec::new().into_iter());
         let view = self.site.view();
-        obsolete_partitions(view.map()).into_iter().for_each(|it| remove_replica(&self.disk, it));
+        obsolete_partitions(view.map()).into_iter().for_each(|it| remove_replica(&self.disk, it.get()));
         let paths = self.disk.paths();
-        let has_files = |partition: &u32| paths.iter().any(|path| path.starts_with(directory_of(*partition)));
+        let has_files = |partition: &PartitionId| {
+            paths.iter().any(|path| path.starts_with(directory_of(partition.get())))
+        };
         let bootstrap = Bootstrap {
             record: self.site.bootstrap.clone(),
             joined: self.site.joined,
@@ -248,7 +250,7 @@ fn links(mut sides: Vec<tidemill_shard::wiring::GatewaySide>, site: &Site) -> Ve
     let link = |(shard, (producer, consumer))| ShardLink {
         producer,
         consumer,
-        partitions: (1..=site.distribution.partition_count())
+        partitions: PartitionId::up_to(site.distribution.partition_count())
             .filter(|it| map.shard_of(*it) == shard)
             .collect(),
     };
@@ -257,7 +259,7 @@ fn links(mut sides: Vec<tidemill_shard::wiring::GatewaySide>, site: &Site) -> Ve
 
 fn partition_settings(swarm: &Swarm, site: &Site, replica: ReplicaSpec, seed: u64) -> PartitionSettings {
     let ReplicaSpec { partition, tenant, engine, mut consensus, .. } = replica;
-    let identity = Identity { cluster: site.cluster_id, partition };
+    let identity = Identity { cluster: site.cluster_id, partition: partition.get() };
     let mut journal = Options::new(identity, Token::new(tenant, 0));
     journal.method = swarm.method;
     journal.depth = swarm.depth;
@@ -266,15 +268,15 @@ fn partition_settings(swarm: &Swarm, site: &Site, replica: ReplicaSpec, seed: u6
     }
     journal.segment_bytes_min = swarm.segment_bytes_min;
     journal.segment_bytes_max = swarm.segment_bytes_max;
-    consensus.seed = seed ^ u64::from(partition) << 48 ^ u64::from(site.node()) << 32;
+    consensus.seed = seed ^ u64::from(partition.get()) << 48 ^ u64::from(site.broker_id().node()) << 32;
     if swarm.has_changes {
         // As with `--heartbeat-ms 125`. Most events of a run are heartbeats.
         (consensus.tick_ns, consensus.election_ticks) = (125 * MS_NS / 2, 4);
     }
-    consensus.snapshot_piece_bytes = swarm.piece_bytes;
+    consensus.snapshot_chunk_bytes = swarm.piece_bytes;
     consensus.compare_every = swarm.compare_every;
     let snapshots = SnapshotSettings {
-        directory: directory_of(partition).join("snapshots"),
+        directory: directory_of(partition.get()).join("snapshots"),
         identity,
         token_base: Token::new(tenant, SNAPSHOT_TOKENS),
         direct: true,
@@ -293,12 +295,12 @@ fn partition_settings(swarm: &Swarm, site: &Site, replica: ReplicaSpec, seed: u6
             inline_model_bytes_max: if swarm.defers_compilation { 0 } else { engine.inline_model_bytes_max },
             failing_on: Some(POISON.as_bytes()),
             #[cfg(feature = "sabotage")]
-            repeats: tidemill_partition::sabotage::is_planted(
-                tidemill_partition::sabotage::Planted::ApplyTwice,
+            repeats: tidemill_partition::sabotage::is_injected(
+                tidemill_partition::sabotage::InjectedFault::ApplyTwice,
             ),
             ..engine
         },
-        directory: directory_of(partition),
+        directory: directory_of(partition.get()),
         journal,
         consensus,
         stages: StageHistograms::register(&Registry::default(), &[]),

@@ -20,7 +20,7 @@ use super::rng::Rng;
 /// Maximum number of damaged regions of one replica.
 const OPEN_COUNT_MAX: usize = 6;
 /// The same for runs with heavy damage. A log with slightly more damage counts as lost and is quarantined.
-const OPEN_COUNT_MAX_HEAVY: usize = tidemill_raft::limits::DAMAGE_COUNT_MAX - 4;
+const OPEN_COUNT_MAX_HEAVY: usize = tidemill_raft::limits::CORRUPT_RANGE_COUNT_MAX - 4;
 
 /// A damaged part of a disk.
 #[derive(Debug)]

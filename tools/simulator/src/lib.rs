@@ -112,7 +112,7 @@ pub struct Plan {
     pub scenario: Option<&'static str>,
     /// An intentional bug that the simulator must find.
     #[cfg(feature = "sabotage")]
-    pub sabotage: Option<tidemill_partition::sabotage::Planted>,
+    pub sabotage: Option<tidemill_partition::sabotage::InjectedFault>,
 }
 
 /// The result of a run.
@@ -172,7 +172,7 @@ impl Plan {
     /// Executes the run.
     pub fn run(&self, trace: Trace) -> Outcome {
         #[cfg(feature = "sabotage")]
-        tidemill_partition::sabotage::plant(self.sabotage);
+        tidemill_partition::sabotage::inject(self.sabotage);
         if let Some(scenario) = self.scenario {
             return scenarios::run(scenario, self, trace);
         }

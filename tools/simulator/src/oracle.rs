@@ -5,13 +5,14 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use tidemill_core::ids::BrokerId;
 use tidemill_engine::positions::is_recovery;
 use tidemill_engine::{Engine, EngineConfig};
 use tidemill_journal::{ENTRY_HEADER_BYTES, EntryHeader, JournalHandle, ReadError, Reader};
 use tidemill_raft::Role;
 use tidemill_record::compact;
 use tidemill_record::{RecordView, records};
-use tidemill_sinks::Place;
+use tidemill_sinks::SinkPosition;
 
 use super::catalog::CommittedCatalog;
 use super::copies::Copies;
@@ -31,7 +32,7 @@ struct CommittedLog {
     next_position: i64,
     /// Whether the records of all entries are kept.
     keeps_entries: bool,
-    entries: Vec<(Vec<u8>, Place)>,
+    entries: Vec<(Vec<u8>, SinkPosition)>,
     commit_order: Rc<RefCell<Vec<u32>>>,
 }
 
@@ -169,7 +170,7 @@ impl Oracle {
     ///
     /// # Panics
     /// When they are not kept.
-    pub fn entries(&self, partition: u32) -> &[(Vec<u8>, Place)] {
+    pub fn entries(&self, partition: u32) -> &[(Vec<u8>, SinkPosition)] {
         let log = &self.logs[&partition];
         assert!(log.keeps_entries, "the run keeps entries");
         &log.entries
@@ -232,15 +233,15 @@ impl Oracle {
         partition: &Partition,
         follower: &mut Follower,
     ) -> Result<(), String> {
-        let before = self.known(partition.id());
+        let before = self.known(partition.id().get());
         self.read_on(partition, follower)?;
-        let new = &self.logs[&partition.id()].chains[before as usize..];
+        let new = &self.logs[&partition.id().get()].chains[before as usize..];
         let mut numbered = (before + 1..).zip(new);
         numbered.try_for_each(|(index, chain)| self.copies.check(host, partition, index, *chain))
     }
 
     fn read_on(&mut self, partition: &Partition, follower: &mut Follower) -> Result<(), String> {
-        let log = self.logs.get_mut(&partition.id()).expect("it is observed");
+        let log = self.logs.get_mut(&partition.id().get()).expect("it is observed");
         let gone = partition.journal().first_index().get() > follower.seen + 1;
         if gone || follower.seen == 0 && !log.chains.is_empty() {
             if partition.journal().first_index().get() > log.chains.len() as u64 + 1 {
@@ -258,7 +259,7 @@ impl Oracle {
     }
 
     fn reading_again(&mut self, partition: &Partition, follower: &mut Follower) -> Result<(), String> {
-        let log = self.logs.get_mut(&partition.id()).expect("it is observed");
+        let log = self.logs.get_mut(&partition.id().get()).expect("it is observed");
         while follower.seen < partition.committed_index() {
             let next = follower.seen + 1;
             let told = |error| format!("partition {}: cannot read what is committed: {error}", log.partition);
@@ -305,7 +306,7 @@ impl Oracle {
     /// The states differ.
     pub fn compare(&mut self, partition: &Partition) -> Result<(), String> {
         let (committed, applied) = (partition.committed_index(), partition.applied_index());
-        let log = &self.logs[&partition.id()];
+        let log = &self.logs[&partition.id().get()];
         if applied > committed || applied == 0 {
             return Ok(());
         }
@@ -330,7 +331,7 @@ impl Oracle {
             // The group may have continued without this replica.
             return Ok(());
         }
-        let known = self.known(partition.id());
+        let known = self.known(partition.id().get());
         let last = partition.journal().last_index().get();
         if last >= known {
             return Ok(());
@@ -355,7 +356,7 @@ impl Oracle {
     /// # Errors
     /// A violation.
     pub fn watch(&mut self, host: usize, partition: &Partition) -> Result<(), String> {
-        self.copies.note(host, partition, self.known(partition.id()));
+        self.copies.note(host, partition, self.known(partition.id().get()));
         let (id, journal, leadership) = (partition.id(), partition.journal(), partition.leadership());
         let now = Seen {
             term: leadership.term.get(),
@@ -365,7 +366,7 @@ impl Oracle {
             committed: partition.committed_index(),
             beginnings: partition.restart_count(),
         };
-        let before = self.seen.insert((host, id), now);
+        let before = self.seen.insert((host, id.get()), now);
         let before = before.filter(|before| before.beginnings == now.beginnings).unwrap_or_default();
         let told = |what: String| Err(format!("partition {id} on machine {host}: {what}"));
         if now.committed < before.committed || now.term < before.term {
@@ -375,13 +376,15 @@ impl Oracle {
         self.undo_count += u64::from(now.applied < before.applied);
         self.truncation_count += u64::from(now.last < before.last);
         if now.leads && (!before.leads || now.term != before.term) {
-            let first = *self.leaders.entry((id, now.term)).or_insert(host);
+            let first = *self.leaders.entry((id.get(), now.term)).or_insert(host);
             if first != host {
                 return told(format!("leads in term {}, as machine {first} does", now.term));
             }
-            let is_latest =
-                self.leaders.range((id, 0)..=(id, u64::MAX)).all(|((_, term), _)| *term <= now.term);
-            let log = &self.logs[&id];
+            let is_latest = self
+                .leaders
+                .range((id.get(), 0)..=(id.get(), u64::MAX))
+                .all(|((_, term), _)| *term <= now.term);
+            let log = &self.logs[&id.get()];
             let known = log.chains.len() as u64;
             if is_latest && now.last < known {
                 return told(format!(
@@ -392,7 +395,7 @@ impl Oracle {
             self.election_count += 1;
         }
         if now.last != before.last || now.term != before.term {
-            let end = (id, now.last, journal.last_term().get());
+            let end = (id.get(), now.last, journal.last_term().get());
             let chain = *self.ends.entry(end).or_insert(journal.last_chain());
             if now.last > 0 && chain != journal.last_chain() {
                 return told(format!("entry {} of term {} is another one elsewhere", end.1, end.2));
@@ -405,15 +408,19 @@ impl Oracle {
     ///
     /// # Errors
     /// It has not.
-    pub fn watch_view(&self, host: usize, partition: u32, told: Option<(u32, u64)>) -> Result<(), String> {
-        let Some((node, term)) = told else { return Ok(()) };
+    pub fn watch_view(
+        &self,
+        host: usize,
+        partition: u32,
+        told: Option<(BrokerId, u64)>,
+    ) -> Result<(), String> {
+        let Some((leader, term)) = told else { return Ok(()) };
         let led = self.leaders.get(&(partition, term)).copied();
-        if led.is_some_and(|led| led as u32 + 1 == node) {
+        if led == Some(leader.index()) {
             return Ok(());
         }
         Err(format!(
-            "machine {host} takes machine {} for the leader of partition {partition} in term {term}, which was {led:?}",
-            node - 1
+            "machine {host} takes machine {leader} for the leader of partition {partition} in term {term}, which was {led:?}"
         ))
     }
 }
@@ -477,11 +484,15 @@ impl CommittedLog {
         applied
             .map_err(|error| format!("partition {partition} entry {index} cannot be replayed: {error}"))?;
         self.shadow.release(index);
+        self.shadow
+            .state()
+            .validate()
+            .map_err(|error| format!("partition {partition} entry {index}: {error}"))?;
         if self.keeps_entries {
             self.commit_order.borrow_mut().push(partition);
             self.entries.push((
                 bytes.to_vec(),
-                Place { index, next_position: self.next_position, chain: Some(chain) },
+                SinkPosition { index, next_position: self.next_position, chain: Some(chain) },
             ));
         }
         self.chains.push(chain);

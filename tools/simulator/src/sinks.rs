@@ -11,14 +11,17 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::sim::SimDisk;
 use tidemill_core::time::Clock;
 use tidemill_engine::positions::is_recovery;
 use tidemill_history::{Contents, History, Masks, Mode, Settings};
 use tidemill_journal::JournalHandle;
 use tidemill_record::{ProcessInstanceIntent, RecordView, ValueType, records};
-use tidemill_shard::WithStates;
-use tidemill_sinks::{Batch, Failure, Gap, OnLag, OpenSink, Place, Present, Setup, Sink, SinkRunner};
+use tidemill_shard::BackfillingSink;
+use tidemill_sinks::{
+    BackfillSource, Batch, Failure, Gap, OnLag, OpenSink, Setup, Sink, SinkPosition, SinkRunner,
+};
 
 use crate::swarm::{MS_NS, SECOND_NS};
 use crate::temporary_folder::TemporaryFolder;
@@ -74,7 +77,7 @@ impl Given {
         }
     }
 
-    fn miss(&mut self, gap: Gap, next: Place) {
+    fn miss(&mut self, gap: Gap, next: SinkPosition) {
         self.expect(gap.first_position);
         self.gaps.extend((gap.record_count() > 0).then_some(gap));
         self.next_position = next.next_position;
@@ -97,9 +100,9 @@ fn hash_of(record: &RecordView<'_>) -> u64 {
     hasher.finish()
 }
 
-type AllGiven = Arc<Mutex<BTreeMap<u32, Given>>>;
+type AllGiven = Arc<Mutex<BTreeMap<PartitionId, Given>>>;
 
-fn lock(given: &AllGiven) -> MutexGuard<'_, BTreeMap<u32, Given>> {
+fn lock(given: &AllGiven) -> MutexGuard<'_, BTreeMap<PartitionId, Given>> {
     given.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -111,7 +114,7 @@ struct Noted {
 
 struct NotedSink {
     sink: Box<dyn Sink>,
-    partition: u32,
+    partition: PartitionId,
     given: AllGiven,
 }
 
@@ -122,7 +125,7 @@ impl NotedSink {
 }
 
 impl OpenSink for Noted {
-    fn open(&self, partition: u32) -> Result<Box<dyn Sink>, Failure> {
+    fn open(&self, partition: PartitionId) -> Result<Box<dyn Sink>, Failure> {
         let sink =
             NotedSink { sink: self.history.open(partition)?, partition, given: Arc::clone(&self.given) };
         let next_position = sink.acknowledged().next_position;
@@ -130,13 +133,13 @@ impl OpenSink for Noted {
         Ok(Box::new(sink))
     }
 
-    fn remove(&self, partition: u32) -> Result<(), Failure> {
+    fn remove(&self, partition: PartitionId) -> Result<(), Failure> {
         self.history.remove(partition)
     }
 }
 
 impl Sink for NotedSink {
-    fn acknowledged(&self) -> Place {
+    fn acknowledged(&self) -> SinkPosition {
         self.sink.acknowledged()
     }
 
@@ -153,7 +156,7 @@ impl Sink for NotedSink {
         self.sink.publish()
     }
 
-    fn persisted(&self) -> Place {
+    fn persisted(&self) -> SinkPosition {
         self.sink.persisted()
     }
 
@@ -161,7 +164,7 @@ impl Sink for NotedSink {
         self.sink.needs_flush()
     }
 
-    fn skip(&mut self, gap: Gap, next: Place) -> Result<(), Failure> {
+    fn skip(&mut self, gap: Gap, next: SinkPosition) -> Result<(), Failure> {
         self.note(|given| given.miss(gap, next));
         self.sink.skip(gap, next)
     }
@@ -182,12 +185,12 @@ impl Sink for NotedSink {
         self.sink.repair(first_index)
     }
 
-    fn lacks_state(&self) -> bool {
-        self.sink.lacks_state()
+    fn needs_backfill(&self) -> bool {
+        self.sink.needs_backfill()
     }
 
-    fn take_state(&mut self, state: &mut dyn Present) -> Result<(), Failure> {
-        self.sink.take_state(state)
+    fn backfill(&mut self, state: &mut dyn BackfillSource) -> Result<(), Failure> {
+        self.sink.backfill(state)
     }
 }
 
@@ -203,7 +206,7 @@ pub struct SinkFolder {
 
 /// A sink that follows a replica.
 pub struct SinkRun {
-    partition: u32,
+    partition: PartitionId,
     follower: SinkRunner,
     /// Time of its next turn.
     pub next_ns: u64,
@@ -219,13 +222,13 @@ impl SinkFolder {
     pub fn follow(
         &self,
         pace: &SinkPace,
-        logs: impl Iterator<Item = (u32, JournalHandle)>,
+        logs: impl Iterator<Item = (PartitionId, JournalHandle)>,
         (disk, clock, view): (&SimDisk, &Clock, &Arc<tidemill_cluster::ClusterView>),
         now_ns: u64,
     ) -> Vec<SinkRun> {
         let history = History::new(history_settings(&self.folder), clock.clone());
         let noted = Arc::new(Noted { history, given: Arc::clone(&self.given) });
-        let sink = Arc::new(WithStates::new(noted, disk.files(), Path::new("/data"), view.clone()));
+        let sink = Arc::new(BackfillingSink::new(noted, disk.files(), Path::new("/data"), view.clone()));
         let follow = |(partition, journal)| {
             let setup = Setup {
                 name: "history".into(),
@@ -289,13 +292,14 @@ impl World {
         }
         for partition in 1..=self.swarm.partition_count {
             let log = CommittedRecords::of(self.oracle.entries(partition));
-            let whole = built_anew(partition, self.oracle.entries(partition))?;
+            let whole = built_anew(PartitionId::of(partition), self.oracle.entries(partition))?;
             for (number, host) in self.hosts.iter().enumerate() {
                 let Some(folder) = &host.sinks else { continue };
                 let all = lock(&folder.given);
-                let Some(given) = all.get(&partition) else { continue };
+                let Some(given) = all.get(&PartitionId::of(partition)) else { continue };
                 let history = History::new(history_settings(&folder.folder), Clock::system());
-                let found = history.contents(partition).map_err(|error| error.to_string())?;
+                let found =
+                    history.contents(PartitionId::of(partition)).map_err(|error| error.to_string())?;
                 self.counts.sink_records += given.records.len() as u64;
                 self.counts.sink_gaps += given.gaps.len() as u64;
                 self.counts.sink_restarts += given.restart_count;
@@ -313,7 +317,7 @@ impl World {
         for (number, host) in self.hosts.iter().enumerate() {
             for SinkRun { partition, follower, .. } in host.process.iter().flat_map(|process| &process.sinks)
             {
-                let (has, known) = (follower.acknowledged().index, self.oracle.known(*partition));
+                let (has, known) = (follower.acknowledged().index, self.oracle.known(partition.get()));
                 if has < known {
                     let reason = follower.failure();
                     return Some(format!(
@@ -327,7 +331,7 @@ impl World {
 }
 
 /// The history of a log that nothing has disturbed.
-fn built_anew(partition: u32, entries: &[(Vec<u8>, Place)]) -> Result<Contents, String> {
+fn built_anew(partition: PartitionId, entries: &[(Vec<u8>, SinkPosition)]) -> Result<Contents, String> {
     let folder = TemporaryFolder::new();
     let history = History::new(history_settings(&folder), Clock::system());
     let fill = || {
@@ -349,7 +353,7 @@ struct CommittedRecords {
 }
 
 impl CommittedRecords {
-    fn of(entries: &[(Vec<u8>, Place)]) -> Self {
+    fn of(entries: &[(Vec<u8>, SinkPosition)]) -> Self {
         let mut log = Self::default();
         for record in entries.iter().flat_map(|(bytes, _)| records(bytes)).map_while(Result::ok) {
             log.hashes.push((record.header.position, hash_of(&record)));

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, channel, sync_channel};
 
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::io::Io;
 use tidemill_core::io::sim::{SimDisk, SimIo, SimNetwork};
 use tidemill_core::level::Level;
@@ -83,7 +84,7 @@ pub struct Membership {
     /// Its peer port.
     pub peer_listener: PeerListenerRun,
     /// Requested transfers of leadership, by shard: partition and broker (from 1).
-    pub transfers: Vec<SyncSender<(u32, u32)>>,
+    pub transfers: Vec<SyncSender<(PartitionId, BrokerId)>>,
     /// Requested changes of the cluster, by shard.
     pub changes: Vec<SyncSender<ClusterRequest>>,
     /// Shards that have new connections from the listener.
@@ -132,9 +133,9 @@ impl Site {
         (0..machine_count).map(site).collect()
     }
 
-    /// The broker's number, from 1.
-    pub fn node(&self) -> u32 {
-        self.number as u32 + 1
+    /// The broker's ID.
+    pub fn broker_id(&self) -> BrokerId {
+        BrokerId(self.number as u32)
     }
 
     /// Whether the data directory belongs to a cluster other than this one.
@@ -144,7 +145,7 @@ impl Site {
 
     /// The partition map according to the data directory.
     pub fn map(&self) -> PartitionMap {
-        let (placement, broker) = (self.placement.clone(), self.number as u32);
+        let (placement, broker) = (self.placement.clone(), self.broker_id());
         let map = PartitionMap::with_placement(self.distribution, placement, broker, self.shard_count);
         self.topics.iter().for_each(|topic| map.add(topic));
         map
@@ -152,7 +153,7 @@ impl Site {
 
     /// The view of a process at its start.
     pub fn view(&self) -> Arc<ClusterView> {
-        let view = ClusterView::new(self.node(), format!("broker-{}:26500", self.number), self.map());
+        let view = ClusterView::new(format!("broker-{}:26500", self.number), self.map());
         view.catalog().learn(self.topics.iter().cloned());
         view.settings().set_own(self.settings.clone());
         view.set_ready(true);
@@ -179,7 +180,7 @@ impl Site {
         seed: u64,
     ) -> (Membership, Vec<ShardParts>) {
         let me = Member {
-            node: self.node(),
+            node: self.broker_id().node(),
             incarnation: started_ms,
             state: MemberState::Alive,
             peer_address: address(self.number).to_string(),
@@ -196,7 +197,7 @@ impl Site {
         let mut changes = Vec::new();
         for shard in 0..self.shard_count {
             let hub = HubSettings::new(
-                self.node(),
+                self.broker_id().node(),
                 shard as u16,
                 self.shard_count as u16,
                 self.cluster_id,
@@ -224,10 +225,12 @@ impl Site {
         let mut io = disk.io_on(&self.network, address(self.number).ip(), LISTENER_DEPTH);
         let listener = io.listen(address(self.number)).expect("the address is free");
         let shared = view.clone();
-        let shard_of = Box::new(move |partition| shared.map().shard_of(partition) as u16);
+        let shard_of = Box::new(move |partition| {
+            PartitionId::new(partition).map_or(0, |id| shared.map().shard_of(id) as u16)
+        });
         let listener_settings = ListenerSettings {
             discovery: discovery.clone(),
-            ..ListenerSettings::new(self.node(), self.cluster_id, LISTENER_TENANT)
+            ..ListenerSettings::new(self.broker_id().node(), self.cluster_id, LISTENER_TENANT)
         };
         let peer_listener = PeerListener::new(listener_settings, listener, shard_of, handoffs);
         let network_number = io.due_time().network_number().expect("it is on the network");

@@ -192,7 +192,7 @@ impl World {
         let served = members.filter_map(|(number, host)| {
             let shards = &host.process.as_ref()?.shards;
             let mut all = shards.iter().flat_map(|run| run.shard.app().partitions());
-            let found = all.find(|one| one.id() == partition && one.is_serving())?;
+            let found = all.find(|one| one.id().get() == partition && one.is_serving())?;
             Some((found.leadership().term, number))
         });
         served.max().map(|(_, number)| number)

@@ -10,6 +10,11 @@
 
 mod active_elements;
 mod answer;
+#[cfg(not(panic = "unwind"))]
+compile_error!(
+    "the engine uses unwinding as control flow, so it needs `panic = \"unwind\"`; see docs/architecture.md"
+);
+
 mod applier;
 mod awaiting_clients;
 mod backlog;

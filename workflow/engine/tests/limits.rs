@@ -201,6 +201,8 @@ fn a_panic_bans_only_its_process_instance() {
     let valid = harness.create("one_task", json!({"a": 1}));
     let jobs = harness.activate("one_task", 2);
     forge_end(&mut harness, broken);
+    harness.is_corrupt = harness.engine.state().validate().is_err();
+    assert!(harness.is_corrupt);
     let hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(|_| ()));
     let caused = harness.complete(jobs[0], json!({"b": 2}));

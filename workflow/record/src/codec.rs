@@ -356,10 +356,31 @@ fn nonempty_text(bytes: &[u8]) -> Option<&str> {
     tidemill_base::text::from_ascii(bytes).or_else(|| simdutf8::basic::from_utf8(bytes).ok())
 }
 
+/// The type of a printed field, from which sinks derive their schemas. A list has the shape of its items.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shape {
+    /// A string.
+    Text,
+    /// A 64-bit integer.
+    Long,
+    /// A 32-bit integer.
+    Integer,
+    /// A boolean.
+    Boolean,
+    /// Data of users, such as variables and files.
+    Opaque,
+    /// An object with these members.
+    Object(&'static [(&'static str, Shape)]),
+    /// A field that is not printed.
+    Hidden,
+}
+
 /// A type that can be a field of a value.
 pub trait Field<'a>: Copy {
     /// The expected JSON type, for error messages.
     const EXPECTED: &'static str;
+    /// The type of its JSON.
+    const SHAPE: Shape = Shape::Text;
     /// Appends the encoding.
     fn put<O: Out>(&self, out: &mut O);
     /// Decodes a field.
@@ -381,6 +402,7 @@ pub trait Field<'a>: Copy {
 
 impl<'a> Field<'a> for i64 {
     const EXPECTED: &'static str = "a 64-bit integer";
+    const SHAPE: Shape = Shape::Long;
     #[inline]
     fn put<O: Out>(&self, out: &mut O) {
         out.put_signed(*self);
@@ -399,6 +421,7 @@ impl<'a> Field<'a> for i64 {
 
 impl<'a> Field<'a> for i32 {
     const EXPECTED: &'static str = "a 32-bit integer";
+    const SHAPE: Shape = Shape::Integer;
     #[inline]
     fn put<O: Out>(&self, out: &mut O) {
         out.put_signed(i64::from(*self));
@@ -441,6 +464,7 @@ impl<'a> Field<'a> for u128 {
 
 impl<'a> Field<'a> for bool {
     const EXPECTED: &'static str = "a boolean";
+    const SHAPE: Shape = Shape::Boolean;
     #[inline]
     fn put<O: Out>(&self, out: &mut O) {
         out.put(&[u8::from(*self)]);
@@ -483,6 +507,7 @@ impl<'a> Field<'a> for &'a str {
 /// Bytes that JSON shows in base64.
 impl<'a> Field<'a> for &'a [u8] {
     const EXPECTED: &'static str = "a base64 string";
+    const SHAPE: Shape = Shape::Opaque;
     #[inline]
     fn put<O: Out>(&self, out: &mut O) {
         out.put_bytes(self);

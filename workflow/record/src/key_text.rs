@@ -1,6 +1,11 @@
 //! Keys as JSON strings beside the JSON numbers. JavaScript's numbers have 53 bits, so keys of partition 4 and above
 //! lose their last digits there.
 
+use std::io;
+
+use serde::Serialize;
+use serde_json::ser::{Formatter, Serializer};
+
 /// The representation of keys in JSON.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum KeyForm {
@@ -20,13 +25,63 @@ pub fn is_key_name(name: &str) -> bool {
     is_listed || (name.ends_with("Key") || name.ends_with("Keys")) && name != "correlationKey"
 }
 
-/// Appends a key as number and string to a JSON object that is not closed yet.
-pub fn put_key(name: &str, key: i64, out: &mut String) {
-    use std::fmt::Write;
-    assert!(is_key_name(name), "'{name}' is not the name of a key");
-    let comma = if out.ends_with('{') { "" } else { "," };
-    let members = format_args!("{comma}\"{name}\":{key},\"{name}{KEY_TEXT_SUFFIX}\":\"{key}\"");
-    out.write_fmt(members).expect("writing to a String cannot fail");
+/// Serializes a value with [`KeyForm::NumbersAndTexts`]. JSON that is already printed is not changed.
+///
+/// # Panics
+/// If the value has no JSON form.
+pub fn json_with_key_texts(value: &impl Serialize) -> String {
+    let mut json = Vec::new();
+    write_json(value, &mut json);
+    String::from_utf8(json).expect("JSON is UTF-8")
+}
+
+/// The length of [`json_with_key_texts`].
+pub fn json_size(value: &impl Serialize) -> usize {
+    struct Counter(usize);
+    impl io::Write for Counter {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            self.0 += bytes.len();
+            Ok(bytes.len())
+        }
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+    let mut counter = Counter(0);
+    write_json(value, &mut counter);
+    counter.0
+}
+
+fn write_json(value: &impl Serialize, out: &mut dyn io::Write) {
+    value
+        .serialize(&mut Serializer::with_formatter(out, KeyTexts::default()))
+        .expect("the value has a JSON form");
+}
+
+#[derive(Default)]
+struct KeyTexts {
+    /// The last string, if it is the name of a key. An `i64` must be a member of an object, so that this is its name.
+    name: String,
+}
+
+impl Formatter for KeyTexts {
+    fn write_string_fragment<W: ?Sized + io::Write>(&mut self, out: &mut W, text: &str) -> io::Result<()> {
+        self.name.clear();
+        self.name.extend(is_key_name(text).then_some(text));
+        out.write_all(text.as_bytes())
+    }
+
+    fn end_object_value<W: ?Sized + io::Write>(&mut self, _: &mut W) -> io::Result<()> {
+        self.name.clear();
+        Ok(())
+    }
+
+    fn write_i64<W: ?Sized + io::Write>(&mut self, out: &mut W, key: i64) -> io::Result<()> {
+        match std::mem::take(&mut self.name).as_str() {
+            "" => write!(out, "{key}"),
+            name => write!(out, "{key},\"{name}{KEY_TEXT_SUFFIX}\":\"{key}\""),
+        }
+    }
 }
 
 /// Appends the string form of the keys that were printed to `out` from `start` on.
@@ -106,11 +161,13 @@ mod tests {
     }
 
     #[test]
-    fn put_key_appends_number_and_string() {
-        let mut out = String::from("{");
-        put_key("key", -1, &mut out);
-        put_key("jobKey", KEY, &mut out);
-        let second = "\"jobKey\":9007199254740993,\"jobKeyText\":\"9007199254740993\"";
-        assert_eq!(out, format!("{{\"key\":-1,\"keyText\":\"-1\",{second}"));
+    fn serialized_keys_get_their_text() {
+        let raw = serde_json::value::RawValue::from_string(r#"{"jobKey":1}"#.into()).unwrap();
+        let members = |name: &'static str, number: i64| std::collections::BTreeMap::from([(name, number)]);
+        let value = (members("key", -1), members("jobKey", KEY), "jobKey", members("version", 2), raw);
+        let expected = r#"[{"key":-1,"keyText":"-1"},{"jobKey":9007199254740993,"jobKeyText":"9007199254740993"},"jobKey",
+            {"version":2},{"jobKey":1}]"#
+            .replace(char::is_whitespace, "");
+        assert_eq!((json_with_key_texts(&value), json_size(&value)), (expected.clone(), expected.len()));
     }
 }

@@ -34,6 +34,7 @@ pub mod masks;
 pub mod message_pack;
 pub mod pattern;
 pub mod print;
+pub mod query;
 pub mod slots;
 pub mod task_headers;
 pub mod task_pattern;
@@ -41,7 +42,7 @@ mod trace_context;
 pub mod value;
 mod value_type;
 
-pub use codec::{Field, Input, Malformed, Out, SliceOut};
+pub use codec::{Field, Input, Malformed, Out, Shape, SliceOut};
 pub use enums::{
     AutoMapping, AwaitedOutcome, BatchOperationItemState, BatchOperationType, BpmnElementType, BpmnEventType,
     ChangeCause, ClusterVariableScope, ErrorType, GrowthStep, HistoryDeletionType, JobKind,
@@ -54,10 +55,11 @@ pub use json::{escape_json, message_pack_to_json};
 pub use json_length::{JSON_BYTES_PER_BYTE_MAX, json_length};
 pub use json_text::{JsonError, json_to_message_pack};
 pub use key::{KEY_PARTITION_SHIFT, compose_key, partition_of_key};
-pub use key_text::{KEY_TEXT_SUFFIX, KeyForm, is_key_name, put_key};
+pub use key_text::{KEY_TEXT_SUFFIX, KeyForm, is_key_name, json_size, json_with_key_texts};
 pub use level::level_of_value;
 pub use list::{List, ListBuffer, put_nested};
 pub use message_pack::{Document, PackedValue};
+pub use serde::Serialize;
 pub use trace_context::{TRACEPARENT, TraceContext, span_id};
 pub use value_type::ValueType;
 

@@ -50,6 +50,7 @@ impl<'a, T: Field<'a>> List<'a, T> {
 
 impl<'a, T: Field<'a>> Field<'a> for List<'a, T> {
     const EXPECTED: &'static str = "a list";
+    const SHAPE: crate::Shape = T::SHAPE;
 
     fn put<O: Out>(&self, out: &mut O) {
         out.put_unsigned(u64::from(self.count));

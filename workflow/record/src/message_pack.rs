@@ -338,6 +338,7 @@ macro_rules! packed_field {
     ($name:ident, $expected:literal, $check:path, $print:expr, $put_json:expr) => {
         impl<'a> Field<'a> for $name<'a> {
             const EXPECTED: &'static str = $expected;
+            const SHAPE: crate::Shape = crate::Shape::Opaque;
             fn put<O: Out>(&self, out: &mut O) {
                 out.put_bytes(self.0);
             }

@@ -8,260 +8,51 @@ use crate::{
 /// Evaluates `$use` with the value struct of a value type, or `$otherwise` for types that this broker does not use.
 macro_rules! with_value {
     ($value_type:expr, $view:ident => $use:expr, $otherwise:expr) => {
+        crate::print::with_value!(@match $value_type, $view => $use, $otherwise;
+            Job: JobValue, JobBatch: JobBatchValue, Deployment: DeploymentValue,
+            DeploymentDistribution: DeploymentDistributionValue, Process: ProcessValue,
+            ProcessInstance: ProcessInstanceValue, ProcessInstanceCreation: ProcessInstanceCreationValue,
+            ProcessInstanceModification: ProcessInstanceModificationValue,
+            AdHocSubProcessInstruction: AdHocSubProcessInstructionValue,
+            ProcessInstanceMigration: ProcessInstanceMigrationValue, ProcessInstanceResult: ProcessInstanceResultValue,
+            ProcessInstanceBatch: ProcessInstanceBatchValue, ProcessEvent: ProcessEventValue, Incident: IncidentValue,
+            Message: MessageValue, ProcessInstanceBusinessId: BusinessIdValue, ClusterVariable: ClusterVariableValue,
+            Clock: ClockValue, Identity: IdentityValue, Metadata: MetadataValue, JobPolicy: JobPolicyValue,
+            JobPermit: JobPermitValue, IdempotencyKey: IdempotencyValue, DeadEnd: DeadEndValue, Purge: PurgeValue,
+            MultiInstance: MultiInstanceValue, Deferral: DeferralValue, RuntimeInstruction: RuntimeInstructionValue,
+            HistoryDeletion: HistoryDeletionValue, BatchOperationCreation: BatchOperationCreationValue,
+            BatchOperationChunk: BatchOperationChunkValue, BatchOperationExecution: BatchOperationExecutionValue,
+            BatchOperationLifecycleManagement: BatchOperationLifecycleValue, MessageCorrelation: MessageCorrelationValue,
+            MessageBatch: MessageBatchValue, MessageSubscription: MessageSubscriptionValue,
+            ProcessMessageSubscription: ProcessMessageSubscriptionValue,
+            MessageStartEventSubscription: MessageStartEventSubscriptionValue, Timer: TimerValue, Variable: VariableValue,
+            VariableItem: VariableItemValue, VariableDocument: VariableDocumentValue,
+            CommandDistribution: CommandDistributionValue, Decision: DecisionValue,
+            DecisionRequirements: DecisionRequirementsValue, Resource: ResourceValue, Form: FormValue,
+            DecisionEvaluation: DecisionEvaluationValue, ConditionalSubscription: ConditionalSubscriptionValue,
+            ConditionalEvaluation: ConditionalEvaluationValue, SignalSubscription: SignalSubscriptionValue,
+            Signal: SignalValue, Escalation: EscalationValue, CompensationSubscription: CompensationSubscriptionValue,
+            GlobalListener: GlobalListenerValue, GlobalListenerBatch: GlobalListenerBatchValue, UserTask: UserTaskValue,
+            ResourceDeletion: ResourceDeletionValue, Cluster: ClusterValue, TopicGrowth: GrowthValue, Topic: TopicValue,
+            Error: ErrorValue,
+        )
+    };
+    (@match $value_type:expr, $view:ident => $use:expr, $otherwise:expr; $($variant:ident: $value:ident,)*) => {
         match $value_type {
-            ValueType::Job => {
-                type $view<'v> = value::JobValue<'v>;
+            $(ValueType::$variant => {
+                type $view<'v> = value::$value<'v>;
                 $use
-            }
-            ValueType::JobBatch => {
-                type $view<'v> = value::JobBatchValue<'v>;
-                $use
-            }
-            ValueType::Deployment => {
-                type $view<'v> = value::DeploymentValue<'v>;
-                $use
-            }
-            ValueType::DeploymentDistribution => {
-                type $view<'v> = value::DeploymentDistributionValue<'v>;
-                $use
-            }
-            ValueType::Process => {
-                type $view<'v> = value::ProcessValue<'v>;
-                $use
-            }
-            ValueType::ProcessInstance => {
-                type $view<'v> = value::ProcessInstanceValue<'v>;
-                $use
-            }
-            ValueType::ProcessInstanceCreation => {
-                type $view<'v> = value::ProcessInstanceCreationValue<'v>;
-                $use
-            }
-            ValueType::ProcessInstanceModification => {
-                type $view<'v> = value::ProcessInstanceModificationValue<'v>;
-                $use
-            }
-            ValueType::AdHocSubProcessInstruction => {
-                type $view<'v> = value::AdHocSubProcessInstructionValue<'v>;
-                $use
-            }
-            ValueType::ProcessInstanceMigration => {
-                type $view<'v> = value::ProcessInstanceMigrationValue<'v>;
-                $use
-            }
-            ValueType::ProcessInstanceResult => {
-                type $view<'v> = value::ProcessInstanceResultValue<'v>;
-                $use
-            }
-            ValueType::ProcessInstanceBatch => {
-                type $view<'v> = value::ProcessInstanceBatchValue<'v>;
-                $use
-            }
-            ValueType::ProcessEvent => {
-                type $view<'v> = value::ProcessEventValue<'v>;
-                $use
-            }
-            ValueType::Incident => {
-                type $view<'v> = value::IncidentValue<'v>;
-                $use
-            }
-            ValueType::Message => {
-                type $view<'v> = value::MessageValue<'v>;
-                $use
-            }
-            ValueType::ProcessInstanceBusinessId => {
-                type $view<'v> = value::BusinessIdValue<'v>;
-                $use
-            }
-            ValueType::ClusterVariable => {
-                type $view<'v> = value::ClusterVariableValue<'v>;
-                $use
-            }
-            ValueType::Clock => {
-                type $view<'v> = value::ClockValue<'v>;
-                $use
-            }
-            ValueType::Identity => {
-                type $view<'v> = value::IdentityValue<'v>;
-                $use
-            }
-            ValueType::Metadata => {
-                type $view<'v> = value::MetadataValue<'v>;
-                $use
-            }
-            ValueType::JobPolicy => {
-                type $view<'v> = value::JobPolicyValue<'v>;
-                $use
-            }
-            ValueType::JobPermit => {
-                type $view<'v> = value::JobPermitValue<'v>;
-                $use
-            }
-            ValueType::IdempotencyKey => {
-                type $view<'v> = value::IdempotencyValue<'v>;
-                $use
-            }
-            ValueType::DeadEnd => {
-                type $view<'v> = value::DeadEndValue<'v>;
-                $use
-            }
-            ValueType::Purge => {
-                type $view<'v> = value::PurgeValue<'v>;
-                $use
-            }
-            ValueType::MultiInstance => {
-                type $view<'v> = value::MultiInstanceValue<'v>;
-                $use
-            }
-            ValueType::Deferral => {
-                type $view<'v> = value::DeferralValue<'v>;
-                $use
-            }
-            ValueType::RuntimeInstruction => {
-                type $view<'v> = value::RuntimeInstructionValue<'v>;
-                $use
-            }
-            ValueType::HistoryDeletion => {
-                type $view<'v> = value::HistoryDeletionValue<'v>;
-                $use
-            }
-            ValueType::BatchOperationCreation => {
-                type $view<'v> = value::BatchOperationCreationValue<'v>;
-                $use
-            }
-            ValueType::BatchOperationChunk => {
-                type $view<'v> = value::BatchOperationChunkValue<'v>;
-                $use
-            }
-            ValueType::BatchOperationExecution => {
-                type $view<'v> = value::BatchOperationExecutionValue<'v>;
-                $use
-            }
-            ValueType::BatchOperationLifecycleManagement => {
-                type $view<'v> = value::BatchOperationLifecycleValue<'v>;
-                $use
-            }
-            ValueType::MessageCorrelation => {
-                type $view<'v> = value::MessageCorrelationValue<'v>;
-                $use
-            }
-            ValueType::MessageBatch => {
-                type $view<'v> = value::MessageBatchValue<'v>;
-                $use
-            }
-            ValueType::MessageSubscription => {
-                type $view<'v> = value::MessageSubscriptionValue<'v>;
-                $use
-            }
-            ValueType::ProcessMessageSubscription => {
-                type $view<'v> = value::ProcessMessageSubscriptionValue<'v>;
-                $use
-            }
-            ValueType::MessageStartEventSubscription => {
-                type $view<'v> = value::MessageStartEventSubscriptionValue<'v>;
-                $use
-            }
-            ValueType::Timer => {
-                type $view<'v> = value::TimerValue<'v>;
-                $use
-            }
-            ValueType::Variable => {
-                type $view<'v> = value::VariableValue<'v>;
-                $use
-            }
-            ValueType::VariableItem => {
-                type $view<'v> = value::VariableItemValue<'v>;
-                $use
-            }
-            ValueType::VariableDocument => {
-                type $view<'v> = value::VariableDocumentValue<'v>;
-                $use
-            }
-            ValueType::CommandDistribution => {
-                type $view<'v> = value::CommandDistributionValue<'v>;
-                $use
-            }
-            ValueType::Decision => {
-                type $view<'v> = value::DecisionValue<'v>;
-                $use
-            }
-            ValueType::DecisionRequirements => {
-                type $view<'v> = value::DecisionRequirementsValue<'v>;
-                $use
-            }
-            ValueType::Resource => {
-                type $view<'v> = value::ResourceValue<'v>;
-                $use
-            }
-            ValueType::Form => {
-                type $view<'v> = value::FormValue<'v>;
-                $use
-            }
-            ValueType::DecisionEvaluation => {
-                type $view<'v> = value::DecisionEvaluationValue<'v>;
-                $use
-            }
-            ValueType::ConditionalSubscription => {
-                type $view<'v> = value::ConditionalSubscriptionValue<'v>;
-                $use
-            }
-            ValueType::ConditionalEvaluation => {
-                type $view<'v> = value::ConditionalEvaluationValue<'v>;
-                $use
-            }
-            ValueType::SignalSubscription => {
-                type $view<'v> = value::SignalSubscriptionValue<'v>;
-                $use
-            }
-            ValueType::Signal => {
-                type $view<'v> = value::SignalValue<'v>;
-                $use
-            }
-            ValueType::Escalation => {
-                type $view<'v> = value::EscalationValue<'v>;
-                $use
-            }
-            ValueType::CompensationSubscription => {
-                type $view<'v> = value::CompensationSubscriptionValue<'v>;
-                $use
-            }
-            ValueType::GlobalListener => {
-                type $view<'v> = value::GlobalListenerValue<'v>;
-                $use
-            }
-            ValueType::GlobalListenerBatch => {
-                type $view<'v> = value::GlobalListenerBatchValue<'v>;
-                $use
-            }
-            ValueType::UserTask => {
-                type $view<'v> = value::UserTaskValue<'v>;
-                $use
-            }
-            ValueType::ResourceDeletion => {
-                type $view<'v> = value::ResourceDeletionValue<'v>;
-                $use
-            }
-            ValueType::Cluster => {
-                type $view<'v> = value::ClusterValue<'v>;
-                $use
-            }
-            ValueType::TopicGrowth => {
-                type $view<'v> = value::GrowthValue<'v>;
-                $use
-            }
-            ValueType::Topic => {
-                type $view<'v> = value::TopicValue<'v>;
-                $use
-            }
-            ValueType::Error => {
-                type $view<'v> = value::ErrorValue<'v>;
-                $use
-            }
+            })*
             _ => $otherwise,
         }
     };
 }
 pub(crate) use with_value;
+
+/// The printed fields of a value type; `None` if this broker does not write it.
+pub fn shape_of(value_type: ValueType) -> Option<crate::Shape> {
+    with_value!(value_type, View => Some(<View<'_> as Value<'_>>::SHAPE), None)
+}
 
 fn print_value_keys(
     value_type: ValueType,

@@ -4,6 +4,7 @@ use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::time::Clock;
 use tidemill_shard::ClusterRequest;
 
@@ -26,8 +27,8 @@ const RESEND_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Channels for admin commands to one shard.
 pub struct ShardControl {
-    /// Partition and broker, from 1.
-    pub transfers: SyncSender<(u32, u32)>,
+    /// Partition and broker.
+    pub transfers: SyncSender<(PartitionId, BrokerId)>,
     /// Changes of the cluster, for the catalog.
     pub changes: SyncSender<ClusterRequest>,
     /// Wakes the shard.
@@ -73,17 +74,17 @@ impl ClusterRoutes {
     fn describe(&self) -> Value {
         let topology = ViewTopology(self.view.clone()).topology();
         let peers = self.view.peers();
-        let own = self.view.node() - 1;
+        let own = self.view.broker_id();
         let (map, leaders) = (self.view.map(), self.view.live_leaders());
         let (placement, decided) = (map.placement().clone(), self.view.catalog().placement());
         // Members, brokers that still have replicas, and brokers that could be added.
         let mut node_ids = placement.brokers_in_use(map.factors());
         let there = peers.iter().filter(|peer| peer.member.state == MemberState::Alive);
-        node_ids.extend(there.map(|peer| peer.member.node - 1).chain([own]));
+        node_ids.extend(there.map(|peer| peer.broker).chain([own]));
         node_ids.sort_unstable();
         node_ids.dedup();
         let brokers = node_ids.into_iter().map(|node_id| {
-            let peer = peers.iter().find(|peer| peer.member.node == node_id + 1);
+            let peer = peers.iter().find(|peer| peer.broker == node_id);
             let state = match peer.map(|peer| peer.member.state) {
                 _ if node_id == own => "ALIVE",
                 None => "UNKNOWN",
@@ -93,7 +94,7 @@ impl ClusterRoutes {
                 Some(MemberState::Left) => "LEFT",
             };
             let told = topology.brokers.iter().find(|broker| broker.node_id == node_id);
-            let led = leaders.values().filter(|(node, _)| *node == node_id + 1);
+            let led = leaders.values().filter(|(leader, _)| *leader == node_id);
             let release = self.release(node_id);
             json!({
                 "nodeId": node_id, "state": state, "member": decided.brokers().contains(&node_id),
@@ -108,19 +109,19 @@ impl ClusterRoutes {
         });
         let topics = self.view.topic_directory().topics();
         let not_following = self.view.replicas_not_following();
-        let not_following_in = |partition: u32| -> Vec<u32> {
+        let not_following_in = |partition: PartitionId| -> Vec<BrokerId> {
             let of_partition = not_following.iter().filter(|replica| replica.partition == partition);
             of_partition.map(|replica| replica.broker).collect()
         };
         let partitions = map.partitions().map(|partition| {
             let leader = leaders.get(&partition);
             let members = map.members(partition);
-            let topic = topics.iter().find(|topic| topic.contains(partition));
+            let topic = topics.iter().find(|topic| topic.contains(partition.get()));
             let leaving: Vec<_> =
                 placement.former(partition).iter().filter(|it| !members.contains(it)).collect();
             json!({
                 "partition": partition, "topic": topic.map(|topic| topic.name.as_str()),
-                "leader": leader.map(|(node, _)| node - 1),
+                "leader": leader.map(|(broker, _)| *broker),
                 "term": leader.map(|(_, term)| term), "preferredLeader": members[0], "replicas": members,
                 "leaving": leaving, "survives": placement.tolerance(&members),
                 "notFollowing": not_following_in(partition),
@@ -136,7 +137,7 @@ impl ClusterRoutes {
         })
     }
 
-    fn ask(&self, partition: u32, node: u32) -> Result<(), String> {
+    fn ask(&self, partition: PartitionId, node: BrokerId) -> Result<(), String> {
         let shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
         let shard = self.view.map().shard_of(partition);
         let shard =
@@ -146,20 +147,20 @@ impl ClusterRoutes {
         sent.map_err(|_| "too many leadership transfers are in progress; try again".to_owned())
     }
 
-    /// Transfers leadership to broker `node_id` (from 0).
-    fn transfer(&self, partition: u32, node_id: u32) -> Result<(), String> {
+    /// Transfers leadership to broker `node_id`.
+    fn transfer(&self, number: u32, node_id: BrokerId) -> Result<(), String> {
         let map = self.view.map();
-        if !map.contains(partition) {
-            return Err(format!("partition {partition} does not exist"));
-        }
+        let Some(partition) = PartitionId::new(number).filter(|id| map.contains(*id)) else {
+            return Err(format!("partition {number} does not exist"));
+        };
         if !map.members(partition).contains(&node_id) {
             return Err(format!("broker {node_id} has no replica of partition {partition}"));
         }
         if self.view.brokers_with_full_disk().contains(&node_id) {
             return Err(format!("broker {node_id} cannot become the leader: its disk is nearly full"));
         }
-        let node = node_id + 1;
-        let leads = || self.view.live_leaders().get(&partition).is_some_and(|(leader, _)| *leader == node);
+
+        let leads = || self.view.live_leaders().get(&partition).is_some_and(|(leader, _)| *leader == node_id);
         let clock = Clock::system();
         let began_ns = clock.monotonic_ns();
         let passed = |since_ns: u64| Duration::from_nanos(clock.monotonic_ns() - since_ns);
@@ -172,7 +173,7 @@ impl ClusterRoutes {
                 ));
             }
             if sent_ns.is_none_or(|sent_ns| passed(sent_ns) >= RESEND_INTERVAL) {
-                self.ask(partition, node)?;
+                self.ask(partition, node_id)?;
                 sent_ns = Some(clock.monotonic_ns());
             }
             std::thread::sleep(POLL_INTERVAL);
@@ -182,11 +183,11 @@ impl ClusterRoutes {
 
     /// `/cluster/add-node` and `/cluster/remove-node`.
     fn change_one(&self, request: &AdminRequest, is_added: bool) -> HttpResult {
-        let node: u32 = request.query.required("node")?;
+        let node: BrokerId = request.query.required("node")?;
         let (add, remove) = if is_added { (vec![node], Vec::new()) } else { (Vec::new(), vec![node]) };
         let change = ChangeRequest { add, remove, ..ChangeRequest::default() };
         respond(self.change(&change).map(|mut response| {
-            response["node"] = node.into();
+            response["node"] = node.get().into();
             response
         }))
     }
@@ -194,25 +195,26 @@ impl ClusterRoutes {
     /// Transfers one partition at a time, so that few are leaderless at once.
     fn rebalance(&self) -> Value {
         let map = self.view.map();
-        let reachable =
-            |node_id: u32| {
-                node_id + 1 == self.view.node()
-                    || self.view.peers().iter().any(|peer| {
-                        peer.member.node == node_id + 1 && peer.member.state == MemberState::Alive
-                    })
-            };
+        let reachable = |node_id: BrokerId| {
+            node_id == self.view.broker_id()
+                || self
+                    .view
+                    .peers()
+                    .iter()
+                    .any(|peer| peer.broker == node_id && peer.member.state == MemberState::Alive)
+        };
         let (mut moved, mut failed) = (Vec::new(), Vec::new());
         let full = self.view.brokers_with_full_disk();
-        let can_lead = |node_id: &u32| reachable(*node_id) && !full.contains(node_id);
+        let can_lead = |node_id: &BrokerId| reachable(*node_id) && !full.contains(node_id);
         for partition in map.partitions() {
             let Some(best) = map.members(partition).into_iter().find(can_lead) else {
                 continue;
             };
-            let leader = self.view.live_leaders().get(&partition).map(|(node, _)| node - 1);
+            let leader = self.view.live_leaders().get(&partition).map(|(broker, _)| *broker);
             if leader == Some(best) {
                 continue;
             }
-            match self.transfer(partition, best) {
+            match self.transfer(partition.get(), best) {
                 Ok(()) => moved.push(json!({"partition": partition, "from": leader, "to": best})),
                 Err(error) => failed.push(json!({"partition": partition, "to": best, "error": error})),
             }

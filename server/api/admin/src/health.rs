@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 use tidemill_cluster::topology::TopologySource;
 use tidemill_cluster::{ClusterView, OnlineSetting, Problem, ViewTopology};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::Registry;
 use tidemill_recovery::coordinator::Coordinator;
 use tidemill_rest::{HealthStatus, TextSource};
@@ -22,17 +23,17 @@ pub struct BrokerFacts {
 
 /// The partitions without a leader, and the number of all partitions. This includes topics that the catalog has
 /// created and this broker has not opened yet.
-fn leaderless(view: &ClusterView) -> (Vec<u32>, usize) {
+fn leaderless(view: &ClusterView) -> (Vec<PartitionId>, usize) {
     let led = view.live_leaders();
     let ranges = view.created_topics();
-    let all = || ranges.iter().flat_map(|range| range.range());
+    let all = || ranges.iter().flat_map(|range| range.ids());
     (all().filter(|partition| !led.contains_key(partition)).collect(), all().count())
 }
 
 /// The local replicas of all topics whose journals cannot create their next segment.
-fn without_disk_space(view: &ClusterView, registry: &Registry) -> Vec<u32> {
+fn without_disk_space(view: &ClusterView, registry: &Registry) -> Vec<PartitionId> {
     let held = view.map().partitions().filter(|partition| view.map().is_held(*partition));
-    held.filter(|partition| journal_lacks_space(registry, *partition).get() != 0).collect()
+    held.filter(|partition| journal_lacks_space(registry, partition.get()).get() != 0).collect()
 }
 
 /// A one-word status and the resulting health. A restart fixes neither missing leaders nor a full disk, and could cost other
@@ -68,7 +69,7 @@ pub fn health(
     BrokerFacts { fields, needs_catalog }: BrokerFacts,
     topology: ViewTopology,
     registry: Registry,
-    loading: impl Fn() -> Vec<(u32, u64)> + Send + Sync + 'static,
+    loading: impl Fn() -> Vec<(PartitionId, u64)> + Send + Sync + 'static,
     (history, coordinator): (Option<tidemill_history::History>, Arc<Coordinator>),
 ) -> TextSource<HealthStatus> {
     let (disk, memory) = (DiskGauges::register(&registry), MemoryGauges::register(&registry));
@@ -127,6 +128,7 @@ pub fn health(
 
 #[cfg(test)]
 mod tests {
+    use tidemill_core::ids::BrokerId;
     use tidemill_net::gossip::RoleKind;
 
     use super::*;
@@ -145,22 +147,22 @@ mod tests {
 
     #[test]
     fn journals_of_later_topics_report_a_lack_of_space() {
-        let map = PartitionMap::new(Distribution::new(1, 1, 1).unwrap(), 0, 1);
-        let (view, registry) = (ClusterView::new(1, "h0:26500".into(), map), Registry::new());
+        let map = PartitionMap::new(Distribution::new(1, 1, 1).unwrap(), BrokerId(0), 1);
+        let (view, registry) = (ClusterView::new("h0:26500".into(), map), Registry::new());
         let topic =
             Topic { first_partition: 2, partition_count: 2, replication_factor: 1, ..Topic::default() };
         view.map().add(&topic);
         journal_lacks_space(&registry, 3).set(1);
-        assert_eq!(without_disk_space(&view, &registry), [3]);
+        assert_eq!(without_disk_space(&view, &registry), [PartitionId::of(3)]);
     }
 
     #[test]
     fn leaderless_partitions_are_named() {
-        let map = PartitionMap::new(Distribution::new(3, 3, 3).unwrap(), 0, 1);
-        let view = ClusterView::new(1, "h0:26500".into(), map);
-        view.leaders().note(2, 1, 3);
-        assert_eq!(leaderless(&view), (vec![1, 2, 3], 3));
-        view.set_role(2, RoleKind::Leader, Condition::Healthy);
-        assert_eq!(leaderless(&view), (vec![1, 3], 3));
+        let map = PartitionMap::new(Distribution::new(3, 3, 3).unwrap(), BrokerId(0), 1);
+        let view = ClusterView::new("h0:26500".into(), map);
+        view.leaders().note(PartitionId::of(2), BrokerId(0), 3);
+        assert_eq!(leaderless(&view), (PartitionId::up_to(3).collect(), 3));
+        view.set_role(PartitionId::of(2), RoleKind::Leader, Condition::Healthy);
+        assert_eq!(leaderless(&view), ([1, 3].map(PartitionId::of).to_vec(), 3));
     }
 }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use tidemill_cluster::{
     CancelRequest, ChangeError, ChangeRequest, ClusterRow, GrowthCancellation, ReplicaPlacement, Topic,
 };
+use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
 use tidemill_dispatch::call_blocking;
 use tidemill_dispatch::commands::{DeleteTopic, ExtendTopic};
@@ -24,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// A change that is not committed is sent again, because it may have been lost or have raced with another one.
 const RESEND_INTERVAL: Duration = Duration::from_millis(300);
 /// The partition that stores the catalog.
-pub(super) const CATALOG_PARTITION: u32 = 1;
+pub(super) const CATALOG_PARTITION: PartitionId = PartitionId::FIRST;
 
 /// The placement before and after a change.
 pub(super) struct Change {
@@ -56,7 +57,7 @@ impl ClusterRoutes {
         let left = placement.moves_left(view.map().factors()).into_iter();
         let told = left.map(|(partition, to, from)| {
             let mut needed = ReplicaPlacement::needed_for_move(&to, &from).into_iter();
-            let absent = needed.find(|broker| !view.is_reachable_broker(broker + 1));
+            let absent = needed.find(|broker| !view.is_reachable_broker(*broker));
             let lacks = match absent {
                 _ if !led.contains_key(&partition) => Some("a leader".to_owned()),
                 absent => absent.map(|broker| format!("broker {broker}")),
@@ -71,7 +72,7 @@ impl ClusterRoutes {
         let (ranges, led) = (self.view().growing_ranges(), self.view().live_leaders());
         let topics = self.view().created_topics();
         let rows = ranges.iter().flat_map(|range| {
-            let mut partitions = topics.iter().filter(|it| it.name == range.name).flat_map(Topic::range);
+            let mut partitions = topics.iter().filter(|it| it.name == range.name).flat_map(Topic::ids);
             let lacks =
                 partitions.find(|id| !led.contains_key(id)).map(|id| format!("a leader of partition {id}"));
             let (topic, stage) = (&range.name, range.stage.name());
@@ -90,7 +91,7 @@ impl ClusterRoutes {
     pub(super) fn describe_change(&self, Change { before, after, added }: &Change, dry_run: bool) -> Value {
         let new_partitions = added.iter().flat_map(|added| {
             added
-                .range()
+                .ids()
                 .map(|id| json!({"partition": id, "replicas": after.founders(id, added.replication_factor)}))
         });
         json!({
@@ -235,6 +236,7 @@ mod tests {
     use std::sync::Arc;
     use std::sync::mpsc::sync_channel;
 
+    use tidemill_core::ids::BrokerId;
     use tidemill_core::wake::waker;
 
     use super::*;
@@ -245,15 +247,21 @@ mod tests {
     /// Removing an unknown broker must fail, not report success and wait for unrelated moves.
     #[test]
     fn removal_fails_for_unknown_brokers_and_is_idempotent() {
-        let map = PartitionMap::new(Distribution::new(3, 3, 2).unwrap(), 0, 1);
-        let view = Arc::new(ClusterView::new(1, "h0:26500".into(), map));
-        let row = ClusterRow { change: 1, brokers: vec![0, 1], first_partition: 4, ..ClusterRow::default() };
+        let map = PartitionMap::new(Distribution::new(3, 3, 2).unwrap(), BrokerId(0), 1);
+        let view = Arc::new(ClusterView::new("h0:26500".into(), map));
+        let row = ClusterRow {
+            change: 1,
+            brokers: BrokerId::list(&[0, 1]),
+            first_partition: 4,
+            ..ClusterRow::default()
+        };
         view.catalog().learn_changes(vec![row]);
         let (transfers, changes) = (sync_channel(1).0, sync_channel(1).0);
         let way = ShardControl { transfers, changes, waker: waker().unwrap().1 };
         let routes = ClusterRoutes::new(view, vec![way]);
-        let remove =
-            |node_id| routes.change(&ChangeRequest { remove: vec![node_id], ..ChangeRequest::default() });
+        let remove = |node_id| {
+            routes.change(&ChangeRequest { remove: vec![BrokerId(node_id)], ..ChangeRequest::default() })
+        };
         assert_eq!(remove(9).unwrap_err(), "broker 9 is not a member of the cluster; the members are: 0,1");
         assert_eq!(remove(2).unwrap()["brokers"], json!([0, 1]));
     }

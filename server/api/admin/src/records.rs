@@ -24,7 +24,7 @@ const CORRUPT_RANGES_MAX: usize = 256;
 #[derive(Clone)]
 pub struct Records {
     view: Arc<ClusterView>,
-    journals: Arc<RwLock<Vec<(u32, JournalHandle)>>>,
+    journals: Arc<RwLock<Vec<(PartitionId, JournalHandle)>>>,
     corruption: Arc<CorruptionLog>,
 }
 
@@ -36,7 +36,7 @@ struct CorruptionLog {
 
 impl CorruptionLog {
     /// Logs each range only once, because readers retry.
-    fn note(&self, partition: u32, range: &DamagedRange) {
+    fn note(&self, partition: PartitionId, range: &DamagedRange) {
         let mut ranges = self.ranges.lock().unwrap_or_else(PoisonError::into_inner);
         let is_known = ranges.iter().any(|(path, offset)| *path == range.segment && *offset == range.offset);
         if is_known || ranges.len() == CORRUPT_RANGES_MAX {
@@ -45,13 +45,20 @@ impl CorruptionLog {
         ranges.push((range.segment.clone(), range.offset));
         drop(ranges);
         self.count.add(1);
-        tracing::error!(partition, "found corruption in the journal while reading records: {range}");
+        tracing::error!(
+            partition = partition.get(),
+            "found corruption in the journal while reading records: {range}"
+        );
     }
 }
 
 impl Records {
     /// `view` locates the partitions without a local journal. Corruption is counted in `registry`.
-    pub fn new(journals: Vec<(u32, JournalHandle)>, view: Arc<ClusterView>, registry: &Registry) -> Self {
+    pub fn new(
+        journals: Vec<(PartitionId, JournalHandle)>,
+        view: Arc<ClusterView>,
+        registry: &Registry,
+    ) -> Self {
         let count = registry.counter(
             "tidemill_journal_damage_met_total",
             "Corrupt journal ranges found while reading records since the broker started. Each range is counted once.",
@@ -62,21 +69,21 @@ impl Records {
     }
 
     /// Explains why there is no local journal and where to find one: on the leader, else on any reachable replica.
-    pub(super) fn elsewhere(&self, partition: u32) -> String {
+    pub(super) fn elsewhere(&self, partition: PartitionId) -> String {
         let (map, peers) = (self.view.map(), self.view.peers());
         if !map.contains(partition) {
             return format!("partition {partition} does not exist");
         }
-        let leader = self.view.live_leaders().get(&partition).map(|(node, _)| node - 1);
+        let leader = self.view.live_leaders().get(&partition).map(|(broker, _)| *broker);
         let holders = map.members(partition);
         let mut holders = leader.iter().chain(&holders);
         let there = holders.find_map(|broker| {
-            let is_it = |peer: &&Peer| peer.member.node == broker + 1 && peer.member.state.is_reachable();
+            let is_it = |peer: &&Peer| peer.broker == *broker && peer.member.state.is_reachable();
             peers.iter().find(is_it)
         });
-        let whom = match there.map(|peer| &peer.member) {
-            Some(member) => {
-                let (broker, address) = (member.node - 1, &member.gateway_address);
+        let whom = match there {
+            Some(Peer { broker, member, .. }) => {
+                let address = &member.gateway_address;
                 format!(
                     "send the request to the HTTP address of broker {broker} (its gRPC address is {address})"
                 )
@@ -87,7 +94,7 @@ impl Records {
     }
 
     /// The log of a local replica.
-    pub fn journal(&self, partition: u32) -> Option<JournalHandle> {
+    pub fn journal(&self, partition: PartitionId) -> Option<JournalHandle> {
         let journals = self.journals.read().unwrap_or_else(PoisonError::into_inner);
         journals.iter().find(|(id, _)| *id == partition).map(|(_, journal)| journal.clone())
     }
@@ -95,7 +102,7 @@ impl Records {
     /// Passes the records of each entry from the position `from` on to `take`, as long as it returns true.
     fn read_entries(
         &self,
-        partition_id: u32,
+        partition_id: PartitionId,
         from: i64,
         mut take: impl FnMut(&[u8]) -> Result<bool, String>,
     ) -> Result<(), String> {
@@ -117,12 +124,12 @@ impl Records {
     }
 
     /// Adds partitions.
-    pub fn add(&self, journals: Vec<(u32, JournalHandle)>) {
+    pub fn add(&self, journals: Vec<(PartitionId, JournalHandle)>) {
         self.journals.write().unwrap_or_else(PoisonError::into_inner).extend(journals);
     }
 
     /// Removes a partition that has moved away.
-    pub fn remove(&self, partition: u32) {
+    pub fn remove(&self, partition: PartitionId) {
         let mut journals = self.journals.write().unwrap_or_else(PoisonError::into_inner);
         journals.retain(|(id, _)| *id != partition);
     }
@@ -130,7 +137,7 @@ impl Records {
 
 impl RecordSource for Records {
     fn read(&self, request: &RecordRequest, lines: &mut String) -> Result<(), String> {
-        let (RecordRequest { from, keys, .. }, partition_id) = (*request, request.partition_id.get());
+        let (RecordRequest { from, keys, .. }, partition_id) = (*request, request.partition_id);
         self.read_entries(partition_id, from, |records| {
             print_entry(partition_id, records, (from, keys), lines)?;
             Ok(lines.len() < BATCH_BYTES)
@@ -143,7 +150,7 @@ impl RecordSource for Records {
         from: i64,
         take: &mut dyn FnMut(&RecordView<'_>) -> ControlFlow<()>,
     ) -> Result<(), String> {
-        self.read_entries(partition_id.get(), from, |records| {
+        self.read_entries(partition_id, from, |records| {
             for record in tidemill_record::records(records) {
                 if take(&record.map_err(|error| format!("partition {partition_id}: {error}"))?).is_break() {
                     return Ok(false);
@@ -156,19 +163,19 @@ impl RecordSource for Records {
     fn tail(&self, request: &TailRequest) -> Result<String, String> {
         let mut tail = Tail::new(request);
         for partition in &request.partitions {
-            let Some(journal) = self.journal(partition.get()) else { continue };
+            let Some(journal) = self.journal(*partition) else { continue };
             tail.read(*partition, &journal).map_err(|error| format!("partition {partition}: {error}"))?;
         }
         Ok(tail.json())
     }
 
     fn mark(&self, partition_id: PartitionId) -> u64 {
-        self.journal(partition_id.get()).map_or(0, |journal| journal.readable_index())
+        self.journal(partition_id).map_or(0, |journal| journal.readable_index())
     }
 }
 
 fn print_entry(
-    partition_id: u32,
+    partition_id: PartitionId,
     records: &[u8],
     (from, keys): (i64, KeyForm),
     lines: &mut String,
@@ -176,7 +183,7 @@ fn print_entry(
     for record in tidemill_record::records(records) {
         let record = record.map_err(|error| format!("partition {partition_id}: {error}"))?;
         if record.header.position >= from {
-            print_record_keys(partition_id, &record, keys, lines).map_err(|error| error.to_string())?;
+            print_record_keys(partition_id.get(), &record, keys, lines).map_err(|error| error.to_string())?;
             lines.push('\n');
         }
     }
@@ -187,7 +194,7 @@ fn print_entry(
 mod tests {
     use std::path::Path;
 
-    use tidemill_core::ids::Term;
+    use tidemill_core::ids::{BrokerId, Term};
     use tidemill_core::io::sim::SimDisk;
     use tidemill_core::io::{Io, Token};
     use tidemill_journal::{Identity, Journal, Options};
@@ -198,21 +205,21 @@ mod tests {
 
     /// The view of the first of three brokers, with three partitions of two replicas each.
     fn view() -> Arc<ClusterView> {
-        let map = PartitionMap::new(Distribution::new(3, 3, 2).unwrap(), 0, 1);
-        Arc::new(ClusterView::new(1, "h0:26500".into(), map))
+        let map = PartitionMap::new(Distribution::new(3, 3, 2).unwrap(), BrokerId(0), 1);
+        Arc::new(ClusterView::new("h0:26500".into(), map))
     }
 
-    fn peer(node: u32, state: MemberState) -> Peer {
+    fn peer(broker: BrokerId, state: MemberState) -> Peer {
         let member = Member {
-            node,
+            node: broker.node(),
             incarnation: 1,
             state,
             peer_address: String::new(),
-            gateway_address: format!("h{}:26500", node - 1),
+            gateway_address: format!("h{broker}:26500"),
             shard_count: 1,
             version: String::new(),
         };
-        Peer { member, status: None, addresses: Vec::new() }
+        Peer { broker, member, status: None, addresses: Vec::new() }
     }
 
     /// A journal whose first entry was corrupted after it was written.
@@ -241,7 +248,7 @@ mod tests {
     #[test]
     fn corruption_is_counted_once_per_range() {
         let registry = Registry::new();
-        let records = Records::new(vec![(1, corrupt_journal())], view(), &registry);
+        let records = Records::new(vec![(PartitionId::FIRST, corrupt_journal())], view(), &registry);
         let request =
             RecordRequest { partition_id: PartitionId::new(1).unwrap(), from: 1, keys: KeyForm::Numbers };
         for _ in 0..3 {
@@ -267,8 +274,8 @@ mod tests {
         };
         let none = "this broker has no replica of partition 2; ";
         assert_eq!(told(2), format!("{none}none of its replicas is reachable"));
-        let states = [(2, MemberState::Dead), (3, MemberState::Alive)];
-        let peers = states.map(|(node, state)| peer(node, state));
+        let states = [(1, MemberState::Dead), (2, MemberState::Alive)];
+        let peers = states.map(|(broker, state)| peer(BrokerId(broker), state));
         records.view.set_peers(peers.to_vec());
         let whom = "send the request to the HTTP address of broker 2 (its gRPC address is h2:26500)";
         assert_eq!(told(2), format!("{none}{whom}"));

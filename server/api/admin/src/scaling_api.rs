@@ -3,6 +3,7 @@
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tidemill_cluster::{BROKER_COUNT_MAX, ChangeRequest, ReplicaPlacement, Topic};
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult};
 
 use super::ClusterRoutes;
@@ -18,8 +19,8 @@ struct Patch {
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct BrokersPatch {
-    add: Option<Vec<u32>>,
-    remove: Option<Vec<u32>>,
+    add: Option<Vec<BrokerId>>,
+    remove: Option<Vec<BrokerId>>,
     count: Option<u32>,
 }
 
@@ -64,7 +65,10 @@ impl ClusterRoutes {
             }
             BrokersPatch { count: Some(count @ 1..=BROKER_COUNT_MAX), add: None, remove: None } => {
                 let current = self.view().catalog().placement();
-                ((0..count).collect(), current.brokers().iter().copied().filter(|it| *it >= count).collect())
+                (
+                    BrokerId::below(count).collect(),
+                    current.brokers().iter().copied().filter(|it| it.get() >= count).collect(),
+                )
             }
             BrokersPatch { count: Some(_), .. } => {
                 return Err(invalid(format!(
@@ -130,17 +134,17 @@ impl ClusterRoutes {
 fn brokers_of(
     placement: &ReplicaPlacement,
     ranges: &[Topic],
-    members: fn(&ReplicaPlacement, u32, u32) -> Vec<u32>,
+    members: fn(&ReplicaPlacement, PartitionId, u32) -> Vec<BrokerId>,
 ) -> Value {
-    let mut brokers: std::collections::BTreeMap<u32, Vec<Value>> =
+    let mut brokers: std::collections::BTreeMap<BrokerId, Vec<Value>> =
         placement.brokers().iter().map(|broker| (*broker, Vec::new())).collect();
-    for (partition, factor) in ranges.iter().flat_map(|it| it.range().map(|id| (id, it.replication_factor))) {
+    for (partition, factor) in ranges.iter().flat_map(|it| it.ids().map(|id| (id, it.replication_factor))) {
         for (priority, broker) in (1..).zip(members(placement, partition, factor).into_iter().rev()) {
             let replica = json!({"id": partition, "state": "ACTIVE", "priority": priority});
             brokers.entry(broker).or_default().push(replica);
         }
     }
-    let state = |id: u32| if placement.brokers().contains(&id) { "ACTIVE" } else { "LEAVING" };
+    let state = |id: BrokerId| if placement.brokers().contains(&id) { "ACTIVE" } else { "LEAVING" };
     brokers
         .into_iter()
         .map(|(id, partitions)| json!({"id": id, "state": state(id), "partitions": partitions}))
@@ -150,7 +154,7 @@ fn brokers_of(
 /// The operations that create added partitions.
 fn bootstraps(placement: &ReplicaPlacement, added: &[Topic]) -> Vec<Value> {
     let partitions =
-        added.iter().flat_map(|it| it.range().map(|id| (id, placement.founders(id, it.replication_factor))));
+        added.iter().flat_map(|it| it.ids().map(|id| (id, placement.founders(id, it.replication_factor))));
     let operation = "PARTITION_BOOTSTRAP";
     partitions
         .map(|(id, members)| json!({"operation": operation, "brokerId": members[0], "partitionId": id}))

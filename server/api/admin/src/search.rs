@@ -29,13 +29,12 @@ pub struct BrokerHistory {
 
 impl BrokerHistory {
     /// Returns the scope's view of the history, and the partitions that did not catch up in time.
-    fn catch_up(&self, scope: &Scope) -> (History, Vec<u32>) {
-        let partitions: Vec<u32> = scope.partitions.iter().map(|partition| partition.get()).collect();
-        let lagging = self.sinks.catch_up(HISTORY, &partitions, SEARCH_WAIT_MAX);
+    fn catch_up(&self, scope: &Scope) -> (History, Vec<PartitionId>) {
+        let lagging = self.sinks.catch_up(HISTORY, &scope.partitions, SEARCH_WAIT_MAX);
         if !lagging.is_empty() {
             tracing::debug!(partitions = ?lagging, "searching before the history has caught up");
         }
-        (self.history.only(&partitions).limited_to(scope.visibility.clone()), lagging)
+        (self.history.only(&scope.partitions).limited_to(scope.visibility.clone()), lagging)
     }
 
     fn records(
@@ -44,8 +43,10 @@ impl BrokerHistory {
         query: &RecordsQuery,
         scope: &Scope,
     ) -> Result<Response, SearchError> {
-        let partition = Key::from_raw(query.instance).partition().map_or(0, PartitionId::get);
-        let (Some(span), Some(journal)) = (history.span_of(query.instance)?, self.records.journal(partition))
+        let partition = Key::from_raw(query.instance).partition();
+        let journal = partition.and_then(|partition| self.records.journal(partition));
+        let (Some(span), Some(partition), Some(journal)) =
+            (history.span_of(query.instance)?, partition, journal)
         else {
             return Err(SearchError::not_found(&PROCESS_INSTANCES, query.instance));
         };
@@ -57,15 +58,15 @@ impl BrokerHistory {
 
 impl LocalHistory for BrokerHistory {
     fn partitions(&self) -> Vec<PartitionId> {
-        self.history.partitions().into_iter().filter_map(PartitionId::new).collect()
+        self.history.partitions()
     }
 
-    fn is_exported(&self, partition: u32) -> bool {
+    fn is_exported(&self, partition: PartitionId) -> bool {
         self.history.is_exported(partition)
     }
 
     fn copying(&self) -> Vec<PartitionId> {
-        self.history.copying().into_iter().filter_map(PartitionId::new).collect()
+        self.history.copying()
     }
 
     fn part(
@@ -80,8 +81,7 @@ impl LocalHistory for BrokerHistory {
         let (part, unavailable, completeness) = history.search(query, statistic)?;
         incomplete.extend(unavailable);
         incomplete.extend(history.incomplete());
-        let incomplete =
-            scope.partitions.iter().copied().filter(|partition| incomplete.contains(&partition.get()));
+        let incomplete = scope.partitions.iter().copied().filter(|partition| incomplete.contains(partition));
         Ok((part, incomplete.collect(), completeness))
     }
 

@@ -7,7 +7,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use tidemill_cluster::peer_rpc::{PeerRequest, PeerRpc, ServiceId};
-use tidemill_cluster::{BrokerId, ClusterView, MetadataError, MetadataWriter, OnlineSetting, SettingValues};
+use tidemill_cluster::{ClusterView, MetadataError, MetadataWriter, OnlineSetting, SettingValues};
+use tidemill_core::ids::BrokerId;
 use tidemill_core::level::Level;
 use tidemill_feel::Zone;
 
@@ -17,7 +18,7 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct BrokerSettings {
-    node_id: u32,
+    node_id: BrokerId,
     /// The settings that are not at their defaults.
     settings: SettingValues,
     /// The effective values that must be the same on all brokers.
@@ -32,7 +33,7 @@ pub(crate) struct Report {
     cluster: Map<String, Value>,
     brokers: Vec<BrokerSettings>,
     /// The members that are down, or run a release before 0.4.
-    unreachable: Vec<u32>,
+    unreachable: Vec<BrokerId>,
     /// The shared settings on which the brokers disagree.
     differences: BTreeSet<String>,
 }
@@ -122,17 +123,16 @@ impl ClusterSettings {
         let (mut settings, mut shared) = (self.given.clone(), self.view.settings().own());
         settings.extend(self.view.settings().overrides());
         shared.extend(self.view.settings().overrides());
-        BrokerSettings { node_id: self.view.node() - 1, settings, shared }
+        BrokerSettings { node_id: self.view.broker_id(), settings, shared }
     }
 
     /// Requests the settings of all members.
     pub(crate) fn report(&self) -> Report {
         let (view, own) = (&self.view, self.own());
         let members = view.map().placement().brokers().to_vec();
-        let call = |broker: u32| {
-            let node = BrokerId(broker).node();
-            let is_able = view.is_reachable_broker(node) && view.known_level(node) >= Level::RELEASE_0_4;
-            Some(self.rpc.as_ref().filter(|_| is_able)?.call(BrokerId(broker), &SettingsRequest))
+        let call = |broker: BrokerId| {
+            let is_able = view.is_reachable_broker(broker) && view.known_level(broker) >= Level::RELEASE_0_4;
+            Some(self.rpc.as_ref().filter(|_| is_able)?.call(broker, &SettingsRequest))
         };
         let calls =
             Vec::from_iter(members.into_iter().filter(|it| *it != own.node_id).map(|it| (it, call(it))));

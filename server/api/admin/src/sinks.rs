@@ -137,7 +137,7 @@ fn dead_letters(sinks: &Exporters, request: &AdminRequest) -> Result<Value, Stri
         total += listing.total;
         for letter in listing.items {
             let mut item = json!(letter);
-            item["broker"] = broker.into();
+            item["broker"] = broker.get().into();
             items.push(item);
         }
     }

@@ -10,7 +10,7 @@ use serde_json::json;
 use tidemill_backup::standby::{Mirror, Phase, Status};
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::topology::{Topology, TopologySource};
-use tidemill_core::ids::PartitionId;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::metrics::Registry;
 use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
@@ -28,7 +28,7 @@ const START_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A standby has no partitions.
 struct NoPartitions {
-    node_id: u32,
+    node_id: BrokerId,
 }
 
 impl TopologySource for NoPartitions {
@@ -36,7 +36,7 @@ impl TopologySource for NoPartitions {
         Topology::default()
     }
 
-    fn node(&self) -> u32 {
+    fn broker_id(&self) -> BrokerId {
         self.node_id
     }
 }
@@ -180,7 +180,7 @@ pub fn declare_if_promoted(
         return Ok(());
     };
     let has_started = Arc::new(AtomicBool::new(false));
-    let (node_id, clock, flag) = (view.node() - 1, clock.clone(), Arc::clone(&has_started));
+    let (node_id, clock, flag) = (view.broker_id(), clock.clone(), Arc::clone(&has_started));
     declare_status(routes, move || Status {
         node_id,
         phase: if flag.load(Ordering::Relaxed) { Phase::Promoted } else { Phase::Starting },

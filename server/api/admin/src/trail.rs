@@ -13,6 +13,7 @@ use std::collections::HashSet;
 
 use memchr::memmem::Finder;
 use serde_json::{Value as Json, json};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
 use tidemill_history::{Masks, Span};
 use tidemill_journal::{JournalHandle, ReadError, Reader};
@@ -30,7 +31,7 @@ const ENTRIES_BETWEEN_CHECKS: u32 = 256;
 
 /// The instance whose records are read, and what the caller may see of them.
 pub(crate) struct Instance<'a> {
-    pub(crate) partition: u32,
+    pub(crate) partition: PartitionId,
     /// When the instance started and ended.
     pub(crate) span: Span,
     /// Variables that are hidden from all callers.
@@ -162,7 +163,7 @@ fn read_entry(bytes: &[u8], query: &RecordsQuery, context: &Instance<'_>) -> Vec
     let (mut items, mut names_it) = (Vec::new(), false);
     for record in records(bytes).map_while(Result::ok) {
         let mut text = String::new();
-        if print_record_keys(context.partition, &record, KeyForm::NumbersAndTexts, &mut text).is_err() {
+        if print_record_keys(context.partition.get(), &record, KeyForm::NumbersAndTexts, &mut text).is_err() {
             continue;
         }
         let masked = (!context.masks.is_empty()).then(|| {
@@ -336,7 +337,13 @@ mod tests {
             let instance = compose_key(1, number + 1);
             for started in [0, 1_000_000 + number as i64 * 4_000 - 5_000] {
                 let span = Span { started, ended: 0 };
-                let context = Instance { partition: 1, span, masks: &masks, processes: None, clock: &clock };
+                let context = Instance {
+                    partition: PartitionId::FIRST,
+                    span,
+                    masks: &masks,
+                    processes: None,
+                    clock: &clock,
+                };
                 let (mut items, mut text) = (Vec::new(), "limit=1".to_owned());
                 loop {
                     let query = RecordsQuery::parse(instance, &text).unwrap();

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidemill_cluster::Release;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
 use tidemill_net::gossip::MemberState;
@@ -18,10 +19,10 @@ const GOSSIP_TIME: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl ClusterRoutes {
-    /// The release of a broker (from 0); `None` if it was never seen.
-    pub(super) fn release(&self, node_id: u32) -> Option<Release> {
+    /// The release of a broker; `None` if it was never seen.
+    pub(super) fn release(&self, node_id: BrokerId) -> Option<Release> {
         let view = self.view();
-        if node_id + 1 == view.node() {
+        if node_id == view.broker_id() {
             let (version, agreed) = (env!("CARGO_PKG_VERSION").to_owned(), view.level().get());
             return Some(Release {
                 has_changes: view.map().placement_change() > 0,
@@ -33,7 +34,7 @@ impl ClusterRoutes {
             });
         }
         let peers = view.peers();
-        peers.iter().find(|peer| peer.member.node == node_id + 1).map(|peer| Release::of(&peer.member))
+        peers.iter().find(|peer| peer.broker == node_id).map(|peer| Release::of(&peer.member))
     }
 
     /// The current and newest formats, and what blocks the upgrade.
@@ -48,9 +49,9 @@ impl ClusterRoutes {
         let view = self.view();
         let peers = view.peers();
         let brokers = view.map().placement().brokers_in_use(view.map().factors());
-        let obstacle = |node_id: u32| {
-            let peer = peers.iter().find(|peer| peer.member.node == node_id + 1);
-            let is_there = node_id + 1 == view.node()
+        let obstacle = |node_id: BrokerId| {
+            let peer = peers.iter().find(|peer| peer.broker == node_id);
+            let is_there = node_id == view.broker_id()
                 || peer.is_some_and(|peer| peer.member.state == MemberState::Alive);
             match self.release(node_id).filter(|_| is_there) {
                 None => Some(format!("broker {node_id} is not reachable")),
@@ -61,9 +62,9 @@ impl ClusterRoutes {
             }
         };
         // The new formats would not let its replicas found it, because they have no claims.
-        let is_unfounded = |partition: &u32| view.leaders().leader(*partition).is_none();
+        let is_unfounded = |partition: &PartitionId| view.leaders().leader(*partition).is_none();
         let topics = view.catalog().topics();
-        let added = topics.iter().filter(|topic| !topic.is_deleted()).flat_map(|topic| topic.range());
+        let added = topics.iter().filter(|topic| !topic.is_deleted()).flat_map(|topic| topic.ids());
         let unfounded =
             added.filter(is_unfounded).map(|partition| format!("partition {partition} has not started"));
         brokers.into_iter().filter_map(obstacle).chain(unfounded).collect()
@@ -92,7 +93,7 @@ impl ClusterRoutes {
         loop {
             let brokers = view.map().placement().brokers_in_use(view.map().factors());
             let is_behind =
-                |node_id: &u32| self.release(*node_id).is_none_or(|release| release.agreed < newest);
+                |node_id: &BrokerId| self.release(*node_id).is_none_or(|release| release.agreed < newest);
             let behind: Vec<String> =
                 brokers.into_iter().filter(is_behind).map(|node_id| node_id.to_string()).collect();
             if behind.is_empty() {
@@ -119,9 +120,9 @@ mod tests {
 
     use super::*;
 
-    fn peer(node: u32, state: MemberState, version: &str) -> Peer {
+    fn peer(broker: u32, state: MemberState, version: &str) -> Peer {
         let member = Member {
-            node,
+            node: BrokerId(broker).node(),
             incarnation: 1,
             state,
             peer_address: String::new(),
@@ -129,29 +130,29 @@ mod tests {
             shard_count: 1,
             version: version.to_owned(),
         };
-        Peer { member, status: None, addresses: Vec::new() }
+        Peer { broker: BrokerId(broker), member, status: None, addresses: Vec::new() }
     }
 
     /// A broker of an earlier release could never rejoin.
     #[test]
     fn an_upgrade_needs_all_brokers_reachable_and_upgraded() {
-        let map = PartitionMap::new(Distribution::new(3, 3, 3).unwrap(), 0, 1);
-        let view = Arc::new(ClusterView::new(1, "h0:26500".into(), map));
+        let map = PartitionMap::new(Distribution::new(3, 3, 3).unwrap(), BrokerId(0), 1);
+        let view = Arc::new(ClusterView::new("h0:26500".into(), map));
         let routes = ClusterRoutes::new(view.clone(), Vec::new());
         let (alive, own) = (MemberState::Alive, env!("CARGO_PKG_VERSION"));
         let refused = |peers: Vec<Peer>| {
             view.set_peers(peers);
             routes.finish_upgrade().unwrap_err()
         };
-        let error = refused(vec![peer(2, alive, "0.1.0")]);
+        let error = refused(vec![peer(1, alive, "0.1.0")]);
         assert!(error.contains("broker 1 runs Tidemill 0.1.0, broker 2 is not reachable"), "{error}");
-        let error = refused(vec![peer(2, alive, own), peer(3, MemberState::Dead, own)]);
+        let error = refused(vec![peer(1, alive, own), peer(2, MemberState::Dead, own)]);
         assert!(error.contains("broker 2 is not reachable"), "{error}");
         assert_eq!(view.catalog().placement().level(), Level::RELEASE_0_1, "nothing was agreed on");
         // The thread that writes the data directory.
         view.level().raise(Level::LATEST);
         let agreed = Release::own(Level::LATEST, None);
-        view.set_peers(vec![peer(2, alive, &agreed), peer(3, alive, &agreed)]);
+        view.set_peers(vec![peer(1, alive, &agreed), peer(2, alive, &agreed)]);
         assert_eq!(routes.finish_upgrade().unwrap()["inUse"], Level::LATEST.release());
     }
 }

@@ -1,33 +1,16 @@
 //! Authorizes commands of callers whose permission is limited to some processes or decisions.
 
 use crate::auth::{AllowedIds, Principal};
-use serde::Deserialize;
 use tidemill_core::ids::PartitionId;
-use tidemill_record::ListBuffer;
-use tidemill_record::frame::QueryFrame;
+use tidemill_record::query::response::Owner;
+use tidemill_record::query::{EventKind, FindReceivers, GetOwner};
 
 use crate::commands::{Command, Subject};
 use crate::error::{excerpt, unknown_key, unreadable};
-use crate::{ApiError, ErrorCode, RequestContext, query, query_key, topics};
+use crate::{ApiError, ErrorCode, RequestContext, query_key, query_page, topics};
 
 /// Pages of definitions that are scanned for a name.
 pub(crate) const PAGE_COUNT_MAX: usize = 1_000;
-
-/// The response to the query `owner`.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-enum Owner {
-    ProcessId(String),
-    DecisionId(String),
-}
-
-/// The response to the query `takers`: which processes receive a message or a signal.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Receivers {
-    is_taken: bool,
-    has_others: bool,
-}
 
 /// Checks that a command affects only ids that the caller's permission covers.
 ///
@@ -43,8 +26,8 @@ pub(crate) async fn check(
         Some(Subject::Entities { id, keys }) => {
             return check_entities(&context.principal, &ids, id, keys).await;
         }
-        Some(Subject::Message(name)) => ("message", name),
-        Some(Subject::Signal(name)) => ("signal", name),
+        Some(Subject::Message(name)) => (EventKind::Message, name),
+        Some(Subject::Signal(name)) => (EventKind::Signal, name),
     };
     // A deleted definition remains only on the partitions where it has instances, and those can receive from any other.
     let mut is_received = false;
@@ -52,7 +35,7 @@ pub(crate) async fn check(
         is_received |= check_receivers(&context.principal, &ids, kind, name, partition).await?;
     }
     if !is_received {
-        let name = excerpt(name);
+        let (kind, name) = (kind.name(), excerpt(name));
         return Err(denied(
             &ids,
             &format!("the {kind} '{name}', which none of the permitted processes receives"),
@@ -78,7 +61,7 @@ async fn check_entities(
     }
     for key in keys.into_iter().filter(|key| *key != 0) {
         topics::of_key(principal, key).ok_or_else(|| unknown_key(key))?;
-        let owner = query_key(principal, "owner", key).await?.parse()?;
+        let owner = query_key(principal, &GetOwner { key }).await?.parse()?;
         let (Owner::ProcessId(id) | Owner::DecisionId(id)) = owner.ok_or_else(|| unknown_key(key))?;
         // The partition checks the assignee and the candidates of a task.
         if !ids.may_contain(&id) {
@@ -92,24 +75,22 @@ async fn check_entities(
 async fn check_receivers(
     principal: &Principal,
     ids: &AllowedIds,
-    kind: &str,
+    kind: EventKind,
     name: &str,
     partition: PartitionId,
 ) -> Result<bool, ApiError> {
-    let mut texts = ListBuffer::default();
-    [kind, name].into_iter().chain(ids.patterns.iter().map(|it| &**it)).for_each(|text| texts.push(&text));
-    let (mut is_received, mut from, name) = (false, -1, excerpt(name));
+    let request = FindReceivers { kind, name, patterns: ids.patterns.iter().map(|it| &**it).collect() };
+    let (mut is_received, mut from, kind, name) = (false, -1, kind.name(), excerpt(name));
     for _ in 0..PAGE_COUNT_MAX {
-        let frame = QueryFrame { question: "takers", from, texts: texts.as_list(), ..QueryFrame::default() };
-        let response = query(principal, partition, frame).await?;
-        let receivers: Receivers = serde_json::from_str(&response.json).map_err(unreadable)?;
+        let response = query_page(principal, partition, &request, from).await?;
+        let receivers = response.parse()?.ok_or_else(|| unreadable("it is empty"))?;
         if receivers.has_others {
             return Err(denied(ids, &format!("the {kind} '{name}', which other processes also receive")));
         }
         is_received |= receivers.is_taken;
         match response.next {
-            0.. => from = response.next,
-            _ => return Ok(is_received),
+            Some(next) => from = next,
+            None => return Ok(is_received),
         }
     }
     Err(denied(ids, "a message or signal with too many receivers to check"))

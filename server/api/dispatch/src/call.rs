@@ -5,6 +5,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use crate::auth::Principal;
+use tidemill_record::query::GetLocation;
 use tokio::time::{sleep, timeout};
 
 use crate::commands::{Command, Subject};
@@ -173,7 +174,7 @@ pub(crate) async fn call_attempt(
 /// Records the process and instance of a key for the audit log, before a command changes or removes it. If the partition
 /// does not respond, the entry has only the key.
 async fn audit_location(principal: &Principal, key: i64) {
-    if let Ok(Ok(response)) = timeout(LOCATION_TIMEOUT, query_key(principal, "place", key)).await
+    if let Ok(Ok(response)) = timeout(LOCATION_TIMEOUT, query_key(principal, &GetLocation { key })).await
         && let Ok(Some(location)) = response.parse()
     {
         principal.audit(|target| target.location = location);

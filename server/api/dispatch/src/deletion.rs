@@ -4,20 +4,13 @@
 //! The partition that deletes a definition knows only its own instances, so the gateway queries the others. An instance
 //! that starts after the query is safe: its partition keeps the definition until the instance ends.
 
-use serde::Deserialize;
 use tidemill_core::ids::Key;
 use tidemill_core::level::Level;
-use tidemill_record::frame::QueryFrame;
+use tidemill_record::query::HasInstances;
 
 use crate::requests::thread_local;
 use crate::tenant::Tenants;
 use crate::{ApiError, ErrorCode, RequestContext, query, topics};
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Running {
-    has_instances: bool,
-}
 
 /// Checks the partitions of the topic other than the one that gets the command.
 ///
@@ -32,10 +25,10 @@ pub(crate) async fn check_no_instances(resource_key: i64, context: &RequestConte
     // Otherwise the command itself fails, with the proper error.
     let Some((topic, own)) = found.filter(|(topic, own)| topic.contains(own.get())) else { return Ok(()) };
     for partition in topic.partitions().filter(|partition| *partition != own) {
-        let frame = QueryFrame { question: "running", key: resource_key, ..QueryFrame::default() };
-        let response = query(&context.principal, partition, frame).await?;
+        let response =
+            query(&context.principal, partition, &HasInstances { definition_key: resource_key }).await?;
         // Brokers of earlier releases do not know the query and return nothing.
-        if serde_json::from_str(&response.json).is_ok_and(|running: Running| running.has_instances) {
+        if response.parse()?.is_some_and(|running| running.has_instances) {
             let message = format!(
                 "Command 'DELETE' rejected with code 'INVALID_STATE': Expected to delete resource with key \
                  `{resource_key}` but there are still running instances"

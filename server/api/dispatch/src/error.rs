@@ -1,5 +1,6 @@
 //! Errors of requests, with the messages that clients of Zeebe match on. Each transport maps them to its own format.
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::level::UPGRADE_UNFINISHED;
 use tidemill_identity::{Refusal, RefusalKind};
 use tidemill_record::frame::AnswerFrame;
@@ -64,12 +65,45 @@ impl From<RejectionType> for ErrorCode {
     }
 }
 
-/// The reason why a request failed.
+/// The HTTP header and gRPC trailer that contains the [`Reason`] of an error.
+pub const REASON_HEADER: &str = "tidemill-reason";
+
+/// Distinguishes errors with the same status that clients handle differently. The names are stable, unlike the messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reason {
+    /// A key refers to a partition that does not exist.
+    UnknownPartition,
+    /// The requested topic does not exist, or the key belongs to another one.
+    WrongTopic,
+    /// A batch operation has no filter.
+    EmptyFilter,
+    /// The broker stores no history.
+    HistoryDisabled,
+    /// The feature needs authentication.
+    AuthenticationDisabled,
+}
+
+impl Reason {
+    /// The value of the header.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::UnknownPartition => "UNKNOWN_PARTITION",
+            Self::WrongTopic => "WRONG_TOPIC",
+            Self::EmptyFilter => "EMPTY_FILTER",
+            Self::HistoryDisabled => "HISTORY_DISABLED",
+            Self::AuthenticationDisabled => "AUTHENTICATION_DISABLED",
+        }
+    }
+}
+
+/// A failed request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct ApiError {
     /// The class of the error.
     pub code: ErrorCode,
+    /// The specific cause, if clients need it.
+    pub reason: Option<Reason>,
     /// The text for the client.
     pub message: String,
     /// The errors of single partitions, if all of them refused the command.
@@ -82,7 +116,11 @@ impl ApiError {
     /// An error without causes.
     #[cold]
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), causes: Vec::new(), instance_key: None }
+        Self { code, reason: None, message: message.into(), causes: Vec::new(), instance_key: None }
+    }
+
+    fn because(self, reason: Reason) -> Self {
+        Self { reason: Some(reason), ..self }
     }
 }
 
@@ -128,7 +166,7 @@ pub fn unknown_partition(partition_id: i64) -> ApiError {
         "Expected to execute command on partition {partition_id}, \
          but either it does not exist, or the gateway is not yet aware of it"
     );
-    ApiError::new(ErrorCode::Unavailable, text)
+    ApiError::new(ErrorCode::Unavailable, text).because(Reason::UnknownPartition)
 }
 
 /// The broker cannot tell yet whether a topic exists.
@@ -146,6 +184,7 @@ pub fn unknown_topic(name: &str) -> ApiError {
         ErrorCode::NotFound,
         format!("Expected to find a topic named '{}', but no such topic exists", excerpt(name)),
     )
+    .because(Reason::WrongTopic)
 }
 
 /// No entity visible to the caller has this key.
@@ -159,7 +198,7 @@ pub fn unknown_key(key: i64) -> ApiError {
 pub fn key_of_other_topic(key: i64, topic: &str) -> ApiError {
     let text =
         format!("Expected to find the key '{key}' in topic '{topic}', but it does not belong to that topic");
-    ApiError::new(ErrorCode::NotFound, text)
+    ApiError::new(ErrorCode::NotFound, text).because(Reason::WrongTopic)
 }
 
 /// Backpressure: the command was not sent.
@@ -191,7 +230,7 @@ pub fn all_refused(causes: &[ApiError]) -> ApiError {
 
 /// The partition's shard exited, so the broker is shutting down. The command was not sent.
 #[cold]
-pub fn shard_ended(partition_id: u32) -> ApiError {
+pub fn shard_ended(partition_id: PartitionId) -> ApiError {
     let text = format!("Partition {partition_id} is unavailable because this broker is shutting down");
     ApiError::new(ErrorCode::Unavailable, text)
 }
@@ -204,7 +243,7 @@ pub fn shutting_down() -> ApiError {
 
 /// The request timed out. Its outcome is unknown.
 #[cold]
-pub fn timed_out(partition_id: u32, address: &str, timeout_ms: u64) -> ApiError {
+pub fn timed_out(partition_id: PartitionId, address: &str, timeout_ms: u64) -> ApiError {
     let text = format!(
         "Time out between gateway and broker: \
          Request command-api-{partition_id} to {address} timed out in {}",
@@ -215,7 +254,7 @@ pub fn timed_out(partition_id: u32, address: &str, timeout_ms: u64) -> ApiError 
 
 /// The link to the partition failed after the command was sent. Its outcome is unknown.
 #[cold]
-pub fn aborted(partition_id: u32) -> ApiError {
+pub fn aborted(partition_id: PartitionId) -> ApiError {
     let text = format!(
         "Lost the connection to partition {partition_id} after the command was sent; it may have taken effect"
     );
@@ -224,7 +263,7 @@ pub fn aborted(partition_id: u32) -> ApiError {
 
 /// The gateway stopped before the response arrived. The outcome is unknown.
 #[cold]
-pub fn ended(partition_id: u32) -> ApiError {
+pub fn ended(partition_id: PartitionId) -> ApiError {
     let text = format!(
         "The gateway shut down before partition {partition_id} responded; the command was sent and may still take effect"
     );

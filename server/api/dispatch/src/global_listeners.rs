@@ -5,7 +5,7 @@ use crate::auth::Principal;
 use serde::{Deserialize, Serialize};
 use tidemill_cluster::Topic;
 use tidemill_core::level::Level;
-use tidemill_record::frame::QueryFrame;
+use tidemill_record::query::ListGlobalListeners;
 use tidemill_record::value::{GlobalListenerBatchValue, GlobalListenerValue};
 use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent, ListBuffer, ValueType};
 
@@ -97,9 +97,8 @@ pub struct Listeners {
 /// # Errors
 /// As for [`query`].
 pub async fn read(principal: &Principal, topic: &Topic) -> Result<Listeners, ApiError> {
-    let frame = QueryFrame { question: "listeners", ..QueryFrame::default() };
     // A broker of an earlier release does not know the query, and has no listeners.
-    Ok(query(principal, topic.first(), frame).await?.parse()?.unwrap_or_default())
+    Ok(query(principal, topic.first(), &ListGlobalListeners {}).await?.parse_as()?.unwrap_or_default())
 }
 
 #[derive(Debug)]

@@ -2,17 +2,16 @@
 //! request timed out. Hints are best effort, so errors only suppress them.
 
 use crate::auth::Principal;
-use serde::Deserialize;
 use tidemill_core::ids::PartitionId;
-use tidemill_record::frame::QueryFrame;
-use tidemill_record::{ListBuffer, TopicStage};
+use tidemill_record::TopicStage;
+use tidemill_record::query::{GetAwaitedInstance, IsJobTypeKnown, IsMessageAwaited};
 
 use crate::authorization::PAGE_COUNT_MAX;
 use crate::call::call_attempt;
 use crate::commands::{ActivateJobs, Command, CreateProcessInstance, PublishMessage};
 use crate::requests::Attempt;
 use crate::route::correlation_hash;
-use crate::{ApiError, ErrorCode, Event, RequestContext, query, topics};
+use crate::{ApiError, ErrorCode, Event, RequestContext, query, query_page, topics};
 
 /// Whether no instance waits for a message and no process starts with it. Call this before publishing the message.
 pub async fn is_message_unknown(message: &PublishMessage, context: &RequestContext) -> bool {
@@ -22,8 +21,9 @@ pub async fn is_message_unknown(message: &PublishMessage, context: &RequestConte
     }
     let partition = topic.message_partition(correlation_hash(&message.correlation_key));
     let partition = PartitionId::new(partition).expect("the catalog assigns valid partitions");
-    is_known(&context.principal, partition, "message", &[&message.name, &message.correlation_key]).await
-        == Some(false)
+    let request = IsMessageAwaited { name: &message.name, correlation_key: &message.correlation_key };
+    let response = query(&context.principal, partition, &request).await.and_then(|it| it.parse());
+    matches!(response, Ok(Some(it)) if !it.is_awaited)
 }
 
 /// Whether no process has jobs of the requested type. A request for several topics gets no hint.
@@ -31,32 +31,17 @@ pub async fn is_job_type_unknown(request: &ActivateJobs, context: &RequestContex
     let Ok(topic) = topics::choose(context, request.tenants(), 0) else { return false };
     !request.uses_assigned_tenants
         && context.principal.allowed_ids().is_none()
-        && is_known(&context.principal, topic.first(), "job-type", &[&request.job_type]).await == Some(false)
+        && is_known(&context.principal, topic.first(), &request.job_type).await == Some(false)
 }
 
-async fn is_known(
-    principal: &Principal,
-    partition: PartitionId,
-    question: &str,
-    names: &[&str],
-) -> Option<bool> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Known {
-        #[serde(alias = "isAwaited")]
-        is_known: bool,
-    }
-    let mut texts = ListBuffer::default();
-    names.iter().for_each(|name| texts.push(name));
+async fn is_known(principal: &Principal, partition: PartitionId, job_type: &str) -> Option<bool> {
     let mut from = -1;
     for _ in 0..PAGE_COUNT_MAX {
-        let frame = QueryFrame { question, from, texts: texts.as_list(), ..QueryFrame::default() };
-        let response = query(principal, partition, frame).await.ok()?;
-        let Known { is_known } = response.parse().ok()??;
-        if is_known || response.next < 0 {
-            return Some(is_known);
+        let response = query_page(principal, partition, &IsJobTypeKnown { job_type }, from).await.ok()?;
+        match (response.parse().ok()??.is_known, response.next) {
+            (false, Some(next)) => from = next,
+            (is_known, _) => return Some(is_known),
         }
-        from = response.next;
     }
     None
 }
@@ -79,14 +64,7 @@ pub async fn await_result(
 }
 
 async fn running_instance(principal: &Principal, attempt: &Attempt) -> Option<i64> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Awaited {
-        process_instance_key: i64,
-    }
     let (partition, request_id) = attempt.last_sent?;
-    let frame = QueryFrame { question: "awaited", key: request_id, ..QueryFrame::default() };
-    let awaited: Awaited =
-        query(principal, PartitionId::new(partition)?, frame).await.ok()?.parse().ok()??;
-    Some(awaited.process_instance_key)
+    let response = query(principal, partition, &GetAwaitedInstance { request_id }).await.ok()?;
+    Some(response.parse().ok()??.process_instance_key)
 }

@@ -8,7 +8,9 @@ use tidemill_cluster::TopicDirectory;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_identity::replication::{Page, Store, StoreError, StoreFuture, StoredSession, Write};
-use tidemill_record::frame::{QueryFrame, encoded};
+use tidemill_record::frame::encoded;
+use tidemill_record::query::response::IdentityRows;
+use tidemill_record::query::{GetSession, ListIdentityRows, Request};
 use tidemill_record::value::{IdentityRowValue, IdentityValue};
 use tidemill_record::{IdentityIntent, ListBuffer, ValueType};
 use tokio::time::timeout;
@@ -29,7 +31,7 @@ pub struct IdentityStore<G = Arc<TopicDirectory>>(pub G);
 pub trait StoreGateway: Send + Sync {
     fn topics(&self) -> &TopicDirectory;
     fn call(&self, command: impl Command) -> impl Future<Output = Result<(), ApiError>> + Send;
-    fn read(&self, frame: QueryFrame<'_>) -> impl Future<Output = Result<QueryResponse, StoreError>> + Send;
+    fn read(&self, frame: Vec<u8>) -> impl Future<Output = Result<QueryResponse, StoreError>> + Send;
 }
 
 /// The current thread.
@@ -42,9 +44,9 @@ impl StoreGateway for Arc<TopicDirectory> {
         call(command, &RequestContext::unrestricted()).await.map(drop)
     }
 
-    async fn read(&self, frame: QueryFrame<'_>) -> Result<QueryResponse, StoreError> {
+    async fn read(&self, frame: Vec<u8>) -> Result<QueryResponse, StoreError> {
         let response =
-            timeout(READ_TIMEOUT, query(&Principal::unrestricted(), store_partition(), frame)).await;
+            timeout(READ_TIMEOUT, query::send(&Principal::unrestricted(), store_partition(), &frame)).await;
         response.map_err(|_| unavailable("its leader does not respond"))?.map_err(unavailable)
     }
 }
@@ -96,8 +98,8 @@ fn send<'a>(
 }
 
 /// The parser's message is omitted, because it could quote a password hash.
-fn parse<T: serde::de::DeserializeOwned>(response: &QueryResponse) -> Result<T, StoreError> {
-    serde_json::from_str(&response.json).map_err(|_| unavailable("its response is malformed"))
+fn parse<T: serde::de::DeserializeOwned>(json: &str) -> Result<T, StoreError> {
+    serde_json::from_str(json).map_err(|_| unavailable("its response is malformed"))
 }
 
 impl<G: StoreGateway> Store for IdentityStore<G> {
@@ -111,9 +113,9 @@ impl<G: StoreGateway> Store for IdentityStore<G> {
 
     fn read(&self, from: i64) -> StoreFuture<'_, Page> {
         Box::pin(async move {
-            let response =
-                self.0.read(QueryFrame { question: "identity", from, ..QueryFrame::default() }).await?;
-            Ok(Page { next: Some(response.next).filter(|next| *next >= 0), ..parse(&response)? })
+            let response = self.0.read(ListIdentityRows {}.encode(from)).await?;
+            let IdentityRows { revision, digest, rows } = parse(&response.json.unwrap_or_default())?;
+            Ok(Page { revision, digest, rows, next: response.next })
         })
     }
 
@@ -132,11 +134,7 @@ impl<G: StoreGateway> Store for IdentityStore<G> {
 
     fn read_session<'a>(&'a self, id: &'a str) -> StoreFuture<'a, Option<StoredSession>> {
         Box::pin(async move {
-            let mut texts = ListBuffer::default();
-            texts.push(&id);
-            let frame = QueryFrame { question: "session", texts: texts.as_list(), ..QueryFrame::default() };
-            let response = self.0.read(frame).await?;
-            response.found.then(|| parse(&response)).transpose()
+            self.0.read(GetSession { id }.encode(-1)).await?.json.as_deref().map(parse).transpose()
         })
     }
 

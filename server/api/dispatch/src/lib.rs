@@ -61,7 +61,7 @@ pub use call::{call, call_blocking};
 pub use context::{
     CallOptions, HINTS_HEADER, IDEMPOTENCY_HEADER, PLACEMENT_HEADER, RequestContext, TOPIC_HEADER,
 };
-pub use error::{ApiError, ErrorCode};
+pub use error::{ApiError, ErrorCode, REASON_HEADER, Reason};
 pub use event::{Event, JobBatch, activated_job_keys};
 pub use identity_store::IdentityStore;
 pub use job_poll::JobPoll;
@@ -69,7 +69,7 @@ pub use job_stream::JobStream;
 pub use metrics::GatewayMetrics;
 pub use open_streams::{OpenStreams, StreamInfo};
 pub use pump::{ShardLink, start};
-pub use query::{QueryResponse, query, query_key};
+pub use query::{QueryResponse, query, query_key, query_page};
 pub use requests::{
     ChunkJobs, JobEncoder, PROBE_MS_DEFAULT, PendingRequests, PlacementSettings, PushedJob, RequestsConfig,
     thread_local,

@@ -1,5 +1,6 @@
 //! Placement of new instances within a topic.
 
+use tidemill_core::ids::PartitionId;
 use tidemill_record::Document;
 use tidemill_record::message_pack::Reader;
 
@@ -29,7 +30,11 @@ impl Placement {
 
     /// Like [`Self::next`], but skips a partition that is far behind. Its queue would otherwise take all requests that a client
     /// has in flight, and leave the other partitions idle.
-    pub fn next_responsive(&mut self, partitions: &[u32], open_count: impl Fn(u32) -> u64) -> usize {
+    pub fn next_responsive(
+        &mut self,
+        partitions: &[PartitionId],
+        open_count: impl Fn(PartitionId) -> u64,
+    ) -> usize {
         let (count, index) = (partitions.len(), self.next(partitions.len()));
         let Some(highest) = open_count(partitions[index]).checked_sub(OPEN_EXCESS_MAX) else { return index };
         (1..count)
@@ -39,7 +44,7 @@ impl Placement {
     }
 
     /// Returns the index of the least loaded partition. Ties are broken round-robin.
-    pub fn least_loaded(&mut self, partitions: &[u32], load: impl Fn(u32) -> u64) -> usize {
+    pub fn least_loaded(&mut self, partitions: &[PartitionId], load: impl Fn(PartitionId) -> u64) -> usize {
         let count = partitions.len();
         let start = self.next(count);
         let places = (0..count).map(|step| (start + step) % count);
@@ -76,7 +81,10 @@ mod tests {
     fn a_partition_with_many_more_open_requests_loses_its_turn() {
         let turns = |open: [u64; 3]| {
             let mut placement = Placement::starting_at(2);
-            [(); 3].map(|()| placement.next_responsive(&[0, 1, 2], |partition| open[partition as usize]))
+            [(); 3].map(|()| {
+                placement
+                    .next_responsive(&[1, 2, 3].map(PartitionId::of), |partition| open[partition.index()])
+            })
         };
         assert_eq!(turns([128, 0, 0]), [0, 1, 2]);
         assert_eq!(turns([900, 900, 900]), [0, 1, 2]);
@@ -86,10 +94,11 @@ mod tests {
     #[test]
     fn least_loaded_wins_and_ties_rotate() {
         let mut placement = Placement::starting_at(0);
-        let load = |partition: u32| u64::from(partition != 6);
-        let places: Vec<usize> = (0..3).map(|_| placement.least_loaded(&[4, 5, 6], load)).collect();
+        let partitions = [4, 5, 6].map(PartitionId::of);
+        let load = |partition: PartitionId| u64::from(partition.get() != 6);
+        let places: Vec<usize> = (0..3).map(|_| placement.least_loaded(&partitions, load)).collect();
         assert_eq!(places, [2, 2, 2]);
-        let mut places: Vec<usize> = (0..6).map(|_| placement.least_loaded(&[4, 5, 6], |_| 7)).collect();
+        let mut places: Vec<usize> = (0..6).map(|_| placement.least_loaded(&partitions, |_| 7)).collect();
         places.sort_unstable();
         assert_eq!(places, [0, 0, 1, 1, 2, 2]);
     }

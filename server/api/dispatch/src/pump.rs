@@ -5,6 +5,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::ring::{Consumer, Producer};
 use tidemill_core::time::Clock;
 use tidemill_core::wake::Sleeper;
@@ -26,7 +27,7 @@ pub struct ShardLink {
     /// From the shard.
     pub consumer: Consumer,
     /// The shard's partitions of the default topic.
-    pub partitions: Vec<u32>,
+    pub partitions: Vec<PartitionId>,
 }
 
 /// Sets up dispatch on the calling thread. The returned future must be polled for as long as the thread serves requests.

@@ -12,7 +12,6 @@ use std::task::{Context, Poll, Waker};
 use tidemill_cluster::TopicDirectory;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::ring::Consumer;
-use tidemill_record::frame::QueryFrame;
 use tidemill_record::value::{JobValue, Value};
 use tokio::sync::Notify;
 
@@ -54,10 +53,8 @@ pub enum ClientCall {
     Activate(ActivateJobs),
     /// A job stream.
     Stream(ActivateJobs),
-    /// The name of a query, a key and a partition.
-    Query(&'static str, i64, PartitionId),
-    /// An encoded `QueryFrame` and a partition.
-    EncodedQuery(Vec<u8>, PartitionId),
+    /// An encoded query and a partition.
+    Query(Vec<u8>, PartitionId),
 }
 
 impl<C: Command> From<C> for ClientCall {
@@ -364,14 +361,7 @@ fn send(
         ClientCall::Command(command) | ClientCall::WithIdempotencyKey(command, _) => {
             requests.send(&**command, context, attempt, now_ms)
         }
-        ClientCall::Query(question, key, partition) => {
-            let frame = QueryFrame { question, key: *key, ..QueryFrame::default() };
-            requests.query(&context.principal, *partition, &frame, now_ms)
-        }
-        ClientCall::EncodedQuery(bytes, partition) => {
-            let frame = QueryFrame::take(bytes).expect("the caller encoded it");
-            requests.query(&context.principal, *partition, &frame, now_ms)
-        }
+        ClientCall::Query(frame, partition) => requests.query(&context.principal, *partition, frame, now_ms),
         ClientCall::Activate(_) | ClientCall::Stream(_) => {
             unreachable!("polls and streams are not sent as commands")
         }

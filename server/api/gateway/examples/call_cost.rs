@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use tidemill_cluster::topology::{Topology, TopologySource};
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::limits::{FRAME_BYTES_MAX, RING_BYTES};
 use tidemill_core::metrics::Registry;
 use tidemill_core::ring::{Consumer, Producer, ring};
@@ -88,8 +89,8 @@ impl TopologySource for Nothing {
         Topology::default()
     }
 
-    fn node(&self) -> u32 {
-        0
+    fn broker_id(&self) -> BrokerId {
+        BrokerId::FIRST
     }
 }
 
@@ -105,7 +106,7 @@ async fn gateway(calls: usize, concurrency: usize) {
         move || respond_to_all(shard_sleeper, from_gateway, to_gateway, &stop)
     });
     let config = GatewayConfig::new("127.0.0.1:0".parse().unwrap(), 1, Clock::system());
-    let links = vec![ShardLink { producer, consumer, partitions: vec![1] }];
+    let links = vec![ShardLink { producer, consumer, partitions: vec![PartitionId::FIRST] }];
     let threads = vec![GatewayThread { sleeper, links }];
     let handle = Gateway::start(config, threads, Arc::new(Nothing), None, &Registry::new()).unwrap();
     let channel = connect(handle.address()).await;

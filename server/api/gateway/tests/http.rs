@@ -46,7 +46,8 @@ async fn each_route_answers() {
     let copies = "the replication factor must be between 1 and the number of brokers (1), but was 3\n";
     check("POST", "/topics?name=a&replication_factor=3", "", 400, copies).await;
     check("GET", "/records?from=x", "", 400, "'from' must be a number, but was 'x'\n").await;
-    check("GET", "/query/incidents", "", 200, "[{\"incidents\":1},{\"incidents\":2}]").await;
+    let incidents = r#"[{"key":1,"keyText":"1","incident":{}},{"key":2,"keyText":"2","incident":{}}]"#;
+    check("GET", "/query/incidents", "", 200, incidents).await;
     check("GET", "/query/digest?partition=2", "", 200, "[{\"digest\":2}]").await;
     let (known, unknown) = (compose_key(2, 1), compose_key(2, 2));
     check("GET", &format!("/query/instance/{known}"), "", 200, "[{\"instance\":2}]").await;

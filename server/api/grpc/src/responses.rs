@@ -219,7 +219,7 @@ pub(crate) fn topology(topology: Topology) -> TopologyResponse {
 
 fn broker_info(broker: &Broker) -> BrokerInfo {
     BrokerInfo {
-        node_id: broker.node_id as i32,
+        node_id: broker.node_id.get() as i32,
         host: broker.host.clone(),
         port: i32::from(broker.port),
         partitions: broker.partitions.iter().map(partition).collect(),

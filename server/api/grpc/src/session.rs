@@ -365,7 +365,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
                 self.calls[stream.slot()] = None;
                 if self.cancelled_count > CANCELLED_CALLS_MAX {
                     let what = "the client canceled too many calls immediately after starting them";
-                    return Err(self.http2.give_up(ErrorCode::EnhanceYourCalm, what).into());
+                    return Err(self.http2.abort(ErrorCode::EnhanceYourCalm, what).into());
                 }
             }
         }

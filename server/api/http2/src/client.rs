@@ -23,9 +23,9 @@ type Fallible<T> = Result<T, ConnectionError>;
 
 /// How a response ended.
 #[derive(Clone, Debug)]
-pub enum Ending {
+pub enum ResponseEnd {
     /// The response is complete.
-    Whole {
+    Complete {
         /// The status from the response headers.
         status: StatusCode,
         /// The header block that ended the stream, usually trailers. Empty if a DATA frame ended it.
@@ -37,7 +37,7 @@ pub enum Ending {
 
 /// An event from the server. `C` is the caller's context for a call.
 #[derive(Debug)]
-pub enum Answer<'i, C> {
+pub enum ClientEvent<'i, C> {
     /// A chunk of a response.
     Part {
         /// The stream identifier, for [`ClientConnection::cancel`].
@@ -47,10 +47,10 @@ pub enum Answer<'i, C> {
         /// The next bytes of the body.
         data: &'i [u8],
         /// Set if this is the last chunk.
-        end: Option<Ending>,
+        end: Option<ResponseEnd>,
     },
     /// The server sent GOAWAY. It still responds to the calls that it has accepted.
-    Leaving {
+    GoAway {
         /// The calls that the server did not process. They are safe to retry on another connection.
         refused: Vec<C>,
     },
@@ -119,12 +119,12 @@ impl<C: Clone> ClientConnection<C> {
     }
 
     /// Whether another call can be started now.
-    pub fn has_room(&self) -> bool {
-        !self.is_over() && self.calls.len() < self.call_count_max
+    pub fn has_capacity(&self) -> bool {
+        !self.is_draining() && self.calls.len() < self.call_count_max
     }
 
     /// Whether new calls need a new connection, because the server sent GOAWAY or the stream identifiers ran out.
-    pub fn is_over(&self) -> bool {
+    pub fn is_draining(&self) -> bool {
         self.is_going_away || i64::from(self.next_number) > WINDOW_BYTES_MAX - 2
     }
 
@@ -140,7 +140,7 @@ impl<C: Clone> ClientConnection<C> {
 
     /// Starts a call. `head` yields all header fields of the request, with the pseudo-headers first.
     pub fn begin<'f>(&mut self, head: impl Iterator<Item = (&'f str, &'f str)>, body: &[u8], context: C) {
-        assert!(self.has_room() && !body.is_empty(), "a call needs a free stream and a body");
+        assert!(self.has_capacity() && !body.is_empty(), "a call needs a free stream and a body");
         let number = self.next_number;
         self.next_number += 2;
         let encoder = &mut self.encoder;
@@ -197,7 +197,7 @@ impl<C: Clone> ClientConnection<C> {
     ///
     /// # Errors
     /// The server violated the protocol. The connection must be closed.
-    pub fn receive<'i>(&mut self, input: &'i [u8]) -> Fallible<Received<Answer<'i, C>>> {
+    pub fn receive<'i>(&mut self, input: &'i [u8]) -> Fallible<Received<ClientEvent<'i, C>>> {
         let Some((header, payload)) = FrameHeader::split(input)? else {
             return Ok(Received { byte_count: 0, event: None });
         };
@@ -205,7 +205,11 @@ impl<C: Clone> ClientConnection<C> {
         Ok(Received { byte_count: HEADER_BYTES + payload.len(), event })
     }
 
-    fn recv_frame<'i>(&mut self, header: FrameHeader, payload: &'i [u8]) -> Fallible<Option<Answer<'i, C>>> {
+    fn recv_frame<'i>(
+        &mut self,
+        header: FrameHeader,
+        payload: &'i [u8],
+    ) -> Fallible<Option<ClientEvent<'i, C>>> {
         self.block.as_ref().map_or(Ok(()), |block| block.check_next(header))?;
         match header.kind {
             kind::DATA => return self.recv_data(header, payload),
@@ -225,11 +229,11 @@ impl<C: Clone> ClientConnection<C> {
             }
             kind::RST_STREAM => {
                 let call = self.calls.remove(&header.stream);
-                let chunk = |call: Call<C>| Answer::Part {
+                let chunk = |call: Call<C>| ClientEvent::Part {
                     number: header.stream,
                     call: call.context,
                     data: &[],
-                    end: Some(Ending::Reset),
+                    end: Some(ResponseEnd::Reset),
                 };
                 return Ok(call.map(chunk));
             }
@@ -237,7 +241,7 @@ impl<C: Clone> ClientConnection<C> {
                 let last = read_u31(payload).ok_or(ConnectionError::size("truncated GOAWAY frame"))?;
                 self.is_going_away = true;
                 let refused = self.calls.extract_if(|number, _| *number > last).map(|(_, call)| call.context);
-                return Ok(Some(Answer::Leaving { refused: refused.collect() }));
+                return Ok(Some(ClientEvent::GoAway { refused: refused.collect() }));
             }
             kind::WINDOW_UPDATE => self.recv_window_update(header, payload)?,
             kind::SETTINGS if !header.has(flags::ACK) => self.recv_settings(payload)?,
@@ -250,7 +254,11 @@ impl<C: Clone> ClientConnection<C> {
         Ok(None)
     }
 
-    fn recv_data<'i>(&mut self, header: FrameHeader, payload: &'i [u8]) -> Fallible<Option<Answer<'i, C>>> {
+    fn recv_data<'i>(
+        &mut self,
+        header: FrameHeader,
+        payload: &'i [u8],
+    ) -> Fallible<Option<ClientEvent<'i, C>>> {
         let length = payload.len() as u32;
         self.output.note_received(payload.len());
         let data = header.without_padding(payload)?;
@@ -263,17 +271,17 @@ impl<C: Clone> ClientConnection<C> {
             let received = std::mem::take(&mut call.received_bytes);
             self.output.frame(kind::WINDOW_UPDATE, 0, header.stream, &received.to_be_bytes());
         }
-        Ok(Some(Answer::Part { number: header.stream, call: call.context.clone(), data, end: None }))
+        Ok(Some(ClientEvent::Part { number: header.stream, call: call.context.clone(), data, end: None }))
     }
 
     /// Finishes a call whose response is complete.
-    fn end<'i>(&mut self, number: u32, headers: Rc<HeaderMap>, data: &'i [u8]) -> Option<Answer<'i, C>> {
+    fn end<'i>(&mut self, number: u32, headers: Rc<HeaderMap>, data: &'i [u8]) -> Option<ClientEvent<'i, C>> {
         let call = self.calls.remove(&number)?;
         if !call.unsent.is_empty() {
             self.reset(number);
         }
-        let end = Some(Ending::Whole { status: call.status, headers });
-        Some(Answer::Part { number, call: call.context, data, end })
+        let end = Some(ResponseEnd::Complete { status: call.status, headers });
+        Some(ClientEvent::Part { number, call: call.context, data, end })
     }
 
     /// Handles a header block fragment. `bytes` holds the preceding fragments.
@@ -283,7 +291,7 @@ impl<C: Clone> ClientConnection<C> {
         fragment: &[u8],
         is_end: bool,
         mut bytes: Vec<u8>,
-    ) -> Fallible<Option<Answer<'i, C>>> {
+    ) -> Fallible<Option<ClientEvent<'i, C>>> {
         if bytes.is_empty() && header.has(flags::END_HEADERS) {
             return self.recv_block(header.stream, fragment, is_end);
         }
@@ -298,7 +306,12 @@ impl<C: Clone> ClientConnection<C> {
         Ok(None)
     }
 
-    fn recv_block<'i>(&mut self, number: u32, block: &[u8], is_end: bool) -> Fallible<Option<Answer<'i, C>>> {
+    fn recv_block<'i>(
+        &mut self,
+        number: u32,
+        block: &[u8],
+        is_end: bool,
+    ) -> Fallible<Option<ClientEvent<'i, C>>> {
         let (status, headers) = self.parse_block(block)?;
         if let (Some(call), Some(status)) = (self.calls.get_mut(&number), status) {
             call.status = status;
@@ -435,12 +448,17 @@ mod tests {
                 let received = self.client.receive(bytes).expect("the server follows the protocol");
                 bytes = &bytes[received.byte_count..];
                 self.events.extend(received.event.map(|event| match event {
-                    Answer::Part { call, data, end: None, .. } => format!("{call}: {}", data.len()),
-                    Answer::Part { call, end: Some(Ending::Reset), .. } => format!("{call}: reset"),
-                    Answer::Part { call, data, end: Some(Ending::Whole { status, headers }), .. } => {
+                    ClientEvent::Part { call, data, end: None, .. } => format!("{call}: {}", data.len()),
+                    ClientEvent::Part { call, end: Some(ResponseEnd::Reset), .. } => format!("{call}: reset"),
+                    ClientEvent::Part {
+                        call,
+                        data,
+                        end: Some(ResponseEnd::Complete { status, headers }),
+                        ..
+                    } => {
                         format!("{call}: {} {status} {headers:?}", data.len())
                     }
-                    Answer::Leaving { refused } => format!("leaving without {refused:?}"),
+                    ClientEvent::GoAway { refused } => format!("leaving without {refused:?}"),
                 }));
             }
         }
@@ -459,7 +477,7 @@ mod tests {
         for (call, length) in [(1, 5), (2, 300_000), (3, 1)] {
             pair.begin(call, &vec![1; length]);
         }
-        assert!(!pair.client.has_room(), "the server allows three concurrent streams");
+        assert!(!pair.client.has_capacity(), "the server allows three concurrent streams");
         let requests = pair.exchange();
         let mut lengths: Vec<usize> = requests.iter().map(|(_, length)| *length).collect();
         lengths.sort_unstable();
@@ -528,7 +546,7 @@ mod tests {
         pair.exchange();
         let expected = ["1: reset", "3: 0 404 Not Found {}", "leaving without []", "leaving without []"];
         assert_eq!(pair.events, expected);
-        assert!(pair.client.is_over() && !pair.client.has_room());
+        assert!(pair.client.is_draining() && !pair.client.has_capacity());
         assert_eq!(pair.client.into_calls().collect::<Vec<u32>>(), [2]);
     }
 }

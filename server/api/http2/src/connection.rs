@@ -205,7 +205,7 @@ impl<H, P: OnWritten> Connection<H, P> {
     }
 
     /// Sends GOAWAY for a connection error that the caller has detected.
-    pub fn give_up(&mut self, code: ErrorCode, what: &'static str) -> ConnectionError {
+    pub fn abort(&mut self, code: ErrorCode, what: &'static str) -> ConnectionError {
         self.fail(ConnectionError { code, what })
     }
 

@@ -34,7 +34,7 @@ mod receiving;
 mod sending;
 mod stream;
 
-pub use client::{Answer, ClientConnection, Ending};
+pub use client::{ClientConnection, ClientEvent, ResponseEnd};
 pub use connection::{Connection, Event, Received};
 pub use error::{ConnectionError, ErrorCode};
 pub use head::Head;

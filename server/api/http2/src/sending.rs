@@ -125,6 +125,10 @@ impl<H, P: OnWritten> Connection<H, P> {
         let open = self.streams.get(stream).expect("the stream is open");
         if stream_window + open.send_credit > 0 && !open.is_queued {
             open.is_queued = true;
+            // A stream that was reset stays queued until the window grows, which a client can prevent.
+            if self.blocked.len() >= 2 * self.limits.stream_count_max as usize {
+                self.blocked.retain(|queued| self.streams.get(*queued).is_some());
+            }
             self.blocked.push_back(stream);
         }
     }

@@ -181,6 +181,19 @@ fn a_response_respects_the_stream_and_connection_windows() {
 }
 
 #[test]
+fn reset_streams_do_not_accumulate_behind_an_exhausted_window() {
+    let mut client = Client::new();
+    client.frame(kind::SETTINGS, 0, 0, &[&[0, 4][..], &be_bytes(100_000)].concat()).unwrap();
+    for stream in (1..100).step_by(2) {
+        client.open(stream, flags::END_STREAM).unwrap();
+        client.respond(stream, &[7; 70_000]);
+        client.frame(kind::RST_STREAM, 0, stream, &be_bytes(8)).unwrap();
+        client.read();
+    }
+    assert!((1..=6).contains(&client.connection.blocked.len()));
+}
+
+#[test]
 fn a_reset_drops_the_callbacks_of_unwritten_data() {
     let mut client = Client::new();
     for (stream, read_first) in [(1, true), (3, false)] {

@@ -46,8 +46,8 @@ impl McpServer {
         Self { tools: tools::build(operations, openapi, registry).into() }
     }
 
-    /// Serves an authenticated request, which has its [`Client`](tidemill_dispatch::auth::Client) as an extension. Tools send their
-    /// requests to `router`.
+    /// Serves an authenticated request, which has its [`Client`](tidemill_dispatch::auth::Client) as an extension. Tools
+    /// send their requests to `router`.
     pub fn serve(
         &self,
         router: Router,

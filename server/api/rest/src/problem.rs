@@ -2,10 +2,10 @@
 
 use axum::Json;
 use axum::http::StatusCode;
-use axum::http::header::{CONTENT_TYPE, HeaderValue};
+use axum::http::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
-use tidemill_dispatch::{ApiError, ErrorCode};
+use tidemill_dispatch::{ApiError, ErrorCode, REASON_HEADER, Reason};
 use tidemill_record::COMPATIBLE_VERSION;
 use tidemill_search::SearchError;
 
@@ -17,6 +17,9 @@ pub(crate) struct Problem {
     pub(crate) status: u16,
     pub(crate) title: &'static str,
     pub(crate) detail: String,
+    pub(crate) reason: Option<Reason>,
+    /// The value of the header `Retry-After`.
+    pub(crate) retry_seconds: Option<u64>,
 }
 
 /// The wire format of a problem.
@@ -32,7 +35,12 @@ struct ProblemDetail<'a> {
 impl Problem {
     pub(crate) fn new(status: u16, title: &'static str, detail: impl Into<String>) -> Self {
         assert!((400..600).contains(&status), "a problem is an error");
-        Self { status, title, detail: detail.into() }
+        Self { status, title, detail: detail.into(), reason: None, retry_seconds: None }
+    }
+
+    /// The request needs a feature that this broker was started without.
+    pub(crate) fn disabled(reason: Reason, detail: &str) -> Self {
+        Self { reason: Some(reason), ..Self::new(403, "FORBIDDEN", detail) }
     }
 
     /// The final status of a response, which is its problem's if it has one.
@@ -82,7 +90,10 @@ impl From<ApiError> for Problem {
             ErrorCode::Unimplemented => (501, "NOT_IMPLEMENTED"),
             _ => (500, "INTERNAL"),
         };
-        Self::new(code, title, error.message.replace("handle gRPC request", "handle request"))
+        Self {
+            reason: error.reason,
+            ..Self::new(code, title, error.message.replace("handle gRPC request", "handle request"))
+        }
     }
 }
 
@@ -105,14 +116,22 @@ impl IntoResponse for Problem {
     }
 }
 
+pub(crate) fn add_reason(response: &mut Response, reason: Option<Reason>) {
+    if let Some(reason) = reason {
+        response.headers_mut().insert(REASON_HEADER, HeaderValue::from_static(reason.name()));
+    }
+}
+
 /// Adds the body to problems, and the version header to all responses.
 pub(crate) fn finish(path: &str, mut response: Response) -> Response {
     if let Some(problem) = response.extensions_mut().remove::<Problem>() {
-        let Problem { status, title, detail } = &problem;
+        let Problem { status, title, detail, reason, retry_seconds } = &problem;
         let body = ProblemDetail { r#type: "about:blank", title, status: *status, detail, instance: path };
         response = Json(body).into_response();
         *response.status_mut() = StatusCode::from_u16(*status).expect("a problem has a status");
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
+        response.headers_mut().extend(retry_seconds.map(|seconds| (RETRY_AFTER, seconds.into())));
+        add_reason(&mut response, *reason);
     }
     response.headers_mut().insert("camunda-version", HeaderValue::from_static(COMPATIBLE_VERSION));
     response

@@ -4,7 +4,7 @@ use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use serde::Serialize;
-use tidemill_dispatch::{ApiError, ErrorCode};
+use tidemill_dispatch::{ApiError, ErrorCode, Reason};
 
 /// A response of a route outside `/v2`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,6 +15,8 @@ pub struct HttpResponse {
     pub content_type: &'static str,
     /// The body.
     pub body: String,
+    /// The reason of an error.
+    pub reason: Option<Reason>,
 }
 
 /// A successful response or an error response.
@@ -28,7 +30,12 @@ impl HttpResponse {
 
     /// 200 with text that is already JSON.
     pub fn raw_json(body: String) -> Self {
-        Self { status: 200, content_type: "application/json", body }
+        Self::ok("application/json", body)
+    }
+
+    /// 200 with any text.
+    pub fn ok(content_type: &'static str, body: String) -> Self {
+        Self { status: 200, content_type, body, reason: None }
     }
 
     /// 204.
@@ -38,7 +45,7 @@ impl HttpResponse {
 
     /// An error, as one line of text.
     pub fn error(status: u16, text: impl std::fmt::Display) -> Self {
-        Self { status, content_type: "text/plain; charset=utf-8", body: format!("{text}\n") }
+        Self::ok("text/plain; charset=utf-8", format!("{text}\n")).with_status(status)
     }
 
     /// Replaces the status.
@@ -51,7 +58,9 @@ impl HttpResponse {
 impl IntoResponse for HttpResponse {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status).expect("handlers use valid statuses");
-        (status, [(CONTENT_TYPE, self.content_type)], self.body).into_response()
+        let mut response = (status, [(CONTENT_TYPE, self.content_type)], self.body).into_response();
+        crate::problem::add_reason(&mut response, self.reason);
+        response
     }
 }
 
@@ -66,6 +75,6 @@ impl From<ApiError> for HttpResponse {
             ErrorCode::DeadlineExceeded => 504,
             _ => 500,
         };
-        Self::error(status, error)
+        Self { reason: error.reason, ..Self::error(status, error) }
     }
 }

@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::{BackendChoice, Token, open_io};
 use tidemill_journal::{Identity, Journal, Options, RecoveryReport};
 use tidemill_record::compact;
 use tidemill_record::print::print_record;
 
-use crate::{DataDirectory, Wanted};
+use crate::{DataDirectory, DirectorySettings};
 
 /// A summary of a journal.
 pub struct Inspection {
@@ -25,22 +26,23 @@ pub struct Inspection {
 ///
 /// # Errors
 /// The directory is in use or is not a data directory, or the journal cannot be read.
-pub fn inspect_journal(path: &Path, partition: u32, mut f: impl FnMut(&str)) -> Result<Inspection, String> {
+pub fn inspect_journal(path: &Path, number: u32, mut f: impl FnMut(&str)) -> Result<Inspection, String> {
     if crate::stored_identity(path).is_none() {
         return Err(format!("{} is not a Tidemill data directory", path.display()));
     }
-    let directory = DataDirectory::open(path, &Wanted::default(), 1, 0).map_err(|error| error.to_string())?;
+    let directory =
+        DataDirectory::open(path, &DirectorySettings::default(), 1, 0).map_err(|error| error.to_string())?;
     let identity = directory.identity();
     let last = directory.topics().last().map_or(identity.partitions, |topic| topic.end() - 1);
-    if !(1..=last).contains(&partition) {
-        return Err(format!("partition {partition} does not exist; the partitions are numbered 1 to {last}"));
-    }
+    let Some(partition) = PartitionId::new(number).filter(|_| number <= last) else {
+        return Err(format!("partition {number} does not exist; the partitions are numbered 1 to {last}"));
+    };
     if !directory.hosted().contains(&partition) {
         return Err(format!("broker {} has no replica of partition {partition}", identity.node_id));
     }
     let (io, _) = open_io(BackendChoice::Portable, 1).map_err(|error| error.to_string())?;
     let journal_path = directory.partition_path(partition).join("journal");
-    let owner = Identity { cluster: identity.cluster_id, partition };
+    let owner = Identity { cluster: identity.cluster_id, partition: partition.get() };
     let opened = Journal::inspect(io.files(), &journal_path, &Options::new(owner, Token::new(0, 0)));
     let (journal, report) = opened.map_err(|error| error.to_string())?;
     let mut found = Inspection { report, entry_count: 0, record_count: 0, record_bytes: 0 };
@@ -52,7 +54,7 @@ pub fn inspect_journal(path: &Path, partition: u32, mut f: impl FnMut(&str)) -> 
         for record in tidemill_record::records(&compact::expand(entry.records())) {
             let record = record.map_err(|error| format!("entry {}: {error}", entry.header.index))?;
             line.clear();
-            print_record(partition, &record, &mut line).map_err(|error| error.to_string())?;
+            print_record(partition.get(), &record, &mut line).map_err(|error| error.to_string())?;
             f(&line);
             found.record_count += 1;
         }

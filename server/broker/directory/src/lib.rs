@@ -10,12 +10,12 @@
 //!            partitions/<id>/journal/...
 //! ```
 
-mod folders;
+mod durable_dirs;
 mod history_mode;
 mod inspect;
 mod moved_away;
+mod stopped_broker;
 mod stored_level;
-mod survivor;
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -24,6 +24,7 @@ use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_shard::partition_path;
 
 use tidemill_cluster::Topic;
@@ -36,12 +37,12 @@ use tidemill_cluster::{
     cluster_id_of, topics_file,
 };
 
-pub use folders::{create_partition_dirs, make_durable};
+pub use durable_dirs::{create_dir_durably, create_partition_dirs};
 pub use history_mode::{HistoryChoice, choose_mode, store_mode};
 pub use inspect::{Inspection, inspect_journal};
-pub use survivor::Survivor;
+pub use stopped_broker::StoppedBroker;
 
-use folders::sync_directory;
+use durable_dirs::sync_directory;
 
 /// The default name of a cluster with several brokers.
 const CLUSTER_NAME_DEFAULT: &str = "tidemill";
@@ -111,7 +112,7 @@ pub enum DataDirectoryError {
     )]
     NodeId {
         /// The requested node ID.
-        node_id: u32,
+        node_id: BrokerId,
         /// The number of brokers.
         cluster_size: u32,
     },
@@ -127,11 +128,11 @@ pub enum DataDirectoryError {
 
 /// The requested settings of a data directory. `None` selects the stored value, or the default in a new directory.
 #[derive(Clone, Debug, Default)]
-pub struct Wanted {
+pub struct DirectorySettings {
     /// The number of partitions.
     pub partitions: Option<u32>,
     /// The broker's node ID.
-    pub node_id: Option<u32>,
+    pub node_id: Option<BrokerId>,
     /// The initial number of brokers.
     pub cluster_size: Option<u32>,
     /// The number of replicas per partition.
@@ -159,7 +160,7 @@ pub struct Identity {
     pub partitions: u32,
     /// This broker's node ID, from 0.
     #[serde(default)]
-    pub node_id: u32,
+    pub node_id: BrokerId,
     /// The initial number of brokers.
     #[serde(default = "one")]
     pub cluster_size: u32,
@@ -189,7 +190,7 @@ fn one() -> u32 {
 
 impl Identity {
     /// Creates the identity of a new directory.
-    fn new(wanted: &Wanted, fallback: u32, random: u64) -> Result<Self, DataDirectoryError> {
+    fn new(wanted: &DirectorySettings, fallback: u32, random: u64) -> Result<Self, DataDirectoryError> {
         let cluster_size = wanted.cluster_size.unwrap_or(1);
         if wanted.joins && wanted.cluster_size.is_none() {
             return Err(DataDirectoryError::MissingContactPoints);
@@ -209,7 +210,7 @@ impl Identity {
             level,
             cluster_id,
             partitions: wanted.partitions.unwrap_or(fallback),
-            node_id: wanted.node_id.unwrap_or(0),
+            node_id: wanted.node_id.unwrap_or(BrokerId::FIRST),
             cluster_size,
             replication_factor: wanted.replication_factor.unwrap_or(1),
             cluster_name,
@@ -228,7 +229,8 @@ impl Identity {
     /// One of them is out of range.
     pub fn check(&self) -> Result<(), DataDirectoryError> {
         Distribution::new(self.cluster_size, self.partitions, self.replication_factor)?;
-        if self.node_id >= self.cluster_size && !(self.joined && self.node_id < BROKER_COUNT_MAX) {
+        if self.node_id.get() >= self.cluster_size && !(self.joined && self.node_id.get() < BROKER_COUNT_MAX)
+        {
             let (node_id, cluster_size) = (self.node_id, self.cluster_size);
             return Err(DataDirectoryError::NodeId { node_id, cluster_size });
         }
@@ -247,10 +249,14 @@ impl Identity {
     }
 
     /// The first flag that differs, with its stored and requested values. `has_changed` exempts the cluster size.
-    fn difference(&self, wanted: &Wanted, has_changed: bool) -> Option<(&'static str, String, String)> {
+    fn difference(
+        &self,
+        wanted: &DirectorySettings,
+        has_changed: bool,
+    ) -> Option<(&'static str, String, String)> {
         let numbers = [
             ("partitions", self.partitions, wanted.partitions),
-            ("node-id", self.node_id, wanted.node_id),
+            ("node-id", self.node_id.get(), wanted.node_id.map(BrokerId::get)),
             ("cluster-size", self.cluster_size, wanted.cluster_size.filter(|_| !has_changed)),
             ("replication-factor", self.replication_factor, wanted.replication_factor),
         ];
@@ -292,11 +298,11 @@ impl DataDirectory {
     /// [`DataDirectoryError`]. Existing data is left unchanged.
     pub fn open(
         path: &Path,
-        wanted: &Wanted,
+        wanted: &DirectorySettings,
         fallback: u32,
         random: u64,
     ) -> Result<Self, DataDirectoryError> {
-        make_durable(path).map_err(unusable("create the data directory", path))?;
+        create_dir_durably(path).map_err(unusable("create the data directory", path))?;
         let lock = Self::lock(path)?;
         if path.join(RESTORING).exists() {
             return Err(DataDirectoryError::IncompleteRestore(path.to_path_buf()));
@@ -311,13 +317,13 @@ impl DataDirectory {
     pub fn create(path: &Path, identity: &Identity) -> Result<Self, DataDirectoryError> {
         let lock = Self::lock(path)?;
         Self::write(path, identity)?;
-        Self::open_locked(path, lock, &Wanted::default(), 1, 0)
+        Self::open_locked(path, lock, &DirectorySettings::default(), 1, 0)
     }
 
     fn open_locked(
         path: &Path,
         lock: File,
-        wanted: &Wanted,
+        wanted: &DirectorySettings,
         fallback: u32,
         random: u64,
     ) -> Result<Self, DataDirectoryError> {
@@ -364,7 +370,7 @@ impl DataDirectory {
     }
 
     /// The partitions that this broker holds, in order.
-    pub fn hosted(&self) -> Vec<u32> {
+    pub fn hosted(&self) -> Vec<PartitionId> {
         self.map().held_by_shard(0)
     }
 
@@ -456,8 +462,8 @@ impl DataDirectory {
     }
 
     /// The directory of a partition's files.
-    pub fn partition_path(&self, partition_id: u32) -> PathBuf {
-        partition_path(&self.path, partition_id)
+    pub fn partition_path(&self, partition_id: PartitionId) -> PathBuf {
+        partition_path(&self.path, partition_id.get())
     }
 }
 

@@ -11,11 +11,13 @@ impl DataDirectory {
             let path = self.partition_path(partition);
             match fs::remove_dir_all(&path) {
                 Ok(()) => tracing::info!(
-                    partition,
+                    partition = partition.get(),
                     "removed the replica of a partition that has moved to another broker"
                 ),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => tracing::warn!(partition, "cannot remove {}: {error}", path.display()),
+                Err(error) => {
+                    tracing::warn!(partition = partition.get(), "cannot remove {}: {error}", path.display())
+                }
             }
         }
     }

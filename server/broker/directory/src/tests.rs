@@ -2,6 +2,7 @@
 
 use super::*;
 use tidemill_cluster::ClusterRow;
+use tidemill_core::ids::{BrokerId, PartitionId};
 
 fn open(
     path: &Path,
@@ -9,7 +10,12 @@ fn open(
     fallback: u32,
     cluster_id: u64,
 ) -> Result<DataDirectory, DataDirectoryError> {
-    DataDirectory::open(path, &Wanted { partitions, ..Wanted::default() }, fallback, cluster_id)
+    DataDirectory::open(
+        path,
+        &DirectorySettings { partitions, ..DirectorySettings::default() },
+        fallback,
+        cluster_id,
+    )
 }
 
 fn identity(cluster_id: u64, partitions: u32) -> Identity {
@@ -17,7 +23,7 @@ fn identity(cluster_id: u64, partitions: u32) -> Identity {
         level: Level::LATEST,
         cluster_id: storable(cluster_id),
         partitions,
-        node_id: 0,
+        node_id: BrokerId(0),
         cluster_size: 1,
         replication_factor: 1,
         cluster_name: String::new(),
@@ -72,30 +78,37 @@ fn a_corrupt_identity_file_is_refused() {
     fs::remove_dir_all(&path).unwrap();
 }
 
-fn of_cluster(node_id: u32, cluster_size: u32, factor: u32, name: &str) -> Wanted {
-    Wanted {
+fn of_cluster(node_id: u32, cluster_size: u32, factor: u32, name: &str) -> DirectorySettings {
+    DirectorySettings {
         partitions: Some(5),
-        node_id: Some(node_id),
+        node_id: Some(BrokerId(node_id)),
         cluster_size: Some(cluster_size),
         replication_factor: Some(factor),
         cluster_name: Some(name.to_owned()),
-        ..Wanted::default()
+        ..DirectorySettings::default()
     }
 }
 
 #[test]
 fn a_broker_joins_with_a_node_id_beyond_the_initial_cluster_size() {
     let path = temp_dir_path("joins");
-    let joining = |size| Wanted { joins: true, ..of_cluster(3, size, 1, "a") };
-    let text = |wanted: Wanted| DataDirectory::open(&path, &wanted, 1, 7).unwrap_err().to_string();
+    let joining = |size| DirectorySettings { joins: true, ..of_cluster(3, size, 1, "a") };
+    let text = |wanted: DirectorySettings| DataDirectory::open(&path, &wanted, 1, 7).unwrap_err().to_string();
     assert!(text(of_cluster(3, 3, 1, "a")).contains("start it with --join"));
-    assert!(text(Wanted { cluster_size: None, ..joining(1) }).contains("requires the --contact-points"));
+    assert!(
+        text(DirectorySettings { cluster_size: None, ..joining(1) })
+            .contains("requires the --contact-points")
+    );
     let joined = DataDirectory::open(&path, &joining(3), 1, 7).unwrap();
     assert!(joined.identity().joined && joined.hosted().is_empty());
-    let roster =
-        ClusterRow { change: 1, brokers: vec![0, 1, 2, 3], first_partition: 6, ..ClusterRow::default() };
+    let roster = ClusterRow {
+        change: 1,
+        brokers: BrokerId::list(&[0, 1, 2, 3]),
+        first_partition: 6,
+        ..ClusterRow::default()
+    };
     let moved = |change, brokers: &[u32], former: &[u32]| {
-        let (brokers, former) = (brokers.to_vec(), former.to_vec());
+        let (brokers, former) = (BrokerId::list(brokers), BrokerId::list(former));
         ClusterRow { change, partition: 4, brokers, former, ..ClusterRow::default() }
     };
     let mut placement = joined.placement().clone();
@@ -105,13 +118,16 @@ fn a_broker_joins_with_a_node_id_beyond_the_initial_cluster_size() {
     // The stored cluster size applies, whether the flag has the initial size or the current one.
     for size in [3, 4] {
         let again = DataDirectory::open(&path, &of_cluster(3, size, 1, "a"), 1, 7).unwrap();
-        assert_eq!((again.hosted(), again.identity().cluster_size), (vec![4], 3));
-        assert!(again.partition_path(4).join("journal").is_dir());
+        assert_eq!((again.hosted(), again.identity().cluster_size), (vec![PartitionId::of(4)], 3));
+        assert!(again.partition_path(PartitionId::of(4)).join("journal").is_dir());
     }
     placement.learn([moved(3, &[0], &[3]), moved(4, &[0], &[])]);
     cluster_file::save(&path, &placement).unwrap();
     let left = DataDirectory::open(&path, &of_cluster(3, 3, 1, "a"), 1, 7).unwrap();
-    assert!(left.hosted().is_empty() && !left.partition_path(4).exists(), "a moved replica is removed");
+    assert!(
+        left.hosted().is_empty() && !left.partition_path(PartitionId::of(4)).exists(),
+        "a moved replica is removed"
+    );
     fs::remove_dir_all(&path).unwrap();
 }
 
@@ -120,12 +136,12 @@ fn cluster_settings_are_fixed_at_the_first_start() {
     let path = temp_dir_path("place");
     let first = DataDirectory::open(&path, &of_cluster(2, 3, 2, "blue"), 1, 7).unwrap();
     let fixed = first.identity().clone();
-    assert_eq!((fixed.node_id, fixed.cluster_size, fixed.replication_factor), (2, 3, 2));
+    assert_eq!((fixed.node_id.get(), fixed.cluster_size, fixed.replication_factor), (2, 3, 2));
     assert_eq!(fixed.cluster_id, cluster_id_of("blue"), "all brokers derive the same ID");
-    let hosted = |id: u32| first.partition_path(id).exists();
+    let hosted = |id: u32| first.partition_path(PartitionId::of(id)).exists();
     assert_eq!([1, 2, 3, 4, 5].map(hosted), [false, true, true, false, true], "only its own partitions");
     drop(first);
-    let check = |wanted: Wanted, flag: &str| {
+    let check = |wanted: DirectorySettings, flag: &str| {
         let error = DataDirectory::open(&path, &wanted, 1, 7).unwrap_err().to_string();
         assert!(error.contains(flag), "{error}");
     };
@@ -134,14 +150,14 @@ fn cluster_settings_are_fixed_at_the_first_start() {
     check(of_cluster(2, 3, 3, "blue"), "created with --replication-factor 2");
     check(of_cluster(2, 3, 2, "green"), "created with --cluster-name blue");
     // Omitted settings keep their stored values.
-    let again = DataDirectory::open(&path, &Wanted::default(), 1, 9).unwrap();
+    let again = DataDirectory::open(&path, &DirectorySettings::default(), 1, 9).unwrap();
     assert_eq!(again.identity(), &fixed);
     fs::remove_dir_all(&path).unwrap();
 }
 
 #[test]
 fn invalid_cluster_settings_are_refused_before_anything_is_written() {
-    let check = |wanted: Wanted, expected: &str| {
+    let check = |wanted: DirectorySettings, expected: &str| {
         let path = temp_dir_path("impossible");
         let error = DataDirectory::open(&path, &wanted, 1, 7).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
@@ -150,7 +166,7 @@ fn invalid_cluster_settings_are_refused_before_anything_is_written() {
     };
     check(of_cluster(3, 3, 1, "a"), "--node-id is 3, but it must be less than the cluster size of 3");
     check(of_cluster(0, 3, 4, "a"), "the replication factor must be between 1 and 3");
-    check(Wanted { partitions: None, ..of_cluster(0, 3, 1, "a") }, "--partitions");
+    check(DirectorySettings { partitions: None, ..of_cluster(0, 3, 1, "a") }, "--partitions");
 }
 
 #[test]
@@ -185,7 +201,7 @@ fn a_directory_names_the_release_that_it_needs() {
 #[test]
 fn stored_topics_are_loaded_with_the_directory() {
     let path = temp_dir_path("topics");
-    assert_eq!(open(&path, None, 2, 7).unwrap().hosted(), [1, 2]);
+    assert_eq!(open(&path, None, 2, 7).unwrap().hosted(), [1, 2].map(PartitionId::of));
     let topic = Topic {
         name: "orders".to_owned(),
         first_partition: 3,
@@ -195,7 +211,7 @@ fn stored_topics_are_loaded_with_the_directory() {
     };
     topics_file::save(&path, std::slice::from_ref(&topic)).unwrap();
     let again = open(&path, None, 2, 7).unwrap();
-    assert_eq!((again.hosted(), again.topics()), (vec![1, 2, 3, 4], &[topic][..]));
+    assert_eq!((again.hosted(), again.topics()), (PartitionId::up_to(4).collect(), &[topic][..]));
     assert!(partition_path(&path, 4).join("journal").is_dir());
     fs::remove_dir_all(&path).unwrap();
 }

@@ -2,6 +2,7 @@
 //! until the catalog shows its effect.
 
 use tidemill_cluster::peer_frames::PeerFrameKind;
+use tidemill_core::ids::BrokerId;
 use tidemill_core::level::Level;
 use tidemill_core::shard::Context;
 use tidemill_engine::Command;
@@ -27,15 +28,15 @@ impl BrokerShard {
         if self.serving(CATALOG_PARTITION).is_some() {
             return self.process_catalog_command(context, kind, intent, value);
         }
-        let partition = CATALOG_PARTITION as u32;
-        let (elsewhere, node) = (self.outbound.leads_elsewhere(partition), self.outbound.node());
+        let partition = CATALOG_PARTITION;
+        let (elsewhere, broker) = (self.outbound.leads_elsewhere(partition), self.outbound.broker_id());
         let Some(remote) = self.outbound.remote() else { return };
         let shard = remote.view.map().shard_of(partition);
         if let Some(leader) = elsewhere {
-            let _ = remote.hub.send(leader, partition, kind.number(), &[&[intent.0], value]);
+            let _ = remote.hub.send(leader.node(), partition.get(), kind.number(), &[&[intent.0], value]);
         } else if remote.view.map().is_held(partition) && shard != usize::from(remote.hub.settings().shard) {
             let body = [&[intent.0], value].concat();
-            self.outbound.pass_to_shard(shard, [node, partition, u32::from(kind.number())], &body);
+            self.outbound.pass_to_shard(shard, (broker, partition.get(), kind), &body);
         }
     }
 
@@ -43,7 +44,7 @@ impl BrokerShard {
     pub(super) fn on_catalog_command(
         &mut self,
         context: &Context<'_>,
-        (from, kind): (u32, PeerFrameKind),
+        (from, kind): (BrokerId, PeerFrameKind),
         body: &[u8],
     ) {
         let is_valid = |value: &[u8]| match kind {
@@ -52,7 +53,9 @@ impl BrokerShard {
         };
         match body.split_first().filter(|(_, value)| is_valid(value)) {
             Some((intent, value)) => self.process_catalog_command(context, kind, Intent(*intent), value),
-            None => tracing::warn!(broker = from - 1, "cannot decode a catalog command from another broker"),
+            None => {
+                tracing::warn!(broker = from.get(), "cannot decode a catalog command from another broker")
+            }
         }
     }
 

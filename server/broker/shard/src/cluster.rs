@@ -2,6 +2,7 @@
 
 use std::sync::mpsc::Receiver;
 
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
 use tidemill_core::shard::Context;
 use tidemill_core::time::Now;
@@ -14,7 +15,7 @@ use tidemill_record::value::Value;
 use super::job_streams::PeerJobStreams;
 use super::overflow_queue::OverflowQueue;
 use super::peer_inbox::PeerInbox;
-use super::{BrokerShard, Workload};
+use super::{BrokerShard, PartitionMetrics};
 use crate::memory::MemoryWatch;
 use tidemill_cluster::peer_frames::PeerFrameKind;
 use tidemill_cluster::peer_rpc::PeerRpcPort;
@@ -23,19 +24,17 @@ use tidemill_cluster::{Condition, GossipDriver, GossipSettings, HostNames, HubMe
 /// How long shutdown waits for the peer connections to close.
 const CLOSING_NS: u64 = 500_000_000;
 
-/// Converts the Raft node ID, which counts from 1, to the broker ID, which counts from 0.
-fn with_broker_number(replica: tidemill_partition::LaggingReplica) -> LaggingReplica {
+fn with_broker_id(replica: tidemill_partition::LaggingReplica) -> Option<LaggingReplica> {
     let tidemill_partition::LaggingReplica { node, missing_entries, is_reachable } = replica;
-    let broker = u32::try_from(node.get() - 1).expect("broker IDs fit in 32 bits");
-    LaggingReplica { broker, missing_entries, is_reachable }
+    Some(LaggingReplica { broker: node.broker()?, missing_entries, is_reachable })
 }
 
 /// The cluster state of one shard, except for its connections.
 pub struct ShardClusterState {
     /// Sockets that the peer listener has accepted for this shard.
     adoptions: Receiver<Adoption>,
-    /// Requested leadership transfers: the partition and the target broker (from 1).
-    transfers: Receiver<(u32, u32)>,
+    /// Requested leadership transfers: the partition and the target broker.
+    transfers: Receiver<(PartitionId, BrokerId)>,
     /// Only the first shard has these, until it starts gossip.
     gossip_settings: Option<(GossipSettings, HostNames)>,
     pub(super) gossip: Option<GossipDriver>,
@@ -54,7 +53,7 @@ impl ShardClusterState {
     /// Only the first shard is given `gossip`.
     pub fn new(
         adoptions: Receiver<Adoption>,
-        transfers: Receiver<(u32, u32)>,
+        transfers: Receiver<(PartitionId, BrokerId)>,
         gossip: Option<(GossipSettings, HostNames)>,
         metrics: HubMetrics,
     ) -> Self {
@@ -101,7 +100,7 @@ impl BrokerShard {
         let view = &self.view;
         for partition in &mut self.partitions {
             if let Some(lagging) = partition.take_lag_change() {
-                let lagging = lagging.into_iter().map(with_broker_number).collect();
+                let lagging = lagging.into_iter().filter_map(with_broker_id).collect();
                 view.set_lagging_replicas(partition.id(), lagging);
             }
             // A replica may be opened at startup before the broker knows whether partition 1 was recovered.
@@ -112,8 +111,8 @@ impl BrokerShard {
             let leadership = partition.leadership();
             // A recovering replica is not announced as the leader before it accepts commands.
             let has_leader = leadership.leader.is_some() && !partition.is_recovering();
-            if has_leader {
-                view.leaders().note(partition.id(), leadership.leader.get() as u32, leadership.term.get());
+            if let Some(leader) = leadership.leader.broker().filter(|_| has_leader) {
+                view.leaders().note(partition.id(), leader, leadership.term.get());
             }
             let role = match (partition.is_serving(), has_leader) {
                 (true, true) => RoleKind::Leader,
@@ -131,7 +130,7 @@ impl BrokerShard {
                 (false, false) => Condition::Unhealthy,
             };
             view.set_role(partition.id(), role, condition);
-            view.topic_directory().set_load(partition.id(), partition.waiting_entries());
+            view.topic_directory().set_load(partition.id().get(), partition.uncommitted_entry_count());
         }
     }
 
@@ -146,14 +145,14 @@ impl BrokerShard {
             cluster.peers_version = version;
             remote.reachable.clear();
             let full = remote.view.brokers_with_full_disk().into_iter();
-            let full: Vec<NodeId> = full.map(|broker| NodeId::new(u64::from(broker) + 1)).collect();
+            let full: Vec<NodeId> = full.map(NodeId::of).collect();
             self.partitions.iter_mut().for_each(|partition| partition.set_full_peers(&full));
             let mut receivers = Vec::new();
             for peer in remote.view.peers() {
-                remote.hub.set_peer(peer.member.node, &peer.addresses);
+                remote.hub.set_peer(peer.broker.node(), &peer.addresses);
                 if peer.member.state.is_reachable() {
-                    remote.reachable.push(peer.member.node);
-                    receivers.push((peer.member.node, peer.member.incarnation));
+                    remote.reachable.push(peer.broker);
+                    receivers.push((peer.broker, peer.member.incarnation));
                 }
             }
             self.catalog_watch.set_receivers(receivers);
@@ -166,7 +165,7 @@ impl BrokerShard {
         if let Some(port) = &cluster.rpc_port {
             for frame in port.outbound() {
                 // Release 0.1 has no history.
-                let is_known = remote.view.known_level(frame.broker.node()) >= Level::RELEASE_0_2;
+                let is_known = remote.view.known_level(frame.broker) >= Level::RELEASE_0_2;
                 let send = |hub: &mut PeerHub| {
                     hub.send(frame.broker.node(), 0, frame.kind.number(), &[&frame.bytes])
                 };
@@ -210,16 +209,18 @@ impl BrokerShard {
 
     fn start_transfers(&mut self, now_ns: u64) {
         let Some(cluster) = &self.cluster else { return };
-        let transfers: Vec<(u32, u32)> = cluster.transfers.try_iter().collect();
+        let transfers: Vec<(PartitionId, BrokerId)> = cluster.transfers.try_iter().collect();
         for (partition, to) in transfers {
-            let own = self.outbound.node();
+            let own = self.outbound.broker_id();
             let remote = self.outbound.remote().expect("a shard of a cluster has connections");
             if to == own {
                 self.take_over(partition, now_ns);
-            } else if let Err(error) = remote.hub.send(to, partition, PeerFrameKind::TakeOver.number(), &[]) {
+            } else if let Err(error) =
+                remote.hub.send(to.node(), partition.get(), PeerFrameKind::TakeOver.number(), &[])
+            {
                 tracing::warn!(
-                    partition,
-                    broker = to - 1,
+                    partition = partition.get(),
+                    broker = to.get(),
                     "cannot send a leadership transfer request: {error}"
                 );
             }
@@ -227,9 +228,9 @@ impl BrokerShard {
     }
 
     /// Requests the leadership of a partition for the local replica.
-    pub(super) fn take_over(&mut self, partition: u32, now_ns: u64) {
-        let own = NodeId::new(u64::from(self.outbound.node()));
-        if let Some(index) = self.index_of(i64::from(partition)) {
+    pub(super) fn take_over(&mut self, partition: PartitionId, now_ns: u64) {
+        let own = NodeId::of(self.outbound.broker_id());
+        if let Some(index) = self.index_of(partition) {
             self.partitions[index].transfer_leadership(own, now_ns);
         }
     }
@@ -238,7 +239,7 @@ impl BrokerShard {
     pub(super) fn next_deadline_ns(&mut self, context: &Context<'_>) -> Option<u64> {
         let (cluster, moves) = (self.cluster_deadline_ns(), self.moves_deadline_ns());
         let of_partitions = self.partitions.iter().filter_map(|partition| partition.next_work_ns(context));
-        let workload = self.workload.as_ref().map(Workload::next_poll_ns);
+        let workload = self.workload.as_ref().map(PartitionMetrics::next_poll_ns);
         let memory = self.memory.as_ref().map(MemoryWatch::next_poll_ns);
         let polls = workload.into_iter().chain(memory).chain([self.disk_space.next_poll_ns()]);
         let polls = polls.chain(self.held.deadline_ns());

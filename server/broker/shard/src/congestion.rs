@@ -5,6 +5,7 @@
 //! for responses to the delayed messages.
 
 use tidemill_cluster::peer_frames::{CONGESTION, PeerFrameKind};
+use tidemill_core::ids::BrokerId;
 use tidemill_raft::NodeId;
 
 use super::BrokerShard;
@@ -13,25 +14,26 @@ impl BrokerShard {
     /// Handles the congestion that this shard's connections have detected.
     pub(super) fn report_congestion(&mut self) {
         while let Some(remote) = self.outbound.remote()
-            && let Some(node) = remote.hub.take_congested()
+            && let Some(broker) = remote.hub.take_congested().and_then(BrokerId::of_node)
         {
-            let leader = NodeId::new(u64::from(node));
+            let leader = NodeId::of(broker);
             let followers = self.partitions.iter().filter(|it| it.leadership().leader == leader);
             // Partition 0 is the address of gossip. A lost notification is followed by the next one.
-            for partition in followers.map(|it| it.id()).chain([0]) {
-                let _ = remote.hub.send(node, partition, PeerFrameKind::Ping.number(), &[CONGESTION]);
+            for partition in followers.map(|it| it.id().get()).chain([0]) {
+                let _ =
+                    remote.hub.send(broker.node(), partition, PeerFrameKind::Ping.number(), &[CONGESTION]);
             }
-            self.on_congestion(node);
+            self.on_congestion(broker);
         }
     }
 
     /// A connection to or from this broker is congested.
-    pub(super) fn on_congestion(&mut self, node: u32) {
+    pub(super) fn on_congestion(&mut self, broker: BrokerId) {
         for partition in &mut self.partitions {
-            partition.note_congestion(NodeId::new(u64::from(node)));
+            partition.note_congestion(NodeId::of(broker));
         }
         if let Some(gossip) = self.cluster.as_mut().and_then(|cluster| cluster.gossip.as_mut()) {
-            gossip.note_congestion(node);
+            gossip.note_congestion(broker);
         }
     }
 }

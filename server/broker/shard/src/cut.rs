@@ -83,10 +83,10 @@ impl BrokerShard {
         for partition in self.partitions.iter_mut().filter(|partition| partition.unavailable().is_none()) {
             let mark = if marks { partition.mark_log() } else { None };
             let state = partition.engine().state();
-            let has_catalog = i64::from(partition.id()) == CATALOG_PARTITION;
+            let has_catalog = partition.id() == CATALOG_PARTITION;
             let deleted = state.all_topics().filter(|range| range.stage == TopicStage::Deleted);
             statuses.push(LeaderStatus {
-                partition: partition.id(),
+                partition: partition.id().get(),
                 term: partition.leadership().term.get(),
                 index: mark.map_or(0, |mark| mark.index),
                 chain: mark.and_then(|mark| mark.chain).unwrap_or_default(),

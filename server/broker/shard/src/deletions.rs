@@ -2,6 +2,7 @@
 
 use std::sync::mpsc::Sender;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::shard::Context;
 
 use super::BrokerShard;
@@ -13,13 +14,13 @@ const DRAIN_NS_MAX: u64 = 2_000_000_000;
 #[derive(Debug, Default)]
 pub(super) struct Deletions {
     /// The partition, its deadline, and the sender that is dropped when it is closed.
-    pending: Vec<(u32, u64, Sender<()>)>,
+    pending: Vec<(PartitionId, u64, Sender<()>)>,
     /// Whether completions of a closed replica may arrive.
     pub(super) has_closed: bool,
 }
 
 impl Deletions {
-    pub(super) fn begin(&mut self, partition: u32, closed: Sender<()>, now_ns: u64) {
+    pub(super) fn begin(&mut self, partition: PartitionId, closed: Sender<()>, now_ns: u64) {
         self.pending.push((partition, now_ns + DRAIN_NS_MAX, closed));
     }
 

@@ -6,6 +6,7 @@
 
 use std::collections::HashMap;
 
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::limits::OPEN_REQUEST_COUNT_MAX;
 
 use tidemill_cluster::Leaders;
@@ -18,7 +19,7 @@ const RESPONSE_NS_MAX: u64 = 100_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Recipient {
     /// The broker.
-    pub node: u32,
+    pub broker: BrokerId,
     /// Its [`tidemill_net::PeerHub::losses`] at that time. If the counter has grown since, the response may be lost.
     pub losses: u64,
 }
@@ -27,7 +28,7 @@ pub struct Recipient {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct PendingRequest {
     recipient: Recipient,
-    partition: u32,
+    partition: PartitionId,
     /// The deadline for the response; `u64::MAX` while the recipient is the leader.
     until_ns: u64,
 }
@@ -56,7 +57,7 @@ impl ForwardedRequests {
     }
 
     /// Records a request that was forwarded to the leader of its partition.
-    pub fn add(&mut self, request: (u8, i64), recipient: Recipient, partition: u32) {
+    pub fn add(&mut self, request: (u8, i64), recipient: Recipient, partition: PartitionId) {
         self.requests.insert(request, PendingRequest { recipient, partition, until_ns: u64::MAX });
         if !self.recipients.contains(&recipient) {
             self.recipients.push(recipient);
@@ -78,13 +79,13 @@ impl ForwardedRequests {
         &mut self,
         now_ns: u64,
         leaders: &Leaders,
-        losses: impl Fn(u32) -> Option<u64>,
+        losses: impl Fn(BrokerId) -> Option<u64>,
         lost: &mut Vec<(u8, i64)>,
     ) {
         let version = leaders.version();
         let has_changed = version != self.leaders_version;
         let is_due = now_ns >= self.deadline_ns;
-        let may_respond = |recipient: &Recipient| losses(recipient.node) == Some(recipient.losses);
+        let may_respond = |recipient: &Recipient| losses(recipient.broker) == Some(recipient.losses);
         if !has_changed && !is_due && self.recipients.iter().all(may_respond) {
             return;
         }
@@ -93,8 +94,9 @@ impl ForwardedRequests {
         self.recipients.retain(may_respond);
         let (recipients, deadline_ns) = (&self.recipients, &mut self.deadline_ns);
         self.requests.retain(|request, pending| {
-            let is_still_leader =
-                leaders.leader(pending.partition).is_none_or(|(node, _)| node == pending.recipient.node);
+            let is_still_leader = leaders
+                .leader(pending.partition)
+                .is_none_or(|(broker, _)| broker == pending.recipient.broker);
             if !is_still_leader && pending.until_ns == u64::MAX {
                 pending.until_ns = now_ns + RESPONSE_NS_MAX;
             }
@@ -115,10 +117,10 @@ impl ForwardedRequests {
 mod tests {
     use super::*;
 
-    const PARTITION: u32 = 1;
+    const PARTITION: PartitionId = PartitionId::FIRST;
 
-    fn recipient(node: u32) -> Recipient {
-        Recipient { node, losses: 0 }
+    fn recipient(broker: u32) -> Recipient {
+        Recipient { broker: BrokerId(broker), losses: 0 }
     }
 
     fn lost(
@@ -128,7 +130,12 @@ mod tests {
         connected: &[u32],
     ) -> Vec<i64> {
         let mut lost = Vec::new();
-        forwarded.take_lost(now_ns, leaders, |node| connected.contains(&node).then_some(0), &mut lost);
+        forwarded.take_lost(
+            now_ns,
+            leaders,
+            |broker| connected.contains(&broker.get()).then_some(0),
+            &mut lost,
+        );
         let mut ids: Vec<i64> = lost.into_iter().map(|(_, id)| id).collect();
         ids.sort_unstable();
         ids
@@ -137,19 +144,19 @@ mod tests {
     #[test]
     fn a_lost_connection_fails_its_requests() {
         let (mut forwarded, leaders) = (ForwardedRequests::default(), Leaders::new(2));
-        forwarded.add((0, 1), recipient(2), PARTITION);
-        forwarded.add((0, 2), recipient(3), PARTITION);
-        assert!(lost(&mut forwarded, 0, &leaders, &[2, 3]).is_empty());
-        assert_eq!(lost(&mut forwarded, 0, &leaders, &[3]), [1]);
-        assert!(lost(&mut forwarded, 0, &leaders, &[3]).is_empty());
+        forwarded.add((0, 1), recipient(1), PARTITION);
+        forwarded.add((0, 2), recipient(2), PARTITION);
+        assert!(lost(&mut forwarded, 0, &leaders, &[1, 2]).is_empty());
+        assert_eq!(lost(&mut forwarded, 0, &leaders, &[2]), [1]);
+        assert!(lost(&mut forwarded, 0, &leaders, &[2]).is_empty());
     }
 
     /// Otherwise, clients of a restarted broker would wait forever for responses that went to its previous process.
     #[test]
     fn a_lost_response_connection_fails_earlier_requests() {
         let (mut forwarded, leaders, mut lost) = (ForwardedRequests::default(), Leaders::new(2), Vec::new());
-        forwarded.add((0, 1), Recipient { node: 2, losses: 4 }, PARTITION);
-        forwarded.add((0, 2), Recipient { node: 2, losses: 5 }, PARTITION);
+        forwarded.add((0, 1), Recipient { broker: BrokerId(1), losses: 4 }, PARTITION);
+        forwarded.add((0, 2), Recipient { broker: BrokerId(1), losses: 5 }, PARTITION);
         forwarded.take_lost(0, &leaders, |_| Some(5), &mut lost);
         assert_eq!(lost, [(0, 1)]);
     }
@@ -157,21 +164,21 @@ mod tests {
     #[test]
     fn requests_to_a_deposed_leader_time_out() {
         let (mut forwarded, leaders) = (ForwardedRequests::default(), Leaders::new(2));
-        leaders.note(PARTITION, 2, 1);
-        forwarded.add((0, 1), recipient(2), PARTITION);
-        forwarded.add((0, 2), recipient(2), PARTITION);
-        forwarded.add((0, 3), recipient(2), PARTITION + 1);
-        assert!(lost(&mut forwarded, 5, &leaders, &[2, 3]).is_empty());
+        leaders.note(PARTITION, BrokerId(1), 1);
+        forwarded.add((0, 1), recipient(1), PARTITION);
+        forwarded.add((0, 2), recipient(1), PARTITION);
+        forwarded.add((0, 3), recipient(1), PartitionId::of(2));
+        assert!(lost(&mut forwarded, 5, &leaders, &[1, 2]).is_empty());
         assert_eq!(forwarded.next_deadline_ns(), None);
-        leaders.note(PARTITION, 3, 2);
-        assert!(lost(&mut forwarded, 10, &leaders, &[2, 3]).is_empty());
+        leaders.note(PARTITION, BrokerId(2), 2);
+        assert!(lost(&mut forwarded, 10, &leaders, &[1, 2]).is_empty());
         assert_eq!(forwarded.next_deadline_ns(), Some(10 + RESPONSE_NS_MAX));
         // One response arrives in time.
         forwarded.remove((0, 2));
-        forwarded.add((0, 4), recipient(3), PARTITION);
-        assert!(lost(&mut forwarded, 9 + RESPONSE_NS_MAX, &leaders, &[2, 3]).is_empty());
-        assert_eq!(lost(&mut forwarded, 10 + RESPONSE_NS_MAX, &leaders, &[2, 3]), [1]);
+        forwarded.add((0, 4), recipient(2), PARTITION);
+        assert!(lost(&mut forwarded, 9 + RESPONSE_NS_MAX, &leaders, &[1, 2]).is_empty());
+        assert_eq!(lost(&mut forwarded, 10 + RESPONSE_NS_MAX, &leaders, &[1, 2]), [1]);
         assert_eq!(forwarded.next_deadline_ns(), None);
-        assert!(lost(&mut forwarded, u64::MAX - 1, &leaders, &[2, 3]).is_empty());
+        assert!(lost(&mut forwarded, u64::MAX - 1, &leaders, &[1, 2]).is_empty());
     }
 }

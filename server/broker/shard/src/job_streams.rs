@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use super::{
     BrokerShard, FrameKind, RequestOrigin, StreamCreditFrame, StreamOpenFrame, Value, stream_credits,
 };
+use tidemill_core::ids::PartitionId;
 use tidemill_core::limits::JOB_STREAM_COUNT_MAX;
 
 /// The interval at which all streams are reopened on remote leaders.
@@ -21,7 +22,7 @@ const EXPIRY_NS: u64 = 4 * REFRESH_NS;
 #[derive(Default)]
 pub struct PeerJobStreams {
     /// The time of the last refresh of each stream of another broker, by partition and stream ID.
-    peer_streams: BTreeMap<(u32, i64), u64>,
+    peer_streams: BTreeMap<(PartitionId, i64), u64>,
     leaders_version: u64,
     next_refresh_ns: u64,
 }
@@ -34,7 +35,7 @@ impl PeerJobStreams {
 }
 
 impl BrokerShard {
-    fn served_partitions(&mut self) -> Vec<u32> {
+    fn served_partitions(&mut self) -> Vec<PartitionId> {
         match (&self.cluster, self.outbound.remote()) {
             (Some(_), Some(remote)) => {
                 remote.view.map().served_by_shard(usize::from(remote.hub.settings().shard))
@@ -49,16 +50,18 @@ impl BrokerShard {
     pub(super) fn on_stream_open(&mut self, origin: RequestOrigin, bytes: &[u8]) {
         let frame = StreamOpenFrame::take(bytes).expect("gateway threads encode frames");
         let mut partitions = self.served_partitions();
-        partitions.retain(|partition| frame.covers(self.view.map().initial_partition(*partition)));
+        partitions.retain(|partition| frame.covers(self.view.map().initial_partition(*partition).get()));
         let credit = stream_credits::share(frame.credit, partitions.len());
         let frame = StreamOpenFrame { stream_id: origin.global_id(frame.stream_id), credit, ..frame };
         self.credits.open(frame.stream_id);
-        for partition in
-            self.partitions.iter_mut().filter(|it| frame.covers(self.view.map().initial_partition(it.id())))
+        for partition in self
+            .partitions
+            .iter_mut()
+            .filter(|it| frame.covers(self.view.map().initial_partition(it.id()).get()))
         {
             if !partition.engine_mut().open_stream(&frame) {
                 tracing::warn!(
-                    partition = partition.id(),
+                    partition = partition.id().get(),
                     "too many job streams are open; the new stream receives jobs by polling only"
                 );
             }
@@ -75,7 +78,7 @@ impl BrokerShard {
 
     /// Reopens the streams on a partition that has restarted and lost them.
     pub(super) fn reopen_streams(&mut self) {
-        let Some(index) = self.partitions.iter_mut().position(super::Partition::take_lack_of_streams) else {
+        let Some(index) = self.partitions.iter_mut().position(super::Partition::take_streams_lost) else {
             return;
         };
         let mut partition = self.partitions.remove(index);
@@ -87,7 +90,7 @@ impl BrokerShard {
         for encoded in self.own_streams.values() {
             let frame = StreamOpenFrame::take(encoded).expect("encoded by this shard");
             let id = partition.id();
-            if frame.covers(self.view.map().initial_partition(id)) {
+            if frame.covers(self.view.map().initial_partition(id).get()) {
                 let engine = partition.engine_mut();
                 engine.close_stream(frame.stream_id);
                 let in_flight = self.credits.pushed_by(frame.stream_id, id);
@@ -144,43 +147,45 @@ impl BrokerShard {
     }
 
     /// Opens a stream on a remote leader, or reopens it with the remaining credit.
-    fn open_stream_at_leader(&mut self, partition: u32, stream_id: i64) {
-        let Some(node) = self.outbound.leads_elsewhere(partition) else { return };
+    fn open_stream_at_leader(&mut self, partition: PartitionId, stream_id: i64) {
+        let Some(broker) = self.outbound.leads_elsewhere(partition) else { return };
         let Some(encoded) = self.own_streams.get(&stream_id) else { return };
         let frame = StreamOpenFrame::take(encoded).expect("encoded by this shard");
-        if !frame.covers(self.view.map().initial_partition(partition)) {
+        if !frame.covers(self.view.map().initial_partition(partition).get()) {
             return;
         }
         let in_flight = self.credits.pushed_by(stream_id, partition);
         let credit = frame.credit.saturating_sub(in_flight).max(0);
         self.encoded.clear();
         StreamOpenFrame { credit, ..frame }.put(&mut self.encoded);
-        let gateway = RequestOrigin::of(stream_id).0.gateway;
+        let gateway = RequestOrigin::of(stream_id, self.outbound.broker_id()).0.gateway;
         let remote = self.outbound.remote().expect("the leader is remote");
         // The next refresh replaces a lost frame.
-        let _ = remote.forward(node, partition, (gateway, None), FrameKind::StreamOpen as u32, &self.encoded);
+        let _ =
+            remote.forward(broker, partition, (gateway, None), FrameKind::StreamOpen as u32, &self.encoded);
     }
 
     /// Forwards a change of a stream to a remote leader. Returns `false` if the partition has none.
     fn change_stream_at_leader(
         &mut self,
-        partition: u32,
+        partition: PartitionId,
         kind: FrameKind,
         stream_id: i64,
         credit: i32,
     ) -> bool {
-        let Some(node) = self.outbound.leads_elsewhere(partition) else { return false };
+        let Some(broker) = self.outbound.leads_elsewhere(partition) else { return false };
         self.encoded.clear();
         StreamCreditFrame { stream_id, credit, job_type: "" }.put(&mut self.encoded);
-        let gateway = RequestOrigin::of(stream_id).0.gateway;
+        let gateway = RequestOrigin::of(stream_id, self.outbound.broker_id()).0.gateway;
         let remote = self.outbound.remote().expect("the leader is remote");
-        let _ = remote.forward(node, partition, (gateway, None), kind as u32, &self.encoded);
+        let _ = remote.forward(broker, partition, (gateway, None), kind as u32, &self.encoded);
         true
     }
 
     /// Handles a frame of another broker's stream for a local partition. Its IDs are global.
     pub(super) fn on_peer_stream(&mut self, partition: u32, kind: FrameKind, bytes: &[u8], now_ns: u64) {
-        let Some(index) = self.index_of(i64::from(partition)) else { return };
+        let Some(index) = self.index_of(partition) else { return };
+        let partition = self.partitions[index].id();
         let Some(cluster) = &mut self.cluster else { return };
         let engine = self.partitions[index].engine_mut();
         if kind == FrameKind::StreamOpen {

@@ -4,6 +4,7 @@
 //! A shard reads one ring from each gateway thread, and then one from each shard, including itself, for commands
 //! between partitions. A frame for a partition that another broker leads is forwarded to that broker.
 
+mod backfill;
 mod catalog_commands;
 mod cluster;
 mod coalesced_heartbeats;
@@ -23,7 +24,6 @@ mod peer_routing;
 mod preferred_leaders;
 pub mod reconciler;
 mod scratch;
-mod sink_states;
 mod stream_credits;
 mod topics;
 pub mod wiring;
@@ -35,6 +35,7 @@ use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 
 use tidemill_core::exit::Fatal;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::Completion;
 use tidemill_core::ring::Frame;
 use tidemill_core::shard::{Context, Next, RingIndex, ShardApp, TimerToken};
@@ -42,11 +43,13 @@ use tidemill_engine::Command;
 use tidemill_record::frame::{
     CommandFrame, FrameKind, QueryFrame, RefusalFrame, StreamCreditFrame, StreamOpenFrame,
 };
+use tidemill_record::query::{GetAwaitedInstance, Request as _};
 use tidemill_record::value::Value;
 use tidemill_record::{Input, RecordView};
 
 use crate::disk_space::DiskSpace;
 use crate::memory::MemoryWatch;
+pub use backfill::BackfillingSink;
 pub use cluster::ShardClusterState;
 use cut::not_before;
 pub use failover::{FailoverHandle, FailoverPhase, FailoverRequest, FailoverStatus};
@@ -55,14 +58,13 @@ pub use partition_moves::ClusterRequest;
 use peer_routing::ForwardError;
 pub use peer_routing::PeerRouting;
 use scratch::Scratch;
-pub use sink_states::WithStates;
 use stream_credits::StreamCredits;
 use tidemill_cluster::ClusterView;
 use tidemill_partition::{
     EffectKind, NoPeers, Partition, PartitionSettings, Peers, RESOURCE_EXHAUSTED, Refusal,
 };
 pub use topics::{OpenedLog, OrderSender, ShardOrder};
-pub use workload::Workload;
+pub use workload::PartitionMetrics;
 
 /// gRPC's UNAVAILABLE.
 const UNAVAILABLE: i32 = 14;
@@ -79,7 +81,7 @@ pub struct BrokerShard {
     settings: Vec<PartitionSettings>,
     partitions: Vec<Partition>,
     /// Partitions whose state a loader thread is still reading.
-    awaited: Vec<u32>,
+    awaited: Vec<PartitionId>,
     outbound: Outbound,
     cluster: Option<ShardClusterState>,
     /// Where the shard publishes the roles of its partitions for the gateway.
@@ -92,7 +94,7 @@ pub struct BrokerShard {
     /// Divides the broker's memory budget. Without it, partitions keep their initial share.
     memory: Option<MemoryWatch>,
     /// Publishes the metrics of the partitions, if enabled.
-    workload: Option<Workload>,
+    workload: Option<PartitionMetrics>,
     credits: StreamCredits,
     /// The encoded open frames of the local gateway threads' job streams, by global ID.
     own_streams: BTreeMap<i64, Vec<u8>>,
@@ -109,6 +111,11 @@ pub struct BrokerShard {
     /// Replicas that have moved away. They are inactive until they move back or the process exits.
     retired: Vec<Partition>,
     deletions: deletions::Deletions,
+}
+
+/// The partition that a frame names; `None` if its number is out of range.
+fn partition_of(number: i32) -> Option<PartitionId> {
+    PartitionId::new(number.try_into().ok()?)
 }
 
 impl BrokerShard {
@@ -153,13 +160,13 @@ impl BrokerShard {
     }
 
     /// Enables the gauges of the partitions.
-    pub fn with_workload(mut self, workload: Workload) -> Self {
+    pub fn with_workload(mut self, workload: PartitionMetrics) -> Self {
         self.workload = Some(workload);
         self
     }
 
     /// Sets the partitions that are still loading. Each is opened later by a [`ShardOrder::Open`].
-    pub fn awaiting(mut self, partitions: Vec<u32>) -> Self {
+    pub fn awaiting(mut self, partitions: Vec<PartitionId>) -> Self {
         self.awaited = partitions;
         self
     }
@@ -177,12 +184,13 @@ impl BrokerShard {
         &self.partitions
     }
 
-    fn index_of(&self, partition_id: i64) -> Option<usize> {
+    fn index_of(&self, partition_id: impl Into<i64>) -> Option<usize> {
+        let partition_id = partition_id.into();
         self.partitions.iter().position(|partition| i64::from(partition.id()) == partition_id)
     }
 
     /// The index of a partition, if its local replica is the leader and accepts commands.
-    fn serving(&self, partition_id: i64) -> Option<usize> {
+    fn serving(&self, partition_id: impl Into<i64>) -> Option<usize> {
         self.index_of(partition_id).filter(|index| self.partitions[*index].unavailable().is_none())
     }
 
@@ -204,7 +212,7 @@ impl BrokerShard {
 
     /// Refuses a request with UNAVAILABLE. Nothing was appended, so the sender may retry on another broker.
     fn refuse_unavailable(&mut self, origin: RequestOrigin, partition_id: i32, request_id: i64) {
-        let why = self.index_of(i64::from(partition_id));
+        let why = self.index_of(partition_id);
         let why = why.and_then(|index| self.partitions[index].unavailable());
         let is_loading = self.awaited.iter().any(|awaited| i64::from(*awaited) == i64::from(partition_id));
         let message = match why {
@@ -217,7 +225,7 @@ impl BrokerShard {
             None if self.view.candidate().is_some() => {
                 "this broker has not founded or joined a cluster yet; see /health for the reason".to_owned()
             }
-            None if u32::try_from(partition_id).is_ok_and(|id| self.view.map().is_held(id)) => {
+            None if partition_of(partition_id).is_some_and(|id| self.view.map().is_held(id)) => {
                 format!("partition {partition_id} has no leader, and is not open on this broker; see /health")
             }
             None => format!(
@@ -232,11 +240,11 @@ impl BrokerShard {
 
     fn on_command(&mut self, context: &mut Context<'_>, origin: RequestOrigin, bytes: &[u8]) {
         let Ok(frame) = CommandFrame::take(bytes) else {
-            assert!(origin.node != self.outbound.node(), "gateway threads encode frames");
+            assert!(origin.broker != self.outbound.broker_id(), "gateway threads encode frames");
             return;
         };
         let (partition_id, request_id) = (frame.partition_id, frame.request_id);
-        let Some(index) = self.serving(i64::from(partition_id)) else {
+        let Some(index) = self.serving(partition_id) else {
             return self.forward(origin, partition_id, request_id, FrameKind::Command, bytes);
         };
         let Some(intent) = frame.intent() else {
@@ -244,7 +252,7 @@ impl BrokerShard {
             let frame = RefusalFrame { request_id, code: INTERNAL, message, transient: false, moved_to: 0 };
             return self.refuse(origin, partition_id, &frame);
         };
-        let is_here = origin.node == self.outbound.node();
+        let is_here = origin.broker == self.outbound.broker_id();
         let command = Command {
             value_type: frame.value_type,
             intent,
@@ -275,15 +283,15 @@ impl BrokerShard {
 
     fn on_query(&mut self, context: &mut Context<'_>, origin: RequestOrigin, bytes: &[u8]) {
         let Ok(frame) = QueryFrame::take(bytes) else {
-            assert!(origin.node != self.outbound.node(), "gateway threads encode frames");
+            assert!(origin.broker != self.outbound.broker_id(), "gateway threads encode frames");
             return;
         };
-        match self.serving(i64::from(frame.partition_id)) {
+        match self.serving(frame.partition_id) {
             Some(index) => {
                 let request_id = origin.global_id(frame.request_id);
                 let now_ns = context.now.monotonic_ns;
                 // The key of an `awaited` query is a request ID, which the engine knows in its global form.
-                let is_of_request = frame.question == "awaited" && frame.key >= 0;
+                let is_of_request = frame.question == GetAwaitedInstance::NAME && frame.key >= 0;
                 let key = if is_of_request { origin.global_id(frame.key) } else { frame.key };
                 let result = self.partitions[index].query(&QueryFrame { request_id, key, ..frame }, now_ns);
                 if result.is_err() {
@@ -305,11 +313,11 @@ impl BrokerShard {
     ) {
         let request = (origin.gateway, Some(request_id).filter(|id| *id >= 0));
         // A request is forwarded only once, or brokers that disagree about the leader would send it in circles.
-        let partition = u32::try_from(partition_id).ok().filter(|_| origin.node == self.outbound.node());
+        let partition = partition_of(partition_id).filter(|_| origin.broker == self.outbound.broker_id());
         let leader = partition.and_then(|partition| self.outbound.leads_elsewhere(partition));
         let sent = match (partition, leader, self.outbound.remote()) {
-            (Some(partition), Some(node), Some(remote)) => {
-                remote.forward(node, partition, request, kind as u32, bytes)
+            (Some(partition), Some(broker), Some(remote)) => {
+                remote.forward(broker, partition, request, kind as u32, bytes)
             }
             _ => Err(ForwardError::Unreachable),
         };
@@ -332,7 +340,7 @@ impl BrokerShard {
             return;
         }
         // It is safe to drop the command: the sender has it in its log and resends it.
-        let Some(index) = self.serving(i64::from(partition_id)) else { return };
+        let Some(index) = self.serving(partition_id) else { return };
         let Ok((record, _)) = RecordView::read(record) else {
             tracing::error!(partition_id, "cannot decode a command from another partition");
             return;
@@ -360,8 +368,8 @@ impl BrokerShard {
         }
         self.waits_for_rings |= !self.outbound.flush();
         while let Some((partition_id, job_key)) = self.outbound.take_undelivered() {
-            if let Some(index) = self.index_of(i64::from(partition_id)) {
-                self.partitions[index].give_back(job_key);
+            if let Some(index) = self.index_of(partition_id) {
+                self.partitions[index].note_undelivered_job(job_key);
             }
         }
     }
@@ -421,7 +429,7 @@ impl ShardApp for BrokerShard {
             return self.submit_ahead(context);
         }
         let kind = FrameKind::from_tag(frame.kind()).expect("gateway threads send known kinds");
-        let origin = RequestOrigin { node: self.outbound.node(), gateway: gateway as u8 };
+        let origin = RequestOrigin { broker: self.outbound.broker_id(), gateway: gateway as u8 };
         match kind {
             FrameKind::Command => {
                 self.on_command(context, origin, frame);

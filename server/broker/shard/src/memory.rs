@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tidemill_core::metrics::{Gauge, Registry};
 use tidemill_core::platform::{anonymous_memory_bytes, limit_retained_memory, release_free_memory};
 use tidemill_engine::{Engine, EngineConfig};
-use tidemill_partition::{MemoryRoom, Partition};
+use tidemill_partition::{MemoryHeadroom, Partition};
 
 /// The time between two measurements.
 const INTERVAL_NS: u64 = 1_000_000_000;
@@ -166,11 +166,11 @@ fn process_memory_bytes() -> u64 {
 
 /// Computes the limits of each of `partition_count` partitions, for new instances and for running ones. `row_bytes` is
 /// the part of `taken` that is used by rows.
-fn room(budget: u64, taken: u64, row_bytes: u64, partition_count: u64) -> MemoryRoom {
+fn room(budget: u64, taken: u64, row_bytes: u64, partition_count: u64) -> MemoryHeadroom {
     let for_rows = (budget / 100 * EVICTION_PERCENT).saturating_sub(taken.saturating_sub(row_bytes));
     let for_new = budget / 100 * (100 - RESERVE_PERCENT);
     let share = |bytes: u64| usize::try_from(bytes / partition_count.max(1)).unwrap_or(usize::MAX);
-    MemoryRoom {
+    MemoryHeadroom {
         for_new: share(for_new.saturating_sub(taken)),
         beyond: share(budget.saturating_sub(taken.max(for_new))),
         for_running: share((budget / 100).saturating_mul(EXHAUSTED_PERCENT).saturating_sub(taken)),
@@ -229,7 +229,7 @@ impl MemoryWatch {
         self.publish_usage(partitions);
         let taken = budget.taken(by_process);
         let room = room(budget.bytes, taken, budget.sum(|shard| &shard.by_use[0]), partition_count as u64);
-        partitions.iter_mut().for_each(|partition| partition.set_memory_room(room));
+        partitions.iter_mut().for_each(|partition| partition.set_memory_headroom(room));
         let is_near = taken > budget.bytes / 2;
         self.next_poll_ns = now_ns + if is_near { INTERVAL_NEAR_NS } else { INTERVAL_NS };
         // Large entries also use memory outside the tables, which only a measurement reveals.
@@ -330,7 +330,7 @@ mod tests {
     #[test]
     fn part_of_the_budget_is_reserved_for_running_instances() {
         let check = |taken, for_new, beyond, for_running| {
-            let expected = MemoryRoom { for_new, beyond, for_running, for_instance: 125, hot_rows: 125 };
+            let expected = MemoryHeadroom { for_new, beyond, for_running, for_instance: 125, hot_rows: 125 };
             assert_eq!(room(1_000, taken, taken, 2), expected, "{taken} bytes in use");
         };
         check(0, 450, 50, 525);

@@ -11,6 +11,7 @@
 
 use std::sync::Arc;
 
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::limits;
 use tidemill_core::ring::{ClaimError, Outbox, Producer};
 use tidemill_dispatch::activated_job_keys;
@@ -20,7 +21,7 @@ use tidemill_record::{Input, Out};
 
 use super::PeerRouting;
 use tidemill_cluster::ClusterView;
-use tidemill_cluster::peer_frames::ALL_GATEWAYS;
+use tidemill_cluster::peer_frames::{ALL_GATEWAYS, PeerFrameKind};
 use tidemill_partition::EffectKind;
 
 /// The number of bits in an ID that the gateway thread assigns.
@@ -37,8 +38,8 @@ pub const PASSED_FRAME_KIND: u32 = 129;
 /// The sender of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestOrigin {
-    /// The broker, from 1.
-    pub node: u32,
+    /// The broker.
+    pub broker: BrokerId,
     /// The gateway thread.
     pub gateway: u8,
 }
@@ -47,30 +48,31 @@ impl RequestOrigin {
     /// Converts a gateway thread's ID to the global form that shards and engines use.
     pub fn global_id(self, id: i64) -> i64 {
         assert!(usize::from(self.gateway) < limits::GATEWAY_COUNT_MAX, "{self:?} does not fit into an id");
-        assert!(id >= 0 && self.node < 1 << (63 - NODE_SHIFT), "id {id} of {self:?} is too large");
+        assert!(id >= 0 && self.broker.node() < 1 << (63 - NODE_SHIFT), "id {id} of {self:?} is too large");
         let own = id & ((1 << GATEWAY_SHIFT) - 1);
-        i64::from(self.node) << NODE_SHIFT | i64::from(self.gateway) << GATEWAY_SHIFT | own
+        i64::from(self.broker.node()) << NODE_SHIFT | i64::from(self.gateway) << GATEWAY_SHIFT | own
     }
 
-    /// Splits a global ID into its origin and the ID that the gateway thread knows.
-    pub fn of(id: i64) -> (Self, i64) {
+    /// Splits a global ID into its origin and the ID that the gateway thread knows. IDs in logs that predate clustering
+    /// contain no broker, and belong to `own`.
+    pub fn of(id: i64, own: BrokerId) -> (Self, i64) {
         let local = id & ((1 << NODE_SHIFT) - 1);
         let gateway = (local >> GATEWAY_SHIFT) as u8;
-        (Self { node: (id >> NODE_SHIFT) as u32, gateway }, local)
+        (Self { broker: BrokerId::of_node((id >> NODE_SHIFT) as u32).unwrap_or(own), gateway }, local)
     }
 }
 
 /// The outgoing rings and connections of one shard.
 pub struct Outbound {
-    /// This broker, from 1.
-    node: u32,
+    /// This broker.
+    broker: BrokerId,
     view: Arc<ClusterView>,
     gateways: Vec<Outbox>,
     shards: Vec<Outbox>,
     remote: Option<PeerRouting>,
     scratch: Vec<u8>,
     /// Activated jobs that could not be sent, with their partitions.
-    undelivered: Vec<(u32, i64)>,
+    undelivered: Vec<(PartitionId, i64)>,
 }
 
 /// Encodes the error that replaces a response which is too large for a ring, so that the client does not time out. For
@@ -103,7 +105,7 @@ impl Outbound {
     /// Takes the rings to all gateway threads and to all shards, including this one.
     pub fn new(gateways: Vec<Producer>, shards: Vec<Producer>, view: Arc<ClusterView>) -> Self {
         Self {
-            node: view.node(),
+            broker: view.broker_id(),
             view,
             gateways: gateways.into_iter().map(outbox).collect(),
             shards: shards.into_iter().map(outbox).collect(),
@@ -124,9 +126,9 @@ impl Outbound {
         &self.view
     }
 
-    /// This broker, from 1.
-    pub fn node(&self) -> u32 {
-        self.node
+    /// This broker.
+    pub fn broker_id(&self) -> BrokerId {
+        self.broker
     }
 
     /// The number of gateway threads.
@@ -140,17 +142,17 @@ impl Outbound {
     }
 
     /// The leader of a partition, if it is known and is another broker.
-    pub fn leads_elsewhere(&self, partition_id: u32) -> Option<u32> {
+    pub fn leads_elsewhere(&self, partition_id: PartitionId) -> Option<BrokerId> {
         self.view.leads_elsewhere(partition_id)
     }
 
     /// Takes the partition and key of an activated job that could not be sent. The caller must give the job back.
-    pub fn take_undelivered(&mut self) -> Option<(u32, i64)> {
+    pub fn take_undelivered(&mut self) -> Option<(PartitionId, i64)> {
         self.undelivered.pop()
     }
 
     /// Sends a released effect of a partition. Returns `false` if its ring is full and it must be retried.
-    pub fn send(&mut self, partition_id: u32, kind: EffectKind, bytes: &[u8]) -> bool {
+    pub fn send(&mut self, partition_id: PartitionId, kind: EffectKind, bytes: &[u8]) -> bool {
         match kind {
             EffectKind::Send(to) => self.send_to_partition(to, bytes),
             EffectKind::Frame(tag) if tag == FrameKind::JobsAvailable as u32 => {
@@ -168,16 +170,15 @@ impl Outbound {
     }
 
     /// Sends a response or a pushed job. Its first field is a global ID, which is converted to the local form.
-    fn send_to_gateway(&mut self, partition_id: u32, tag: u32, bytes: &[u8]) -> bool {
+    fn send_to_gateway(&mut self, partition_id: PartitionId, tag: u32, bytes: &[u8]) -> bool {
         let mut input = Input::new(bytes);
         let id = input.take_signed().expect("frames for gateways begin with an id");
-        let (origin, id) = RequestOrigin::of(id);
+        let (origin, id) = RequestOrigin::of(id, self.broker);
         self.scratch.clear();
         self.scratch.put_signed(id);
         let rest = &bytes[input.offset()..];
         let scratch = &self.scratch;
-        // IDs in logs that predate clustering have the broker 0.
-        if origin.node != self.node && origin.node != 0 {
+        if origin.broker != self.broker {
             let remote = self.remote.as_mut();
             // The frame would not fit in the other broker's ring either, and its client would time out.
             let refusal =
@@ -187,7 +188,7 @@ impl Outbound {
                 None => (tag, [scratch.as_slice(), rest]),
             };
             let sent = remote.is_some_and(|remote| {
-                remote.respond(origin.node, partition_id, origin.gateway, sent_tag, parts)
+                remote.respond(origin.broker, partition_id.get(), origin.gateway, sent_tag, parts)
             });
             if !sent {
                 self.note_undelivered(partition_id, tag, bytes);
@@ -218,7 +219,7 @@ impl Outbound {
 
     /// Records the activated jobs in a frame that could not be sent, so that they are given back.
     #[cold]
-    fn note_undelivered(&mut self, partition_id: u32, tag: u32, bytes: &[u8]) {
+    fn note_undelivered(&mut self, partition_id: PartitionId, tag: u32, bytes: &[u8]) {
         let job_keys = match FrameKind::from_tag(tag) {
             Some(FrameKind::Push) => PushFrame::take(bytes).map(|push| vec![push.job_key]),
             Some(FrameKind::Answer) => {
@@ -230,9 +231,10 @@ impl Outbound {
         self.undelivered.extend(job_keys.into_iter().map(|job_key| (partition_id, job_key)));
     }
 
-    fn send_to_partition(&mut self, partition_id: u32, record: &[u8]) -> bool {
-        if let (Some(node), Some(remote)) = (self.view.leads_elsewhere(partition_id), &mut self.remote) {
-            remote.send_command(node, partition_id, record);
+    fn send_to_partition(&mut self, number: u32, record: &[u8]) -> bool {
+        let Some(partition_id) = PartitionId::new(number) else { return true };
+        if let (Some(broker), Some(remote)) = (self.view.leads_elsewhere(partition_id), &mut self.remote) {
+            remote.send_command(broker, partition_id, record);
             return true;
         }
         let map = self.view.map();
@@ -242,7 +244,7 @@ impl Outbound {
         }
         let shard = map.shard_of(partition_id);
         let sent = self.shards[shard].send_with(SEND_FRAME_KIND, 4 + record.len(), |frame| {
-            frame[..4].copy_from_slice(&partition_id.to_le_bytes());
+            frame[..4].copy_from_slice(&number.to_le_bytes());
             frame[4..].copy_from_slice(record);
         });
         !matches!(sent, Err(ClaimError::Full))
@@ -255,12 +257,12 @@ impl Outbound {
 
     /// Sends a frame that this shard has created to the origin of a request.
     pub fn reply(&mut self, origin: RequestOrigin, partition_id: u32, kind: FrameKind, bytes: &[u8]) -> bool {
-        if origin.node == self.node {
+        if origin.broker == self.broker {
             return self.send_direct(usize::from(origin.gateway), kind, bytes);
         }
         let remote = self.remote.as_mut();
         remote.is_some_and(|remote| {
-            remote.respond(origin.node, partition_id, origin.gateway, kind as u32, [bytes, &[]])
+            remote.respond(origin.broker, partition_id, origin.gateway, kind as u32, [bytes, &[]])
         })
     }
 
@@ -276,7 +278,13 @@ impl Outbound {
     }
 
     /// Passes a peer frame to the responsible shard. It is dropped if the ring is full.
-    pub fn pass_to_shard(&mut self, shard: usize, header: [u32; 3], body: &[u8]) {
+    pub fn pass_to_shard(
+        &mut self,
+        shard: usize,
+        (from, partition, kind): (BrokerId, u32, PeerFrameKind),
+        body: &[u8],
+    ) {
+        let header = [from.get(), partition, u32::from(kind.number())];
         let mut bytes = Vec::with_capacity(12 + body.len());
         header.iter().for_each(|number| bytes.extend_from_slice(&number.to_le_bytes()));
         bytes.extend_from_slice(body);
@@ -297,12 +305,12 @@ mod tests {
 
     #[test]
     fn global_ids_round_trip() {
-        for (node, gateway, id) in [(1, 0, 0), (2, 0, 5), (1024, 3, 1 << 40), (2047, 15, (1 << 48) - 1)] {
-            let origin = RequestOrigin { node, gateway };
+        for (broker, gateway, id) in [(0, 0, 0), (1, 0, 5), (1023, 3, 1 << 40), (2046, 15, (1 << 48) - 1)] {
+            let origin = RequestOrigin { broker: BrokerId(broker), gateway };
             let local = i64::from(gateway) << GATEWAY_SHIFT | id;
-            assert_eq!(RequestOrigin::of(origin.global_id(id)), (origin, local));
+            assert_eq!(RequestOrigin::of(origin.global_id(id), BrokerId(7)), (origin, local));
             assert_eq!(
-                RequestOrigin::of(origin.global_id(local)),
+                RequestOrigin::of(origin.global_id(local), BrokerId(7)),
                 (origin, local),
                 "an ID may already include the thread's number"
             );

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::mpsc::Receiver;
 
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
 use tidemill_core::shard::Context;
 use tidemill_raft::NodeId;
@@ -40,7 +41,7 @@ pub struct PartitionMoves {
     known_change: u64,
     next_poll_ns: u64,
     /// Since when each moving partition has had no leader. Only the leader of the catalog tracks this.
-    leaderless_since_ns: BTreeMap<u32, u64>,
+    leaderless_since_ns: BTreeMap<PartitionId, u64>,
     preferred_leaders: PreferredLeaders,
     /// The peers' version, the catalog's change and the feature level with which the zones needed no change.
     zones_checked: Option<(u64, u64, Level)>,
@@ -55,9 +56,9 @@ impl PartitionMoves {
     }
 
     /// Records the moving partitions that have no leader. Returns those for which other moves no longer wait.
-    fn stuck(&mut self, leaderless: impl Iterator<Item = u32>, now_ns: u64) -> Vec<u32> {
+    fn stuck(&mut self, leaderless: impl Iterator<Item = PartitionId>, now_ns: u64) -> Vec<PartitionId> {
         let before = std::mem::take(&mut self.leaderless_since_ns);
-        let since_ns = |partition: u32| before.get(&partition).copied().unwrap_or(now_ns);
+        let since_ns = |partition: PartitionId| before.get(&partition).copied().unwrap_or(now_ns);
         self.leaderless_since_ns = leaderless.map(|partition| (partition, since_ns(partition))).collect();
         let all = self.leaderless_since_ns.iter();
         all.filter(|(_, since_ns)| now_ns - **since_ns >= LEADERLESS_NS_MAX).map(|(it, _)| *it).collect()
@@ -65,10 +66,10 @@ impl PartitionMoves {
 }
 
 /// Identifies each zone by its first broker.
-fn numbered_zones(zones: &BTreeMap<u32, &str>) -> Vec<(NodeId, u32)> {
+fn numbered_zones(zones: &BTreeMap<BrokerId, &str>) -> Vec<(NodeId, u32)> {
     let mut numbers = BTreeMap::new();
-    let numbered = zones.iter().map(|(broker, zone)| (*broker, *numbers.entry(zone).or_insert(*broker)));
-    numbered.map(|(broker, number)| (NodeId::new(u64::from(broker) + 1), number)).collect()
+    let numbered = zones.iter().map(|(broker, zone)| (*broker, *numbers.entry(zone).or_insert(broker.get())));
+    numbered.map(|(broker, number)| (NodeId::of(broker), number)).collect()
 }
 
 impl BrokerShard {
@@ -101,7 +102,7 @@ impl BrokerShard {
             let (local, now_ns) = (self.partitions.iter().map(|it| it.id()), context.now.monotonic_ns);
             for partition in self.moves.preferred_leaders.due(&self.view, local, now_ns) {
                 tracing::info!(
-                    partition,
+                    partition = partition.get(),
                     "requesting leadership, because this broker is in a preferred zone"
                 );
                 self.take_over(partition, now_ns);
@@ -130,7 +131,7 @@ impl BrokerShard {
         for partition in &mut self.partitions {
             partition.set_zones(&zones);
             let members = map.members(partition.id());
-            let members: Vec<NodeId> = members.iter().map(|it| NodeId::new(u64::from(*it) + 1)).collect();
+            let members: Vec<NodeId> = members.iter().map(|it| NodeId::of(*it)).collect();
             partition.set_target(&members);
         }
     }
@@ -138,9 +139,11 @@ impl BrokerShard {
     fn report_completed_moves(&mut self, context: &Context<'_>) {
         let view = self.view.clone();
         // The previous broker may have the only copy of the history, and can be removed after the move.
-        let arrived =
-            self.partitions.iter().filter(|it| it.has_arrived() && !it.journal().has_recovering_consumer());
-        let arrived: Vec<(u32, u64)> = {
+        let arrived = self
+            .partitions
+            .iter()
+            .filter(|it| it.has_reached_target() && !it.journal().has_recovering_consumer());
+        let arrived: Vec<(PartitionId, u64)> = {
             let placement = view.map().placement();
             // The replicas may not know their latest targets yet.
             if placement.change() != self.moves.known_change {
@@ -149,7 +152,7 @@ impl BrokerShard {
             arrived.filter_map(|it| placement.moving(it.id()).map(|change| (it.id(), change))).collect()
         };
         for (partition, change) in arrived {
-            let (change, partition) = (change as i64, partition as i32);
+            let (change, partition) = (change as i64, partition.get() as i32);
             let value = ClusterValue { change, partition, ..ClusterValue::default() };
             // Repeated until the catalog has recorded it.
             self.submit_value(context, ClusterIntent::Arrive, &value);
@@ -190,8 +193,8 @@ impl BrokerShard {
             return;
         }
         let led = view.live_leaders();
-        let can_move = |partition: u32, new: &[u32]| {
-            led.contains_key(&partition) && new.iter().all(|broker| view.is_reachable_broker(broker + 1))
+        let can_move = |partition: PartitionId, new: &[BrokerId]| {
+            led.contains_key(&partition) && new.iter().all(|broker| view.is_reachable_broker(*broker))
         };
         let next = {
             let placement = view.map().placement();
@@ -200,9 +203,9 @@ impl BrokerShard {
             placement.next_move(view.map().factors(), &stuck, can_move)
         };
         let Some((partition, to, from)) = next else { return };
-        tracing::info!(partition, ?from, ?to, "moving the partition");
+        tracing::info!(partition = partition.get(), ?from, ?to, "moving the partition");
         let (brokers, former) = (joined(&to), joined(&from));
-        let (change, partition) = (known as i64, partition as i32);
+        let (change, partition) = (known as i64, partition.get() as i32);
         let value =
             ClusterValue { change, partition, brokers: &brokers, former: &former, ..ClusterValue::default() };
         self.submit_value(context, ClusterIntent::Move, &value);
@@ -222,9 +225,13 @@ mod tests {
     #[test]
     fn a_partition_is_stuck_when_it_had_no_leader_for_longer_than_elections_take() {
         let mut moves = PartitionMoves::default();
-        assert!(moves.stuck([5, 6].into_iter(), 7).is_empty());
-        assert!(moves.stuck([5].into_iter(), 6 + LEADERLESS_NS_MAX).is_empty());
-        assert_eq!(moves.stuck([5, 6].into_iter(), 7 + LEADERLESS_NS_MAX), [5], "6 had a leader in between");
+        assert!(moves.stuck([5, 6].map(PartitionId::of).into_iter(), 7).is_empty());
+        assert!(moves.stuck([5].map(PartitionId::of).into_iter(), 6 + LEADERLESS_NS_MAX).is_empty());
+        assert_eq!(
+            moves.stuck([5, 6].map(PartitionId::of).into_iter(), 7 + LEADERLESS_NS_MAX),
+            [PartitionId::of(5)],
+            "6 had a leader in between"
+        );
         assert!(moves.stuck([].into_iter(), 8 + LEADERLESS_NS_MAX).is_empty());
         assert!(moves.leaderless_since_ns.is_empty());
     }

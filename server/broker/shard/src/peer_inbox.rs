@@ -1,10 +1,10 @@
 //! Dispatches the frames that arrive from other brokers.
 
 use tidemill_core::exit::Fatal;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::io::Completion;
 use tidemill_core::shard::Context;
 use tidemill_core::time::Now;
-use tidemill_net::PeerFrame;
 use tidemill_raft::message::batch;
 use tidemill_raft::message::codec::{self, FRAME_HEADER_BYTES};
 use tidemill_record::Input;
@@ -20,31 +20,30 @@ use tidemill_raft::NodeId;
 #[derive(Default)]
 pub struct PeerInbox {
     bytes: Vec<u8>,
-    frames: Vec<(u32, u32, PeerFrameKind, usize)>,
+    frames: Vec<(BrokerId, u32, PeerFrameKind, usize)>,
 }
 
 impl PeerInbox {
-    fn add(&mut self, (from, partition, kind): (u32, u32, PeerFrameKind), body: &[u8]) {
+    fn add(&mut self, (from, partition, kind): (BrokerId, u32, PeerFrameKind), body: &[u8]) {
         self.bytes.extend_from_slice(body);
         self.frames.push((from, partition, kind, body.len()));
     }
 }
 
 /// Delivers a batch of heartbeats or heartbeat responses. Those for partitions of other shards go to the inbox.
-fn on_heartbeats(partitions: &mut [Partition], inbox: &mut PeerInbox, frame: &PeerFrame<'_>, now: Now) {
-    let from = NodeId::new(u64::from(frame.from));
-    let read = batch::decode(frame.body, |id, message| {
-        match partitions.iter_mut().find(|partition| partition.id() == id.get()) {
-            Some(partition) => partition.on_heartbeat(from, &message, now),
+fn on_heartbeats(partitions: &mut [Partition], inbox: &mut PeerInbox, from: BrokerId, body: &[u8], now: Now) {
+    let read = batch::decode(body, |id, message| {
+        match partitions.iter_mut().find(|partition| partition.id() == id) {
+            Some(partition) => partition.on_heartbeat(NodeId::of(from), &message, now),
             None => {
                 let mut body = [0; FRAME_HEADER_BYTES];
                 codec::encode(id, &message, &mut body);
-                inbox.add((frame.from, id.get(), PeerFrameKind::Consensus), &body);
+                inbox.add((from, id.get(), PeerFrameKind::Consensus), &body);
             }
         }
     });
     if let Err(error) = read {
-        tracing::warn!(broker = frame.from - 1, "cannot decode heartbeats from another broker: {error}");
+        tracing::warn!(broker = from.get(), "cannot decode heartbeats from another broker: {error}");
     }
 }
 
@@ -61,21 +60,21 @@ impl BrokerShard {
         let remote = self.outbound.remote().expect("its hub owns the completion");
         let (partitions, now) = (&mut self.partitions, context.clock.now());
         remote.hub.on_completion(context.io, completion, &mut |frame| {
+            let Some(from) = BrokerId::of_node(frame.from) else { return };
             let Some(kind) = PeerFrameKind::of_number(frame.kind) else {
-                let (broker, partition, kind) = (frame.from - 1, frame.partition, frame.kind);
+                let (broker, partition, kind) = (from.get(), frame.partition, frame.kind);
                 return tracing::warn!(broker, partition, kind, "ignoring a frame of an unknown kind");
             };
             if kind == PeerFrameKind::Heartbeats {
-                return on_heartbeats(partitions, &mut inbox, &frame, now);
+                return on_heartbeats(partitions, &mut inbox, from, frame.body, now);
             }
             if let Some(replica_frame) = replica_frame(kind) {
-                let here = partitions.iter_mut().find(|partition| partition.id() == frame.partition);
+                let here = partitions.iter_mut().find(|partition| partition.id().get() == frame.partition);
                 if let Some(partition) = here {
-                    let from = NodeId::new(u64::from(frame.from));
-                    return partition.on_peer(from, replica_frame, frame.body, now);
+                    return partition.on_peer(NodeId::of(from), replica_frame, frame.body, now);
                 }
             }
-            inbox.add((frame.from, frame.partition, kind), frame.body);
+            inbox.add((from, frame.partition, kind), frame.body);
         });
         let mut start = 0;
         for (from, partition, kind, length) in inbox.frames.drain(..) {
@@ -95,17 +94,17 @@ impl BrokerShard {
 
     /// Passes a frame to the shard that serves its partition. Returns `false` if this shard should handle it. A frame
     /// can arrive at the wrong shard if its connection was established before this broker knew of the partition.
-    fn pass_on(&mut self, from: u32, partition: u32, kind: PeerFrameKind, body: &[u8]) -> bool {
-        if partition == 0 || kind == PeerFrameKind::Answer || self.index_of(i64::from(partition)).is_some() {
+    fn pass_on(&mut self, from: BrokerId, partition: u32, kind: PeerFrameKind, body: &[u8]) -> bool {
+        if partition == 0 || kind == PeerFrameKind::Answer || self.index_of(partition).is_some() {
             return false;
         }
         let Some(remote) = self.outbound.remote() else { return false };
-        let shard = remote.view.map().shard_of(partition);
+        let shard = PartitionId::new(partition).map_or(0, |id| remote.view.map().shard_of(id));
         if shard == usize::from(remote.hub.settings().shard) {
             return false;
         }
         // If the ring is full, the frame is dropped, as if the network had lost it.
-        self.outbound.pass_to_shard(shard, [from, partition, u32::from(kind.number())], body);
+        self.outbound.pass_to_shard(shard, (from, partition, kind), body);
         true
     }
 
@@ -114,20 +113,20 @@ impl BrokerShard {
         let (header, body) = bytes.split_first_chunk::<12>().expect("a passed frame has a header");
         let number = |at: usize| u32::from_le_bytes(header[at..at + 4].try_into().expect("four bytes"));
         let kind = PeerFrameKind::of_number(number(8) as u16).expect("the other shard knew the kind");
-        self.on_broker_frame(context, (number(0), number(4), kind), body);
+        self.on_broker_frame(context, (BrokerId(number(0)), number(4), kind), body);
     }
 
     fn on_broker_frame(
         &mut self,
         context: &mut Context<'_>,
-        (from, partition, kind): (u32, u32, PeerFrameKind),
+        (from, partition, kind): (BrokerId, u32, PeerFrameKind),
         body: &[u8],
     ) {
         if let Some(replica_frame) = replica_frame(kind) {
             // The partition may not be open yet, or may have moved away. The sender retransmits if necessary.
-            if let Some(index) = self.index_of(i64::from(partition)) {
+            if let Some(index) = self.index_of(partition) {
                 let now = context.clock.now();
-                self.partitions[index].on_peer(NodeId::new(u64::from(from)), replica_frame, body, now);
+                self.partitions[index].on_peer(NodeId::of(from), replica_frame, body, now);
             }
             return;
         }
@@ -145,7 +144,11 @@ impl BrokerShard {
                     gossip.on_frame(body, now_ms);
                 }
             }
-            PeerFrameKind::TakeOver => self.take_over(partition, context.now.monotonic_ns),
+            PeerFrameKind::TakeOver => {
+                if let Some(partition) = PartitionId::new(partition) {
+                    self.take_over(partition, context.now.monotonic_ns);
+                }
+            }
             PeerFrameKind::Ping if body == CONGESTION => self.on_congestion(from),
             PeerFrameKind::Ping => {}
             PeerFrameKind::Topics => self.on_topics(from, partition, body),
@@ -158,9 +161,7 @@ impl BrokerShard {
                 // Other shards and simulated brokers have no port.
                 let Some(port) = cluster.and_then(|cluster| cluster.rpc_port.as_ref()) else { return };
                 match kind {
-                    PeerFrameKind::Question => {
-                        port.on_request(tidemill_cluster::BrokerId::of_node(from), body)
-                    }
+                    PeerFrameKind::Question => port.on_request(from, body),
                     _ => port.on_response(body),
                 }
             }
@@ -173,9 +174,15 @@ impl BrokerShard {
     }
 
     /// Handles a request that another broker has forwarded to a local partition.
-    pub(super) fn on_forwarded(&mut self, context: &mut Context<'_>, node: u32, partition: u32, body: &[u8]) {
+    pub(super) fn on_forwarded(
+        &mut self,
+        context: &mut Context<'_>,
+        broker: BrokerId,
+        partition: u32,
+        body: &[u8],
+    ) {
         let Some((gateway, tag, frame)) = open_envelope(body) else { return };
-        let origin = RequestOrigin { node, gateway };
+        let origin = RequestOrigin { broker, gateway };
         match FrameKind::from_tag(tag) {
             Some(FrameKind::Command) => self.on_command(context, origin, frame),
             Some(FrameKind::Query) => self.on_query(context, origin, frame),
@@ -183,7 +190,7 @@ impl BrokerShard {
                 self.on_peer_stream(partition, kind, frame, context.now.monotonic_ns);
             }
             _ => tracing::warn!(
-                broker = node - 1,
+                broker = broker.get(),
                 partition,
                 tag,
                 "ignoring a forwarded frame of an unknown kind"
@@ -203,8 +210,9 @@ impl BrokerShard {
         {
             remote.on_response(gateway, *id);
         }
-        if let (true, Ok(id)) = (is_kind(FrameKind::Push), &id) {
-            let origin = RequestOrigin { node: self.outbound.node(), gateway };
+        if let (true, Ok(id), Some(partition)) = (is_kind(FrameKind::Push), &id, PartitionId::new(partition))
+        {
+            let origin = RequestOrigin { broker: self.outbound.broker_id(), gateway };
             self.credits.pushed(origin.global_id(*id), partition);
         }
         self.outbound.pass_to_gateway(gateway, tag, frame);

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_net::{PeerHub, SendError};
 use tidemill_raft::NodeId;
 use tidemill_raft::message::Message;
@@ -40,7 +41,7 @@ pub struct PeerRouting {
     /// The broker's view of the cluster.
     pub view: Arc<ClusterView>,
     /// The reachable brokers, which receive broadcasts.
-    pub reachable: Vec<u32>,
+    pub reachable: Vec<BrokerId>,
     forwarded: ForwardedRequests,
     heartbeats: CoalescedHeartbeats,
 }
@@ -72,8 +73,8 @@ impl PeerRouting {
     /// Nothing was sent.
     pub fn forward(
         &mut self,
-        node: u32,
-        partition: u32,
+        broker: BrokerId,
+        partition: PartitionId,
         (gateway, request_id): (u8, Option<i64>),
         tag: u32,
         frame: &[u8],
@@ -82,16 +83,16 @@ impl PeerRouting {
             return Err(ForwardError::Busy);
         }
         // Do not queue it until there is a connection: it would be lost silently if the broker stays down.
-        let losses = self.hub.losses(node).ok_or(ForwardError::Unreachable)?;
+        let losses = self.hub.losses(broker.node()).ok_or(ForwardError::Unreachable)?;
         let parts: [&[u8]; 2] = [&envelope(gateway, tag), frame];
-        self.hub.send(node, partition, PeerFrameKind::ForwardedRequest.number(), &parts).map_err(
-            |error| match error {
+        self.hub
+            .send(broker.node(), partition.get(), PeerFrameKind::ForwardedRequest.number(), &parts)
+            .map_err(|error| match error {
                 SendError::Full => ForwardError::Busy,
                 SendError::Unknown | SendError::TooLarge => ForwardError::Unreachable,
-            },
-        )?;
+            })?;
         if let Some(request_id) = request_id {
-            self.forwarded.add((gateway, request_id), Recipient { node, losses }, partition);
+            self.forwarded.add((gateway, request_id), Recipient { broker, losses }, partition);
         }
         Ok(())
     }
@@ -102,29 +103,41 @@ impl PeerRouting {
     }
 
     /// Sends a frame to a gateway thread of another broker. Returns whether it was queued.
-    pub fn respond(&mut self, node: u32, partition: u32, gateway: u8, tag: u32, parts: [&[u8]; 2]) -> bool {
+    pub fn respond(
+        &mut self,
+        broker: BrokerId,
+        partition: u32,
+        gateway: u8,
+        tag: u32,
+        parts: [&[u8]; 2],
+    ) -> bool {
         let parts: [&[u8]; 3] = [&envelope(gateway, tag), parts[0], parts[1]];
-        self.hub.send(node, partition, PeerFrameKind::Answer.number(), &parts).is_ok()
+        self.hub.send(broker.node(), partition, PeerFrameKind::Answer.number(), &parts).is_ok()
     }
 
     /// Sends a notification to all gateway threads of all reachable brokers.
     pub fn broadcast(&mut self, tag: u32, frame: &[u8]) {
         let header = envelope(ALL_GATEWAYS, tag);
-        for node in &self.reachable {
+        for broker in &self.reachable {
             // It may be lost, because pollers retry anyway.
-            let _ = self.hub.send(*node, 0, PeerFrameKind::Answer.number(), &[&header, frame]);
+            let _ = self.hub.send(broker.node(), 0, PeerFrameKind::Answer.number(), &[&header, frame]);
         }
     }
 
     /// Sends a partition's command to another partition's leader. If it is lost, it is resent from the log.
-    pub fn send_command(&mut self, node: u32, partition: u32, record: &[u8]) {
-        let _ = self.hub.send(node, partition, PeerFrameKind::PartitionCommand.number(), &[record]);
+    pub fn send_command(&mut self, broker: BrokerId, partition: PartitionId, record: &[u8]) {
+        let _ = self.hub.send(
+            broker.node(),
+            partition.get(),
+            PeerFrameKind::PartitionCommand.number(),
+            &[record],
+        );
     }
 
     /// Collects the requests with an unknown outcome: their leader is disconnected, or deposed and silent.
     pub fn take_lost(&mut self, now_ns: u64, lost: &mut Vec<(u8, i64)>) {
         let (hub, leaders) = (&self.hub, self.view.leaders());
-        self.forwarded.take_lost(now_ns, leaders, |node| hub.losses(node), lost);
+        self.forwarded.take_lost(now_ns, leaders, |broker| hub.losses(broker.node()), lost);
     }
 
     /// The next deadline of the hub or of [`PeerRouting::take_lost`].
@@ -134,21 +147,21 @@ impl PeerRouting {
 
     /// Connects to all reachable brokers in advance, because requests are forwarded only on established connections.
     pub fn preconnect(&mut self) {
-        for node in &self.reachable {
-            if !self.hub.is_connected(*node) && self.hub.waiting_bytes(*node) == 0 {
-                let _ = self.hub.send(*node, 0, PeerFrameKind::Ping.number(), &[]);
+        for broker in &self.reachable {
+            if !self.hub.is_connected(broker.node()) && self.hub.waiting_bytes(broker.node()) == 0 {
+                let _ = self.hub.send(broker.node(), 0, PeerFrameKind::Ping.number(), &[]);
             }
         }
     }
 }
 
 impl Peers for PeerRouting {
-    fn send(&mut self, to: NodeId, partition: u32, frame: ReplicaFrame, parts: &[&[u8]]) -> bool {
-        let Ok(node) = u32::try_from(to.get()) else { return false };
-        self.hub.send(node, partition, kind_of(frame).number(), parts).is_ok()
+    fn send(&mut self, to: NodeId, partition: PartitionId, frame: ReplicaFrame, parts: &[&[u8]]) -> bool {
+        let Some(broker) = to.broker() else { return false };
+        self.hub.send(broker.node(), partition.get(), kind_of(frame).number(), parts).is_ok()
     }
 
-    fn gather(&mut self, partition: u32, message: &Message) -> bool {
+    fn gather(&mut self, partition: PartitionId, message: &Message) -> bool {
         self.heartbeats.take(&self.hub, partition, message)
     }
 

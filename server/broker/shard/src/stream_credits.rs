@@ -5,10 +5,12 @@
 
 use std::collections::{HashMap, VecDeque};
 
+use tidemill_core::ids::PartitionId;
+
 #[derive(Debug, Default)]
 pub struct StreamCredits {
     /// For each stream, the partition of each push whose credit has not been returned, oldest first.
-    pushed: HashMap<i64, VecDeque<u32>>,
+    pushed: HashMap<i64, VecDeque<PartitionId>>,
 }
 
 /// One partition's share of a stream's initial credit. It is at least 1, so that no partition starves.
@@ -26,20 +28,20 @@ impl StreamCredits {
     }
 
     /// Records that a partition has pushed a job to a stream.
-    pub fn pushed(&mut self, stream_id: i64, partition_id: u32) {
+    pub fn pushed(&mut self, stream_id: i64, partition_id: PartitionId) {
         if let Some(pushed) = self.pushed.get_mut(&stream_id) {
             pushed.push_back(partition_id);
         }
     }
 
     /// The number of a partition's pushes whose credit has not been returned.
-    pub fn pushed_by(&self, stream_id: i64, partition_id: u32) -> i32 {
+    pub fn pushed_by(&self, stream_id: i64, partition_id: PartitionId) -> i32 {
         let pushed = self.pushed.get(&stream_id).into_iter().flatten();
         pushed.filter(|pushed| **pushed == partition_id).count() as i32
     }
 
     /// Distributes returned credit to the partitions that used it, with one call of `give` per credit.
-    pub fn returned(&mut self, stream_id: i64, credit: i32, mut give: impl FnMut(u32)) {
+    pub fn returned(&mut self, stream_id: i64, credit: i32, mut give: impl FnMut(PartitionId)) {
         let Some(pushed) = self.pushed.get_mut(&stream_id) else { return };
         for _ in 0..credit {
             // The gateway counts the same pushes, so it never returns more than was used.
@@ -58,15 +60,22 @@ mod tests {
         let mut credits = StreamCredits::default();
         credits.open(7);
         for partition in [1, 3, 1] {
-            credits.pushed(7, partition);
+            credits.pushed(7, PartitionId::of(partition));
         }
-        assert_eq!((credits.pushed_by(7, 1), credits.pushed_by(7, 2), credits.pushed_by(8, 1)), (2, 0, 0));
+        assert_eq!(
+            (
+                credits.pushed_by(7, PartitionId::FIRST),
+                credits.pushed_by(7, PartitionId::of(2)),
+                credits.pushed_by(8, PartitionId::FIRST)
+            ),
+            (2, 0, 0)
+        );
         let mut given = Vec::new();
         credits.returned(7, 2, |partition| given.push(partition));
         credits.returned(7, 5, |partition| given.push(partition));
-        assert_eq!(given, [1, 3, 1]);
+        assert_eq!(given, [1, 3, 1].map(PartitionId::of));
         credits.close(7);
-        credits.pushed(7, 1);
+        credits.pushed(7, PartitionId::FIRST);
         credits.returned(7, 1, |_| panic!("the stream is gone"));
     }
 

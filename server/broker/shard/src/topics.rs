@@ -6,6 +6,7 @@ use std::sync::mpsc::{Receiver, Sender};
 use tidemill_cluster::Topic;
 use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_core::exit::Fatal;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
 use tidemill_core::shard::Context;
 use tidemill_core::wake::Waker;
@@ -17,7 +18,7 @@ use tidemill_cluster::{Catalog, CatalogContents, ClusterRow, Metadata, OnlineSet
 use tidemill_partition::{Partition, PartitionSettings};
 
 /// The partition that keeps the catalog of topics.
-pub(super) const CATALOG_PARTITION: i64 = 1;
+pub(super) const CATALOG_PARTITION: PartitionId = PartitionId::FIRST;
 /// The interval at which the leader of the catalog repeats it to all brokers.
 const BROADCAST_INTERVAL_NS: u64 = 5_000_000_000;
 /// After a broker has started, the interval is halved this many times, and then doubles with each broadcast.
@@ -28,9 +29,9 @@ pub enum ShardOrder {
     /// Open a partition, and report the result.
     Open(Box<PartitionSettings>, Sender<Result<OpenedLog, Fatal>>),
     /// Retire a partition that has moved away.
-    Retire(u32),
+    Retire(PartitionId),
     /// Close the replica of a deleted topic, and then drop the sender.
-    Delete(u32, Sender<()>),
+    Delete(PartitionId, Sender<()>),
     /// Update the disk reserve, because the number of journals has changed.
     Reserve {
         /// The free disk space that all journals need, in bytes.
@@ -96,7 +97,7 @@ pub struct CatalogWatch {
     /// The revision and the formats of the last broadcast, if that was confirmed.
     broadcast: Option<(Revision, Level)>,
     /// The reachable brokers and their incarnations.
-    receivers: Vec<(u32, u64)>,
+    receivers: Vec<(BrokerId, u64)>,
     next_broadcast_ns: u64,
     /// The number of early broadcasts that are left.
     repeat_count: u32,
@@ -104,7 +105,7 @@ pub struct CatalogWatch {
 
 impl CatalogWatch {
     /// Schedules broadcasts if a broker has started, because it may not know the catalog, and may not be connected yet.
-    pub(super) fn set_receivers(&mut self, receivers: Vec<(u32, u64)>) {
+    pub(super) fn set_receivers(&mut self, receivers: Vec<(BrokerId, u64)>) {
         if receivers.iter().any(|receiver| !self.receivers.contains(receiver)) {
             (self.next_broadcast_ns, self.repeat_count) = (0, EARLY_BROADCAST_COUNT);
         }
@@ -140,7 +141,7 @@ impl BrokerShard {
                 let _ = done.send(self.open(context, *settings));
             }
             ShardOrder::Retire(id) => {
-                tracing::info!(partition = id, "the partition has moved to another broker");
+                tracing::info!(partition = id.get(), "the partition has moved to another broker");
                 self.retire(id);
             }
             ShardOrder::Delete(id, closed) => {
@@ -177,8 +178,8 @@ impl BrokerShard {
 
     #[cold]
     #[inline(never)]
-    fn retire(&mut self, id: u32) {
-        if let Some(index) = self.index_of(i64::from(id)) {
+    fn retire(&mut self, id: PartitionId) {
+        if let Some(index) = self.index_of(id) {
             let partition = self.partitions.swap_remove(index);
             self.retired.push(partition);
         }
@@ -188,7 +189,7 @@ impl BrokerShard {
     #[cold]
     #[inline(never)]
     fn open(&mut self, context: &mut Context<'_>, settings: PartitionSettings) -> Result<OpenedLog, Fatal> {
-        let id = settings.engine.partition_id;
+        let id = PartitionId::of(settings.engine.partition_id);
         let known = self.retired.iter().position(|partition| partition.id() == id);
         let mut partition = match known {
             // It resumes as a former member, with its old log.
@@ -274,16 +275,16 @@ impl BrokerShard {
         watch.broadcast = is_confirmed.then_some(current);
         watch.next_broadcast_ns = now_ns + (BROADCAST_INTERVAL_NS >> watch.repeat_count);
         watch.repeat_count = watch.repeat_count.saturating_sub(1);
-        let partition = if is_confirmed { CATALOG_PARTITION as u32 } else { 0 };
+        let partition = if is_confirmed { CATALOG_PARTITION.get() } else { 0 };
         let bytes = catalog.encode(level);
-        for node in &remote.reachable {
+        for broker in &remote.reachable {
             // The next broadcast replaces a lost frame.
-            let _ = remote.hub.send(*node, partition, PeerFrameKind::Topics.number(), &[&bytes]);
+            let _ = remote.hub.send(broker.node(), partition, PeerFrameKind::Topics.number(), &[&bytes]);
         }
     }
 
     /// Handles a broadcast of the catalog. A candidate ignores it, because it may come from another cluster.
-    pub(super) fn on_topics(&mut self, from: u32, partition: u32, body: &[u8]) {
+    pub(super) fn on_topics(&mut self, from: BrokerId, partition: u32, body: &[u8]) {
         let catalog = self.view.catalog();
         let connected_id = self.outbound.remote().map(|remote| remote.hub.settings().cluster_id);
         if self.view.member_of() != connected_id {
@@ -296,11 +297,13 @@ impl BrokerShard {
                     catalog.raise_level(Level::RELEASE_0_4);
                 }
                 catalog.learn_contents(contents);
-                if i64::from(partition) == CATALOG_PARTITION {
+                if partition == CATALOG_PARTITION.get() {
                     catalog.confirm(has_metadata);
                 }
             }
-            None => tracing::warn!(broker = from - 1, "cannot decode the topic catalog from another broker"),
+            None => {
+                tracing::warn!(broker = from.get(), "cannot decode the topic catalog from another broker")
+            }
         }
     }
 }

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::limits::UNCOMMITTED_ENTRY_COUNT_MAX;
 use tidemill_core::metrics::{Gauge, Registry, SeriesLimit};
 use tidemill_engine::state::{JobRow, NumberRow, State};
@@ -52,11 +53,11 @@ const GAUGES: [(&str, &str); 19] = [
 ];
 
 /// Gauges of all partitions of a shard.
-pub struct Workload {
+pub struct PartitionMetrics {
     registry: Registry,
     job_types: SeriesLimit,
     next_poll_ns: u64,
-    partitions: BTreeMap<u32, PartitionGauges>,
+    partitions: BTreeMap<PartitionId, PartitionGauges>,
 }
 
 /// The gauges of one partition.
@@ -108,7 +109,7 @@ struct JobTypeGauges {
     is_seen: bool,
 }
 
-impl Workload {
+impl PartitionMetrics {
     /// Registers the gauges in `registry` as partitions appear.
     pub fn new(registry: &Registry, job_types: &SeriesLimit) -> Self {
         let partitions = BTreeMap::new();
@@ -140,7 +141,7 @@ impl Workload {
 
     /// Removes the gauges of partitions that have moved away.
     fn remove_moved(&mut self, partitions: &[Partition]) {
-        let is_gone = |id: &u32| partitions.iter().all(|partition| partition.id() != *id);
+        let is_gone = |id: &PartitionId| partitions.iter().all(|partition| partition.id() != *id);
         for (id, series) in self.partitions.extract_if(.., |id, _| is_gone(id)) {
             let id = id.to_string();
             for (name, _) in GAUGES {
@@ -165,7 +166,7 @@ fn labels<'a>(name: &str, partition: &'a str) -> Vec<(&'static str, &'a str)> {
 }
 
 impl PartitionGauges {
-    fn register(registry: &Registry, partition: u32) -> Self {
+    fn register(registry: &Registry, partition: PartitionId) -> Self {
         let partition = partition.to_string();
         let gauge = |(name, help): (&str, &str)| registry.gauge(name, help, &labels(name, &partition));
         Self {
@@ -183,7 +184,7 @@ impl PartitionGauges {
         let (leads, knows_leader) = (partition.is_serving(), partition.leadership().leader.is_some());
         let role = if leads { 3 } else { i64::from(knows_leader) };
         let is_healthy = partition.is_in_sync() && partition.differs_at().is_none() && knows_leader;
-        let waiting = i64::from(partition.waiting_entries());
+        let waiting = i64::from(partition.uncommitted_entry_count());
         let number = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
         let of_all = [
             role,
@@ -274,11 +275,11 @@ impl WaitingJobs {
             return false;
         }
         let state = partition.engine().state();
-        let counted = self.count(state, |job_type| metrics.1.label(partition.id(), job_type).into());
+        let counted = self.count(state, |job_type| metrics.1.label(partition.id().get(), job_type).into());
         match counted {
             Ok(false) => {}
             Ok(true) => self.publish(partition.id(), metrics.0, now_ns),
-            Err(job) => _ = partition.look(|state| state.jobs.contains(&job)),
+            Err(job) => _ = partition.try_read_state(|state| state.jobs.contains(&job)),
         }
         counted != Ok(true)
     }
@@ -340,7 +341,7 @@ impl WaitingJobs {
     }
 
     /// Publishes the counts, and starts a new round.
-    fn publish(&mut self, partition: u32, registry: &Registry, now_ns: u64) {
+    fn publish(&mut self, partition: PartitionId, registry: &Registry, now_ns: u64) {
         for (label, waiting) in std::mem::take(&mut self.counted) {
             let series = self.series.entry(label).or_insert_with_key(|label| {
                 let partition = partition.to_string();

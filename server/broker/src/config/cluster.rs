@@ -1,36 +1,34 @@
-//! Settings of a broker's part in a cluster.
+//! The settings of a broker's membership in a cluster.
 
 use std::net::SocketAddr;
 
-use tidemill_core::address::{Address, PEER_PORT};
-use tidemill_directory::Wanted;
+use tidemill_core::address::Address;
+use tidemill_core::ids::BrokerId;
+use tidemill_directory::DirectorySettings;
 use tidemill_net::gossip::{CONTACT_COUNT_MAX, TEXT_BYTES_MAX};
 use tidemill_record::limits::ZONE_NAME_BYTES_MAX;
 use tidemill_record::value::is_zone_name;
 
 use super::peer_tls::PeerTlsFiles;
-use super::{Config, ConfigError, Settings, listening};
+use super::{Config, ConfigError, Settings, listen_address, out_of_range};
 
-/// Half of this must exceed the time of the most expensive command, about 250 ms, during which no heartbeat is sent.
-const ELECTION_TIMEOUT_MS: u64 = 1_000;
-const HEARTBEAT_MS: u64 = 50;
-/// The shortest election timeout: below it a pause of the machine looks like a death.
+/// With a shorter election timeout, a pause of the machine looks like a failure.
 const ELECTION_TIMEOUT_MS_MIN: u64 = 50;
 const ELECTION_TIMEOUT_MS_MAX: u64 = 60_000;
 
-/// A broker's part in a cluster. What is fixed at the first start is `None` where nothing was said: then the data
-/// directory knows it.
+/// A broker's membership in a cluster. Values that are fixed at the first start are `None` if they were not given, and are
+/// then read from the data directory.
 #[derive(Clone, Debug)]
 pub struct ClusterConfig {
-    /// This broker's number, from 0.
-    pub node_id: Option<u32>,
-    /// How many brokers there are.
+    /// This broker's ID, starting at 0.
+    pub node_id: Option<BrokerId>,
+    /// The number of initial members.
     pub cluster_size: Option<u32>,
-    /// How many copies of each partition there are.
+    /// The number of replicas of each partition.
     pub replication_factor: Option<u32>,
     /// The cluster's name.
     pub cluster_name: Option<String>,
-    /// It is to be added to a cluster that runs.
+    /// Whether the broker joins an existing cluster.
     pub joins: bool,
     /// Whether a single broker opens its peer port.
     pub accepts_peers: bool,
@@ -42,21 +40,17 @@ pub struct ClusterConfig {
     pub advertised_peer_addr: String,
     /// How clients reach this broker, `host:port`.
     pub advertised_grpc_addr: String,
-    /// Peer addresses to find the others by.
+    /// The peer addresses through which it discovers the cluster.
     pub contact_points: Vec<String>,
     /// TLS between brokers.
     pub peer_tls: Option<PeerTlsFiles>,
-    /// Without a leader for half of it to all of it, by chance, a partition elects one.
+    /// The election timeout, which is randomized between half of this value and all of it.
     pub election_timeout_ms: u64,
-    /// A leader shows itself so often.
+    /// The heartbeat interval.
     pub heartbeat_ms: u64,
 }
 
-fn out_of_range(setting: &'static str, value: impl ToString, range: impl ToString) -> ConfigError {
-    ConfigError::OutOfRange { setting, value: value.to_string(), range: range.to_string() }
-}
-
-/// Whether a text is `host:port` with a host and a port that others can connect to.
+/// Validates an address to which other machines connect.
 fn address(setting: &'static str, text: &str) -> Result<String, ConfigError> {
     let address = text.parse().and_then(Address::reachable).map(|address| address.to_string());
     address
@@ -67,10 +61,10 @@ fn address(setting: &'static str, text: &str) -> Result<String, ConfigError> {
 
 impl Config {
     /// The settings that the data directory must have.
-    pub(crate) fn directory_settings(&self) -> Wanted {
+    pub(crate) fn directory_settings(&self) -> DirectorySettings {
         let cluster = &self.cluster;
-        Wanted {
-            partitions: self.partitions,
+        DirectorySettings {
+            partitions: self.settings.partitions,
             node_id: cluster.node_id,
             cluster_size: cluster.cluster_size,
             replication_factor: cluster.replication_factor,
@@ -95,26 +89,22 @@ impl ClusterConfig {
             .filter(|it| **it != self.advertised_peer_addr && **it != self.peer_addr.to_string())
     }
 
-    pub(super) fn resolve(
-        flags: &Settings,
-        file: &Settings,
-        grpc_addr: SocketAddr,
-    ) -> Result<Self, ConfigError> {
-        let peer_addr = listening("peer-addr", [&flags.peer_addr, &file.peer_addr], PEER_PORT)?;
-        let advertised_peer = flags.advertised_peer_addr.clone().or(file.advertised_peer_addr.clone());
-        let advertised_grpc = flags.advertised_grpc_addr.clone().or(file.advertised_grpc_addr.clone());
-        let contacts = flags.contact_points.clone().or(file.contact_points.clone()).unwrap_or_default();
+    pub(super) fn resolve(settings: &Settings, grpc_addr: SocketAddr) -> Result<Self, ConfigError> {
+        let peer_addr = listen_address("peer-addr", &settings.peer_addr())?;
+        let advertised_peer = settings.advertised_peer_addr.clone();
+        let advertised_grpc = settings.advertised_grpc_addr.clone();
+        let contacts = settings.contact_points.clone().unwrap_or_default();
         if contacts.len() > CONTACT_COUNT_MAX {
             let range = format!("at most {CONTACT_COUNT_MAX} addresses");
             return Err(out_of_range("contact-points", contacts.len(), range));
         }
         let contacts: Result<Vec<String>, ConfigError> =
             contacts.iter().map(|contact| address("contact-points", contact.trim())).collect();
-        let name = flags.cluster_name.clone().or(file.cluster_name.clone());
+        let name = settings.cluster_name.clone();
         if name.as_ref().is_some_and(|name| name.is_empty() || name.len() > TEXT_BYTES_MAX) {
             return Err(out_of_range("cluster-name", name.unwrap_or_default(), "1 to 255 bytes"));
         }
-        let zone = flags.zone.clone().or(file.zone.clone());
+        let zone = settings.zone.clone();
         if let Some(zone) = zone.as_ref().filter(|zone| !is_zone_name(zone)) {
             return Err(out_of_range(
                 "zone",
@@ -122,26 +112,25 @@ impl ClusterConfig {
                 format!("1 to {ZONE_NAME_BYTES_MAX} letters, digits, '.', '_' and '-'"),
             ));
         }
-        let election_timeout_ms = flags.election_timeout_ms.or(file.election_timeout_ms);
-        let election_timeout_ms = election_timeout_ms.unwrap_or(ELECTION_TIMEOUT_MS);
+        let election_timeout_ms = settings.election_timeout_ms();
         if !(ELECTION_TIMEOUT_MS_MIN..=ELECTION_TIMEOUT_MS_MAX).contains(&election_timeout_ms) {
             let range = format!("between {ELECTION_TIMEOUT_MS_MIN} and {ELECTION_TIMEOUT_MS_MAX}");
             return Err(out_of_range("election-timeout-ms", election_timeout_ms, range));
         }
-        let heartbeat_ms = flags.heartbeat_ms.or(file.heartbeat_ms);
-        let heartbeat_ms = heartbeat_ms.unwrap_or(HEARTBEAT_MS.min(election_timeout_ms / 4));
+        let heartbeat_ms =
+            settings.heartbeat_ms.unwrap_or(settings.heartbeat_ms().min(election_timeout_ms / 4));
         if !(1..=election_timeout_ms / 4).contains(&heartbeat_ms) {
             let range =
                 format!("between 1 and {}: a quarter of the election timeout", election_timeout_ms / 4);
             return Err(out_of_range("heartbeat-ms", heartbeat_ms, range));
         }
         Ok(Self {
-            node_id: flags.node_id.or(file.node_id),
-            cluster_size: flags.cluster_size.or(file.cluster_size),
-            replication_factor: flags.replication_factor.or(file.replication_factor),
+            node_id: settings.node_id.map(BrokerId),
+            cluster_size: settings.cluster_size,
+            replication_factor: settings.replication_factor,
             cluster_name: name,
-            joins: flags.join.or(file.join).unwrap_or(false),
-            accepts_peers: flags.accept_peers.or(file.accept_peers).unwrap_or(false),
+            joins: settings.join(),
+            accepts_peers: settings.accept_peers(),
             zone,
             peer_addr,
             advertised_peer_addr: match advertised_peer {
@@ -153,7 +142,7 @@ impl ClusterConfig {
                 None => grpc_addr.to_string(),
             },
             contact_points: contacts?,
-            peer_tls: PeerTlsFiles::resolve(flags, file)?,
+            peer_tls: PeerTlsFiles::resolve(settings)?,
             election_timeout_ms,
             heartbeat_ms,
         })

@@ -1,39 +1,32 @@
-//! Settings of what a crash of the machine may lose.
+//! The settings of delayed flushes, with which a crash of the machine may lose acknowledged work.
 
 use tidemill_journal::FlushPolicy;
 
-use super::{ConfigError, Settings};
+use super::{ConfigError, Settings, out_of_range};
 
-/// Flushed after so much, when nothing else is said: 16 MiB.
-const KIB_DEFAULT: u64 = 16 << 10;
-
-/// What a crash of the machine may lose of a partition's acknowledged work: up to one of these bounds, whichever is met
-/// first. Both are 0 where every batch is durable before it is answered.
+/// The log is flushed when either limit is reached. Both are 0 if every batch is durable before it is acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FlushDelay {
-    /// Milliseconds between answer and flush.
+    /// The longest time between an acknowledgement and its flush.
     pub time_ms: u64,
-    /// KiB of log that are answered and not flushed.
+    /// The most log data that is acknowledged but not flushed.
     pub kib: u64,
 }
 
 impl FlushDelay {
-    pub(super) fn resolve(flags: &Settings, file: &Settings) -> Result<Self, ConfigError> {
-        let time_ms = flags.flush_may_lose_ms.or(file.flush_may_lose_ms);
-        let kib = flags.flush_may_lose_kib.or(file.flush_may_lose_kib).map(|size| size.0);
-        if kib == Some(0) {
-            let (value, range) = ("0".to_owned(), "1 or more".to_owned());
-            return Err(ConfigError::OutOfRange { setting: "flush-may-lose-kib", value, range });
+    pub(super) fn resolve(settings: &Settings) -> Result<Self, ConfigError> {
+        let (time_ms, kib) = (settings.flush_may_lose_ms(), settings.flush_may_lose_kib().0);
+        if kib == 0 {
+            return Err(out_of_range("flush-may-lose-kib", 0, "1 or more"));
         }
-        match (time_ms, kib) {
-            (None, Some(_)) => Err(ConfigError::BytesWithoutTime),
-            (None | Some(0), _) => Ok(Self::default()),
-            (Some(time_ms), kib) => Ok(Self { time_ms, kib: kib.unwrap_or(KIB_DEFAULT) }),
+        if settings.flush_may_lose_ms.is_none() && settings.flush_may_lose_kib.is_some() {
+            return Err(ConfigError::BytesWithoutTime);
         }
+        Ok(if time_ms == 0 { Self::default() } else { Self { time_ms, kib } })
     }
 
-    /// Makes sure that nothing may be lost where others rely on it: a replica that forgets what it has acknowledged may
-    /// elect a leader without committed entries.
+    /// Refuses a delay in a cluster, where a replica that loses acknowledged entries could help to elect a leader that is
+    /// missing committed ones.
     ///
     /// # Errors
     /// [`ConfigError::ForgetfulReplica`].
@@ -41,7 +34,7 @@ impl FlushDelay {
         if self.time_ms > 0 && is_one_of_several { Err(ConfigError::ForgetfulReplica) } else { Ok(()) }
     }
 
-    /// The same for a journal.
+    /// The journal's flush policy.
     pub fn flush_policy(&self) -> FlushPolicy {
         match self.time_ms {
             0 => FlushPolicy::EveryBatch,

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::ids::BrokerId;
 use tidemill_core::time::Clock;
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_net::{Accepted, PeerTls, TlsError};
@@ -30,10 +31,10 @@ fn unusable(error: TlsError) -> Fatal {
 }
 
 impl PeerTlsFiles {
-    pub(super) fn resolve(flags: &Settings, file: &Settings) -> Result<Option<Self>, ConfigError> {
-        let certificate = flags.peer_tls_cert.clone().or(file.peer_tls_cert.clone());
-        let key = flags.peer_tls_key.clone().or(file.peer_tls_key.clone());
-        let authority = flags.peer_tls_ca.clone().or(file.peer_tls_ca.clone());
+    pub(super) fn resolve(settings: &Settings) -> Result<Option<Self>, ConfigError> {
+        let certificate = settings.peer_tls_cert.clone();
+        let key = settings.peer_tls_key.clone();
+        let authority = settings.peer_tls_ca.clone();
         match (certificate, key, authority) {
             (None, None, None) => Ok(None),
             (Some(certificate), Some(key), Some(authority)) => Ok(Some(Self { certificate, key, authority })),
@@ -50,13 +51,13 @@ impl PeerTlsFiles {
         }
     }
 
-    /// Reads the files of broker `node` (from 1), and says until when they are good.
+    /// Reads the files of `broker`, and says until when they are good.
     ///
     /// # Errors
     /// One cannot be used, or the other brokers would refuse the certificate.
-    pub fn load(&self, node: u32) -> Result<PeerTls, Fatal> {
+    pub fn load(&self, broker: BrokerId) -> Result<PeerTls, Fatal> {
         let tls = self.read()?;
-        let accepted = tls.check(node).map_err(unusable)?;
+        let accepted = tls.check(broker).map_err(unusable)?;
         self.tell(accepted);
         Ok(tls)
     }
@@ -66,9 +67,9 @@ impl PeerTlsFiles {
         PeerTls::load(&self.certificate, &self.key, &self.authority).map_err(unusable)
     }
 
-    /// Fails if the other brokers would refuse the certificate from broker `node` (from 1).
-    pub(crate) fn check(&self, node: u32) -> Result<(), Fatal> {
-        self.read()?.check(node).map(drop).map_err(unusable)
+    /// Fails if the other brokers would refuse the certificate from `broker`.
+    pub(crate) fn check(&self, broker: BrokerId) -> Result<(), Fatal> {
+        self.read()?.check(broker).map(drop).map_err(unusable)
     }
 
     fn tell(&self, accepted: Accepted) {

@@ -1,4 +1,4 @@
-//! Settings of where new instances go.
+//! The settings that assign new instances to partitions.
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use tidemill_cluster::Policy;
 use tidemill_core::limits::NAME_BYTES_MAX;
 use tidemill_gateway::PlacementSettings;
 
-use super::{ConfigError, Settings};
+use super::{ConfigError, Settings, out_of_range};
 
 /// The policies, as flags and files name them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
@@ -30,18 +30,16 @@ impl From<PlacementChoice> for Policy {
     }
 }
 
-/// Takes the settings from flags, environment and file.
-///
-/// # Errors
-/// A variable that cannot have the name.
-pub fn resolve(settings: &Settings, file: &Settings) -> Result<PlacementSettings, ConfigError> {
-    let policy = settings.placement.or(file.placement).map_or(Policy::default(), Policy::from);
-    let variable = settings.placement_variable.clone().or_else(|| file.placement_variable.clone());
+pub(super) fn resolve(settings: &Settings) -> Result<PlacementSettings, ConfigError> {
+    let policy = settings.placement().into();
+    let variable = settings.placement_variable.clone();
     if let Some(name) = variable.as_ref().filter(|name| name.is_empty() || name.len() > NAME_BYTES_MAX) {
-        let range = format!("a name of 1 to {NAME_BYTES_MAX} bytes");
-        let value = format!("{name:?}");
-        return Err(ConfigError::OutOfRange { setting: "placement-variable", value, range });
+        return Err(out_of_range(
+            "placement-variable",
+            format!("{name:?}"),
+            format!("a name of 1 to {NAME_BYTES_MAX} bytes"),
+        ));
     }
-    let has_unique_business_ids = settings.unique_business_ids.or(file.unique_business_ids).unwrap_or(false);
+    let has_unique_business_ids = settings.unique_business_ids();
     Ok(PlacementSettings { policy, variable, has_unique_business_ids })
 }

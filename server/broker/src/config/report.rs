@@ -8,14 +8,13 @@ use super::{Config, Settings};
 
 /// The settings from flags, the environment and the file. Tables contribute only their names, because a URL in them can
 /// contain a token.
-pub(super) fn given(flags: &Settings, file: &Settings) -> BTreeMap<String, String> {
-    let entries = |settings: &Settings| match serde_json::to_value(settings) {
-        Ok(Value::Object(entries)) => entries,
-        // A path is not UTF-8.
-        _ => serde_json::Map::new(),
-    };
-    let all = entries(file).into_iter().chain(entries(flags));
-    all.filter(|(_, value)| !value.is_null()).map(|(name, value)| (name, text_of(&value))).collect()
+pub(crate) fn given(settings: &Settings) -> BTreeMap<String, String> {
+    // Serialization fails only if a path is not UTF-8.
+    let Ok(Value::Object(entries)) = serde_json::to_value(settings) else { return BTreeMap::new() };
+    let entries = entries
+        .into_iter()
+        .filter(|(_, value)| !value.is_null() && value.as_object().is_none_or(|it| !it.is_empty()));
+    entries.map(|(name, value)| (name, text_of(&value))).collect()
 }
 
 fn text_of(value: &Value) -> String {
@@ -38,18 +37,22 @@ impl Config {
     /// The settings that must be the same on all brokers. Only the presence of a store counts, because a shared directory
     /// may be mounted at different paths.
     pub(crate) fn shared(&self) -> BTreeMap<String, String> {
+        let settings = &self.settings;
         let presence = |is_set: bool| if is_set { "set" } else { "not set" }.to_owned();
         let listeners = twox_hash::XxHash3_64::oneshot(&self.global_listeners);
         let values = [
             ("auth", self.security.method().name().to_owned()),
-            ("backup-interval-seconds", self.backup_interval_seconds.map_or(0, u32::from).to_string()),
-            ("backup-retention-seconds", self.backup_retention_seconds.map_or(0, u32::from).to_string()),
-            ("backup-log", self.sends_log.to_string()),
+            ("backup-interval-seconds", settings.backup_interval_seconds.map_or(0, u32::from).to_string()),
+            ("backup-retention-seconds", settings.backup_retention_seconds.map_or(0, u32::from).to_string()),
+            ("backup-log", settings.backup_log().to_string()),
             ("backup-store", presence(self.backup.is_some())),
-            ("document-store", presence(self.documents.store.is_some())),
+            ("document-store", presence(settings.document_store.is_some())),
             ("global-task-listeners", format!("checksum {listeners:016x}")),
-            ("idempotency-seconds", (self.idempotency_ms / 1_000).to_string()),
-            ("sinks", Vec::from_iter(self.sinks.keys().map(String::as_str)).join(",")),
+            ("idempotency-seconds", settings.idempotency_seconds().to_string()),
+            (
+                "sinks",
+                Vec::from_iter(settings.sinks.iter().flat_map(BTreeMap::keys).map(String::as_str)).join(","),
+            ),
             ("time-zone", self.time_zone.zone.to_string()),
             ("unique-business-ids", self.placement.has_unique_business_ids.to_string()),
         ];
@@ -67,7 +70,7 @@ mod tests {
             "partitions = 2\nshards = 3\noidc-issuer = 'https://ann:secret@host/a'\n[sinks.hook]\nurl = 'https://h/secret'",
         )
         .unwrap();
-        let given = given(&Settings { partitions: Some(5), ..Settings::default() }, &file);
+        let given = given(&Settings { partitions: Some(5), ..Settings::default() }.or(file));
         let expected =
             [("oidc-issuer", "https://***@host/a"), ("partitions", "5"), ("shards", "3"), ("sinks", "hook")];
         assert_eq!(given, expected.map(|(name, value)| (name.to_owned(), value.to_owned())).into());

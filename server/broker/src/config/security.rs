@@ -1,7 +1,7 @@
-//! Settings of who may come in: TLS for clients, logins, tokens.
+//! The settings of authentication and TLS for clients.
 
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use clap::ValueEnum;
@@ -22,7 +22,7 @@ use tidemill_identity::{
     LoginMethod, PasswordPolicy,
 };
 
-use super::{ConfigError, Settings};
+use super::{ConfigError, Settings, out_of_range};
 
 /// How clients log in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
@@ -36,7 +36,7 @@ pub enum AuthChoice {
     Oidc,
 }
 
-/// Whether clients show a certificate.
+/// Whether clients must present a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClientAuthChoice {
@@ -46,32 +46,32 @@ pub enum ClientAuthChoice {
     Required,
 }
 
-/// Who may come in.
+/// Authentication and TLS for clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SecurityConfig {
-    /// How clients log in; `None`: not at all.
+    /// `None` if authentication is disabled.
     pub logins: Option<IdentitySettings>,
-    /// The files of TLS; `None`: without.
+    /// `None` if TLS is disabled.
     pub tls: Option<EndpointTlsFiles>,
-    /// Reverse proxies whose `X-Forwarded-*` headers are believed.
+    /// Reverse proxies whose `X-Forwarded-*` headers are trusted.
     pub trusted_proxies: TrustedProxies,
     /// The requirements for new passwords.
     pub password_policy: PasswordPolicy,
 }
 
 fn missing(setting: &'static str, range: &str) -> ConfigError {
-    ConfigError::OutOfRange { setting, value: "missing".into(), range: range.into() }
+    out_of_range(setting, "missing", range)
 }
 
-fn in_vain(setting: &'static str, range: &str) -> ConfigError {
-    ConfigError::OutOfRange { setting, value: "given".into(), range: range.into() }
+fn unexpected(setting: &'static str, range: &str) -> ConfigError {
+    out_of_range(setting, "given", range)
 }
 
 impl SecurityConfig {
-    pub(super) fn resolve(flags: &Settings, file: &Settings) -> Result<Self, ConfigError> {
-        let auth = flags.auth.or(file.auth).unwrap_or(AuthChoice::None);
-        let users = flags.users_file.clone().or(file.users_file.clone());
-        let provider = provider(flags, file)?;
+    pub(super) fn resolve(settings: &Settings) -> Result<Self, ConfigError> {
+        let auth = settings.auth();
+        let users = settings.users_file.clone();
+        let provider = provider(settings)?;
         let logins = match (auth, users, provider) {
             (AuthChoice::Basic, Some(users), None) => Some(IdentitySettings::Basic { users }),
             (AuthChoice::Basic, None, _) => {
@@ -80,25 +80,22 @@ impl SecurityConfig {
             (AuthChoice::Oidc, users, Some(provider)) => Some(IdentitySettings::Oidc { provider, users }),
             (AuthChoice::Oidc, _, None) => return Err(missing("oidc-issuer", "given with --auth oidc")),
             (AuthChoice::None, None, None) => None,
-            // A users file asks for logins.
             (AuthChoice::None, Some(_), _) => {
-                return Err(in_vain("users-file", "left out without --auth basic or --auth oidc"));
+                return Err(unexpected("users-file", "left out without --auth basic or --auth oidc"));
             }
-            (_, _, Some(_)) => return Err(in_vain("oidc-issuer", "left out without --auth oidc")),
+            (_, _, Some(_)) => return Err(unexpected("oidc-issuer", "left out without --auth oidc")),
         };
-        let proxies = flags.trusted_proxies.as_deref().or(file.trusted_proxies.as_deref());
+        let proxies = settings.trusted_proxies.as_deref();
         let trusted_proxies = TrustedProxies::parse(proxies.unwrap_or_default()).map_err(|value| {
-            let range = "an IP address or a range such as 10.0.0.0/8".into();
-            ConfigError::OutOfRange { setting: "trusted-proxies", value, range }
+            out_of_range("trusted-proxies", value, "an IP address or a range such as 10.0.0.0/8")
         })?;
-        let length_min = flags.password_min_length.or(file.password_min_length);
-        if let Some(length) = length_min.filter(|length| !(1..=PASSWORD_BYTES_MAX).contains(length)) {
-            let (value, range) = (length.to_string(), format!("between 1 and {PASSWORD_BYTES_MAX}"));
-            return Err(ConfigError::OutOfRange { setting: "password-min-length", value, range });
-        }
+        let length_min = settings.password_min_length;
+        length_min
+            .map(|length| super::in_range("password-min-length", length, PASSWORD_BYTES_MAX))
+            .transpose()?;
         Ok(Self {
             logins,
-            tls: tls(flags, file)?,
+            tls: tls(settings)?,
             trusted_proxies,
             password_policy: PasswordPolicy { length_min },
         })
@@ -113,16 +110,16 @@ impl SecurityConfig {
         }
     }
 
-    /// Whether anybody who reaches the addresses may do anything: nobody has to log in or to show a certificate.
+    /// Whether clients have full access without credentials or a certificate.
     pub fn is_open(&self) -> bool {
-        let asks = self.tls.as_ref().and_then(|files| files.clients.as_ref());
-        self.logins.is_none() && asks.is_none_or(|(_, asked)| *asked != ClientCertificates::Required)
+        let clients = self.tls.as_ref().and_then(|files| files.clients.as_ref());
+        self.logins.is_none() && clients.is_none_or(|(_, mode)| *mode != ClientCertificates::Required)
     }
 
-    /// Whether the files can be used: better known before a long start than behind it.
+    /// Validates the files, so that an error is reported before a long recovery.
     ///
     /// # Errors
-    /// One cannot.
+    /// A file cannot be used.
     pub fn check(&self) -> Result<(), Fatal> {
         self.tls.as_ref().map_or(Ok(()), EndpointTlsFiles::check).map_err(|error| unusable_tls(&error))?;
         let users = match &self.logins {
@@ -197,11 +194,10 @@ fn unusable_tls(error: &EndpointTlsError) -> Fatal {
     unusable(format!("TLS for clients: {error}; see --tls-cert, --tls-key and --tls-client-ca"))
 }
 
-fn provider(flags: &Settings, file: &Settings) -> Result<Option<OidcSettings>, ConfigError> {
-    let text = |flag: &Option<String>, file: &Option<String>| flag.clone().or(file.clone());
-    let audience = flags.oidc_audience.clone().or(file.oidc_audience.clone()).unwrap_or_default();
-    let authority = flags.oidc_ca.clone().or(file.oidc_ca.clone());
-    let Some(issuer) = text(&flags.oidc_issuer, &file.oidc_issuer) else { return Ok(None) };
+fn provider(settings: &Settings) -> Result<Option<OidcSettings>, ConfigError> {
+    let audience = settings.oidc_audience.clone().unwrap_or_default();
+    let authority = settings.oidc_ca.clone();
+    let Some(issuer) = settings.oidc_issuer.clone() else { return Ok(None) };
     if audience.iter().all(|name| name.trim().is_empty()) {
         let range =
             "given with --oidc-issuer: without it, tokens for other applications would be taken as well";
@@ -210,46 +206,38 @@ fn provider(flags: &Settings, file: &Settings) -> Result<Option<OidcSettings>, C
     Ok(Some(OidcSettings {
         issuer,
         audience,
-        jwks_url: text(&flags.oidc_jwks_url, &file.oidc_jwks_url),
-        user_claim: text(&flags.oidc_user_claim, &file.oidc_user_claim).unwrap_or_else(|| "sub".to_owned()),
-        client_claim: text(&flags.oidc_client_claim, &file.oidc_client_claim),
-        groups_claim: text(&flags.oidc_groups_claim, &file.oidc_groups_claim),
-        accepts_id_tokens: flags.oidc_accept_id_tokens.or(file.oidc_accept_id_tokens).unwrap_or(false),
+        jwks_url: settings.oidc_jwks_url.clone(),
+        user_claim: settings.oidc_user_claim(),
+        client_claim: settings.oidc_client_claim.clone(),
+        groups_claim: settings.oidc_groups_claim.clone(),
+        accepts_id_tokens: settings.oidc_accept_id_tokens(),
         authority,
-        console: Box::new(console(flags, file)),
+        console: Box::new(console(settings)),
     }))
 }
 
-fn console(flags: &Settings, file: &Settings) -> ConsoleClient {
-    let unset = ConsoleClient::default();
-    let scope = flags.oidc_console_scope.clone().or(file.oidc_console_scope.clone());
-    let is_openid = |scope: &String| scope.split(' ').any(|word| word == unset.scope);
+fn console(settings: &Settings) -> ConsoleClient {
+    let scope = settings.oidc_console_scope();
     ConsoleClient {
-        id: flags.oidc_console_client.clone().or(file.oidc_console_client.clone()).unwrap_or(unset.id),
-        secret: flags.oidc_console_secret_file.clone().or(file.oidc_console_secret_file.clone()),
-        // Without that word it is no login.
-        scope: match scope {
-            Some(scope) if is_openid(&scope) => scope,
-            Some(scope) => format!("{} {scope}", unset.scope),
-            None => unset.scope,
-        },
+        id: settings.oidc_console_client(),
+        secret: settings.oidc_console_secret_file.clone(),
+        // OpenID Connect requires this scope.
+        scope: if scope.split(' ').any(|word| word == "openid") { scope } else { format!("openid {scope}") },
     }
 }
 
-fn tls(flags: &Settings, file: &Settings) -> Result<Option<EndpointTlsFiles>, ConfigError> {
-    let path = |flag: &Option<PathBuf>, file: &Option<PathBuf>| flag.clone().or(file.clone());
-    let authority = path(&flags.tls_client_ca, &file.tls_client_ca);
-    let asked = flags.tls_client_auth.or(file.tls_client_auth);
-    let asked = match asked {
-        Some(_) if authority.is_none() => {
-            return Err(missing("tls-client-ca", "given with --tls-client-auth"));
-        }
-        Some(ClientAuthChoice::Required) => ClientCertificates::Required,
-        Some(ClientAuthChoice::Optional) | None => ClientCertificates::Optional,
+fn tls(settings: &Settings) -> Result<Option<EndpointTlsFiles>, ConfigError> {
+    let authority = settings.tls_client_ca.clone();
+    if settings.tls_client_auth.is_some() && authority.is_none() {
+        return Err(missing("tls-client-ca", "given with --tls-client-auth"));
+    }
+    let mode = match settings.tls_client_auth() {
+        ClientAuthChoice::Required => ClientCertificates::Required,
+        ClientAuthChoice::Optional => ClientCertificates::Optional,
     };
-    match (path(&flags.tls_cert, &file.tls_cert), path(&flags.tls_key, &file.tls_key)) {
+    match (settings.tls_cert.clone(), settings.tls_key.clone()) {
         (Some(certificate), Some(key)) => {
-            let clients = authority.map(|authority| (authority, asked));
+            let clients = authority.map(|authority| (authority, mode));
             Ok(Some(EndpointTlsFiles { certificate, key, clients }))
         }
         (None, None) if authority.is_none() => Ok(None),
@@ -268,7 +256,7 @@ mod tests {
             let error = settings.resolve().expect_err(expected).to_string();
             assert!(error.contains(expected), "{error}");
         };
-        let path = || Some(PathBuf::from("file"));
+        let path = || Some("file".into());
         let basic = Some(AuthChoice::Basic);
         let issuer = || Some("https://id.example".to_owned());
         check(Settings { auth: basic, ..Settings::default() }, "users-file is missing");

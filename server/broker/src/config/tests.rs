@@ -1,5 +1,7 @@
 //! Flags, environment and file: which one counts, and what is refused.
 
+use tidemill_core::ids::BrokerId;
+
 use super::*;
 
 fn file(text: &str) -> (tempdir::Folder, PathBuf) {
@@ -42,9 +44,9 @@ fn flags_win_over_the_file_and_the_file_over_defaults() {
     let (_folder, path) = file("partitions = 3\ndata-dir = \"/elsewhere\"\nio = \"portable\"\n");
     let settings = Settings { config: Some(path), partitions: Some(2), ..Settings::default() };
     let config = settings.resolve().unwrap();
-    assert_eq!(config.partitions, Some(2));
+    assert_eq!(config.settings.partitions, Some(2));
     assert_eq!(config.data_dir, PathBuf::from("/elsewhere"));
-    assert_eq!(config.io, IoChoice::Portable);
+    assert_eq!(config.settings.io(), IoChoice::Portable);
     assert_eq!(config.grpc_addr.port(), 26_500);
 }
 
@@ -146,7 +148,7 @@ fn a_file_holds_cluster_settings_too() {
     let settings = Settings { config: Some(path), node_id: Some(1), ..Settings::default() };
     let cluster = settings.resolve().unwrap().cluster;
     assert_eq!(
-        (cluster.node_id, cluster.cluster_size, cluster.replication_factor),
+        (cluster.node_id.map(BrokerId::get), cluster.cluster_size, cluster.replication_factor),
         (Some(1), Some(3), Some(3))
     );
     assert_eq!(cluster.contact_points.len(), 2);

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::ring::{Consumer, Producer};
 use tidemill_core::time::Clock;
 use tidemill_core::wake::Sleeper;
@@ -36,7 +37,7 @@ impl BenchClient {
         let bad = |error: String| Fatal::new(ExitCode::Configuration, error);
         let settings = Settings { shards: Some(1), gateway_threads: Some(1), ..settings };
         let config: Config = settings.resolve().map_err(|error| bad(error.to_string()))?;
-        logging::install(&config.log, config.log_format).map_err(bad)?;
+        logging::install(&config.log, config.settings.log_format()).map_err(bad)?;
         let directory =
             DataDirectory::open(&config.data_dir, &config.directory_settings(), 1, bootstrap::random())
                 .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
@@ -57,9 +58,9 @@ impl BenchClient {
         Ok(Self { running, sleeper: side.sleeper, producer, consumer, clock: parts.clock })
     }
 
-    /// The last known leader of a partition, from 0.
-    pub fn leader(&self, partition: u32) -> Option<u32> {
-        self.running.view().leaders().leader(partition).map(|(node, _)| node - 1)
+    /// The last known leader of a partition.
+    pub fn leader(&self, partition: PartitionId) -> Option<BrokerId> {
+        self.running.view().leaders().leader(partition).map(|(broker, _)| broker)
     }
 
     /// Leaves the cluster.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tidemill_cluster::bootstrap::CANDIDATE_LISTEN_NS;
 use tidemill_cluster::{ClusterView, cluster_id_of};
 use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
 use tidemill_core::{background, signal};
 use tidemill_directory::DataDirectory;
@@ -57,14 +58,14 @@ pub(super) fn examine(config: &Config, directory: &DataDirectory) -> Result<Boot
     if let Some(cluster_id) = record.conflict {
         return Err(Fatal::new(ExitCode::DataDirectory, conflict_message(cluster_id)));
     }
-    let has_files = |partition: &u32| {
+    let has_files = |partition: &PartitionId| {
         let path = directory.partition_path(*partition);
         let is_filled =
             |name| std::fs::read_dir(path.join(name)).is_ok_and(|mut files| files.next().is_some());
         path.join("vote").exists() || is_filled("journal") || is_filled("snapshots")
     };
     let entries = std::fs::read_dir(directory.path().join("partitions")).into_iter().flatten().flatten();
-    let partitions = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let partitions = entries.filter_map(|entry| PartitionId::new(entry.file_name().to_str()?.parse().ok()?));
     Ok(Bootstrap {
         refusal: (identity.is_candidate() && !identity.joined).then(|| refusal(config)).flatten(),
         record,

@@ -9,6 +9,7 @@ use tidemill_cluster::{
     ClusterView, GossipSettings, HostNames, HubMetrics, PartitionMap, Release, cluster_id_of, members_file,
 };
 use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
 use tidemill_directory::{DataDirectory, Identity};
@@ -70,11 +71,11 @@ impl Clustering {
         (clock, registry): (&Clock, &Registry),
     ) -> Result<Self, Fatal> {
         let identity = directory.identity();
-        let (node, shard_count) = (identity.node_id + 1, sides.len());
+        let (node, shard_count) = (identity.node_id.node(), sides.len());
         let (distribution, placement) = (identity.distribution(), directory.placement().clone());
         let map = PartitionMap::with_placement(distribution, placement, identity.node_id, shard_count);
         directory.topics().iter().for_each(|topic| map.add(topic));
-        let view = ClusterView::new(node, config.cluster.advertised_grpc_addr.clone(), map);
+        let view = ClusterView::new(config.cluster.advertised_grpc_addr.clone(), map);
         let discovery = Discovery::new(cluster_id_of(&identity.cluster_name) ^ shape_id(identity));
         let view = Arc::new(
             view.with_cluster_id(identity.cluster_id, discovery).in_zone(config.cluster.zone.clone()),
@@ -82,7 +83,7 @@ impl Clustering {
         view.settings().set_own(config.shared());
         view.catalog().learn(directory.topics().iter().cloned());
         let (parts, handoffs, to_shards) = (Vec::new(), Vec::new(), Vec::new());
-        let tls = config.cluster.peer_tls.as_ref().map(|files| files.load(node)).transpose()?;
+        let tls = config.cluster.peer_tls.as_ref().map(|files| files.load(identity.node_id)).transpose()?;
         let mut clustering = Self { view, parts, handoffs, to_shards, tls, rpc: None };
         if !directory.has_peers() {
             return Ok(clustering);
@@ -164,10 +165,12 @@ impl Clustering {
         if self.handoffs.is_empty() {
             return Ok(None);
         }
-        let settings = ListenerSettings::new(self.view.node(), identity.cluster_id, HUB_TENANT);
+        let settings = ListenerSettings::new(identity.node_id.node(), identity.cluster_id, HUB_TENANT);
         let settings = ListenerSettings { discovery: self.view.discovery().clone(), ..settings };
         let view = self.view.clone();
-        let shard_of = Box::new(move |partition| view.map().shard_of(partition) as u16);
+        let shard_of = Box::new(move |partition| {
+            PartitionId::new(partition).map_or(0, |id| view.map().shard_of(id) as u16)
+        });
         let handoffs = std::mem::take(&mut self.handoffs);
         let address = config.cluster.peer_addr;
         let (view, name) = (self.view.clone(), identity.cluster_name.clone());

@@ -56,7 +56,7 @@ pub(super) fn start(
         kind: CallerKind::TokenClient,
         roles: Vec::new(),
         groups: Vec::new(),
-        allowance: Permissions::of(&PERMISSIONS).into(),
+        permissions: Permissions::of(&PERMISSIONS).into(),
         tenants: TenantScope::All,
     });
     let zone = view.settings().override_of(OnlineSetting::TimeZone);

@@ -33,7 +33,7 @@ pub(crate) fn start(
     view: &Arc<ClusterView>,
     (clock, registry): (&Clock, &Registry),
 ) -> Result<MaybeDocuments, Fatal> {
-    let (identity, options) = (directory.identity(), &config.documents);
+    let (identity, options) = (directory.identity(), &config.settings);
     let start = |location: Location| {
         let default_quota = match &location {
             Location::Folder(path) => {
@@ -43,14 +43,14 @@ pub(crate) fn start(
         };
         let settings = Settings {
             location,
-            is_in_data_directory: options.store.is_none(),
-            document_bytes: options.document_bytes,
-            quota_bytes: options.store_bytes.unwrap_or(default_quota),
-            lifetime_ms: options.days.map(|days| i64::from(days) * DAY_MS),
+            is_in_data_directory: options.document_store.is_none(),
+            document_bytes: options.document_bytes().0,
+            quota_bytes: options.document_store_bytes.map_or(default_quota, |size| size.0),
+            lifetime_ms: options.document_days.map(|days| i64::from(days) * DAY_MS),
         };
         Documents::start(settings, view.clone(), clock.clone(), registry).map_err(|error| error.to_string())
     };
-    match &options.store {
+    match &options.document_store {
         Some(location) => start(location.clone())
             .map(Ok)
             .map_err(|error| Fatal::new(ExitCode::Configuration, format!("cannot use --document-store {location}: {error}"))),

@@ -7,9 +7,10 @@ use tidemill_cluster::admission::{Admission, AdmissionResponse, NodeIdRequest, i
 use tidemill_cluster::bootstrap::CANDIDATE_GRACE_NS;
 use tidemill_core::background::Backoff;
 use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::ids::BrokerId;
 use tidemill_core::signal::StopSignals;
 use tidemill_core::time::Clock;
-use tidemill_directory::Wanted;
+use tidemill_directory::DirectorySettings;
 use tidemill_net::PeerTls;
 use tidemill_net::inquiry::inquire;
 
@@ -63,7 +64,7 @@ pub(super) fn request_admission(
 }
 
 /// Checks the given settings against those of the cluster.
-pub(super) fn accept(config: &Config, admission: Admission) -> Result<Wanted, Fatal> {
+pub(super) fn accept(config: &Config, admission: Admission) -> Result<DirectorySettings, Fatal> {
     let given = config.directory_settings();
     let differs = |flag: &str, given: Option<String>, actual: String| match given.filter(|it| *it != actual) {
         Some(given) => Err(Fatal::new(
@@ -89,13 +90,13 @@ pub(super) fn accept(config: &Config, admission: Admission) -> Result<Wanted, Fa
     // The node ID belongs to the address, so the directory must not be created with a wrong one.
     let address = config.cluster.peer_addr;
     TcpListener::bind(address).map_err(|error| no_peer_port(address, error))?;
-    config.cluster.peer_tls.iter().try_for_each(|files| files.check(node_id + 1))?;
+    config.cluster.peer_tls.iter().try_for_each(|files| files.check(node_id))?;
     tracing::info!(
-        broker = node_id,
+        broker = node_id.get(),
         cluster_id = format_args!("{:016x}", lineage.id),
         "joining a running cluster"
     );
-    Ok(Wanted {
+    Ok(DirectorySettings {
         partitions: Some(partitions),
         node_id: Some(node_id),
         cluster_size: Some(cluster_size),
@@ -112,9 +113,9 @@ pub(super) fn join_if_new(
     config: &Config,
     signals: &StopSignals,
     supervisor: &Supervisor,
-) -> Result<Option<Wanted>, Fatal> {
+) -> Result<Option<DirectorySettings>, Fatal> {
     let cluster = &config.cluster;
-    let has_settings = cluster.cluster_size.and(config.partitions).is_some();
+    let has_settings = cluster.cluster_size.and(config.settings.partitions).is_some();
     let is_described = match cluster.joins {
         true => has_settings && cluster.node_id.is_some(),
         false => cluster.cluster_size.is_some() || cluster.accepts_peers,
@@ -129,7 +130,7 @@ pub(super) fn join_if_new(
     let (start_ns, mut backoff) = (clock.monotonic_ns(), Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX));
     // Releases up to 0.3 accepted the other command lines, and started broker 0 with them.
     let (mut must_join, mut logged) =
-        (cluster.joins && !has_settings || cluster.node_id > Some(0), String::new());
+        (cluster.joins && !has_settings || cluster.node_id > Some(BrokerId::FIRST), String::new());
     supervisor.status("waiting for a broker at --contact-points");
     loop {
         let NotAdmitted { reason, has_cluster } =

@@ -11,16 +11,18 @@ use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_cluster::{ClusterView, ViewTopology};
 use tidemill_core::descriptors;
 use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
 use tidemill_directory::{DataDirectory, STANDBY};
 use tidemill_gateway::{
     Gateway, GatewayConfig, GatewayHandle, GatewayThread, HttpParts, RestAddress, ShardLink,
 };
+use tidemill_history::audit::AuditSearch;
 use tidemill_recovery::coordinator::{Coordinator, Participant};
 use tidemill_recovery::documents::MaybeDocuments;
 use tidemill_rest::{Backends, Routes};
-use tidemill_search::scatter::{AuditSearch, HistorySearch};
+use tidemill_search::scatter::HistorySearch;
 use tidemill_shard::wiring::GatewaySide;
 
 use super::errors::no_thread;
@@ -28,7 +30,7 @@ use super::errors::unusable;
 use super::loading::Loading;
 use super::machine::Machine;
 use super::sinks::LogConsumers;
-use super::{loggers, open_doors};
+use super::{exposed_endpoints, loggers};
 use crate::config::{Config, ConnectorKind};
 
 /// Binds the gRPC and the HTTP address if their port is 0, so that the broker reports and advertises the actual ports.
@@ -132,7 +134,7 @@ pub fn open(
     setup.rest_address = config.rest_addr;
     setup.metrics_address = config.metrics_addr;
     setup.handed_sockets = config.handed_sockets.clone();
-    setup.has_both_loopbacks = config.is_development;
+    setup.has_both_loopbacks = config.settings.development.is_some();
     setup.memory_bytes = config.memory_bytes;
     setup.zone = config.time_zone.zone;
     setup.security = config.security.open_replicated(&config.data_dir, &setup.topics, clock)?;
@@ -140,11 +142,11 @@ pub fn open(
         identity.set_audit_writer(audit.local.clone());
     }
     setup.trusted_proxies = config.security.trusted_proxies.clone();
-    setup.console_hosts = config.console_hosts.clone();
-    setup.is_clock_controlled = config.is_clock_controlled;
-    setup.allows_purge = config.allows_purge;
-    setup.has_mcp = config.has_mcp;
-    setup.masks = config.history.masks.clone();
+    setup.console_hosts = config.settings.console_host.clone().unwrap_or_default();
+    setup.is_clock_controlled = config.settings.controlled_clock();
+    setup.allows_purge = config.settings.allow_purge();
+    setup.has_mcp = config.settings.mcp();
+    setup.masks = config.masks.clone();
     setup.secrets = config.secrets.clone();
     // Reserve an eighth of the file descriptors for journals, snapshots and peer connections.
     let files = usize::try_from(descriptors::raise_limit()).unwrap_or(usize::MAX);
@@ -155,16 +157,16 @@ pub fn open(
     setup.advertised_address = config.cluster.advertised_grpc_addr.clone();
     let of_default = |shard| {
         let all = map.served_by_shard(shard).into_iter();
-        all.filter(|partition| *partition <= partition_count).collect()
+        all.filter(|partition| partition.get() <= partition_count).collect()
     };
-    let partitions: Vec<Vec<u32>> = (0..map.shard_count()).map(of_default).collect();
+    let partitions: Vec<Vec<PartitionId>> = (0..map.shard_count()).map(of_default).collect();
     let threads = gateways.into_iter().map(|side| thread(side, &partitions)).collect();
     let topology = ViewTopology(view.clone());
     if let Some(rpc) = &rpc {
         backup.serve_peers(rpc).map_err(|error| no_thread("rpc-backup", &error))?;
     }
     let settings = ClusterSettings::start(
-        (config.given.clone(), directory.identity().is_candidate()),
+        (crate::config::given(&config.settings), directory.identity().is_candidate()),
         (view.clone(), rpc.clone()),
         consumers.metadata.clone(),
     )
@@ -217,7 +219,8 @@ pub fn open(
 }
 
 fn facts(config: &Config, machine: &Machine, directory: &DataDirectory) -> BrokerFacts {
-    let open = Vec::from_iter(open_doors::all(config, directory.has_peers()).iter().map(ToString::to_string));
+    let open =
+        Vec::from_iter(exposed_endpoints::all(config, directory.has_peers()).iter().map(ToString::to_string));
     let fields = serde_json::json!({
         "io": machine.backend_name(), "io_diagnosis": machine.io.probe.diagnosis,
         "durable_step": format!("{:?}", machine.method()),
@@ -227,7 +230,7 @@ fn facts(config: &Config, machine: &Machine, directory: &DataDirectory) -> Broke
     BrokerFacts { fields, needs_catalog: directory.identity().is_candidate() }
 }
 
-fn thread(side: GatewaySide, partitions: &[Vec<u32>]) -> GatewayThread {
+fn thread(side: GatewaySide, partitions: &[Vec<PartitionId>]) -> GatewayThread {
     let ends = side.producers.into_iter().zip(side.consumers).zip(partitions);
     let links = ends.map(|((producer, consumer), partitions)| ShardLink {
         producer,

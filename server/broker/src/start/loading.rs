@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use tidemill_admin::Records;
 use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::shard::spawn_pinned;
 use tidemill_core::signal;
 use tidemill_core::time::Clock;
@@ -41,7 +42,7 @@ struct Task {
 
 /// A partition that is not served yet.
 struct PendingPartition {
-    partition: u32,
+    partition: PartitionId,
     is_small: bool,
     ahead: LoadAhead,
 }
@@ -88,7 +89,7 @@ impl Loading {
         let mut tasks: Vec<Task> = partitions.into_iter().map(task).collect();
         tasks.sort_by_key(|task| (!task.is_small, task.settings.engine.partition_id));
         let pending = |task: &Task| PendingPartition {
-            partition: task.settings.engine.partition_id,
+            partition: PartitionId::of(task.settings.engine.partition_id),
             is_small: task.is_small,
             ahead: task.settings.snapshots.ahead.clone(),
         };
@@ -120,9 +121,9 @@ impl Loading {
         let io = machine.io.open_small().map_err(|error| Fatal::new(ExitCode::Machine, error))?;
         let files = io.files();
         while let Some(Task { shard, settings, is_small }) = next() {
-            let (id, started_ns) = (settings.engine.partition_id, clock.monotonic_ns());
+            let (id, started_ns) = (PartitionId::of(settings.engine.partition_id), clock.monotonic_ns());
             if !is_small {
-                tracing::info!(partition = id, "loading the partition's state, which may take a while");
+                tracing::info!(partition = id.get(), "loading the partition's state, which may take a while");
             }
             settings.snapshots.load_ahead(&*files);
             let (done, opened) = channel();
@@ -138,7 +139,7 @@ impl Loading {
             receivers.records.add(journals);
             if !is_small {
                 tracing::info!(
-                    partition = id,
+                    partition = id.get(),
                     ms = (clock.monotonic_ns() - started_ns) / 1_000_000,
                     "partition loaded"
                 );
@@ -179,7 +180,7 @@ impl Loading {
     }
 
     /// The partitions that are not served yet, and how much of their snapshots is loaded, in percent.
-    pub fn percents(&self) -> Vec<(u32, u64)> {
+    pub fn percents(&self) -> Vec<(PartitionId, u64)> {
         let mut percents: Vec<_> =
             self.pending().iter().map(|pending| (pending.partition, pending.ahead.percent())).collect();
         percents.sort_unstable();

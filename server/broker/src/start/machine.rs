@@ -35,13 +35,13 @@ impl Machine {
 /// # Errors
 /// io_uring was requested and does not work, or the data directory is not writable.
 pub fn examine(config: &Config, directory: &Path, shard_count: usize) -> Result<Machine, Fatal> {
-    let io = IoFactory::new(config.io.into(), shard_count, IO_DEPTH)
+    let io = IoFactory::new(config.settings.io().into(), shard_count, IO_DEPTH)
         .map_err(|reason| Fatal::new(ExitCode::Machine, reason))?;
     if IS_PORTABLE {
-        if !config.is_development {
+        if config.settings.development.is_none() {
             tracing::warn!("this build is supported for development only; use the Linux build in production");
         }
-    } else if config.io == IoChoice::Portable {
+    } else if config.settings.io() == IoChoice::Portable {
         tracing::warn!(
             "using portable I/O as configured; it gives the same guarantees as io_uring, with higher latency"
         );
@@ -52,7 +52,7 @@ pub fn examine(config: &Config, directory: &Path, shard_count: usize) -> Result<
         );
     }
     let mut own = io.open_small().map_err(|error| Fatal::new(ExitCode::Machine, error))?;
-    let calibration = match config.is_temporary {
+    let calibration = match config.settings.development.is_some_and(|it| it.is_temporary) {
         true => unmeasured(own.backend(), directory),
         false => load_or_calibrate(&mut *own, directory),
     };
@@ -60,7 +60,7 @@ pub fn examine(config: &Config, directory: &Path, shard_count: usize) -> Result<
         let reason = format!("cannot use the data directory {}: {error}", directory.display());
         Fatal::new(ExitCode::DataDirectory, reason)
     })?;
-    if !calibration.direct && !IS_PORTABLE && !config.is_temporary {
+    if !calibration.direct && !IS_PORTABLE && !config.settings.development.is_some_and(|it| it.is_temporary) {
         tracing::warn!("the filesystem does not support O_DIRECT; using buffered writes followed by a flush");
     }
     tracing::info!(method = ?calibration.method, depth = calibration.depth, "durable write method");

@@ -13,6 +13,7 @@ mod connectors;
 mod documents;
 mod endpoints;
 mod errors;
+mod exposed_endpoints;
 mod joining;
 mod listeners;
 mod loading;
@@ -20,7 +21,6 @@ mod loggers;
 mod logging;
 mod machine;
 mod metric_names;
-mod open_doors;
 mod plan;
 mod running;
 mod sinks;
@@ -50,7 +50,7 @@ use supervisor::Supervisor;
 /// The broker could not start or has failed.
 pub fn run(settings: Settings, warnings: &[String], on_ready: impl FnOnce(Endpoints)) -> Result<(), Fatal> {
     let mut config = settings.resolve().map_err(|error| Fatal::new(ExitCode::Configuration, error))?;
-    logging::install(&config.log, config.log_format)
+    logging::install(&config.log, config.settings.log_format())
         .map_err(|error| Fatal::new(ExitCode::Configuration, error))?;
     config.handed_sockets = HandedSockets::new(descriptors::handed_over()).map_err(|error| {
         let reason = format!("cannot use the sockets passed by the service manager (LISTEN_FDS): {error}");
@@ -107,7 +107,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     checked.map_err(|error| Fatal::new(ExitCode::Configuration, error))?;
     let config = &advertised_address::resolve(config, &directory)?;
     let directory = Arc::new(directory);
-    open_doors::warn(config, is_clustered);
+    exposed_endpoints::warn(config, is_clustered);
     warn_of_old_formats(&directory);
     warn_of_unknown_zone(config);
     supervisor.status("replaying the log");
@@ -119,7 +119,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
         rest = running.rest_address().map(tracing::field::display),
         data_dir = %std::path::absolute(directory.path()).unwrap_or_default().display(),
         partitions = directory.identity().partitions,
-        broker = directory.identity().node_id,
+        broker = directory.identity().node_id.get(),
         brokers = directory.placement().brokers().len(),
         io = machine.backend_name(),
         zone = running.view().settings().get(tidemill_cluster::OnlineSetting::TimeZone).map(tracing::field::display),

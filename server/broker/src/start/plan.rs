@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use tidemill_cluster::ClusterView;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::Token;
 use tidemill_core::limits;
 use tidemill_core::metrics::{Registry, SeriesLimit};
@@ -77,7 +78,7 @@ pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
     let ReplicaSpec { partition, tenant, engine, consensus, .. } = replica;
     let identity = plan.directory.identity();
     assert!(tenant != HUB_TENANT || !plan.directory.has_peers(), "the hub's tenant byte is reserved");
-    let journal_identity = Identity { cluster: plan.view.cluster_id(), partition };
+    let journal_identity = Identity { cluster: plan.view.cluster_id(), partition: partition.get() };
     let mut journal = Options::new(journal_identity, Token::new(tenant, 0));
     journal.method = plan.machine.method();
     journal.depth = plan.machine.calibration.depth;
@@ -87,22 +88,22 @@ pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
     journal.flush = plan.config.may_lose.flush_policy();
     let named = plan.view.metric_labels(partition);
     let labels: Vec<(&str, &str)> = named.iter().map(|(name, value)| (*name, value.as_str())).collect();
-    journal.lacks_space = journal_lacks_space(&plan.registry, partition);
+    journal.lacks_space = journal_lacks_space(&plan.registry, partition.get());
     PartitionSettings {
         snapshots: SnapshotSettings {
             directory: plan.directory.partition_path(partition).join("snapshots"),
             identity: journal_identity,
             token_base: Token::new(tenant, 2 << Options::TOKEN_BITS),
             direct: plan.machine.calibration.direct,
-            slice_bytes: tidemill_partition::snapshot::ROW_BYTES_USUAL,
-            log_bytes: plan.config.snapshot_log_bytes,
+            slice_bytes: tidemill_partition::snapshot::ROW_BYTES_DEFAULT,
+            log_bytes: plan.config.settings.snapshot_log_bytes().0,
             retention_bytes: retention_bytes(plan),
             ahead: LoadAhead::default(),
             last_spill_file: Arc::default(),
             hot_bytes_max: plan.memory_share(HOT_ROWS_DIVISOR_MIN),
             checkpoints: CheckpointSettings {
-                log_factor: plan.config.checkpoint_log_factor,
-                ..CheckpointSettings::USUAL
+                log_factor: plan.config.settings.checkpoint_log_factor(),
+                ..CheckpointSettings::DEFAULT
             },
         },
         helper: plan.helper.clone(),
@@ -112,7 +113,7 @@ pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
             global_listeners: plan.config.global_listeners.clone(),
             is_restored: identity.restored || engine.is_restored,
             nonce: super::bootstrap::random(),
-            idempotency_ms: plan.config.idempotency_ms,
+            idempotency_ms: i64::from(plan.config.settings.idempotency_seconds().get()) * 1_000,
             checks_webhooks: plan.config.checks_webhooks,
             has_unique_business_ids: plan.config.placement.has_unique_business_ids,
             ..engine
@@ -138,9 +139,9 @@ fn with_timeouts(plan: &Plan, own: ConsensusSettings) -> ConsensusSettings {
     ConsensusSettings { tick_ns, heartbeat_ticks: 2, election_ticks: election_ticks as u32, ..own }
 }
 
-fn seed_of(plan: &Plan, partition: u32) -> u64 {
+fn seed_of(plan: &Plan, partition: PartitionId) -> u64 {
     let node_id = plan.directory.identity().node_id;
-    plan.clock.wall().ms() as u64 ^ u64::from(partition) << 48 ^ u64::from(node_id) << 32
+    plan.clock.wall().ms() as u64 ^ u64::from(partition.get()) << 48 ^ u64::from(node_id.get()) << 32
 }
 
 /// The maximum size of a journal segment. It is smaller on a small disk, to limit the space that is reserved.
@@ -155,7 +156,7 @@ fn segment_bytes_max(plan: &Plan) -> u64 {
 fn retention_bytes(plan: &Plan) -> u64 {
     let share = disk_bytes(plan.directory.path()) / 8 / plan.held_count() as u64;
     let usual = share.min(limits::LOG_RETENTION_BYTES_DEFAULT as u64);
-    plan.config.log_retention_bytes.unwrap_or(usual)
+    plan.config.settings.log_retention_bytes.map_or(usual, |size| size.0)
 }
 
 /// The size limit of a partition's cache of compiled processes and decisions, in bytes.

@@ -10,7 +10,7 @@ use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_cluster::{ClusterView, MetadataWriter};
 use tidemill_connectors::Connectors;
 use tidemill_core::exit::{ExitCode, Fatal};
-use tidemill_core::ids::ShardId;
+use tidemill_core::ids::{PartitionId, ShardId};
 use tidemill_core::limits;
 use tidemill_core::metrics::{Registry, SeriesLimit};
 use tidemill_core::platform::allowed_cpus;
@@ -28,7 +28,7 @@ use tidemill_shard::disk_space::{DiskGauges, DiskSpace};
 use tidemill_shard::memory::{MemoryBudget, MemoryWatch};
 use tidemill_shard::reconciler::Reconciler;
 use tidemill_shard::wiring::{GatewaySide, ShardSide, wire};
-use tidemill_shard::{BrokerShard, Outbound, ShardOrder, Workload};
+use tidemill_shard::{BrokerShard, Outbound, PartitionMetrics, ShardOrder};
 
 use super::clustering::Clustering;
 use super::errors::no_thread;
@@ -59,7 +59,7 @@ pub struct Running {
 
 /// The default is one shard per core. A shard without partitions is idle until topics are created.
 pub(super) fn shard_count(config: &Config) -> usize {
-    config.shards.unwrap_or(core_count()).clamp(1, limits::SHARD_COUNT_MAX)
+    config.settings.shards.unwrap_or(core_count()).clamp(1, limits::SHARD_COUNT_MAX)
 }
 
 /// The components that the endpoints need.
@@ -159,12 +159,15 @@ impl Running {
             let waker = side.sleeper.waker();
             let (order, taken) = mpsc::channel();
             orders.push(OrderSender::new(order, waker));
-            let own =
-                partitions.iter().filter(|it| it.0 == number).map(|it| it.1.engine.partition_id).collect();
+            let own = partitions
+                .iter()
+                .filter(|it| it.0 == number)
+                .map(|it| PartitionId::of(it.1.engine.partition_id))
+                .collect();
             shards.push(start_shard(&plan, number, side, &mut clustering, (own, taken))?);
         }
         let peers = HistoryPeers { view: view.clone(), rpc: clustering.rpc.clone() };
-        let to_catalog = orders[view.map().shard_of(1)].clone();
+        let to_catalog = orders[view.map().shard_of(PartitionId::FIRST)].clone();
         // The writer repeats a command that is lost.
         let submit = move |command| drop(to_catalog.send(ShardOrder::PutMetadata(command)));
         let metadata = MetadataWriter::new(view.clone(), submit.clone(), clock.clone());
@@ -243,7 +246,7 @@ fn start_shard(
     number: usize,
     side: ShardSide,
     clustering: &mut Clustering,
-    (partitions, orders): (Vec<u32>, mpsc::Receiver<ShardOrder>),
+    (partitions, orders): (Vec<PartitionId>, mpsc::Receiver<ShardOrder>),
 ) -> Result<(StopHandle, JoinHandle<()>), Fatal> {
     let id = ShardId::new(number).expect("the shard count is within its bound");
     let gateway_count = side.to_gateways.len();
@@ -255,16 +258,16 @@ fn start_shard(
     let disk_space = DiskSpace::new(plan.directory.path(), plan.reserved_bytes())
         .with_gauges(DiskGauges::register(&plan.registry));
     let memory = MemoryWatch::new(Arc::clone(&plan.memory), number);
-    let workload = Workload::new(&plan.registry, &plan.job_types);
+    let workload = PartitionMetrics::new(&plan.registry, &plan.job_types);
     let mut config = ShardConfig::new(id, plan.clock.clone(), side.sleeper, side.consumers);
     config.metrics = ShardMetrics::register(&plan.registry, id);
     let stop = config.stop.clone();
     let machine = Arc::clone(&plan.machine);
     let cpus = allowed_cpus().unwrap_or_default();
     // Brokers on the same machine start at different cores, so that their first shards do not share one.
-    let first = clustering.view.node() as usize - 1;
+    let first = clustering.view.broker_id().index();
     // Development brokers often run side by side, and would all choose the same cores.
-    let is_pinned = plan.shard_count <= cpus.len() && !plan.config.is_development;
+    let is_pinned = plan.shard_count <= cpus.len() && plan.config.settings.development.is_none();
     let cpu = is_pinned.then(|| cpus[(first + number) % cpus.len()]);
     let thread = spawn_pinned(&format!("shard-{number}"), cpu, move |pinned| {
         if let Err(error) = pinned {

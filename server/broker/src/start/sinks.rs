@@ -8,20 +8,21 @@ use std::time::Duration;
 use tidemill_backup::{ARCHIVE_INTERVAL, ArchiveGaps, log_archiver};
 use tidemill_cluster::MetadataWriter;
 use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::{BackendChoice, open_io};
 use tidemill_core::metrics::Registry;
 use tidemill_core::task::Task;
 use tidemill_core::time::Clock;
 use tidemill_directory::{AUDIT, DataDirectory, HISTORY, choose_mode};
 use tidemill_exporters::Exporters;
-use tidemill_history::audit::AuditLog;
+use tidemill_history::audit::{AuditLog, AuditReplication};
 use tidemill_history::limits::HISTORY_DISK_DIVISOR;
 use tidemill_history::{History, ProcessMetrics, Settings};
 use tidemill_journal::JournalHandle;
 use tidemill_recovery::coordinator::Archiving;
 use tidemill_recovery::{HistoryPeers, serve_copies};
-use tidemill_search::scatter::{AuditReplication, PeerClient};
-use tidemill_shard::WithStates;
+use tidemill_search::scatter::PeerClient;
+use tidemill_shard::BackfillingSink;
 use tidemill_shard::disk_space::disk_bytes;
 use tidemill_sinks::limits::SINK_LOG_BYTES_MAX;
 use tidemill_sinks::{OnLag, Setup, Sinks};
@@ -41,7 +42,7 @@ pub(crate) struct LogConsumers {
     pub(crate) history: Option<History>,
     pub(crate) exporters: Arc<Exporters>,
     /// Present only if clients must log in.
-    pub(crate) audit: Option<Arc<AuditReplication<AuditLog>>>,
+    pub(crate) audit: Option<Arc<AuditReplication>>,
     pub(crate) search_client: Arc<PeerClient>,
     pub(crate) metadata: MetadataWriter,
     pub(crate) archive_gaps: ArchiveGaps,
@@ -54,7 +55,7 @@ fn log_share(config: &Config, held_count: usize) -> u64 {
 
 /// Determines and stores the mode of the history.
 pub(super) fn history_mode(config: &Config, directory: &DataDirectory) -> Result<HistoryChoice, Fatal> {
-    choose_mode(&config.data_dir, directory.is_new(), config.history.choice).map_err(|error| {
+    choose_mode(&config.data_dir, directory.is_new(), config.settings.history).map_err(|error| {
         Fatal::new(ExitCode::DataDirectory, format!("cannot determine the history mode: {error}"))
     })
 }
@@ -81,21 +82,23 @@ impl LogConsumers {
         (peers, metadata): (HistoryPeers, MetadataWriter),
         (clock, registry): (&Clock, &Registry),
     ) -> Result<(Self, Vec<Task>), Fatal> {
-        let (options, held_count) = (&config.history, peers.view.map().held_count());
+        let (options, held_count) = (&config.settings, peers.view.map().held_count());
         let choice = history_mode(config, directory)?;
         for name in [HISTORY, AUDIT] {
             restrict(&config.data_dir.join(name));
         }
         let is_doubtful = |mask: &&String| mask.contains(['.', '?', '[', '^', '$', '|', ';', ' ', '"', '\'']);
-        for mask in options.masks.masked.iter().chain(&options.masks.left_out).filter(is_doubtful) {
+        for mask in config.masks.masked.iter().chain(&config.masks.left_out).filter(is_doubtful) {
             tracing::warn!(
                 "the mask '{mask}' may hide nothing: it must match the whole name of a variable, and only * is a wildcard"
             );
         }
         let history = choice.mode().map(|mode| {
             let default_bytes = (disk_bytes(&config.data_dir) / HISTORY_DISK_DIVISOR).max(HISTORY_BYTES_MIN);
-            let (path, bytes) = (config.data_dir.join(HISTORY), options.bytes.unwrap_or(default_bytes));
-            let mut settings = Settings::new(&path, mode, bytes, options.days, options.masks.clone());
+            let (path, bytes) =
+                (config.data_dir.join(HISTORY), options.history_bytes.map_or(default_bytes, |size| size.0));
+            let mut settings =
+                Settings::new(&path, mode, bytes, options.history_days(), config.masks.clone());
             settings.memory_bytes = config.memory_bytes;
             settings.set_partition_count(held_count as u64);
             History::new(settings, clock.clone()).with_cluster(Arc::new(peers.clone()))
@@ -105,7 +108,7 @@ impl LogConsumers {
             .map_err(|error| Fatal::new(ExitCode::Machine, format!("cannot initialize file I/O: {error}")))?;
         let with_states = |history: &History| {
             let sink = Arc::new(history.clone());
-            WithStates::new(sink, io.files(), &config.data_dir, peers.view.clone())
+            BackfillingSink::new(sink, io.files(), &config.data_dir, peers.view.clone())
         };
         let setup = |history: &History| Setup {
             name: HISTORY.into(),
@@ -138,7 +141,7 @@ impl LogConsumers {
             let task = Task::start("process-metrics", move || {
                 let leaders = view.live_leaders();
                 metrics.update(|partition| {
-                    leaders.get(&partition).is_some_and(|(node, _)| *node == view.broker_id().node())
+                    leaders.get(&partition).is_some_and(|(leader, _)| *leader == view.broker_id())
                 })
             });
             tasks.push(task.map_err(|error| no_thread("process-metrics", &error))?);
@@ -147,9 +150,9 @@ impl LogConsumers {
         }
         let settings = tidemill_exporters::Settings {
             directory: config.data_dir.join("sinks"),
-            configured: config.sinks.clone(),
+            configured: config.settings.sinks.clone().unwrap_or_default(),
             allowed_directories: config.sink_directories.clone(),
-            masks: options.masks.clone(),
+            masks: config.masks.clone(),
             history: history.clone(),
             is_promoted: super::standby::is_promoted(&config.data_dir)?,
             metadata: metadata.clone(),
@@ -169,10 +172,13 @@ impl LogConsumers {
     }
 
     /// Connects the sinks to the logs of partitions. A failure is logged, and the partition continues without the sink.
-    pub(super) fn add(&self, journals: &[(u32, JournalHandle)]) {
+    pub(super) fn add(&self, journals: &[(PartitionId, JournalHandle)]) {
         for (partition, journal) in journals {
             if let Err(error) = self.sinks.add_partition(*partition, journal.clone()) {
-                tracing::error!(partition, "cannot start the sinks of the partition: {error}");
+                tracing::error!(
+                    partition = partition.get(),
+                    "cannot start the sinks of the partition: {error}"
+                );
             }
         }
     }

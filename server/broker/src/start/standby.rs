@@ -21,19 +21,22 @@ use tidemill_backup::Key;
 use tidemill_backup::standby::Mirror;
 use tidemill_cluster::admission::Admission;
 use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::ids::BrokerId;
 use tidemill_core::metrics::Registry;
 use tidemill_core::signal::StopSignals;
 use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
 use tidemill_core::wake::waker;
-use tidemill_directory::{DataDirectory, RESTORING, STANDBY, Wanted, make_durable, stored_identity};
+use tidemill_directory::{
+    DataDirectory, DirectorySettings, RESTORING, STANDBY, create_dir_durably, stored_identity,
+};
 use tidemill_gateway::{Gateway, GatewayConfig, GatewayHandle, GatewayThread, HttpParts};
 use tidemill_recovery::{Standby, StandbySettings, StoreSettings, require_empty};
 
 use super::errors::{no_thread, unusable};
 use super::joining;
 use super::supervisor::Supervisor;
-use super::{loggers, open_doors};
+use super::{exposed_endpoints, loggers};
 use crate::config::{Config, PeerTlsFiles};
 
 /// How often a standby checks whether the brokers at its contact points have been promoted.
@@ -79,7 +82,7 @@ pub(super) fn run_until_promoted(
     config: &Config,
     signals: &StopSignals,
     supervisor: &Supervisor,
-) -> Result<Option<(Watchdog, Option<Wanted>)>, Fatal> {
+) -> Result<Option<(Watchdog, Option<DirectorySettings>)>, Fatal> {
     let (data_dir, directory) = (&config.data_dir, config.data_dir.join(STANDBY));
     let (is_accepted, is_promoted) = (is_accepted(data_dir)?, is_promoted(data_dir)?);
     let source = match &config.standby_of {
@@ -100,7 +103,8 @@ pub(super) fn run_until_promoted(
     let key = source.key_file.as_deref().map(Key::read).transpose();
     let key = key.map_err(|error| Fatal::new(ExitCode::Configuration, error))?;
     let create = |path: &Path| {
-        make_durable(path).map_err(|error| unusable(format!("cannot create {}: {error}", path.display())))
+        create_dir_durably(path)
+            .map_err(|error| unusable(format!("cannot create {}: {error}", path.display())))
     };
     create(data_dir)?;
     if !is_accepted {
@@ -116,7 +120,7 @@ pub(super) fn run_until_promoted(
     let _lock = DataDirectory::lock(&directory).map_err(unusable)?;
     let mirror = Arc::new(Mirror::open(&directory, key.as_ref()).map_err(unusable)?);
     let standby = Arc::new(Standby::new(settings(config, source), Arc::clone(&mirror), Clock::system()));
-    open_doors::warn(config, false);
+    exposed_endpoints::warn(config, false);
     let endpoints = open_endpoints(config, &standby)?;
     // These tasks are not awaited after a signal: they may be waiting for the store, and they tolerate a crash.
     let following =
@@ -157,7 +161,7 @@ pub(super) fn run_until_promoted(
     if let Err(error) = std::fs::remove_dir_all(&directory) {
         tracing::warn!("cannot remove the mirror in {}: {error}", directory.display());
     }
-    Ok(Some((watchdog, Some(Wanted { promoted: true, ..wanted }))))
+    Ok(Some((watchdog, Some(DirectorySettings { promoted: true, ..wanted }))))
 }
 
 fn settings(config: &Config, source: &StoreSettings) -> StandbySettings {
@@ -167,12 +171,12 @@ fn settings(config: &Config, source: &StoreSettings) -> StandbySettings {
         own_store: config.backup.clone(),
         cluster_refusal: config.may_lose.check(true).err().map(|error| error.to_string()),
         data_dir: config.data_dir.clone(),
-        node_id: cluster.node_id.unwrap_or(0),
+        node_id: cluster.node_id.unwrap_or(BrokerId::FIRST),
         cluster_size: cluster.cluster_size,
-        partitions: config.partitions,
+        partitions: config.settings.partitions,
         replication_factor: cluster.replication_factor,
         cluster_name: cluster.cluster_name.clone(),
-        document_store: config.documents.store.clone(),
+        document_store: config.settings.document_store.clone(),
     }
 }
 
@@ -215,7 +219,7 @@ fn open_endpoints(config: &Config, standby: &Arc<Standby>) -> Result<GatewayHand
         memory_bytes: config.memory_bytes,
         security: config.security.open(&clock)?,
         trusted_proxies: config.security.trusted_proxies.clone(),
-        console_hosts: config.console_hosts.clone(),
+        console_hosts: config.settings.console_host.clone().unwrap_or_default(),
         ..GatewayConfig::new(config.grpc_addr, 1, clock.clone())
     };
     let (topology, backends, mut routes) = tidemill_admin::standby::endpoints(standby, &registry);

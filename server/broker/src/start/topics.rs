@@ -5,6 +5,7 @@ use std::time::Duration;
 use tidemill_cluster::bootstrap::BootstrapRecord;
 use tidemill_cluster::{ReplicaPlacement, Topic, cluster_file, topics_file};
 use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_core::task::{Next, Task};
 use tidemill_directory::{Identity, create_partition_dirs};
@@ -105,18 +106,18 @@ impl Environment for Broker {
         self.receivers.shards[shard].send(order)
     }
 
-    fn attach(&mut self, partition: u32, journal: JournalHandle) {
+    fn attach(&mut self, partition: PartitionId, journal: JournalHandle) {
         let journals = vec![(partition, journal)];
         self.receivers.consumers.add(&journals);
         self.receivers.records.add(journals);
     }
 
-    fn detach(&mut self, partition: u32) {
+    fn detach(&mut self, partition: PartitionId) {
         self.receivers.records.remove(partition);
         self.receivers.consumers.sinks.remove_partition(partition);
     }
 
-    fn delete_files(&mut self, partition: u32) -> Result<(), String> {
+    fn delete_files(&mut self, partition: PartitionId) -> Result<(), String> {
         let id = partition.to_string();
         self.plan.registry.remove_labeled("partition", &id);
         for path in [
@@ -125,7 +126,7 @@ impl Environment for Broker {
         ] {
             match std::fs::remove_dir_all(&path) {
                 Ok(()) => {
-                    tracing::info!(partition, path = %path.display(), "removed the files of a deleted topic")
+                    tracing::info!(partition = partition.get(), path = %path.display(), "removed the files of a deleted topic")
                 }
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
                 Err(error) => return Err(format!("{}: {error}", path.display())),

@@ -1,6 +1,6 @@
 //! An authenticated caller, and the authorization checks on it.
 
-use super::{Allowance, IdPatterns, Permission, Refusal, Requirement, TenantScope};
+use super::{EffectivePermissions, IdPatterns, Permission, Refusal, Requirement, TenantScope};
 
 /// How a caller was authenticated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub struct Caller {
     /// The names of the caller's groups.
     pub groups: Vec<String>,
     /// The combined permissions of the roles.
-    pub allowance: Allowance,
+    pub permissions: EffectivePermissions,
     /// The tenants that the caller is assigned to.
     pub tenants: TenantScope,
 }
@@ -39,11 +39,11 @@ impl Caller {
         match requirement {
             Requirement::Public | Requirement::Authenticated => Ok(()),
             Requirement::Full(permission) | Requirement::ById(permission)
-                if !self.allowance.contains(permission) =>
+                if !self.permissions.contains(permission) =>
             {
                 Err(Refusal::Forbidden(permission))
             }
-            Requirement::Full(permission) if self.allowance.ids(permission).is_some() => {
+            Requirement::Full(permission) if self.permissions.ids(permission).is_some() => {
                 Err(Refusal::Limited(permission))
             }
             Requirement::Full(_) | Requirement::ById(_) => Ok(()),
@@ -56,17 +56,18 @@ impl Caller {
     /// [`Refusal::Forbidden`] or [`Refusal::Reduced`].
     pub fn check_again(&self, requirement: Requirement, before: &Self) -> Result<(), Refusal> {
         self.check(requirement)?;
-        let has_all_tenants = self.allowance.contains(Permission::TenantAll);
-        let had_all_tenants = before.allowance.contains(Permission::TenantAll);
+        let has_all_tenants = self.permissions.contains(Permission::TenantAll);
+        let had_all_tenants = before.permissions.contains(Permission::TenantAll);
         let has_tenants = has_all_tenants || (!had_all_tenants && self.tenants.covers(&before.tenants));
-        let has_ids = requirement.permission().is_none_or(|it| self.allowance.covers(&before.allowance, it));
+        let has_ids =
+            requirement.permission().is_none_or(|it| self.permissions.covers(&before.permissions, it));
         if has_tenants && has_ids { Ok(()) } else { Err(Refusal::Reduced) }
     }
 
     /// The patterns to which a permission is limited; `None` for no limit, and empty without the permission.
     pub fn patterns(&self, permission: Permission) -> Option<IdPatterns> {
-        match self.allowance.contains(permission) {
-            true => self.allowance.ids(permission).cloned(),
+        match self.permissions.contains(permission) {
+            true => self.permissions.ids(permission).cloned(),
             false => Some(IdPatterns::default()),
         }
     }
@@ -74,7 +75,7 @@ impl Caller {
     /// The ids of the tenants that the caller may access; `None` for all.
     pub fn tenant_ids(&self) -> Option<Vec<String>> {
         match &self.tenants {
-            TenantScope::Only(ids) if !self.allowance.contains(Permission::TenantAll) => {
+            TenantScope::Only(ids) if !self.permissions.contains(Permission::TenantAll) => {
                 Some(ids.iter().cloned().collect())
             }
             _ => None,
@@ -83,6 +84,6 @@ impl Caller {
 
     /// Whether the caller may access a tenant. An empty id means the default tenant.
     pub fn may_act_for(&self, tenant: &str) -> bool {
-        self.allowance.contains(Permission::TenantAll) || self.tenants.contains(tenant)
+        self.permissions.contains(Permission::TenantAll) || self.tenants.contains(tenant)
     }
 }

@@ -16,13 +16,13 @@ use tokio::sync::oneshot;
 use crate::access::Directory;
 use crate::audit::AuditWriter;
 use crate::credentials::Login;
+use crate::expiring_map::{Mac, MacSigner};
 use crate::files::watch;
-use crate::guesses::{LoginThrottle, ThrottleKeys};
 use crate::limits::{VERIFIER_THREAD_COUNT, WAITING_LOGIN_COUNT_MAX};
 use crate::oidc::{CodeLogins, OidcError, OidcSettings, Provider, Rejected};
 use crate::password::verify_password;
-use crate::recent::{Mac, MacSigner};
 use crate::replication::{Executor, LocalCopy, Replication, Replicator, Sources, Store, joined};
+use crate::throttle::{LoginThrottle, ThrottleKeys};
 use crate::{AccessError, AccessFile, Caller, Credentials, PasswordPolicy, PasswordProof, Refusal};
 
 /// The authentication method of a broker.
@@ -292,7 +292,7 @@ impl Identity {
     }
 
     /// Authenticates without waiting, from the cache or the directory. On `None`, call [`Self::verify`].
-    pub fn look(&self, credentials: &Credentials<'_>) -> Option<Result<Arc<Caller>, Refusal>> {
+    pub fn try_authenticate(&self, credentials: &Credentials<'_>) -> Option<Result<Arc<Caller>, Refusal>> {
         let found = self.shared.lookup(credentials)?;
         let may_be_outdated = self.replicator.as_ref().is_some_and(|replicator| match &found {
             Ok(_) => credentials.authorization.is_none() && replicator.is_starting(),
@@ -306,7 +306,7 @@ impl Identity {
     /// # Errors
     /// The credentials are missing or invalid, or cannot be verified at the moment.
     pub async fn verify(&self, credentials: &Credentials<'_>) -> Result<Arc<Caller>, Refusal> {
-        if let Some(cached) = self.look(credentials) {
+        if let Some(cached) = self.try_authenticate(credentials) {
             return cached;
         }
         // The user may have just been created or changed through another broker.
@@ -386,7 +386,7 @@ impl Shared {
         let wait_ns = locked(&self.throttle).wait_ns(keys, self.clock.monotonic_ns());
         // Signatures cannot be brute-forced, so invalid tokens are counted but never throttled.
         if wait_ns > 0 && matches!(login, Login::Basic { .. }) {
-            return Err(Refusal::TooManyGuesses { wait_s: wait_ns.div_ceil(1_000_000_000) }.into());
+            return Err(Refusal::TooManyFailedLogins { wait_s: wait_ns.div_ceil(1_000_000_000) }.into());
         }
         let directory = self.directory();
         let checked = match (&login, &self.provider) {

@@ -25,12 +25,12 @@
 //! a file or contacting the token provider can fail at any time, in which case the last valid data remains in effect.
 
 pub mod access;
-mod allowance;
 pub mod audit;
 mod caller;
 mod credentials;
+mod effective_permissions;
+mod expiring_map;
 mod files;
-mod guesses;
 pub mod identity;
 pub mod limits;
 mod login_cache;
@@ -38,17 +38,17 @@ pub mod oidc;
 mod password;
 mod password_proof;
 mod permission;
-mod recent;
 mod refusal;
 pub mod replication;
 mod role;
 mod tenants;
+mod throttle;
 pub mod tls;
 
 pub use access::{AccessError, AccessFile};
-pub use allowance::{Allowance, IdPatterns};
 pub use caller::{Caller, CallerKind};
 pub use credentials::Credentials;
+pub use effective_permissions::{EffectivePermissions, IdPatterns};
 pub use identity::{Identity, IdentityError, IdentitySettings, LoginMethod};
 pub use password::{HashedPassword, PasswordPolicy};
 pub use password_proof::PasswordProof;

@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use crate::access::Directory;
+use crate::expiring_map::{ExpiringMap, Mac};
 use crate::identity::locked;
 use crate::limits::{VERIFIED_LOGIN_COUNT_MAX, VERIFIED_LOGIN_NS_MAX};
-use crate::recent::{ExpiringMap, Mac};
 use crate::{Caller, CallerKind};
 
 pub(crate) struct LoginCache {

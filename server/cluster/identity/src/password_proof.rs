@@ -6,7 +6,7 @@ use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 
 use crate::access::Directory;
-use crate::recent::MacSigner;
+use crate::expiring_map::MacSigner;
 
 /// The scheme of the `Authorization` header that represents a proof inside a broker.
 const SCHEME: &str = "Session ";

@@ -94,7 +94,7 @@ impl Permission {
     }
 
     /// Whether it covers the routine, high-volume requests of workers and applications.
-    pub fn is_everyday(self) -> bool {
+    pub fn is_routine(self) -> bool {
         matches!(
             self.root(),
             Self::ProcessStart | Self::ProcessWork | Self::DecisionEvaluate | Self::DocumentCreate
@@ -179,7 +179,7 @@ impl Permissions {
     }
 
     /// The union of two sets.
-    pub const fn and(self, other: Self) -> Self {
+    pub const fn union(self, other: Self) -> Self {
         Self(self.0 | other.0)
     }
 
@@ -219,6 +219,6 @@ mod tests {
         assert_eq!(seen, [Permission::ProcessRead, Permission::SystemChange]);
         assert!(!some.contains(Permission::ProcessWork));
         assert_eq!(Permissions::all().iter().count(), Permission::ALL.len());
-        assert_eq!(some.and(Permissions::NONE), some);
+        assert_eq!(some.union(Permissions::NONE), some);
     }
 }

@@ -27,7 +27,7 @@ pub enum Refusal {
     UnknownCertificate,
     /// The client is throttled after too many failed logins.
     #[error("too many failed logins; try again in {wait_s} s")]
-    TooManyGuesses {
+    TooManyFailedLogins {
         /// The remaining backoff, in seconds.
         wait_s: u64,
     },
@@ -71,8 +71,8 @@ impl Refusal {
     }
 
     /// Whether the refusal is transient, which means that the credentials may still be valid.
-    pub fn is_passing(&self) -> bool {
-        matches!(self, Self::Busy | Self::TooManyGuesses { .. })
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Busy | Self::TooManyFailedLogins { .. })
     }
 
     /// Whether the refusal counts as a failed login.

@@ -1,6 +1,6 @@
 //! The built-in roles.
 
-use super::{Allowance, Permission, Permissions};
+use super::{EffectivePermissions, Permission, Permissions};
 
 /// A role whose permissions are predefined.
 #[derive(Debug)]
@@ -22,10 +22,12 @@ impl BuiltInRole {
     }
 
     /// The role's permissions with their patterns.
-    pub fn allowance(&self) -> Allowance {
-        let limited =
-            self.limited.iter().map(|text| Allowance::parse(text).expect("built-in permissions are valid"));
-        limited.fold(self.permissions.into(), |all: Allowance, one| all.union(&one))
+    pub fn effective_permissions(&self) -> EffectivePermissions {
+        let limited = self
+            .limited
+            .iter()
+            .map(|text| EffectivePermissions::parse(text).expect("built-in permissions are valid"));
+        limited.fold(self.permissions.into(), |all: EffectivePermissions, one| all.union(&one))
     }
 }
 

@@ -36,12 +36,12 @@ async fn only_the_correct_password_is_accepted() {
     edit(&path, |file| file.add("ann", &change("a secret", &["operator"]))).unwrap();
     let identity = start(&path, Clock::system());
     let ann = login(&identity, &basic("ann", "a secret")).await.unwrap();
-    assert!(ann.allowance.contains(Permission::ProcessDeploy));
+    assert!(ann.permissions.contains(Permission::ProcessDeploy));
     // The second login hits the cache.
     let header = basic("ann", "a secret");
     let address = [127, 0, 0, 1].into();
     let again = Credentials { authorization: Some(header.as_bytes()), certificate: None, address };
-    assert!(Arc::ptr_eq(&identity.look(&again).expect("it is cached").unwrap(), &ann));
+    assert!(Arc::ptr_eq(&identity.try_authenticate(&again).expect("it is cached").unwrap(), &ann));
     for (name, password) in [("ann", "A secret"), ("ann", ""), ("eve", "a secret"), ("", "")] {
         let refusal = login(&identity, &basic(name, password)).await.unwrap_err();
         assert_eq!(refusal, Refusal::WrongPassword, "{name}:{password}");
@@ -49,10 +49,10 @@ async fn only_the_correct_password_is_accepted() {
     let refusal = login(&identity, "Bearer abc").await.unwrap_err();
     assert_eq!(refusal, Refusal::Unusable("this broker requires Basic authentication"));
     let anonymous = Credentials { authorization: None, ..again };
-    assert_eq!(identity.look(&anonymous), Some(Err(Refusal::NoCredentials)));
+    assert_eq!(identity.try_authenticate(&anonymous), Some(Err(Refusal::NoCredentials)));
     let by_certificate = |name: &str| {
         let name = name.into();
-        identity.look(&Credentials { certificate: Some(&name), ..anonymous }).expect("no waiting")
+        identity.try_authenticate(&Credentials { certificate: Some(&name), ..anonymous }).expect("no waiting")
     };
     assert_eq!(by_certificate("ann").unwrap().name, "ann");
     assert_eq!(by_certificate("eve"), Err(Refusal::UnknownCertificate));
@@ -106,13 +106,13 @@ async fn failed_logins_are_throttled_per_address() {
     }
     // Even the correct password is now throttled for this address.
     let right = basic("ann", "a secret");
-    assert_eq!(login(&identity, &right).await, Err(Refusal::TooManyGuesses { wait_s: 1 }));
+    assert_eq!(login(&identity, &right).await, Err(Refusal::TooManyFailedLogins { wait_s: 1 }));
     assert!(login_from(&identity, &right, [10, 0, 0, 1].into()).await.is_ok());
     assert!(login(&identity, &right).await.is_ok(), "cached credentials bypass the throttle");
     assert!(login(&identity, &basic("ann", "x")).await.unwrap_err() != Refusal::WrongPassword);
     time.advance_ns(1_000_000_000);
     assert_eq!(login(&identity, &basic("ann", "x")).await, Err(Refusal::WrongPassword));
-    assert_eq!(login(&identity, &basic("ann", "x")).await, Err(Refusal::TooManyGuesses { wait_s: 2 }));
+    assert_eq!(login(&identity, &basic("ann", "x")).await, Err(Refusal::TooManyFailedLogins { wait_s: 2 }));
 }
 
 #[test]

@@ -79,11 +79,11 @@ async fn an_edit_changes_only_what_was_edited_and_applies_once() {
     for name in ["early", "late"] {
         cluster.run(name, FIRST).await;
     }
-    api.change(|file| file.give(Entry::User("ann"), List::Roles, "worker")).await;
+    api.change(|file| file.assign(Entry::User("ann"), List::Roles, "worker")).await;
     let second = "users.ann.roles = ['admin']\nusers.eve.roles = []";
     assert_eq!(cluster.run("early", second).await, "ann:admin,worker eve:");
 
-    api.change(|file| file.take(Entry::User("ann"), List::Roles, "admin")).await;
+    api.change(|file| file.unassign(Entry::User("ann"), List::Roles, "admin")).await;
     api.change(|file| file.remove("eve").and(file.create(Entry::User("bob")))).await;
     assert_eq!(cluster.run("late", second).await, "ann:worker bob:");
     assert_eq!(cluster.run("early", second).await, "ann:worker bob:", "a restart is not an edit");
@@ -117,7 +117,7 @@ async fn only_a_new_password_restores_a_deleted_user() {
 async fn a_role_that_is_removed_from_the_file_is_unassigned() {
     let cluster = Cluster::new("removed-role");
     let broker = cluster.start("a", &format!("{FIRST}[roles.clerk]")).await;
-    broker.change(|file| file.give(Entry::User("ann"), List::Roles, "clerk")).await;
+    broker.change(|file| file.assign(Entry::User("ann"), List::Roles, "clerk")).await;
     drop(broker);
     assert_eq!(cluster.run("a", FIRST).await, "ann:reader bob:worker");
 }
@@ -126,7 +126,7 @@ async fn a_role_that_is_removed_from_the_file_is_unassigned() {
 async fn a_file_that_is_empty_for_a_moment_deletes_nothing() {
     let cluster = Cluster::new("rewritten");
     let (edited, other) = (cluster.start("a", FIRST).await, cluster.start("b", "").await);
-    other.change(|file| file.give(Entry::User("ann"), List::Roles, "admin")).await;
+    other.change(|file| file.assign(Entry::User("ann"), List::Roles, "admin")).await;
     cluster.dir.write("a", "");
     until("the file is read", || async { edited.users().await.is_empty() }).await;
     edited.users().await;

@@ -14,7 +14,7 @@ enum Disk {
 
 struct Process {
     candidacy: Candidacy,
-    peers: BTreeMap<u32, Option<Announcement>>,
+    peers: BTreeMap<BrokerId, Option<Announcement>>,
     elapsed_ns: u64,
 }
 
@@ -45,7 +45,7 @@ impl World {
     }
 
     fn start(&mut self, broker: usize) {
-        let candidacy = Candidacy::new(broker as u32, self.initial, DEFAULT_ID, None);
+        let candidacy = Candidacy::new(BrokerId(broker as u32), self.initial, DEFAULT_ID, None);
         self.processes[broker].get_or_insert(Process { candidacy, peers: BTreeMap::new(), elapsed_ns: 0 });
     }
 
@@ -53,10 +53,12 @@ impl World {
         let is_running = self.processes[other].is_some();
         let Some(process) = self.processes[broker].as_mut().filter(|_| broker != other) else { return };
         match &self.disks[other] {
-            _ if !is_running => drop(process.peers.remove(&(other as u32))),
-            Disk::Member { cluster_id, .. } => process.candidacy.note_cluster(other as u32, *cluster_id),
+            _ if !is_running => drop(process.peers.remove(&(BrokerId(other as u32)))),
+            Disk::Member { cluster_id, .. } => {
+                process.candidacy.note_cluster(BrokerId(other as u32), *cluster_id)
+            }
             Disk::Candidate(it) => {
-                process.peers.insert(other as u32, Some(process.candidacy.announcement(it)));
+                process.peers.insert(BrokerId(other as u32), Some(process.candidacy.announcement(it)));
             }
         }
     }
@@ -153,11 +155,11 @@ fn any_majority_founds_a_cluster_after_the_grace_period_if_all_partitions_can_st
 #[test]
 fn a_leftover_volume_does_not_attract_an_empty_disk() {
     let candidate = BootstrapRecord::of_candidate(9).candidate.unwrap();
-    let mut candidacy = Candidacy::new(0, Distribution::new(5, 1, 3).unwrap(), DEFAULT_ID, None);
-    let peers = BTreeMap::from([(4, None)]);
+    let mut candidacy = Candidacy::new(BrokerId(0), Distribution::new(5, 1, 3).unwrap(), DEFAULT_ID, None);
+    let peers = BTreeMap::from([(BrokerId(4), None)]);
     assert!(matches!(candidacy.decide(&candidate, &peers, 0), Decision::Wait(_)));
-    candidacy.note_cluster(1, 100);
+    candidacy.note_cluster(BrokerId(1), 100);
     assert!(matches!(candidacy.decide(&candidate, &peers, CHOICE_NS), Decision::Wait(_)), "a tie");
-    candidacy.note_cluster(2, 100);
+    candidacy.note_cluster(BrokerId(2), 100);
     assert_eq!(candidacy.decide(&candidate, &peers, CHOICE_NS), Decision::Join(100));
 }

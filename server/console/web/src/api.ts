@@ -12,18 +12,18 @@ const UPLOAD_MS_MAX = 300_000;
 
 /** What went wrong, in the broker's words where it has any. */
 export class Problem extends Error {
-  constructor(readonly status: number, readonly title: string, detail: string) {
+  constructor(readonly status: number, readonly title: string, detail: string, readonly reason?: string | null) {
     super(detail);
   }
 
-  /** The broker keeps nothing to search in. */
+  /** The history is disabled. */
   get lacksHistory(): boolean {
-    return this.status === 403 && this.message.includes("--history");
+    return this.reason === "HISTORY_DISABLED";
   }
 
-  /** Nobody logs in, so that the broker does not know who changes something. */
+  /** Authentication is disabled. */
   get lacksLogins(): boolean {
-    return this.status === 403 && this.message.includes("--auth");
+    return this.reason === "AUTHENTICATION_DISABLED";
   }
 }
 
@@ -90,7 +90,8 @@ async function checked(response: Response): Promise<Response> {
   } catch {
     // The management API and proxies respond with plain text.
   }
-  throw new Problem(response.status, told.title ?? response.statusText, told.detail ?? told.message ?? text.slice(0, 500).trim());
+  const detail = told.detail ?? told.message ?? text.slice(0, 500).trim();
+  throw new Problem(response.status, told.title ?? response.statusText, detail, response.headers.get("tidemill-reason"));
 }
 
 /** Sends a request, and returns the text of the response. */

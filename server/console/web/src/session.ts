@@ -96,7 +96,7 @@ export interface Refused {
 
 async function refusedBy(response: Response): Promise<Refused> {
   const { detail = "" } = (await response.json().catch(() => ({}))) as { detail?: string };
-  return { status: response.status, detail, seconds: response.status === 429 ? Number(/\d+/.exec(detail)?.[0]) : undefined };
+  return { status: response.status, detail, seconds: response.status === 429 ? Number(response.headers.get("retry-after")) : undefined };
 }
 
 /** One request for each login, since brokers count wrong ones. */

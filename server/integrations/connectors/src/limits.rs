@@ -2,15 +2,11 @@
 
 use std::time::Duration;
 
-/// The default number of REST jobs that one process works on at a time.
-pub const CONNECTOR_CONCURRENCY_DEFAULT: usize = 512;
 /// The upper bound of both concurrency settings.
 pub const CONNECTOR_CONCURRENCY_MAX: usize = 16_384;
 /// By default, one destination may use this fraction of the concurrency.
 pub const DESTINATION_SHARE_DIVISOR: usize = 8;
 
-/// The default size limit of a response body.
-pub const CONNECTOR_RESPONSE_BYTES_DEFAULT: usize = 10 << 20;
 /// The upper bound of that setting, which is the size of the largest document.
 pub const CONNECTOR_RESPONSE_BYTES_MAX: usize = 48 << 20;
 /// A shorter part of a secret base URL, such as `/api/v2`, is not masked on its own.
@@ -68,8 +64,6 @@ pub const URL_ALTERNATIVE_COUNT_MAX: usize = 32;
 /// The text that the analysis of one element may copy. It limits input mappings that refer to each other.
 pub const URL_ANALYSIS_BYTES_MAX: usize = 1 << 20;
 
-/// The default size limit of the body of a webhook request.
-pub const WEBHOOK_BODY_BYTES_DEFAULT: usize = 1 << 20;
 /// The upper bound of that setting.
 pub const WEBHOOK_BODY_BYTES_MAX: usize = 16 << 20;
 /// The size of the bodies of all webhook requests in progress. One webhook can use at most half of it.
@@ -82,8 +76,6 @@ pub const WEBHOOK_HEADER_BYTES_MAX: usize = 64 << 10;
 pub const WEBHOOK_FIELD_COUNT_MAX: usize = 10_000;
 /// The number of files in a webhook request.
 pub const WEBHOOK_FILE_COUNT_MAX: usize = 100;
-/// The default number of requests per second to one webhook.
-pub const WEBHOOK_RATE_DEFAULT: usize = 1_000;
 /// The upper bound of that setting.
 pub const WEBHOOK_RATE_MAX: usize = 1_000_000;
 /// The number of busy webhooks that have a rate limit of their own. Further ones share one.

@@ -2,14 +2,11 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
+use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use tidemill_core::size::ByteCount;
 
-use crate::limits::{
-    CONNECTOR_CONCURRENCY_DEFAULT, CONNECTOR_CONCURRENCY_MAX, CONNECTOR_RESPONSE_BYTES_DEFAULT,
-    CONNECTOR_RESPONSE_BYTES_MAX, DESTINATION_SHARE_DIVISOR,
-};
+use crate::limits::{CONNECTOR_CONCURRENCY_MAX, CONNECTOR_RESPONSE_BYTES_MAX, DESTINATION_SHARE_DIVISOR};
 use crate::webhook::WebhookConfig;
 use tidemill_outbound::Destinations;
 
@@ -27,46 +24,46 @@ pub enum Kind {
     None,
 }
 
-/// The options that the broker and `tidemill connectors` share.
-#[derive(Args, Clone, Debug, Default, Deserialize, Serialize)]
-#[serde(rename_all = "kebab-case")]
-#[command(about = None, long_about = None)]
-#[group(id = "connector-settings")]
-pub struct Settings {
-    /// Built-in connectors to run. Leave them off if another connector runtime handles the same types [default: none]
-    #[arg(long, env = "TIDEMILL_CONNECTORS", value_name = "NAME,...", value_delimiter = ',', help_heading = HEADING)]
-    pub connectors: Option<Vec<Kind>>,
-    /// Destinations that connectors may call: host names such as `api.example.com` or `*.example.com:443`, IP addresses,
-    /// CIDR ranges, or the words `public`, `private` and `loopback`. The REST connector requires this setting
-    #[arg(long, env = "TIDEMILL_CONNECTOR_ALLOW", value_name = "HOST,...", value_delimiter = ',', help_heading = HEADING)]
-    pub connector_allow: Option<Vec<String>>,
-    /// Maximum number of REST connector jobs in progress in this process [default: 512]
-    #[arg(long, env = "TIDEMILL_CONNECTOR_CONCURRENCY", value_name = "N", help_heading = HEADING)]
-    pub connector_concurrency: Option<usize>,
-    /// Maximum number of concurrent calls to one host and port [default: an eighth of --connector-concurrency]
-    #[arg(long, env = "TIDEMILL_CONNECTOR_HOST_CONCURRENCY", value_name = "N", help_heading = HEADING)]
-    pub connector_host_concurrency: Option<usize>,
-    /// Size limit of a response to the REST connector, at most 48MiB [default: 10MiB]
-    #[arg(long, env = "TIDEMILL_CONNECTOR_RESPONSE_BYTES", value_name = "BYTES", help_heading = HEADING)]
-    pub connector_response_bytes: Option<ByteCount>,
-    /// Listen address of the webhook connector [default: 127.0.0.1:8086]
-    #[arg(long, env = "TIDEMILL_WEBHOOK_ADDR", value_name = "ADDR", help_heading = HEADING)]
-    pub webhook_addr: Option<String>,
-    /// Public URL of the webhook connector, for signatures that include the URL [default: from the Host header]
-    #[arg(long, env = "TIDEMILL_WEBHOOK_URL", value_name = "URL", help_heading = HEADING)]
-    pub webhook_url: Option<String>,
-    /// Size limit of the body of a webhook request, at most 16MiB [default: 1MiB]
-    #[arg(long, env = "TIDEMILL_WEBHOOK_BODY_BYTES", value_name = "BYTES", help_heading = HEADING)]
-    pub webhook_body_bytes: Option<ByteCount>,
-    /// Maximum number of requests per second to one webhook [default: 1000]
-    #[arg(long, env = "TIDEMILL_WEBHOOK_RATE", value_name = "N", help_heading = HEADING)]
-    pub webhook_rate: Option<usize>,
-    /// Certificate chain (PEM) with which the webhook connector serves HTTPS
-    #[arg(long, env = "TIDEMILL_WEBHOOK_TLS_CERT", value_name = "FILE", help_heading = HEADING)]
-    pub webhook_tls_cert: Option<PathBuf>,
-    /// Private key (PEM) for --webhook-tls-cert
-    #[arg(long, env = "TIDEMILL_WEBHOOK_TLS_KEY", value_name = "FILE", help_heading = HEADING)]
-    pub webhook_tls_key: Option<PathBuf>,
+tidemill_core::settings! {
+    /// The options that the broker and `tidemill connectors` share.
+    #[command(about = None, long_about = None)]
+    #[group(id = "connector-settings")]
+    pub struct Settings {
+        /// Built-in connectors to run. Leave them off if another connector runtime handles the same types [default: none]
+        #[arg(value_name = "NAME,...", help_heading = HEADING)]
+        connectors: Vec<Kind>,
+        /// Destinations that connectors may call: host names such as `api.example.com` or `*.example.com:443`, IP addresses,
+        /// CIDR ranges, or the words `public`, `private` and `loopback`. The REST connector requires this setting
+        #[arg(value_name = "HOST,...", help_heading = HEADING)]
+        connector_allow: Vec<String>,
+        /// Maximum number of REST connector jobs in progress in this process
+        #[arg(value_name = "N", help_heading = HEADING)]
+        connector_concurrency: usize = 512,
+        /// Maximum number of concurrent calls to one host and port [default: an eighth of --connector-concurrency]
+        #[arg(value_name = "N", help_heading = HEADING)]
+        connector_host_concurrency: usize,
+        /// Size limit of a response to the REST connector, at most 48MiB
+        #[arg(value_name = "BYTES", help_heading = HEADING)]
+        connector_response_bytes: ByteCount = "10MiB",
+        /// Listen address of the webhook connector
+        #[arg(value_name = "ADDR", help_heading = HEADING)]
+        webhook_addr: String = "127.0.0.1:8086",
+        /// Public URL of the webhook connector, for signatures that include the URL [default: from the Host header]
+        #[arg(value_name = "URL", help_heading = HEADING)]
+        webhook_url: String,
+        /// Size limit of the body of a webhook request, at most 16MiB
+        #[arg(value_name = "BYTES", help_heading = HEADING)]
+        webhook_body_bytes: ByteCount = "1MiB",
+        /// Maximum number of requests per second to one webhook
+        #[arg(value_name = "N", help_heading = HEADING)]
+        webhook_rate: usize = 1000,
+        /// Certificate chain (PEM) with which the webhook connector serves HTTPS
+        #[arg(value_name = "FILE", help_heading = HEADING)]
+        webhook_tls_cert: PathBuf,
+        /// Private key (PEM) for --webhook-tls-cert
+        #[arg(value_name = "FILE", help_heading = HEADING)]
+        webhook_tls_key: PathBuf,
+    }
 }
 
 /// The validated settings.
@@ -115,49 +112,28 @@ pub(crate) fn in_range(name: &str, value: usize, max: usize) -> Result<usize, St
 }
 
 impl Settings {
-    /// Takes the options that are not set from `fallback`.
-    #[must_use]
-    pub fn or(self, fallback: Self) -> Self {
-        Self {
-            connectors: self.connectors.or(fallback.connectors),
-            connector_allow: self.connector_allow.or(fallback.connector_allow),
-            connector_concurrency: self.connector_concurrency.or(fallback.connector_concurrency),
-            connector_host_concurrency: self
-                .connector_host_concurrency
-                .or(fallback.connector_host_concurrency),
-            connector_response_bytes: self.connector_response_bytes.or(fallback.connector_response_bytes),
-            webhook_addr: self.webhook_addr.or(fallback.webhook_addr),
-            webhook_url: self.webhook_url.or(fallback.webhook_url),
-            webhook_body_bytes: self.webhook_body_bytes.or(fallback.webhook_body_bytes),
-            webhook_rate: self.webhook_rate.or(fallback.webhook_rate),
-            webhook_tls_cert: self.webhook_tls_cert.or(fallback.webhook_tls_cert),
-            webhook_tls_key: self.webhook_tls_key.or(fallback.webhook_tls_key),
-        }
-    }
-
     /// Validates the settings and applies the defaults. No connector is enabled by default.
     ///
     /// # Errors
     /// A message that names the invalid setting.
-    pub fn resolve(mut self) -> Result<Config, String> {
-        let mut kinds = self.connectors.take().unwrap_or_default();
+    pub fn resolve(&self) -> Result<Config, String> {
+        let mut kinds = self.connectors.clone().unwrap_or_default();
         if kinds.contains(&Kind::None) && kinds.len() > 1 {
             return Err("connectors cannot combine 'none' with other values".to_owned());
         }
         kinds.retain(|kind| *kind != Kind::None);
-        let destinations = Destinations::parse(&self.connector_allow.take().unwrap_or_default())
+        let destinations = Destinations::parse(self.connector_allow.as_deref().unwrap_or_default())
             .map_err(|error| format!("connector-allow: {error}"))?;
         if kinds.contains(&Kind::Rest) && destinations.is_empty() {
             return Err("the REST connector needs a list of allowed destinations; set --connector-allow, for example to \
                         api.example.com, or to public for the whole internet"
                 .to_owned());
         }
-        let concurrency = self.connector_concurrency.unwrap_or(CONNECTOR_CONCURRENCY_DEFAULT);
-        let concurrency = in_range("connector-concurrency", concurrency, CONNECTOR_CONCURRENCY_MAX)?;
+        let concurrency =
+            in_range("connector-concurrency", self.connector_concurrency(), CONNECTOR_CONCURRENCY_MAX)?;
         let per_host =
             self.connector_host_concurrency.unwrap_or(concurrency.div_ceil(DESTINATION_SHARE_DIVISOR));
-        let bytes =
-            self.connector_response_bytes.map_or(CONNECTOR_RESPONSE_BYTES_DEFAULT, |size| size.0 as usize);
+        let bytes = self.connector_response_bytes().0 as usize;
         Ok(Config {
             kinds,
             destinations,

@@ -1,7 +1,5 @@
 //! Limits of documents.
 
-/// The size limit of a document, unless it is configured.
-pub const DOCUMENT_BYTES_DEFAULT: u64 = 10 << 20;
 /// The highest size limit that can be configured. A document is held in memory while it is transferred.
 pub const DOCUMENT_BYTES_MAX: u64 = 48 << 20;
 /// The number of documents in a store. It bounds the memory of a listing.

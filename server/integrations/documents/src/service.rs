@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ring::rand::{SecureRandom, SystemRandom};
-use tidemill_cluster::{BrokerId, ClusterView, Lineage, Problem};
+use tidemill_cluster::{ClusterView, Lineage, Problem};
+use tidemill_core::ids::BrokerId;
 use tidemill_core::level::Level;
 use tidemill_core::metrics::{Gauge, Registry};
 use tidemill_core::task::{Next, Task};
@@ -218,7 +219,7 @@ impl Documents {
     /// The other members of the cluster.
     fn peers(&self) -> Vec<BrokerId> {
         let brokers = self.view.map().placement().brokers().to_vec();
-        brokers.into_iter().map(BrokerId).filter(|broker| *broker != self.view.broker_id()).collect()
+        brokers.into_iter().filter(|broker| *broker != self.view.broker_id()).collect()
     }
 
     /// Refuses to store a document that a running broker could not serve, or that a backup would not include.
@@ -231,7 +232,7 @@ impl Documents {
     }
 
     fn check_sharing(&self, peers: &[BrokerId]) -> Result<(), DocumentError> {
-        for peer in peers.iter().filter(|peer| self.view.is_reachable_broker(peer.node())) {
+        for peer in peers.iter().filter(|peer| self.view.is_reachable_broker(**peer)) {
             let is_known = lock(&self.sharing).contains(peer);
             if !is_known && self.store.objects.find(&self.registration(*peer))?.is_none() {
                 return Err(DocumentError::Unavailable(format!(

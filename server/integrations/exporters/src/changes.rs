@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tidemill_cluster::{Metadata, MetadataError};
+use tidemill_core::ids::BrokerId;
 use tidemill_sinks::limits::SINK_PAUSE_MAX;
 
 use crate::limits::EXPORTER_COUNT_MAX;
@@ -35,8 +36,8 @@ pub enum SinkCommand {
 /// The broker that executes a command.
 #[derive(Clone, Copy)]
 pub struct Author<'a> {
-    /// Its number, from 1.
-    pub node: u32,
+    /// Its ID.
+    pub broker: BrokerId,
     /// The ID of its cluster.
     pub cluster_id: u64,
     /// Its wall clock, in epoch milliseconds.
@@ -123,7 +124,7 @@ impl SinkChange {
 
     /// The sink's entry after the command.
     pub(crate) fn changed_entry(&self, entries: &Entries, author: Author<'_>) -> Result<Entry, String> {
-        let (name, Author { node, cluster_id, configured, .. }) = (&self.name, author);
+        let (name, Author { broker, cluster_id, configured, .. }) = (&self.name, author);
         let old = entries.get(name).cloned().unwrap_or_default();
         // The version must increase even if another broker's clock is ahead.
         let now_ms = author.now_ms.max(old.version.0 + 1);
@@ -151,7 +152,7 @@ impl SinkChange {
             SinkCommand::Skip => Entry { skips: true, ..old },
             SinkCommand::Resume => Entry { paused_until_ms: 0, skips: false, cluster_id, ..old },
         };
-        Ok(Entry { version: (now_ms, node), ..entry })
+        Ok(Entry { version: (now_ms, broker.node()), ..entry })
     }
 }
 
@@ -164,7 +165,7 @@ mod tests {
 
     fn apply(change: &mut SinkChange, content: &str, now_ms: i64) -> Result<String, MetadataError> {
         let metadata = Metadata::new(1, [MetadataValue { name: SINKS_ENTRY, revision: 1, content }]);
-        let author = Author { node: 1, cluster_id: 7, now_ms, configured: &BTreeMap::new() };
+        let author = Author { broker: BrokerId(0), cluster_id: 7, now_ms, configured: &BTreeMap::new() };
         change.content(&metadata, author, || unreachable!("the entry exists"))
     }
 

@@ -13,6 +13,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use tidemill_core::ids::PartitionId;
 use tidemill_sinks::Failure;
 
 use crate::limits::DEAD_LETTER_BYTES_MAX;
@@ -39,7 +40,7 @@ pub struct DeadLetterStore {
 
 /// An existing file.
 pub struct DeadLetterFile {
-    pub partition: u32,
+    pub partition: PartitionId,
     /// The bytes that have been replayed; `None` unless a replay has taken the file.
     pub offset: Option<u64>,
     path: PathBuf,
@@ -52,7 +53,7 @@ impl DeadLetterStore {
 
     /// The file is created with its first record. A replay only moves records between files, so it passes no streak and
     /// is exempt from the size limit.
-    pub fn writer(&self, sink: &str, partition: u32, streak: Option<Streak>) -> DeadLetters {
+    pub fn writer(&self, sink: &str, partition: PartitionId, streak: Option<Streak>) -> DeadLetters {
         let path = self.directory.join(sink).join(format!("{partition}.jsonl"));
         DeadLetters {
             path,
@@ -71,7 +72,7 @@ impl DeadLetterStore {
                 Some((partition, offset)) => (partition, Some(offset.parse().ok()?)),
                 None => (stem, None),
             };
-            Some(DeadLetterFile { partition: partition.parse().ok()?, offset, path })
+            Some(DeadLetterFile { partition: PartitionId::new(partition.parse().ok()?)?, offset, path })
         };
         let mut files = Vec::new();
         match fs::read_dir(self.directory.join(sink)) {

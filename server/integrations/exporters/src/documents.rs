@@ -8,7 +8,7 @@ use serde_json::Value;
 use tidemill_core::size::ByteCount;
 use tidemill_record::print::print_record;
 use tidemill_record::{Field as _, RecordView, ValueType, compose_key};
-use tidemill_sinks::{Batch, Failure, Place};
+use tidemill_sinks::{Batch, Failure, SinkPosition};
 
 use crate::dead_letters::DeadLetters;
 use crate::exporter::{Context, Exporter, Replay};
@@ -155,7 +155,7 @@ impl DocumentExporter {
     fn add(&mut self, record: &RecordView<'_>) -> Result<(), Failure> {
         let (header, partition) = (record.header, self.context.partition);
         self.json.clear();
-        print_record(partition, record, &mut self.json).map_err(Failure::of)?;
+        print_record(partition.get(), record, &mut self.json).map_err(Failure::of)?;
         if !self.context.masks.is_empty() {
             let masked = tidemill_record::masks::apply(&self.context.masks, header.value_type, &self.json);
             let Some(masked) = masked.map_err(Failure::of)? else { return Ok(()) };
@@ -165,7 +165,7 @@ impl DocumentExporter {
         *count += 1;
         assert_eq!(self.json.pop(), Some('}'), "a record is an object");
         self.json.push_str(",\"sequence\":");
-        compose_key(partition, *count).print(&mut self.json);
+        compose_key(partition.get(), *count).print(&mut self.json);
         self.json.push('}');
         if self.buffer.text.len() + self.json.len() > self.size.bytes
             || self.buffer.records.len() == self.size.records
@@ -208,7 +208,7 @@ impl Exporter for DocumentExporter {
         Ok(())
     }
 
-    fn flush(&mut self, _place: Place) -> Result<Value, Failure> {
+    fn flush(&mut self, _place: SinkPosition) -> Result<Value, Failure> {
         self.submit()?;
         let last = self.pipeline.wait()?;
         self.reuse(last);

@@ -4,10 +4,11 @@ use std::collections::HashMap;
 
 use serde_json::Value;
 use tidemill_cluster::Topic;
+use tidemill_core::ids::PartitionId;
 use tidemill_history::external::{Inventory, Sample, Scan, ScanPage};
 use tidemill_history::{History, Masks};
 use tidemill_search::SearchError;
-use tidemill_sinks::{Batch, Failure, Place, Sinks};
+use tidemill_sinks::{Batch, Failure, SinkPosition, Sinks};
 
 use crate::dead_letters::{DeadLetter, DeadLetters};
 use crate::definition::Start;
@@ -46,7 +47,7 @@ pub trait Target: Send + Sync {
 
 /// A batch of a partition's dead letters.
 pub struct Replay<'a> {
-    pub partition: u32,
+    pub partition: PartitionId,
     pub letters: &'a [DeadLetter<'a>],
     pub filter: Filter,
     /// Where the letters go that are rejected again.
@@ -65,7 +66,7 @@ pub struct Exported {
 /// Reads finished instances back from a target.
 pub trait HistoryReader {
     /// Returns those of the partitions that have been exported.
-    fn exported(&self, partitions: &[u32]) -> Result<HashMap<u32, Exported>, SearchError>;
+    fn exported(&self, partitions: &[PartitionId]) -> Result<HashMap<PartitionId, Exported>, SearchError>;
 
     /// See [`tidemill_history::external::ExternalStore::sample`].
     fn sample(&self, scan: &Scan<'_>, groups: &[Vec<i64>]) -> Result<Sample, SearchError>;
@@ -94,13 +95,13 @@ pub trait Exporter: Send {
 
     /// Returns when the target has stored everything up to `place`. The result is a small state that is saved with the
     /// checkpoint, and returned in [`Context::state`].
-    fn flush(&mut self, place: Place) -> Result<Value, Failure>;
+    fn flush(&mut self, place: SinkPosition) -> Result<Value, Failure>;
 }
 
 /// The partition, settings and saved state that an [`Exporter`] starts with.
 pub struct Context {
     /// The partition.
-    pub partition: u32,
+    pub partition: PartitionId,
     /// The term in which this broker leads it.
     pub term: u64,
     /// The topic that it belongs to.
@@ -116,7 +117,7 @@ pub struct Context {
     /// Where a new sink starts.
     pub from: Start,
     /// The place of the last checkpoint.
-    pub place: Place,
+    pub place: SinkPosition,
     /// The result of the last flush; null at the start.
     pub state: Value,
     /// The records to export.

@@ -3,6 +3,7 @@
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_history::external::{ExternalStore, Inventory, Sample, Scan, ScanPage};
 use tidemill_search::SearchError;
 
@@ -38,13 +39,19 @@ impl HistorySinks {
     }
 
     /// The sinks that export a partition, ordered by name. Each has its checkpoint, if it has exported anything.
-    fn covering(&self, partition: u32) -> Vec<(String, Arc<Definition>, Option<Checkpoint>)> {
+    fn covering(&self, partition: PartitionId) -> Vec<(String, Arc<Definition>, Option<Checkpoint>)> {
         let sinks = self.sinks.read().unwrap_or_else(PoisonError::into_inner).clone();
         if sinks.is_empty() {
             return Vec::new();
         }
-        let topic =
-            self.broker.view.topic_directory().topics().iter().find(|it| it.contains(partition)).cloned();
+        let topic = self
+            .broker
+            .view
+            .topic_directory()
+            .topics()
+            .iter()
+            .find(|it| it.contains(partition.get()))
+            .cloned();
         let covers = |definition: &Definition| topic.as_ref().is_none_or(|it| definition.filter.covers(it));
         let with_checkpoint = |(name, definition): (String, Arc<Definition>)| {
             let checkpoint = self.broker.state.checkpoint(&name, partition).filter(|it| !it.state.is_null());
@@ -54,7 +61,7 @@ impl HistorySinks {
     }
 
     /// The first sink that exports all instances of a partition and can read them back.
-    fn searchable(&self, partition: u32) -> Option<(String, Arc<Definition>, Checkpoint)> {
+    fn searchable(&self, partition: PartitionId) -> Option<(String, Arc<Definition>, Checkpoint)> {
         self.covering(partition).into_iter().find_map(|(name, definition, checkpoint)| {
             let is_searchable =
                 definition.target.history_reader().is_some() && !definition.filter.selects_processes();
@@ -68,11 +75,11 @@ fn removed() -> SearchError {
 }
 
 impl ExternalStore for HistorySinks {
-    fn store_of(&self, partition: u32) -> Option<String> {
+    fn store_of(&self, partition: PartitionId) -> Option<String> {
         self.searchable(partition).map(|(name, ..)| name)
     }
 
-    fn inventories(&self, partitions: &[(u32, i64)]) -> Vec<Result<Option<Inventory>, SearchError>> {
+    fn inventories(&self, partitions: &[(PartitionId, i64)]) -> Vec<Result<Option<Inventory>, SearchError>> {
         let sinks: Vec<_> = partitions.iter().map(|(partition, _)| self.searchable(*partition)).collect();
         let Some((name, definition, _)) = sinks.iter().flatten().next() else {
             return partitions.iter().map(|_| Err(removed())).collect();
@@ -86,23 +93,25 @@ impl ExternalStore for HistorySinks {
             &Vec::from_iter(behind.map(|((partition, _), _)| *partition)),
             ERASURE_WAIT,
         );
-        let numbers: Vec<u32> = partitions.iter().map(|(partition, _)| *partition).collect();
+        let numbers: Vec<PartitionId> = partitions.iter().map(|(partition, _)| *partition).collect();
         let mut all = definition
             .target
             .history_reader()
             .ok_or_else(removed)
             .and_then(|reader| reader.exported(&numbers));
-        let inventory = |((partition, erasure_position), checkpoint): (&(u32, i64), Option<&Checkpoint>)| {
-            let (exported, checkpoint) =
-                (all.as_mut().map_err(|error| error.clone())?, checkpoint.ok_or_else(removed)?);
-            // Data that another cluster has written to the same place must never be shown.
-            match exported.remove(partition).filter(|exported| exported.stream_id == checkpoint.stream_id) {
-                Some(exported) if exported.log_position <= *erasure_position => {
-                    Err(SearchError::Unavailable("The sink has not yet executed a deletion".into()))
+        let inventory =
+            |((partition, erasure_position), checkpoint): (&(PartitionId, i64), Option<&Checkpoint>)| {
+                let (exported, checkpoint) =
+                    (all.as_mut().map_err(|error| error.clone())?, checkpoint.ok_or_else(removed)?);
+                // Data that another cluster has written to the same place must never be shown.
+                match exported.remove(partition).filter(|exported| exported.stream_id == checkpoint.stream_id)
+                {
+                    Some(exported) if exported.log_position <= *erasure_position => {
+                        Err(SearchError::Unavailable("The sink has not yet executed a deletion".into()))
+                    }
+                    exported => Ok(exported.map(|exported| exported.inventory)),
                 }
-                exported => Ok(exported.map(|exported| exported.inventory)),
-            }
-        };
+            };
         with_checkpoints().map(inventory).collect()
     }
 
@@ -121,7 +130,7 @@ impl ExternalStore for HistorySinks {
         definition.target.history_reader().ok_or_else(removed)?.scan(scan, days, take)
     }
 
-    fn exported_position(&self, partition: u32) -> Option<i64> {
+    fn exported_position(&self, partition: PartitionId) -> Option<i64> {
         let sinks = self.covering(partition).into_iter();
         sinks
             .map(|(_, _, checkpoint)| {

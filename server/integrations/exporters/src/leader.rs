@@ -5,9 +5,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use serde_json::Value;
 use tidemill_cluster::{ClusterView, Topic};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
 use tidemill_history::{History, Masks};
-use tidemill_sinks::{Batch, Duty, Failure, Gap, OpenSink, Place, Sink, Sinks, oldest_place};
+use tidemill_sinks::{Batch, Duty, Failure, Gap, OpenSink, Sink, SinkPosition, Sinks, oldest_position};
 
 use crate::dead_letters::{DeadLetterStore, DeadLetters};
 use crate::definition::{Definition, Start};
@@ -39,15 +40,21 @@ pub struct LeaderOnly {
     pub added_ms: i64,
     pub broker: Arc<Broker>,
     /// By partition.
-    pub streaks: Arc<Mutex<HashMap<u32, Streak>>>,
+    pub streaks: Arc<Mutex<HashMap<PartitionId, Streak>>>,
 }
 
 impl LeaderOnly {
-    pub fn topic(&self, partition: u32) -> Option<Topic> {
-        self.broker.view.topic_directory().topics().iter().find(|topic| topic.contains(partition)).cloned()
+    pub fn topic(&self, partition: PartitionId) -> Option<Topic> {
+        self.broker
+            .view
+            .topic_directory()
+            .topics()
+            .iter()
+            .find(|topic| topic.contains(partition.get()))
+            .cloned()
     }
 
-    fn first_checkpoint(&self, place: Place, term: u64) -> Checkpoint {
+    fn first_checkpoint(&self, place: SinkPosition, term: u64) -> Checkpoint {
         Checkpoint {
             generation: self.generation,
             stream_id: self.broker.clock.wall().ms(),
@@ -58,13 +65,15 @@ impl LeaderOnly {
         }
     }
 
-    fn store(&self, partition: u32, checkpoint: &Checkpoint) {
-        self.broker.state.merge([Item::Checkpoint(self.name.clone(), partition, checkpoint.clone())], true);
+    fn store(&self, partition: PartitionId, checkpoint: &Checkpoint) {
+        self.broker
+            .state
+            .merge([Item::Checkpoint(self.name.clone(), partition.get(), checkpoint.clone())], true);
     }
 
     /// The newest checkpoint in the cluster. The first one is stored before the target is contacted, so that records are
     /// accounted for even if the target is down from the start.
-    fn checkpoint(&self, partition: u32, term: u64) -> Result<Checkpoint, Failure> {
+    fn checkpoint(&self, partition: PartitionId, term: u64) -> Result<Checkpoint, Failure> {
         let Broker { state, peers, sinks, .. } = &*self.broker;
         let is_own =
             state.checkpoint(&self.name, partition).is_some_and(|checkpoint| checkpoint.term == term);
@@ -78,7 +87,7 @@ impl LeaderOnly {
             None => {
                 let journal =
                     sinks.journal(partition).ok_or_else(|| Failure("the partition has moved".to_owned()))?;
-                let checkpoint = self.first_checkpoint(oldest_place(&journal), term);
+                let checkpoint = self.first_checkpoint(oldest_position(&journal), term);
                 self.store(partition, &checkpoint);
                 state.save().map_err(Failure)?;
                 peers.push();
@@ -89,7 +98,7 @@ impl LeaderOnly {
 
     fn connect(
         &self,
-        (partition, term): (u32, u64),
+        (partition, term): (PartitionId, u64),
         checkpoint: &Checkpoint,
         dead_letters: &DeadLetters,
     ) -> Result<Box<dyn Exporter>, Failure> {
@@ -112,7 +121,7 @@ impl LeaderOnly {
 }
 
 impl OpenSink for LeaderOnly {
-    fn duty(&self, partition: u32) -> Duty {
+    fn duty(&self, partition: PartitionId) -> Duty {
         let Broker { view, state, .. } = &*self.broker;
         match (self.topic(partition), view.own_term(partition)) {
             (Some(topic), _) if !self.definition.filter.covers(&topic) => Duty::Excluded,
@@ -123,11 +132,11 @@ impl OpenSink for LeaderOnly {
         }
     }
 
-    fn fetch(&self, partition: u32, place: Place) -> Result<Option<Batch>, Failure> {
+    fn fetch(&self, partition: PartitionId, place: SinkPosition) -> Result<Option<Batch>, Failure> {
         self.broker.peers.read(partition, place)
     }
 
-    fn open(&self, partition: u32) -> Result<Box<dyn Sink>, Failure> {
+    fn open(&self, partition: PartitionId) -> Result<Box<dyn Sink>, Failure> {
         let term = self.broker.view.own_term(partition).ok_or_else(leader_changed)?;
         let checkpoint = self.checkpoint(partition, term)?;
         let mut streaks = self.streaks.lock().unwrap_or_else(PoisonError::into_inner);
@@ -147,7 +156,7 @@ impl OpenSink for LeaderOnly {
     }
 
     /// Exported data belongs to the target's owner.
-    fn remove(&self, _partition: u32) -> Result<(), Failure> {
+    fn remove(&self, _partition: PartitionId) -> Result<(), Failure> {
         Ok(())
     }
 }
@@ -159,30 +168,30 @@ fn leader_changed() -> Failure {
 /// An exporter on one partition, during one term.
 struct LeaderSink {
     of: LeaderOnly,
-    partition: u32,
+    partition: PartitionId,
     term: u64,
     checkpoint: Checkpoint,
     /// The end of the last delivered batch.
-    place: Place,
+    place: SinkPosition,
     /// It connects with the first records, so that a gap is recorded even while the target is down.
     exporter: Option<Box<dyn Exporter>>,
     dead_letters: DeadLetters,
 }
 
 impl LeaderSink {
-    fn store(&mut self, place: Place) {
+    fn store(&mut self, place: SinkPosition) {
         (self.place, self.checkpoint.place, self.checkpoint.term) = (place, place, self.term);
         self.of.store(self.partition, &self.checkpoint);
     }
 }
 
 impl Sink for LeaderSink {
-    fn acknowledged(&self) -> Place {
+    fn acknowledged(&self) -> SinkPosition {
         self.checkpoint.place
     }
 
-    fn persisted(&self) -> Place {
-        self.of.broker.state.persisted(&self.of.name, self.partition).unwrap_or(Place::START)
+    fn persisted(&self) -> SinkPosition {
+        self.of.broker.state.persisted(&self.of.name, self.partition).unwrap_or(SinkPosition::START)
     }
 
     fn take_dead_letter_count(&mut self) -> u64 {
@@ -219,7 +228,7 @@ impl Sink for LeaderSink {
         Ok(())
     }
 
-    fn skip(&mut self, _gap: Gap, next: Place) -> Result<(), Failure> {
+    fn skip(&mut self, _gap: Gap, next: SinkPosition) -> Result<(), Failure> {
         self.store(next);
         Ok(())
     }
@@ -229,11 +238,11 @@ impl Sink for LeaderSink {
         if self.checkpoint.term > self.term {
             return Err(leader_changed());
         }
-        let first = self.of.first_checkpoint(Place::START, self.term);
+        let first = self.of.first_checkpoint(SinkPosition::START, self.term);
         self.checkpoint =
             Checkpoint { stream_id: first.stream_id.max(self.checkpoint.stream_id + 1), ..first };
         self.exporter = None;
-        self.store(Place::START);
+        self.store(SinkPosition::START);
         self.of.broker.state.save().map_err(Failure)
     }
 }

@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde_json::Value;
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_cluster::{ClusterView, MetadataError, MetadataWriter};
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::io::RealFiles;
 use tidemill_core::level::Level;
 use tidemill_core::task::{Next, Task};
@@ -75,7 +76,7 @@ pub struct SinkReport {
     #[serde(flatten)]
     status: SinkStatus,
     /// The broker that reported it.
-    broker: u32,
+    broker: BrokerId,
     /// The exporter's type; null for a built-in sink.
     #[serde(rename = "type")]
     kind: Option<String>,
@@ -302,7 +303,7 @@ impl Exporters {
         let is_inherited =
             |entry: &Entry| self.settings.is_promoted && entry.is_inherited_by(view.cluster_id());
         let is_needed = entries.values().any(|entry| is_missing || is_inherited(entry));
-        if is_needed && view.catalog().has_metadata() && view.own_term(1).is_some() {
+        if is_needed && view.catalog().has_metadata() && view.own_term(PartitionId::FIRST).is_some() {
             // The next call repeats it.
             let _ = self.settings.metadata.update(SINKS_ENTRY, |metadata| {
                 let mut entries = entries_in(metadata, view.cluster_id(), || self.unimported_entries())?;
@@ -320,7 +321,7 @@ impl Exporters {
         let (view, state) = (&self.broker.view, &self.broker.state);
         let mut change = SinkChange::new(name, command);
         let author = || Author {
-            node: view.node(),
+            broker: view.broker_id(),
             cluster_id: view.cluster_id(),
             now_ms: self.broker.clock.wall().ms(),
             configured: &self.settings.configured,
@@ -333,7 +334,7 @@ impl Exporters {
             return Ok(());
         }
         // Until the upgrade is finished, the entry is sent to the brokers that are reachable, as release 0.3 does.
-        if !view.live_leaders().contains_key(&1) || !view.topic_directory().is_complete() {
+        if !view.live_leaders().contains_key(&PartitionId::FIRST) || !view.topic_directory().is_complete() {
             return Err(MetadataError::Unavailable);
         }
         let mut running = self.lock();
@@ -484,10 +485,13 @@ impl Exporters {
     ///
     /// # Errors
     /// There is no such exporter, and no broker has dead letters of that name.
-    pub fn dead_letters(&self, name: &str) -> Result<BTreeMap<u32, Result<LetterListing, String>>, String> {
+    pub fn dead_letters(
+        &self,
+        name: &str,
+    ) -> Result<BTreeMap<BrokerId, Result<LetterListing, String>>, String> {
         check_name(name)?;
         let mut listings = BTreeMap::from_iter(self.broker.peers.dead_letters(name));
-        listings.insert(self.broker.view.node() - 1, self.own_dead_letters(name));
+        listings.insert(self.broker.view.broker_id(), self.own_dead_letters(name));
         let is_known = self.is_exporter(name) || listings.values().flatten().any(|listing| listing.total > 0);
         is_known.then_some(listings).ok_or_else(|| unknown(name))
     }
@@ -506,7 +510,7 @@ impl Exporters {
     ///
     /// # Errors
     /// There is no such exporter, or it may not export.
-    pub fn replay(&self, name: &str, is_first: bool) -> Result<BTreeMap<u32, ReplayStep>, String> {
+    pub fn replay(&self, name: &str, is_first: bool) -> Result<BTreeMap<BrokerId, ReplayStep>, String> {
         self.running_sink(name)?;
         if self
             .broker
@@ -517,7 +521,7 @@ impl Exporters {
             return Err(format!("sink '{name}' was restored from another cluster; resume it first"));
         }
         let mut steps = BTreeMap::from_iter(self.broker.peers.replay(name, is_first));
-        steps.insert(self.broker.view.node() - 1, self.replay_own(name, is_first));
+        steps.insert(self.broker.view.broker_id(), self.replay_own(name, is_first));
         Ok(steps)
     }
 
@@ -531,11 +535,11 @@ impl Exporters {
                 (name.clone(), sink.sink.as_ref().ok().map(|sink| Arc::clone(&sink.definition)))
             })
             .collect();
-        let own_id = self.broker.view.node() - 1;
+        let own_id = self.broker.view.broker_id();
         let mut statuses = vec![(own_id, self.broker.sinks.list())];
         statuses.extend(self.broker.peers.statuses());
         let mut peer_sinks = Vec::new();
-        let mut reports = BTreeMap::<(bool, String, u32), SinkReport>::new();
+        let mut reports = BTreeMap::<(bool, String, PartitionId), SinkReport>::new();
         for (broker, status) in
             statuses.into_iter().flat_map(|(broker, list)| list.into_iter().map(move |it| (broker, it)))
         {

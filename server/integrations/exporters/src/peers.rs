@@ -7,10 +7,11 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
+use tidemill_cluster::ClusterView;
 use tidemill_cluster::peer_rpc::{CallError, PeerRequest, PeerRpc, ServiceId};
-use tidemill_cluster::{BrokerId, ClusterView};
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::time::Clock;
-use tidemill_sinks::{Batch, Failure, Place, SinkStatus, Sinks, oldest_place, read_batch};
+use tidemill_sinks::{Batch, Failure, SinkPosition, SinkStatus, Sinks, oldest_position, read_batch};
 
 use crate::Exporters;
 use crate::limits::REQUEST_TIMEOUT;
@@ -31,7 +32,7 @@ enum Request {
     Push(Vec<Item>),
     Pull {
         sink: String,
-        partition: u32,
+        partition: PartitionId,
     },
     /// The entries of all sinks. Release 0.3 refuses it.
     Entries,
@@ -44,8 +45,8 @@ enum Request {
     },
     /// A chunk of the batch after `place`. Later chunks give its last entry, so that they read the same batch.
     Read {
-        partition: u32,
-        place: Place,
+        partition: PartitionId,
+        place: SinkPosition,
         last: Option<u64>,
         offset: usize,
     },
@@ -59,7 +60,7 @@ enum Response {
     Items(Vec<Item>),
     Status(Vec<SinkStatus>),
     Chunk {
-        end: Place,
+        end: SinkPosition,
         length: usize,
         base64: String,
     },
@@ -82,7 +83,7 @@ pub struct Peers {
     /// It serves the requests about dead letters.
     pub exporters: Arc<OnceLock<Weak<Exporters>>>,
     /// For each peer: when it started, and the last change that it has received.
-    pushed: Mutex<BTreeMap<u32, (i64, u64)>>,
+    pushed: Mutex<BTreeMap<BrokerId, (i64, u64)>>,
 }
 
 impl Peers {
@@ -103,26 +104,23 @@ impl Peers {
         Ok(Self { view, rpc, state, clock, exporters, pushed: Mutex::default() })
     }
 
-    fn reachable(&self) -> Vec<u32> {
-        let peers = self.view.peers().into_iter().map(|peer| peer.member);
-        peers.filter(|it| it.node != self.view.node() && it.state.is_reachable()).map(|it| it.node).collect()
+    fn reachable(&self) -> Vec<BrokerId> {
+        let peers = self.view.peers().into_iter().filter(|peer| peer.member.state.is_reachable());
+        peers.map(|peer| peer.broker).filter(|broker| *broker != self.view.broker_id()).collect()
     }
 
-    fn call(&self, node: u32, request: &Request) -> Result<Response, CallError> {
-        self.rpc.as_ref().ok_or(CallError::Refused)?.call(BrokerId::of_node(node), request).wait(TIMEOUT)
+    fn call(&self, broker: BrokerId, request: &Request) -> Result<Response, CallError> {
+        self.rpc.as_ref().ok_or(CallError::Refused)?.call(broker, request).wait(TIMEOUT)
     }
 
     /// Sends a request to all reachable peers at once, and waits for at most `time`.
-    fn call_all(&self, request: &Request, time: Duration) -> Vec<(u32, Result<Response, CallError>)> {
+    fn call_all(&self, request: &Request, time: Duration) -> Vec<(BrokerId, Result<Response, CallError>)> {
         let Some(rpc) = &self.rpc else { return Vec::new() };
-        let calls: Vec<_> = self
-            .reachable()
-            .into_iter()
-            .map(|node| (node, rpc.call(BrokerId::of_node(node), request)))
-            .collect();
+        let calls: Vec<_> =
+            self.reachable().into_iter().map(|broker| (broker, rpc.call(broker, request))).collect();
         let end_ns = self.clock.monotonic_ns() + time.as_nanos() as u64;
         let remaining = || Duration::from_nanos(end_ns.saturating_sub(self.clock.monotonic_ns()));
-        calls.into_iter().map(|(node, call)| (node, call.wait(remaining()))).collect()
+        calls.into_iter().map(|(broker, call)| (broker, call.wait(remaining()))).collect()
     }
 
     /// Sends each peer the items that it does not have yet. What fails is sent with the next call.
@@ -131,20 +129,23 @@ impl Peers {
         if self.state.changes(Some(u64::MAX)).1 == 0 {
             return;
         }
-        for (node, response) in self.call_all(&Request::Push(Vec::new()), TIMEOUT) {
+        for (broker, response) in self.call_all(&Request::Push(Vec::new()), TIMEOUT) {
             let Ok(Response::Pushed(started_ms)) = response else { continue };
-            let after =
-                pushed.get(&node).filter(|(known_ms, _)| *known_ms == started_ms).map(|(_, number)| *number);
+            let after = pushed
+                .get(&broker)
+                .filter(|(known_ms, _)| *known_ms == started_ms)
+                .map(|(_, number)| *number);
             let (items, number) = self.state.changes(after);
-            if items.chunks(ITEM_COUNT).all(|items| self.call(node, &Request::Push(items.to_vec())).is_ok()) {
-                pushed.insert(node, (started_ms, number));
+            if items.chunks(ITEM_COUNT).all(|items| self.call(broker, &Request::Push(items.to_vec())).is_ok())
+            {
+                pushed.insert(broker, (started_ms, number));
             }
         }
     }
 
     /// Learns the newest checkpoint that any reachable peer has. Returns whether a majority of the partition's replicas and
     /// all other reachable peers have responded.
-    pub fn pull(&self, sink: &str, partition: u32) -> bool {
+    pub fn pull(&self, sink: &str, partition: PartitionId) -> bool {
         let (has_majority, has_all) =
             self.merge_from_all(&Request::Pull { sink: sink.to_owned(), partition }, partition);
         has_majority && has_all
@@ -153,31 +154,31 @@ impl Peers {
     /// Learns the entries that any reachable peer has. Returns whether a majority of the replicas of partition 1 has
     /// responded.
     pub fn pull_entries(&self) -> bool {
-        self.merge_from_all(&Request::Entries, 1).0
+        self.merge_from_all(&Request::Entries, PartitionId::FIRST).0
     }
 
     /// Returns whether a majority of the partition's replicas has responded, and whether all reachable peers have.
-    fn merge_from_all(&self, request: &Request, partition: u32) -> (bool, bool) {
-        let mut responded = vec![self.view.node()];
+    fn merge_from_all(&self, request: &Request, partition: PartitionId) -> (bool, bool) {
+        let mut responded = vec![self.view.broker_id()];
         let responses = self.call_all(request, TIMEOUT);
         let peer_count = responses.len();
-        for (node, response) in responses {
+        for (broker, response) in responses {
             if let Ok(Response::Items(items)) = response {
                 self.state.merge(items, false);
-                responded.push(node);
+                responded.push(broker);
             }
         }
         let replicas = self.view.map().members(partition);
-        let replica_count = replicas.iter().filter(|broker| responded.contains(&(*broker + 1))).count();
+        let replica_count = replicas.iter().filter(|broker| responded.contains(broker)).count();
         (2 * replica_count > replicas.len(), responded.len() > peer_count)
     }
 
     /// The status of the sinks on each peer that responds, by broker id.
-    pub fn statuses(&self) -> Vec<(u32, Vec<SinkStatus>)> {
+    pub fn statuses(&self) -> Vec<(BrokerId, Vec<SinkStatus>)> {
         let statuses =
-            self.call_all(&Request::Status, STATUS_TIMEOUT).into_iter().filter_map(|(node, response)| {
+            self.call_all(&Request::Status, STATUS_TIMEOUT).into_iter().filter_map(|(broker, response)| {
                 match response {
-                    Ok(Response::Status(statuses)) => Some((node - 1, statuses)),
+                    Ok(Response::Status(statuses)) => Some((broker, statuses)),
                     _ => None,
                 }
             });
@@ -190,7 +191,7 @@ impl Peers {
         request: &Request,
         time: Duration,
         read: fn(Response) -> Option<T>,
-    ) -> Vec<(u32, Result<T, String>)> {
+    ) -> Vec<(BrokerId, Result<T, String>)> {
         let mut responses = BTreeMap::from_iter(self.call_all(request, time));
         let others = self
             .view
@@ -199,8 +200,8 @@ impl Peers {
             .brokers()
             .to_vec()
             .into_iter()
-            .filter(|it| it + 1 != self.view.node());
-        let result = |broker: u32| match responses.remove(&(broker + 1)) {
+            .filter(|it| *it != self.view.broker_id());
+        let result = |broker: BrokerId| match responses.remove(&broker) {
             Some(Ok(response)) => read(response).ok_or_else(|| "the response is invalid".to_owned()),
             Some(Err(error)) => Err(error.to_string()),
             None => Err("the broker is unreachable".to_owned()),
@@ -209,7 +210,7 @@ impl Peers {
     }
 
     /// The dead letters of a sink on each peer, by broker id.
-    pub fn dead_letters(&self, sink: &str) -> Vec<(u32, Result<LetterListing, String>)> {
+    pub fn dead_letters(&self, sink: &str) -> Vec<(BrokerId, Result<LetterListing, String>)> {
         let read =
             |response| if let Response::DeadLetters(listing) = response { Some(listing) } else { None };
         let listings =
@@ -218,7 +219,7 @@ impl Peers {
     }
 
     /// Runs a step of a replay on each peer. It may end with a request to the target that times out.
-    pub fn replay(&self, sink: &str, is_first: bool) -> Vec<(u32, ReplayStep)> {
+    pub fn replay(&self, sink: &str, is_first: bool) -> Vec<(BrokerId, ReplayStep)> {
         let read = |response| if let Response::Replayed(step) = response { Some(step) } else { None };
         let steps =
             self.collect(&Request::Replay { sink: sink.to_owned(), is_first }, 2 * REQUEST_TIMEOUT, read);
@@ -226,12 +227,12 @@ impl Peers {
     }
 
     /// Reads the batch after `place` from any other replica of the partition.
-    pub fn read(&self, partition: u32, place: Place) -> Result<Option<Batch>, Failure> {
+    pub fn read(&self, partition: PartitionId, place: SinkPosition) -> Result<Option<Batch>, Failure> {
         let mut failure = None;
         for broker in
-            self.view.map().members(partition).into_iter().filter(|broker| broker + 1 != self.view.node())
+            self.view.map().members(partition).into_iter().filter(|broker| *broker != self.view.broker_id())
         {
-            match self.read_from(broker + 1, partition, place) {
+            match self.read_from(broker, partition, place) {
                 Ok(Some(batch)) => return Ok(Some(batch)),
                 Ok(None) => {}
                 Err(error) => {
@@ -245,13 +246,19 @@ impl Peers {
         failure.map_or(Ok(None), Err)
     }
 
-    fn read_from(&self, node: u32, partition: u32, place: Place) -> Result<Option<Batch>, CallError> {
-        if !self.view.is_reachable_broker(node) {
+    fn read_from(
+        &self,
+        broker: BrokerId,
+        partition: PartitionId,
+        place: SinkPosition,
+    ) -> Result<Option<Batch>, CallError> {
+        if !self.view.is_reachable_broker(broker) {
             return Err(CallError::Refused);
         }
         let (mut bytes, mut last) = (Vec::new(), None);
         loop {
-            let response = self.call(node, &Request::Read { partition, place, last, offset: bytes.len() })?;
+            let response =
+                self.call(broker, &Request::Read { partition, place, last, offset: bytes.len() })?;
             let Response::Chunk { end, length, base64 } = response else { return Ok(None) };
             STANDARD
                 .decode_vec(&base64, &mut bytes)
@@ -282,7 +289,7 @@ fn respond(
         Request::Pull { sink, partition } => {
             let entry = state.entry(&sink).map(|entry| Item::Sink(sink.clone(), entry));
             let checkpoint =
-                state.checkpoint(&sink, partition).map(|it| Item::Checkpoint(sink, partition, it));
+                state.checkpoint(&sink, partition).map(|it| Item::Checkpoint(sink, partition.get(), it));
             Response::Items(entry.into_iter().chain(checkpoint).collect())
         }
         Request::Entries => Response::Items(
@@ -299,7 +306,7 @@ fn respond(
             let journal = sinks.journal(partition)?;
             // A replica that is still loading or catching up may have the records later, so only compaction is final.
             let Some(batch) = read_batch(&journal, place, last) else {
-                return (oldest_place(&journal).index > place.index).then_some(Response::NoLog);
+                return (oldest_position(&journal).index > place.index).then_some(Response::NoLog);
             };
             let rest = batch.bytes().get(offset..).unwrap_or_default();
             let base64 = STANDARD.encode(&rest[..rest.len().min(CHUNK_BYTES)]);

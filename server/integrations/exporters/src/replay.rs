@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tidemill_core::ids::PartitionId;
 use tidemill_sinks::Failure;
 
 use crate::dead_letters::{DeadLetter, DeadLetterFile, DeadLetterStore};
@@ -25,7 +26,7 @@ const REASON_LENGTH_MAX: usize = 500;
 #[serde(rename_all = "camelCase")]
 #[allow(missing_docs, reason = "they are the fields of a record")]
 pub struct ListedLetter {
-    pub partition: u32,
+    pub partition: PartitionId,
     pub position: Option<i64>,
     pub timestamp: Option<i64>,
     pub value_type: Option<String>,
@@ -67,7 +68,7 @@ fn unreadable(error: io::Error) -> Failure {
     Failure(format!("cannot use a dead-letter file: {error}"))
 }
 
-fn summary(partition: u32, line: &[u8]) -> ListedLetter {
+fn summary(partition: PartitionId, line: &[u8]) -> ListedLetter {
     let entry: Value = serde_json::from_slice(line).unwrap_or_default();
     let (record, reason) = (&entry["record"], entry["reason"].as_str().unwrap_or("the line is incomplete"));
     let text = |name: &str| record[name].as_str().map(str::to_owned);

@@ -10,9 +10,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tidemill_cluster::ClusterView;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::{Files, IoError, OpenOptions, replace_file};
 use tidemill_core::level::Level;
-use tidemill_sinks::Place;
+use tidemill_sinks::SinkPosition;
 
 use crate::limits::TOMBSTONE_COUNT_MAX;
 
@@ -67,7 +68,7 @@ pub struct Checkpoint {
     pub generation: i64,
     /// The time at which the export of this log started.
     pub stream_id: i64,
-    pub place: Place,
+    pub place: SinkPosition,
     /// The term of the leader that stored it.
     pub term: u64,
     /// Records before this time are not exported. It is cleared when the first later one arrives.
@@ -102,9 +103,9 @@ type Numbered<T> = (T, u64);
 #[derive(Default)]
 struct Items {
     sinks: BTreeMap<String, Numbered<Entry>>,
-    checkpoints: BTreeMap<(String, u32), Numbered<Checkpoint>>,
+    checkpoints: BTreeMap<(String, PartitionId), Numbered<Checkpoint>>,
     /// The positions in the file.
-    persisted: BTreeMap<(String, u32), Checkpoint>,
+    persisted: BTreeMap<(String, PartitionId), Checkpoint>,
     change_count: u64,
     /// The revision of the metadata entry that `sinks` is a copy of; 0 while peers may still change them.
     revision: u64,
@@ -178,6 +179,7 @@ impl SharedState {
                 Item::Checkpoint(name, partition, checkpoint)
                     if checkpoint.generation >= items.generation(&name) =>
                 {
+                    let Some(partition) = PartitionId::new(partition) else { continue };
                     let key = (name, partition);
                     if items
                         .checkpoints
@@ -238,7 +240,7 @@ impl SharedState {
         let sinks = sinks.map(|(name, (entry, _))| Item::Sink(name.clone(), entry.clone()));
         let checkpoints = items.checkpoints.iter().filter(|(_, (_, number))| is_new(number));
         let checkpoints = checkpoints
-            .map(|((name, partition), (it, _))| Item::Checkpoint(name.clone(), *partition, it.clone()));
+            .map(|((name, partition), (it, _))| Item::Checkpoint(name.clone(), partition.get(), it.clone()));
         (sinks.chain(checkpoints).collect(), items.change_count)
     }
 
@@ -253,12 +255,12 @@ impl SharedState {
     }
 
     /// The newest known checkpoint.
-    pub(crate) fn checkpoint(&self, name: &str, partition: u32) -> Option<Checkpoint> {
+    pub(crate) fn checkpoint(&self, name: &str, partition: PartitionId) -> Option<Checkpoint> {
         self.lock().checkpoints.get(&(name.to_owned(), partition)).map(|(checkpoint, _)| checkpoint.clone())
     }
 
     /// The position at which this broker would continue after a crash.
-    pub fn persisted(&self, name: &str, partition: u32) -> Option<Place> {
+    pub fn persisted(&self, name: &str, partition: PartitionId) -> Option<SinkPosition> {
         let items = self.lock();
         let checkpoint = items.persisted.get(&(name.to_owned(), partition));
         checkpoint
@@ -282,7 +284,9 @@ impl SharedState {
             .map_err(|error| format!("cannot write {}: {error}", self.path.display()))?;
         *saved = change_count;
         let checkpoints = stored.items.into_iter().filter_map(|item| match item {
-            Item::Checkpoint(name, partition, checkpoint) => Some(((name, partition), checkpoint)),
+            Item::Checkpoint(name, partition, checkpoint) => {
+                Some(((name, PartitionId::new(partition)?), checkpoint))
+            }
             Item::Sink(..) => None,
         });
         self.lock().persisted = checkpoints.collect();
@@ -320,6 +324,7 @@ fn write(files: &dyn Files, path: &Path, bytes: &[u8]) -> Result<(), IoError> {
 #[cfg(test)]
 mod tests {
     use tidemill_cluster::{CatalogContents, Distribution, Metadata, PartitionMap};
+    use tidemill_core::ids::BrokerId;
     use tidemill_core::io::RealFiles;
     use tidemill_record::value::MetadataValue;
 
@@ -330,7 +335,7 @@ mod tests {
     }
 
     fn checkpoint(generation: i64, stream_id: i64, index: u64) -> Item {
-        let place = Place { index, ..Place::START };
+        let place = SinkPosition { index, ..SinkPosition::START };
         Item::Checkpoint(
             "a".into(),
             1,
@@ -359,15 +364,15 @@ mod tests {
                 state.merge([left.remove(order % count)], false);
                 order /= count;
             }
-            assert_eq!(state.checkpoint("a", 1).unwrap().version(), (2, 4, 8));
+            assert_eq!(state.checkpoint("a", PartitionId::FIRST).unwrap().version(), (2, 4, 8));
             assert_eq!(state.entry("a").unwrap().generation, 2);
         }
     }
 
     #[test]
     fn a_sink_that_was_removed_while_the_broker_was_down_does_not_export() {
-        let map = PartitionMap::new(Distribution::new(3, 1, 3).unwrap(), 0, 1);
-        let (state, view) = (empty(), ClusterView::new(1, String::new(), map));
+        let map = PartitionMap::new(Distribution::new(3, 1, 3).unwrap(), BrokerId(0), 1);
+        let (state, view) = (empty(), ClusterView::new(String::new(), map));
         state.merge([entry(1)], false);
         assert!(state.may_export(&view, "a", 1), "release 0.3 has no metadata store");
         view.level().raise(Level::RELEASE_0_4);
@@ -386,8 +391,9 @@ mod tests {
     fn a_position_counts_as_persisted_only_after_it_is_saved() {
         let directory = tempfile::tempdir().unwrap();
         let open = || SharedState::open(Arc::new(RealFiles), directory.path().join("sinks/state.json"));
-        let (state, index) =
-            (open().unwrap(), |state: &SharedState| state.persisted("a", 1).map(|place| place.index));
+        let (state, index) = (open().unwrap(), |state: &SharedState| {
+            state.persisted("a", PartitionId::FIRST).map(|place| place.index)
+        });
         state.merge([checkpoint(0, 1, 5)], true);
         assert_eq!(index(&state), None);
         state.save().unwrap();

@@ -6,59 +6,46 @@ use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use clap::Args;
-use serde::{Deserialize, Serialize};
 use tidemill_model::secret_inputs::is_valid_name;
 use tidemill_record::DEFAULT_TENANT;
 
 use crate::Resolver;
 use crate::limits::{LISTED_SECRET_COUNT_MAX, SECRET_BYTES_MAX};
 
-const DEFAULT_PREFIX: &str = "SECRET_";
 /// Separates the tenant from the name in an environment variable. Names that contain it are not looked up there, so that
 /// no tenant can name a variable of another tenant.
 const TENANT_SEPARATOR: &str = "__";
 
-/// The command-line options of the store.
-#[derive(Args, Clone, Debug, Default, Deserialize, Serialize)]
-#[serde(rename_all = "kebab-case")]
-#[command(about = None, long_about = None)]
-pub struct SecretSettings {
-    /// Directory with one file per secret. The secrets of a tenant are in a subdirectory with the tenant's ID
-    /// [default: disabled]
-    #[arg(long, env = "TIDEMILL_SECRETS_DIR", value_name = "DIR", help_heading = "Secrets")]
-    pub secrets_dir: Option<PathBuf>,
-    /// Prefix of the environment variables that hold secrets. With an empty prefix, no variables are read
-    /// [default: SECRET_]
-    #[arg(long, env = "TIDEMILL_SECRETS_ENV_PREFIX", value_name = "PREFIX", help_heading = "Secrets")]
-    pub secrets_env_prefix: Option<String>,
+tidemill_core::settings! {
+    /// The command-line options of the store.
+    #[command(about = None, long_about = None)]
+    pub struct SecretSettings {
+        /// Directory with one file per secret. The secrets of a tenant are in a subdirectory with the tenant's ID
+        /// [default: disabled]
+        #[arg(value_name = "DIR", help_heading = "Secrets")]
+        secrets_dir: PathBuf,
+        /// Prefix of the environment variables that hold secrets. With an empty prefix, no variables are read
+        #[arg(value_name = "PREFIX", help_heading = "Secrets")]
+        secrets_env_prefix: String = "SECRET_",
+    }
 }
 
 impl SecretSettings {
-    /// Takes the options that are not set from `fallback`.
-    #[must_use]
-    pub fn or(self, fallback: Self) -> Self {
-        Self {
-            secrets_dir: self.secrets_dir.or(fallback.secrets_dir),
-            secrets_env_prefix: self.secrets_env_prefix.or(fallback.secrets_env_prefix),
-        }
-    }
-
     /// Creates the store.
     ///
     /// # Errors
     /// The directory cannot be read, or the prefix is invalid.
-    pub fn open(self) -> Result<Secrets, String> {
+    pub fn open(&self) -> Result<Secrets, String> {
         if let Some(directory) = &self.secrets_dir {
             fs::read_dir(directory)
                 .map_err(|error| format!("cannot read --secrets-dir {}: {error}", directory.display()))?;
         }
-        let prefix = self.secrets_env_prefix.as_deref().unwrap_or(DEFAULT_PREFIX);
-        if !prefix.is_empty() && !is_valid_name(prefix) {
+        let prefix = self.secrets_env_prefix();
+        if !prefix.is_empty() && !is_valid_name(&prefix) {
             return Err("--secrets-env-prefix may contain only letters, digits, '_', '-' and '.'".to_owned());
         }
         Ok(Secrets {
-            directory: self.secrets_dir.map(Into::into),
+            directory: self.secrets_dir.as_deref().map(Into::into),
             prefix: (!prefix.is_empty()).then(|| prefix.into()),
         })
     }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use url::Url;
 
 /// A service with buckets.
@@ -41,6 +42,18 @@ pub enum Location {
         /// The URL's path, still percent-encoded, which prefixes the key of each object; may be empty.
         prefix: String,
     },
+}
+
+impl Serialize for Location {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for Location {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        tidemill_core::settings::from_text(deserializer)
+    }
 }
 
 impl FromStr for Location {

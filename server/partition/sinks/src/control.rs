@@ -3,7 +3,7 @@
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::{Duty, Gap, Place, SinkState};
+use crate::{Duty, Gap, SinkPosition, SinkState};
 
 /// Shared between the runner's thread, the registry and readers that wait for the sink.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ pub struct State {
     pub wanted_at_ns: Option<u64>,
     /// When a reader last waited for the sink, or its lag was large, monotonic ns.
     pub urgent_at_ns: Option<u64>,
-    pub acknowledged: Place,
+    pub acknowledged: SinkPosition,
     /// When the running sink was last seen to have acknowledged the whole log, monotonic ns.
     pub caught_up_ns: Option<u64>,
     /// Why the sink is failing; empty if it is not.
@@ -57,7 +57,7 @@ impl Control {
             first_wanted_index: 0,
             wanted_at_ns: None,
             urgent_at_ns: None,
-            acknowledged: Place::START,
+            acknowledged: SinkPosition::START,
             caught_up_ns,
             failure: String::new(),
             skipped_records: 0,

@@ -4,7 +4,7 @@ use tidemill_journal::{Entry, JournalHandle, ReadError, Reader};
 use tidemill_record::{Malformed, RawRecord, RecordView, compact};
 
 use crate::limits::SINK_BATCH_BYTES;
-use crate::{Gap, Place};
+use crate::{Gap, SinkPosition};
 
 /// The records of consecutive log entries.
 #[derive(Debug, Default)]
@@ -12,17 +12,17 @@ pub struct Batch {
     bytes: Vec<u8>,
     /// The offset in `bytes` of the last entry that has records.
     last_entry: usize,
-    place: Option<Place>,
+    place: Option<SinkPosition>,
 }
 
 impl Batch {
     /// Creates a batch from the encoded records of the entries up to `place`.
-    pub fn new(bytes: Vec<u8>, place: Place) -> Self {
+    pub fn new(bytes: Vec<u8>, place: SinkPosition) -> Self {
         Self { bytes, last_entry: 0, place: Some(place) }
     }
 
     /// The position of a sink after it has consumed this batch.
-    pub fn place(&self) -> Place {
+    pub fn place(&self) -> SinkPosition {
         self.place.expect("a batch that is delivered has a place")
     }
 
@@ -82,7 +82,7 @@ impl Batch {
         }
         compact::expand_into(entry.records(), &mut self.bytes);
         let (index, chain) = (entry.header.index, Some(entry.header.checksum));
-        self.place = Some(Place { index, next_position, chain });
+        self.place = Some(SinkPosition { index, next_position, chain });
     }
 }
 
@@ -94,7 +94,7 @@ pub enum Next {
     /// The caller's batch was filled with records.
     Records,
     /// The next entries are no longer in the log. The sink can resume at the given position.
-    Gap(Gap, Place),
+    Gap(Gap, SinkPosition),
     /// The next entries are corrupt or unreadable. Reading can resume at `next_index`.
     Unreadable { reason: String, next_index: u64 },
     /// The log has diverged from the one that the sink was reading.
@@ -102,7 +102,7 @@ pub enum Next {
 }
 
 /// Fills `batch` with the committed records after `place`, up to entry `last` if it is given.
-pub fn next(journal: &JournalHandle, place: Place, last: Option<u64>, batch: &mut Batch) -> Next {
+pub fn next(journal: &JournalHandle, place: SinkPosition, last: Option<u64>, batch: &mut Batch) -> Next {
     batch.bytes.clear();
     // A batch grows to the size of the largest entry.
     batch.bytes.shrink_to(2 * SINK_BATCH_BYTES);
@@ -125,16 +125,16 @@ pub fn next(journal: &JournalHandle, place: Place, last: Option<u64>, batch: &mu
 }
 
 /// The committed records after `place`, up to entry `last` if it is given; `None` if this log does not have them.
-pub fn read_batch(journal: &JournalHandle, place: Place, last: Option<u64>) -> Option<Batch> {
+pub fn read_batch(journal: &JournalHandle, place: SinkPosition, last: Option<u64>) -> Option<Batch> {
     let mut batch = Batch::default();
     matches!(next(journal, place, last, &mut batch), Next::Records).then_some(batch)
 }
 
 /// The position before the oldest retained record.
-pub fn oldest_place(journal: &JournalHandle) -> Place {
-    match journal.reader().seek_index(1).map_err(|error| failed(Place::START, &error)) {
+pub fn oldest_position(journal: &JournalHandle) -> SinkPosition {
+    match journal.reader().seek_index(1).map_err(|error| failed(SinkPosition::START, &error)) {
         Err(Next::Gap(_, place)) => place,
-        _ => Place::START,
+        _ => SinkPosition::START,
     }
 }
 
@@ -150,7 +150,7 @@ pub(crate) fn first_timestamp_after(journal: &JournalHandle, index: u64) -> Opti
 
 /// The position after entry `index`, without a chain value. Its `next_position` is only an estimate if no committed
 /// record follows, so it is suitable for the status of a sink, but not for reading.
-pub fn place_after(journal: &JournalHandle, index: u64) -> Place {
+pub fn position_after(journal: &JournalHandle, index: u64) -> SinkPosition {
     let next_position = || {
         let mut reader = journal.reader();
         reader.seek_index(index + 1).ok()?;
@@ -166,10 +166,19 @@ pub fn place_after(journal: &JournalHandle, index: u64) -> Place {
     } else {
         (index < journal.readable_index()).then(next_position).flatten()
     };
-    Place { index, next_position: next_position.unwrap_or_else(|| journal.written_position()), chain: None }
+    SinkPosition {
+        index,
+        next_position: next_position.unwrap_or_else(|| journal.written_position()),
+        chain: None,
+    }
 }
 
-fn fill(reader: &mut Reader, place: Place, last: Option<u64>, batch: &mut Batch) -> Result<Next, ReadError> {
+fn fill(
+    reader: &mut Reader,
+    place: SinkPosition,
+    last: Option<u64>,
+    batch: &mut Batch,
+) -> Result<Next, ReadError> {
     reader.seek_index(place.index + 1)?;
     let mut next_position = place.next_position;
     while batch.bytes.len() < SINK_BATCH_BYTES {
@@ -196,7 +205,7 @@ fn fill(reader: &mut Reader, place: Place, last: Option<u64>, batch: &mut Batch)
     Ok(if batch.place.is_some() { Next::Records } else { Next::End })
 }
 
-fn failed(place: Place, error: &ReadError) -> Next {
+fn failed(place: SinkPosition, error: &ReadError) -> Next {
     match error {
         // Positions only grow within one log.
         ReadError::Compacted { first_position, .. } if *first_position < place.next_position => {
@@ -210,7 +219,7 @@ fn failed(place: Place, error: &ReadError) -> Next {
     }
 }
 
-fn gap_to(place: Place, first_index: u64, first_position: i64) -> Next {
+fn gap_to(place: SinkPosition, first_index: u64, first_position: i64) -> Next {
     let gap = Gap { first_position: place.next_position, last_position: first_position - 1 };
-    Next::Gap(gap, Place { index: first_index - 1, next_position: first_position, chain: None })
+    Next::Gap(gap, SinkPosition { index: first_index - 1, next_position: first_position, chain: None })
 }

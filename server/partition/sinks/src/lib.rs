@@ -20,19 +20,19 @@
 //!    the sink misses records ([`OnLag::Skip`]), or the partition refuses new instances ([`OnLag::Refuse`]).
 //! 4. A sink that fails, panics or hangs does not affect other sinks.
 
+mod backfill;
 mod control;
 mod feed;
 pub mod limits;
-mod place;
-mod present;
+mod position;
 mod registry;
 mod runner;
 mod sink;
 mod status;
 
-pub use feed::{Batch, oldest_place, place_after, read_batch};
-pub use place::{Gap, Place};
-pub use present::{Present, TakeRecord};
+pub use backfill::{BackfillSource, TakeRecord};
+pub use feed::{Batch, oldest_position, position_after, read_batch};
+pub use position::{Gap, SinkPosition};
 pub use registry::{Sinks, UnknownSink};
 pub use runner::{Delay, SinkRunner};
 pub use sink::{Duty, Failure, JournalSink, OnLag, OpenSink, Setup, Sink};

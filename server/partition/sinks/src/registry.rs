@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 use tidemill_core::background;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::Registry;
 use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
@@ -16,7 +17,7 @@ use tidemill_journal::{JournalHandle, LogHold};
 use crate::control::Control;
 use crate::feed::first_timestamp_after;
 use crate::limits::{SINK_PAUSE_MAX, SINK_SHUTDOWN_TIMEOUT};
-use crate::place::records_in;
+use crate::position::records_in;
 use crate::runner::SinkRunner;
 use crate::status::SinkMetrics;
 use crate::{Duty, OnLag, Setup, SinkStatus};
@@ -45,7 +46,7 @@ struct Inner {
 struct Running {
     setups: Vec<Setup>,
     runners: Vec<RunnerHandle>,
-    journals: Vec<(u32, JournalHandle)>,
+    journals: Vec<(PartitionId, JournalHandle)>,
     watcher: Option<Task>,
     overrides: HashMap<String, Overrides>,
 }
@@ -86,7 +87,7 @@ impl Running {
 /// A handle to the runner of one sink on one partition.
 struct RunnerHandle {
     sink: Arc<str>,
-    partition: u32,
+    partition: PartitionId,
     on_lag: OnLag,
     journal: JournalHandle,
     hold: Arc<LogHold>,
@@ -148,7 +149,7 @@ impl Sinks {
     ///
     /// # Errors
     /// A thread cannot be started.
-    pub fn add_partition(&self, partition: u32, journal: JournalHandle) -> std::io::Result<()> {
+    pub fn add_partition(&self, partition: PartitionId, journal: JournalHandle) -> std::io::Result<()> {
         let mut running = self.0.lock();
         assert!(running.journals.iter().all(|(other, _)| *other != partition), "a partition is added once");
         running.journals.push((partition, journal.clone()));
@@ -160,7 +161,7 @@ impl Sinks {
     }
 
     /// Stops all sinks on a partition that has moved to another broker. Their data is not deleted.
-    pub fn remove_partition(&self, partition: u32) {
+    pub fn remove_partition(&self, partition: PartitionId) {
         let mut running = self.0.lock();
         running.journals.retain(|(other, _)| *other != partition);
         let removed: Vec<_> =
@@ -172,12 +173,12 @@ impl Sinks {
     }
 
     /// Whether the partition has been added to this registry.
-    pub fn follows(&self, partition: u32) -> bool {
+    pub fn follows(&self, partition: PartitionId) -> bool {
         self.journal(partition).is_some()
     }
 
     /// The log of a partition, if this broker follows it.
-    pub fn journal(&self, partition: u32) -> Option<JournalHandle> {
+    pub fn journal(&self, partition: PartitionId) -> Option<JournalHandle> {
         self.0
             .lock()
             .journals
@@ -243,7 +244,7 @@ impl Sinks {
     }
 
     /// Stops a sink if it exists, and keeps its data. Returns the partitions that it followed.
-    pub fn detach(&self, name: &str) -> Vec<u32> {
+    pub fn detach(&self, name: &str) -> Vec<PartitionId> {
         let mut running = self.0.lock();
         running.setups.retain(|setup| *setup.name != *name);
         running.overrides.remove(name);
@@ -256,7 +257,7 @@ impl Sinks {
 
     /// Waits until a sink has acknowledged everything that is currently committed on these partitions. Returns the
     /// partitions that did not catch up; `timeout` is shared by all of them.
-    pub fn catch_up(&self, name: &str, partitions: &[u32], timeout: Duration) -> Vec<u32> {
+    pub fn catch_up(&self, name: &str, partitions: &[PartitionId], timeout: Duration) -> Vec<PartitionId> {
         let targets: Vec<_> = {
             let running = self.0.lock();
             let selected = running
@@ -269,7 +270,7 @@ impl Sinks {
         for (_, index, control) in &targets {
             control.want(*index, self.0.clock.monotonic_ns());
         }
-        let is_late = |(_, index, control): &(u32, u64, Arc<Control>)| {
+        let is_late = |(_, index, control): &(PartitionId, u64, Arc<Control>)| {
             let left_ns = end_ns.saturating_sub(self.0.clock.monotonic_ns());
             !control.wait_for_index(*index, Duration::from_nanos(left_ns))
         };
@@ -295,7 +296,7 @@ impl Inner {
     fn start_runner(
         &self,
         setup: Setup,
-        partition: u32,
+        partition: PartitionId,
         journal: JournalHandle,
         running: &Running,
     ) -> std::io::Result<RunnerHandle> {
@@ -351,7 +352,11 @@ impl Inner {
                 std::thread::sleep(EXIT_POLL_INTERVAL);
             }
             if !thread.is_finished() || thread.join().is_err() {
-                tracing::warn!(sink = &*sink, partition, "a sink did not shut down cleanly");
+                tracing::warn!(
+                    sink = &*sink,
+                    partition = partition.get(),
+                    "a sink did not shut down cleanly"
+                );
                 // A thread that hangs still owns the hold, which must no longer retain log or apply backpressure.
                 hold.move_to(u64::MAX);
                 hold.set_strict(false);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidemill_core::background::{Backoff, give_way};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
 use tidemill_journal::{JournalHandle, LogHold};
 
@@ -13,8 +14,8 @@ use crate::feed::{self, Batch, Next};
 use crate::limits::{
     SINK_LAG_BYTES_MAX, SINK_LAG_RECORDS_MAX, SINK_REASON_LENGTH_MAX, SINK_REPAIR_WAIT, SINK_RETRY_PAUSE_MAX,
 };
-use crate::place::records_in;
-use crate::{Duty, Failure, Gap, OnLag, Place, Setup, Sink};
+use crate::position::records_in;
+use crate::{Duty, Failure, Gap, OnLag, Setup, Sink, SinkPosition};
 
 /// How often an active log is polled. The journal caches new records in memory meanwhile.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -56,7 +57,7 @@ impl Delay {
 
 /// Drives one sink on one partition.
 pub struct SinkRunner {
-    partition: u32,
+    partition: PartitionId,
     setup: Setup,
     journal: JournalHandle,
     pub(crate) hold: Arc<LogHold>,
@@ -72,9 +73,9 @@ pub struct SinkRunner {
 /// An open sink and its read position.
 struct Session {
     sink: Box<dyn Sink>,
-    place: Place,
+    place: SinkPosition,
     /// The position that the sink had acknowledged when it was opened.
-    opened_at: Place,
+    opened_at: SinkPosition,
     batch: Batch,
     /// When the oldest record that is not flushed was delivered, monotonic ns.
     unflushed_since_ns: Option<u64>,
@@ -90,7 +91,7 @@ struct Session {
 
 impl SinkRunner {
     /// Creates a runner and starts retaining the log. The sink is opened in the first step.
-    pub fn new(setup: Setup, partition: u32, journal: JournalHandle, clock: Clock) -> Self {
+    pub fn new(setup: Setup, partition: PartitionId, journal: JournalHandle, clock: Clock) -> Self {
         // Retain the whole log until the sink has reported its position.
         let hold = Arc::new(journal.hold(1, setup.log_bytes, setup.on_lag == OnLag::Refuse));
         setup.sink.attach(partition, &journal);
@@ -103,7 +104,7 @@ impl SinkRunner {
     }
 
     /// The position up to which the sink has acknowledged all records.
-    pub fn acknowledged(&self) -> Place {
+    pub fn acknowledged(&self) -> SinkPosition {
         self.control.lock().acknowledged
     }
 
@@ -163,7 +164,7 @@ impl SinkRunner {
         // From now on only the limit of the retained log applies, which leaves an operator time.
         self.hold.admit_up_to(i64::MAX);
         let (sink, partition) = (&*self.setup.name, self.partition);
-        tracing::warn!(sink, partition, "sink failed: {failure}; retrying");
+        tracing::warn!(sink, partition = partition.get(), "sink failed: {failure}; retrying");
         let reason = failure.chars().take(SINK_REASON_LENGTH_MAX).collect();
         let acknowledged = self.control.update(|state| {
             state.failure = reason;
@@ -198,8 +199,8 @@ impl SinkRunner {
     fn stand_by(&self, duty: Duty) -> Option<Delay> {
         let (place, next_index) = match duty {
             Duty::Standby(Some(place)) => (place, place.index + 1),
-            Duty::Standby(None) => (Place::START, self.journal.first_index()),
-            _ => (Place::START, u64::MAX),
+            Duty::Standby(None) => (SinkPosition::START, self.journal.first_index()),
+            _ => (SinkPosition::START, u64::MAX),
         };
         self.hold.move_to(next_index);
         self.hold.stop_reading();
@@ -327,7 +328,7 @@ impl SinkRunner {
 
     /// Reads the next batch and delivers it, or handles a gap, corruption or a diverged log.
     fn step(&self, session: &mut Session) -> Result<Delay, Failure> {
-        let last = if session.sink.lacks_state() { self.backfill(session)? } else { None };
+        let last = if session.sink.needs_backfill() { self.backfill(session)? } else { None };
         let next = feed::next(&self.journal, session.place, last, &mut session.batch);
         let read = if matches!(next, Next::Records) { session.batch.place() } else { session.place };
         self.hold.read_on_from(read.index + 1);
@@ -353,12 +354,12 @@ impl SinkRunner {
                 let (sink, partition) = (&*self.setup.name, self.partition);
                 tracing::warn!(
                     sink,
-                    partition,
+                    partition = partition.get(),
                     "the sink's position does not match the log; restarting the sink from the beginning"
                 );
                 session.sink.restart()?;
                 session.place = session.sink.acknowledged();
-                assert_eq!(session.place, Place::START, "a restarted sink is at the start of the log");
+                assert_eq!(session.place, SinkPosition::START, "a restarted sink is at the start of the log");
                 self.acknowledge(session);
             }
         }
@@ -404,8 +405,7 @@ impl SinkRunner {
         }
         self.flush(session)?;
         let sink = &mut session.sink;
-        let is_done =
-            self.setup.sink.with_state(self.partition, place, &mut |state| sink.take_state(state))?;
+        let is_done = self.setup.sink.with_state(self.partition, place, &mut |state| sink.backfill(state))?;
         // If the snapshot was replaced by a later one, the sink must not read past that one.
         let later = (!is_done).then(|| self.setup.sink.next_state(self.partition, place.index + 1));
         session.backfill_target = later.map(|index| (now_ns, index));
@@ -513,7 +513,7 @@ impl SinkRunner {
         Ok(Delay { time, read: session.place.index })
     }
 
-    fn skip(&self, session: &mut Session, gap: Gap, next: Place) -> Result<(), Failure> {
+    fn skip(&self, session: &mut Session, gap: Gap, next: SinkPosition) -> Result<(), Failure> {
         self.flush(session)?;
         let records = records_in(gap.record_count(), next.index.saturating_sub(session.place.index));
         session.sink.skip(gap, next)?;
@@ -540,7 +540,7 @@ impl SinkRunner {
         let (sink, partition) = (&*self.setup.name, self.partition);
         tracing::warn!(
             sink,
-            partition,
+            partition = partition.get(),
             first,
             last,
             "records were deleted from the log before the sink read them"
@@ -557,7 +557,7 @@ impl SinkRunner {
             self.flush(session)?;
             session.unreadable_since_ns = None;
             // The size of the gap becomes known when the next record is read.
-            session.place = Place { index: next - 1, chain: None, ..session.place };
+            session.place = SinkPosition { index: next - 1, chain: None, ..session.place };
             return Ok(Delay::NONE);
         }
         self.flush(session)?;

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use thiserror::Error;
+use tidemill_core::ids::PartitionId;
 use tidemill_journal::JournalHandle;
 
-use crate::{Batch, Gap, Place, Present};
+use crate::{BackfillSource, Batch, Gap, SinkPosition};
 
 /// An error of a sink. The operation is retried with exponential backoff.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
@@ -25,10 +26,10 @@ impl Failure {
 /// After a failure the sink is dropped and reopened, and resumes after its acknowledged position.
 pub trait Sink: Send {
     /// The position up to which the target has the records. A sink that is opened continues here.
-    fn acknowledged(&self) -> Place;
+    fn acknowledged(&self) -> SinkPosition;
 
     /// The position at which it would continue after a crash. The log after it is retained.
-    fn persisted(&self) -> Place {
+    fn persisted(&self) -> SinkPosition {
         self.acknowledged()
     }
 
@@ -67,7 +68,7 @@ pub trait Sink: Send {
     ///
     /// # Errors
     /// The target is unavailable.
-    fn skip(&mut self, gap: Gap, next: Place) -> Result<(), Failure>;
+    fn skip(&mut self, gap: Gap, next: SinkPosition) -> Result<(), Failure>;
 
     /// Resets the sink to the start of the log, because the log has diverged from the one that it was reading.
     ///
@@ -95,7 +96,7 @@ pub trait Sink: Send {
     fn accept_gaps(&mut self, _accepts: bool) {}
 
     /// Whether the sink has missed records and needs a backfill from the partition's state.
-    fn lacks_state(&self) -> bool {
+    fn needs_backfill(&self) -> bool {
         false
     }
 
@@ -103,7 +104,7 @@ pub trait Sink: Send {
     ///
     /// # Errors
     /// The target is unavailable.
-    fn take_state(&mut self, _state: &mut dyn Present) -> Result<(), Failure> {
+    fn backfill(&mut self, _state: &mut dyn BackfillSource) -> Result<(), Failure> {
         Ok(())
     }
 
@@ -120,7 +121,7 @@ pub trait Sink: Send {
 /// thread, retains the log after its position, and handles pauses and retries.
 pub trait JournalSink: Send {
     /// The log up to here is no longer needed. The target decides it, so it can move in either direction.
-    fn position(&self) -> Place;
+    fn position(&self) -> SinkPosition;
 
     /// Copies new entries to the target if it is time to. It is called ten times per second even if the log is idle,
     /// and with `is_last` before the sink stops. If the sink cannot continue without help, it returns the reason.
@@ -131,7 +132,7 @@ pub trait JournalSink: Send {
 }
 
 impl<S: JournalSink> Sink for S {
-    fn acknowledged(&self) -> Place {
+    fn acknowledged(&self) -> SinkPosition {
         self.position()
     }
 
@@ -147,7 +148,7 @@ impl<S: JournalSink> Sink for S {
         unreachable!("the sink reads the journal itself")
     }
 
-    fn skip(&mut self, _gap: Gap, _next: Place) -> Result<(), Failure> {
+    fn skip(&mut self, _gap: Gap, _next: SinkPosition) -> Result<(), Failure> {
         unreachable!("the sink reads the journal itself")
     }
 
@@ -165,7 +166,7 @@ pub enum Duty {
         term: u64,
     },
     /// Retain the log after the leader's position, or the whole log if that is unknown, in order to take over.
-    Standby(Option<Place>),
+    Standby(Option<SinkPosition>),
     /// Nothing: the sink does not cover this partition.
     Excluded,
 }
@@ -173,10 +174,10 @@ pub enum Duty {
 /// Opens the same sink for each partition.
 pub trait OpenSink: Send + Sync {
     /// Called when the broker starts to follow the log of a partition, before anything else.
-    fn attach(&self, _partition: u32, _journal: &JournalHandle) {}
+    fn attach(&self, _partition: PartitionId, _journal: &JournalHandle) {}
 
     /// Called before each step. By default, the sink runs on every replica.
-    fn duty(&self, _partition: u32) -> Duty {
+    fn duty(&self, _partition: PartitionId) -> Duty {
         Duty::Run { term: 0 }
     }
 
@@ -185,7 +186,7 @@ pub trait OpenSink: Send + Sync {
     ///
     /// # Errors
     /// A replica that may have them is unavailable.
-    fn fetch(&self, _partition: u32, _place: Place) -> Result<Option<Batch>, Failure> {
+    fn fetch(&self, _partition: PartitionId, _place: SinkPosition) -> Result<Option<Batch>, Failure> {
         Ok(None)
     }
 
@@ -198,10 +199,10 @@ pub trait OpenSink: Send + Sync {
     ///
     /// # Errors
     /// The target is unavailable.
-    fn open(&self, partition: u32) -> Result<Box<dyn Sink>, Failure>;
+    fn open(&self, partition: PartitionId) -> Result<Box<dyn Sink>, Failure>;
 
     /// Called when the partition has moved to another broker. The sink's data is not deleted.
-    fn close(&self, _partition: u32) {}
+    fn close(&self, _partition: PartitionId) {}
 
     /// Checks that an operator may remove the sink.
     ///
@@ -215,10 +216,10 @@ pub trait OpenSink: Send + Sync {
     ///
     /// # Errors
     /// Some of the data cannot be deleted.
-    fn remove(&self, partition: u32) -> Result<(), Failure>;
+    fn remove(&self, partition: PartitionId) -> Result<(), Failure>;
 
     /// The index of the first snapshot at or after `index` that can be used for a backfill.
-    fn next_state(&self, _partition: u32, _index: u64) -> Option<u64> {
+    fn next_state(&self, _partition: PartitionId, _index: u64) -> Option<u64> {
         None
     }
 
@@ -228,9 +229,9 @@ pub trait OpenSink: Send + Sync {
     /// The snapshot cannot be read, or the callback fails.
     fn with_state(
         &self,
-        _partition: u32,
-        _place: Place,
-        _take: &mut dyn FnMut(&mut dyn Present) -> Result<(), Failure>,
+        _partition: PartitionId,
+        _place: SinkPosition,
+        _take: &mut dyn FnMut(&mut dyn BackfillSource) -> Result<(), Failure>,
     ) -> Result<bool, Failure> {
         Ok(false)
     }

@@ -1,6 +1,7 @@
 //! The status and metrics of sinks.
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::{Counter, Gauge, Registry};
 
 /// The state of a sink on one partition.
@@ -24,7 +25,7 @@ pub struct SinkStatus {
     /// The sink's name.
     pub sink: String,
     /// The partition.
-    pub partition: u32,
+    pub partition: PartitionId,
     /// The sink's current state.
     pub state: SinkState,
     /// Why the sink is failing; empty if it is not.
@@ -70,14 +71,14 @@ const COUNTERS: [(&str, &str); 3] = [
 ];
 
 impl SinkMetrics {
-    pub fn register(registry: &Registry, sink: &str, partition: u32) -> Self {
+    pub fn register(registry: &Registry, sink: &str, partition: PartitionId) -> Self {
         let partition = partition.to_string();
         let labels = [("sink", sink), ("partition", partition.as_str())];
         let counters = COUNTERS.map(|(name, help)| registry.counter(name, help, &labels));
         Self { gauges: GAUGES.map(|(name, help)| registry.gauge(name, help, &labels)), counters }
     }
 
-    pub fn remove(registry: &Registry, sink: &str, partition: u32) {
+    pub fn remove(registry: &Registry, sink: &str, partition: PartitionId) {
         let partition = partition.to_string();
         for (name, _) in GAUGES.into_iter().chain(COUNTERS) {
             registry.remove(name, &[("sink", sink), ("partition", &partition)]);

@@ -4,12 +4,13 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::{Clock, SimulatedTime};
 use tidemill_journal::JournalHandle;
 use tidemill_sinks::{
-    Batch, Duty, Failure, Gap, JournalSink, OnLag, OpenSink, Place, Setup, Sink, SinkRunner, SinkState,
-    Sinks, oldest_place, place_after, read_batch,
+    Batch, Duty, Failure, Gap, JournalSink, OnLag, OpenSink, Setup, Sink, SinkPosition, SinkRunner,
+    SinkState, Sinks, oldest_position, position_after, read_batch,
 };
 
 use crate::log::Log;
@@ -27,21 +28,21 @@ struct Cluster {
 }
 
 impl OpenSink for Cluster {
-    fn duty(&self, _partition: u32) -> Duty {
+    fn duty(&self, _partition: PartitionId) -> Duty {
         let duty = *self.duty.lock().unwrap();
         duty.expect("injected panic")
     }
 
-    fn fetch(&self, _partition: u32, place: Place) -> Result<Option<Batch>, Failure> {
+    fn fetch(&self, _partition: PartitionId, place: SinkPosition) -> Result<Option<Batch>, Failure> {
         let peer = self.peer.lock().unwrap().clone().ok_or(Failure::of("the peer is unavailable"))?;
         Ok(read_batch(&peer, place, Some(place.index + 10)))
     }
 
-    fn open(&self, partition: u32) -> Result<Box<dyn Sink>, Failure> {
+    fn open(&self, partition: PartitionId) -> Result<Box<dyn Sink>, Failure> {
         self.sink.open(partition)
     }
 
-    fn remove(&self, partition: u32) -> Result<(), Failure> {
+    fn remove(&self, partition: PartitionId) -> Result<(), Failure> {
         self.sink.remove(partition)
     }
 }
@@ -64,7 +65,12 @@ impl Replica {
             peer: Mutex::default(),
         });
         let (clock, time) = Clock::simulated(Clock::system().wall());
-        let runner = SinkRunner::new(Setup { sink: cluster.clone(), ..setup }, 1, log.handle(), clock);
+        let runner = SinkRunner::new(
+            Setup { sink: cluster.clone(), ..setup },
+            PartitionId::FIRST,
+            log.handle(),
+            clock,
+        );
         Self { cluster, target, runner, time }
     }
 
@@ -113,7 +119,7 @@ fn a_standby_retains_the_log_after_the_leaders_position_and_takes_over_there() {
     replica.run();
     assert_eq!(log.compact(), 0, "the leader's position is unknown");
 
-    let place = read_batch(&log.handle(), Place::START, Some(50)).unwrap().place();
+    let place = read_batch(&log.handle(), SinkPosition::START, Some(50)).unwrap().place();
     replica.set_duty(Duty::Standby(Some(place)));
     replica.run();
     assert!(log.compact() > 0 && log.handle().first_index() <= 51);
@@ -141,7 +147,7 @@ fn a_new_term_discards_unflushed_records_and_continues_at_the_targets_position()
     assert!(replica.target.positions().is_empty(), "the records are delivered, but not flushed");
     // Another broker has led the partition in between.
     replica.target.durable.lock().unwrap().place =
-        read_batch(&log.handle(), Place::START, Some(50)).unwrap().place();
+        read_batch(&log.handle(), SinkPosition::START, Some(50)).unwrap().place();
     replica.set_duty(Duty::Run { term: 3 });
     replica.run();
     assert_eq!(replica.target.positions(), all()[100..]);
@@ -150,10 +156,10 @@ fn a_new_term_discards_unflushed_records_and_continues_at_the_targets_position()
 #[test]
 fn a_strict_standby_is_recovering_until_the_leader_has_passed_the_start_of_its_log() {
     let log = compacted_log();
-    let mut replica = Replica::new(&log, OnLag::Refuse, Duty::Standby(Some(Place::START)));
+    let mut replica = Replica::new(&log, OnLag::Refuse, Duty::Standby(Some(SinkPosition::START)));
     replica.run();
     assert!(log.has_recovering_consumer());
-    replica.set_duty(Duty::Standby(Some(oldest_place(&log.handle()))));
+    replica.set_duty(Duty::Standby(Some(oldest_position(&log.handle()))));
     replica.run();
     assert!(!log.has_recovering_consumer());
 }
@@ -230,7 +236,8 @@ fn corrupt_entries_are_read_from_another_replica() {
 fn a_compacted_log_with_lower_positions_is_another_log() {
     let log = compacted_log();
     let mut replica = Replica::new(&log, OnLag::Skip, LEADER);
-    replica.target.durable.lock().unwrap().place = Place { index: 1, next_position: 5_000, chain: Some(1) };
+    replica.target.durable.lock().unwrap().place =
+        SinkPosition { index: 1, next_position: 5_000, chain: Some(1) };
     replica.run();
     assert_eq!(replica.target.restarts.load(Ordering::Acquire), 1);
 }
@@ -242,7 +249,7 @@ fn a_removed_sink_that_hangs_no_longer_retains_log_or_applies_backpressure() {
     let sinks = Sinks::start(vec![setup("a", &target, 1, OnLag::Refuse)], clock, Registry::new()).unwrap();
     target.hangs.store(true, Ordering::Release);
     log.append(1, 10);
-    sinks.add_partition(1, log.handle()).unwrap();
+    sinks.add_partition(PartitionId::FIRST, log.handle()).unwrap();
     until("the sink hangs", || target.is_hanging.load(Ordering::Acquire));
     log.append(100, 1_000);
     assert!(sinks.list()[0].applies_backpressure);
@@ -262,9 +269,9 @@ fn a_removed_sink_that_hangs_no_longer_retains_log_or_applies_backpressure() {
 fn a_pause_also_applies_to_a_partition_that_is_added_later() {
     let (first, second, target) = (Log::new(1), Log::new(2), Target::new());
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
-    sinks.add_partition(1, first.handle()).unwrap();
+    sinks.add_partition(PartitionId::FIRST, first.handle()).unwrap();
     sinks.pause("a", Duration::from_secs(3600)).unwrap();
-    sinks.add_partition(2, second.handle()).unwrap();
+    sinks.add_partition(PartitionId::of(2), second.handle()).unwrap();
     assert_eq!(sinks.list()[1].state, SinkState::Paused);
     sinks.stop();
 }
@@ -274,7 +281,7 @@ fn a_pause_also_applies_to_a_partition_that_is_added_later() {
 struct Copier(Arc<Mutex<Copied>>);
 
 struct Copied {
-    place: Place,
+    place: SinkPosition,
     result: Result<Option<String>, Failure>,
     last_call_count: u32,
 }
@@ -284,7 +291,7 @@ impl OpenSink for Copier {
         true
     }
 
-    fn open(&self, _partition: u32) -> Result<Box<dyn Sink>, Failure> {
+    fn open(&self, _partition: PartitionId) -> Result<Box<dyn Sink>, Failure> {
         Ok(Box::new(self.clone()))
     }
 
@@ -292,13 +299,13 @@ impl OpenSink for Copier {
         Err(Failure::of("it must stay"))
     }
 
-    fn remove(&self, _partition: u32) -> Result<(), Failure> {
+    fn remove(&self, _partition: PartitionId) -> Result<(), Failure> {
         Ok(())
     }
 }
 
 impl JournalSink for Copier {
-    fn position(&self) -> Place {
+    fn position(&self) -> SinkPosition {
         self.0.lock().unwrap().place
     }
 
@@ -313,16 +320,16 @@ impl JournalSink for Copier {
 fn a_journal_sink_decides_its_position_and_gets_one_last_call_even_while_it_fails() {
     let mut log = full_log();
     let result = Ok(Some("it needs a backup".to_owned()));
-    let copied = Arc::new(Mutex::new(Copied { place: Place::START, result, last_call_count: 0 }));
+    let copied = Arc::new(Mutex::new(Copied { place: SinkPosition::START, result, last_call_count: 0 }));
     let sink = Arc::new(Copier(copied.clone()));
     let (sinks, _) = start(vec![Setup { sink, ..setup("a", &Target::new(), u64::MAX, OnLag::Skip) }]);
-    sinks.add_partition(1, log.handle()).unwrap();
+    sinks.add_partition(PartitionId::FIRST, log.handle()).unwrap();
     let status = || sinks.list().remove(0);
     until("the reason is reported", || status().reason == "it needs a backup");
     assert_eq!((status().state, status().errors, log.compact()), (SinkState::Failing, 0, 0));
 
     *copied.lock().unwrap() =
-        Copied { place: place_after(&log.handle(), 50), result: Ok(None), last_call_count: 0 };
+        Copied { place: position_after(&log.handle(), 50), result: Ok(None), last_call_count: 0 };
     until("it has moved", || status().next_position == 101 && status().state == SinkState::Running);
     assert!(log.compact() > 0 && log.handle().first_index() <= 51 && status().lag_records == 100);
     assert_eq!(sinks.remove("a"), Err("it must stay".to_owned()));

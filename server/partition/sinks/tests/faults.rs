@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
 use tidemill_sinks::limits::SINK_LAG_RECORDS_MAX;
 use tidemill_sinks::{OnLag, SinkRunner, SinkState};
@@ -13,7 +14,7 @@ use crate::target::{Target, caught_up, setup, start, until};
 fn failures_and_panics_neither_lose_nor_duplicate_records() {
     let (mut log, target) = (Log::new(1), Target::new());
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
-    sinks.add_partition(1, log.handle()).unwrap();
+    sinks.add_partition(PartitionId::FIRST, log.handle()).unwrap();
     for failures in 1..=3 {
         target.failures.store(failures, Ordering::Release);
         log.append(7, 100);
@@ -31,7 +32,7 @@ fn a_hanging_sink_neither_fills_the_disk_nor_holds_up_another_one() {
     let bound = 300_000;
     let setups = vec![setup("slow", &slow, bound, OnLag::Skip), setup("fast", &fast, bound, OnLag::Skip)];
     let (sinks, registry) = start(setups);
-    sinks.add_partition(1, log.handle()).unwrap();
+    sinks.add_partition(PartitionId::FIRST, log.handle()).unwrap();
     for _ in 0..40 {
         log.append(20, 1_000);
         caught_up(&sinks, "fast");
@@ -70,7 +71,7 @@ fn a_sink_that_must_miss_nothing_holds_the_log_and_refuses_new_work() {
     let (mut log, target) = (Log::new(3), Target::new());
     target.hangs.store(true, Ordering::Release);
     let (sinks, _) = start(vec![setup("books", &target, 200_000, OnLag::Refuse)]);
-    sinks.add_partition(1, log.handle()).unwrap();
+    sinks.add_partition(PartitionId::FIRST, log.handle()).unwrap();
     // Entries that the sink has read do not count as lag, so it must hang first.
     log.append(1, 1_000);
     until("the sink hangs", || target.is_hanging.load(Ordering::Acquire));
@@ -89,7 +90,7 @@ fn a_sink_that_must_miss_nothing_holds_the_log_and_refuses_new_work() {
 fn a_slow_sink_applies_backpressure_early_unless_it_is_paused_or_told_to_skip() {
     let (mut log, target) = (Log::new(5), Target::new());
     let (sinks, _) = start(vec![setup("books", &target, u64::MAX, OnLag::Refuse)]);
-    sinks.add_partition(1, log.handle()).unwrap();
+    sinks.add_partition(PartitionId::FIRST, log.handle()).unwrap();
     let too_many = SINK_LAG_RECORDS_MAX as u32 / 200 + 20;
     log.append(1, 0);
     caught_up(&sinks, "books");
@@ -120,7 +121,7 @@ fn a_slow_sink_applies_backpressure_early_unless_it_is_paused_or_told_to_skip() 
 fn a_strict_sink_counts_as_recovering_until_it_has_been_opened() {
     let (log, target) = (Log::new(6), Target::new());
     let setup = setup("books", &target, u64::MAX, OnLag::Refuse);
-    let mut runner = SinkRunner::new(setup, 1, log.handle(), Clock::system());
+    let mut runner = SinkRunner::new(setup, PartitionId::FIRST, log.handle(), Clock::system());
     assert!(log.has_recovering_consumer());
     runner.turn();
     assert!(!log.has_recovering_consumer());
@@ -132,7 +133,7 @@ fn a_sink_waits_for_the_repair_of_a_corrupt_log() {
     log.append(100, 1_000);
     log.corrupt(1, 4096 + 150);
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
-    sinks.add_partition(1, log.handle()).unwrap();
+    sinks.add_partition(PartitionId::FIRST, log.handle()).unwrap();
     until("the reason is reported", || sinks.list()[0].reason.contains("corrupt"));
     assert!(target.positions().is_empty(), "no later record is delivered out of order");
     assert_eq!(sinks.list()[0].state, SinkState::Failing);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
 use tidemill_sinks::{OnLag, Setup, SinkRunner, Sinks};
@@ -22,7 +23,7 @@ fn a_sink_sees_all_records_in_order_and_resumes_after_a_restart() {
     let (mut log, target) = (Log::new(1), Target::new());
     log.append(50, 3_000);
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
-    sinks.add_partition(1, log.handle()).unwrap();
+    sinks.add_partition(PartitionId::FIRST, log.handle()).unwrap();
     caught_up(&sinks, "a");
     assert_eq!(target.positions(), all(100));
     log.append(1, 10);
@@ -31,7 +32,7 @@ fn a_sink_sees_all_records_in_order_and_resumes_after_a_restart() {
     sinks.stop();
     log.append(10, 10);
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
-    sinks.add_partition(1, log.handle()).unwrap();
+    sinks.add_partition(PartitionId::FIRST, log.handle()).unwrap();
     caught_up(&sinks, "a");
     assert_eq!(target.positions(), all(122));
     sinks.stop();
@@ -42,7 +43,7 @@ fn records_are_published_ahead_only_while_readers_are_expected() {
     let (mut log, target) = (Log::new(1), Target::new());
     let (clock, time) = Clock::simulated(Clock::system().wall());
     let setup = Setup { flush_after: LONG, ..setup("a", &target, u64::MAX, OnLag::Skip) };
-    let mut runner = SinkRunner::new(setup, 1, log.handle(), clock);
+    let mut runner = SinkRunner::new(setup, PartitionId::FIRST, log.handle(), clock);
     let mut check = |runner: &mut SinkRunner, appended: u32, expected: usize| {
         log.append_records(1, appended, 1);
         while runner.turn().unwrap().time.is_zero() {}
@@ -63,7 +64,7 @@ fn paused() -> (Log, Arc<Target>, Sinks) {
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
     // A running thread would notice the pause only after its current step.
     sinks.pause("a", LONG).unwrap();
-    sinks.add_partition(1, log.handle()).unwrap();
+    sinks.add_partition(PartitionId::FIRST, log.handle()).unwrap();
     (log, target, sinks)
 }
 
@@ -88,7 +89,7 @@ fn lag_in_seconds_grows_while_a_sink_hangs_fails_or_is_paused() {
         let setups = vec![setup("a", &target, u64::MAX, OnLag::Skip)];
         let sinks = Sinks::start(setups, clock, Registry::new()).unwrap();
         stop(&target, &sinks);
-        sinks.add_partition(1, log.handle()).unwrap();
+        sinks.add_partition(PartitionId::FIRST, log.handle()).unwrap();
         time.advance_ns(2_000_000_000);
         assert_eq!(sinks.list()[0].lag_seconds, 0.0, "there are no unread records");
         log.append(5, 10);
@@ -106,7 +107,11 @@ fn lag_in_seconds_grows_while_a_sink_hangs_fails_or_is_paused() {
 fn a_paused_sink_misses_no_records() {
     let (mut log, target, sinks) = paused();
     log.append(5, 10);
-    assert_eq!(sinks.catch_up("a", &[1], LONG), vec![1_u32], "catch_up does not wait for a paused sink");
+    assert_eq!(
+        sinks.catch_up("a", &[PartitionId::FIRST], LONG),
+        [PartitionId::FIRST],
+        "catch_up does not wait for a paused sink"
+    );
     assert_eq!(sinks.list()[0].lag_records, 10);
     sinks.resume("a").unwrap();
     caught_up(&sinks, "a");
@@ -122,7 +127,7 @@ fn a_diverged_log_is_read_from_the_start() {
     let (mut log, target) = (Log::new(3), Target::new());
     log.append(20, 10);
     let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
-    sinks.add_partition(1, log.handle()).unwrap();
+    sinks.add_partition(PartitionId::FIRST, log.handle()).unwrap();
     caught_up(&sinks, "a");
     sinks.stop();
     // Simulates a power failure that lost the tail of the log.
@@ -130,7 +135,7 @@ fn a_diverged_log_is_read_from_the_start() {
         let mut other = Log::new(4);
         other.append(entries, body);
         let (sinks, _) = start(vec![setup("a", &target, u64::MAX, OnLag::Skip)]);
-        sinks.add_partition(1, other.handle()).unwrap();
+        sinks.add_partition(PartitionId::FIRST, other.handle()).unwrap();
         let expected = all(2 * i64::from(entries));
         until("the other log is followed", || target.positions() == expected);
         sinks.stop();

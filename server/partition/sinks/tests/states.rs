@@ -2,7 +2,10 @@
 
 use std::sync::{Arc, Mutex};
 
-use tidemill_sinks::{Batch, Failure, Gap, OnLag, OpenSink, Place, Present, Setup, Sink, TakeRecord};
+use tidemill_core::ids::PartitionId;
+use tidemill_sinks::{
+    BackfillSource, Batch, Failure, Gap, OnLag, OpenSink, Setup, Sink, SinkPosition, TakeRecord,
+};
 
 use crate::log::Log;
 use crate::target::{Target, caught_up, setup, start};
@@ -13,7 +16,7 @@ const STATES: [u64; 2] = [10, 20];
 /// The index of the snapshot that the sink was backfilled from.
 type BackfillIndex = Arc<Mutex<Option<u64>>>;
 
-struct WithStates {
+struct BackfillingSink {
     sink: Arc<dyn OpenSink>,
     backfill: BackfillIndex,
 }
@@ -25,7 +28,7 @@ struct NeedsBackfill {
 
 struct Empty;
 
-impl Present for Empty {
+impl BackfillSource for Empty {
     fn deployed(&self, _take: TakeRecord<'_>) {}
 
     fn instances(&self) -> &[i64] {
@@ -37,26 +40,26 @@ impl Present for Empty {
     }
 }
 
-impl OpenSink for WithStates {
-    fn open(&self, partition: u32) -> Result<Box<dyn Sink>, Failure> {
+impl OpenSink for BackfillingSink {
+    fn open(&self, partition: PartitionId) -> Result<Box<dyn Sink>, Failure> {
         let backfill = Arc::clone(&self.backfill);
         self.sink.open(partition).map(|sink| Box::new(NeedsBackfill { sink, backfill }) as Box<dyn Sink>)
     }
 
-    fn remove(&self, partition: u32) -> Result<(), Failure> {
+    fn remove(&self, partition: PartitionId) -> Result<(), Failure> {
         self.sink.remove(partition)
     }
 
-    fn next_state(&self, _partition: u32, index: u64) -> Option<u64> {
+    fn next_state(&self, _partition: PartitionId, index: u64) -> Option<u64> {
         STATES.into_iter().find(|state| *state >= index)
     }
 
     /// The first snapshot has been deleted by the time that the sink reaches it.
     fn with_state(
         &self,
-        _partition: u32,
-        place: Place,
-        take: &mut dyn FnMut(&mut dyn Present) -> Result<(), Failure>,
+        _partition: PartitionId,
+        place: SinkPosition,
+        take: &mut dyn FnMut(&mut dyn BackfillSource) -> Result<(), Failure>,
     ) -> Result<bool, Failure> {
         if place.index == STATES[0] {
             return Ok(false);
@@ -68,7 +71,7 @@ impl OpenSink for WithStates {
 }
 
 impl Sink for NeedsBackfill {
-    fn acknowledged(&self) -> Place {
+    fn acknowledged(&self) -> SinkPosition {
         self.sink.acknowledged()
     }
 
@@ -80,7 +83,7 @@ impl Sink for NeedsBackfill {
         self.sink.flush()
     }
 
-    fn skip(&mut self, gap: Gap, next: Place) -> Result<(), Failure> {
+    fn skip(&mut self, gap: Gap, next: SinkPosition) -> Result<(), Failure> {
         self.sink.skip(gap, next)
     }
 
@@ -88,7 +91,7 @@ impl Sink for NeedsBackfill {
         self.sink.restart()
     }
 
-    fn lacks_state(&self) -> bool {
+    fn needs_backfill(&self) -> bool {
         self.backfill.lock().unwrap().is_none()
     }
 }
@@ -98,9 +101,9 @@ fn a_backfill_uses_the_next_snapshot_if_the_first_was_deleted() {
     let (mut log, target, backfill) = (Log::new(1), Target::new(), BackfillIndex::default());
     log.append(30, 100);
     let setup = setup("a", &target, u64::MAX, OnLag::Skip);
-    let sink = Arc::new(WithStates { sink: Arc::clone(&setup.sink), backfill: Arc::clone(&backfill) });
+    let sink = Arc::new(BackfillingSink { sink: Arc::clone(&setup.sink), backfill: Arc::clone(&backfill) });
     let (sinks, _) = start(vec![Setup { sink, ..setup }]);
-    sinks.add_partition(1, log.handle()).unwrap();
+    sinks.add_partition(PartitionId::FIRST, log.handle()).unwrap();
     caught_up(&sinks, "a");
     assert_eq!(*backfill.lock().unwrap(), Some(STATES[1]));
     assert_eq!(target.positions(), (1..=60).collect::<Vec<_>>());

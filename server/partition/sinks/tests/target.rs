@@ -4,16 +4,17 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
-use tidemill_sinks::{Batch, Failure, Gap, OnLag, OpenSink, Place, Setup, Sink, Sinks};
+use tidemill_sinks::{Batch, Failure, Gap, OnLag, OpenSink, Setup, Sink, SinkPosition, Sinks};
 
 /// The data that the target has stored durably.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Durable {
     pub positions: Vec<i64>,
     pub gaps: Vec<Gap>,
-    pub place: Place,
+    pub place: SinkPosition,
 }
 
 /// Shared by a target and its test.
@@ -29,7 +30,7 @@ pub struct Target {
 
 impl Target {
     pub fn new() -> Arc<Self> {
-        let durable = Durable { positions: Vec::new(), gaps: Vec::new(), place: Place::START };
+        let durable = Durable { positions: Vec::new(), gaps: Vec::new(), place: SinkPosition::START };
         let (hangs, failures, restarts) = (false.into(), 0.into(), 0.into());
         Arc::new(Self { durable: Mutex::new(durable), hangs, is_hanging: false.into(), failures, restarts })
     }
@@ -59,23 +60,23 @@ struct Open(Arc<Target>);
 struct Opened {
     target: Arc<Target>,
     durable: Durable,
-    place: Place,
+    place: SinkPosition,
 }
 
 impl OpenSink for Open {
-    fn open(&self, _partition: u32) -> Result<Box<dyn Sink>, Failure> {
+    fn open(&self, _partition: PartitionId) -> Result<Box<dyn Sink>, Failure> {
         let durable = self.0.durable.lock().unwrap().clone();
         Ok(Box::new(Opened { target: Arc::clone(&self.0), place: durable.place, durable }))
     }
 
-    fn remove(&self, _partition: u32) -> Result<(), Failure> {
+    fn remove(&self, _partition: PartitionId) -> Result<(), Failure> {
         self.0.durable.lock().unwrap().positions.clear();
         Ok(())
     }
 }
 
 impl Sink for Opened {
-    fn acknowledged(&self) -> Place {
+    fn acknowledged(&self) -> SinkPosition {
         self.place
     }
 
@@ -93,7 +94,7 @@ impl Sink for Opened {
         Ok(())
     }
 
-    fn skip(&mut self, gap: Gap, next: Place) -> Result<(), Failure> {
+    fn skip(&mut self, gap: Gap, next: SinkPosition) -> Result<(), Failure> {
         self.durable.gaps.push(gap);
         self.durable.place = next;
         self.flush()
@@ -101,7 +102,7 @@ impl Sink for Opened {
 
     fn restart(&mut self) -> Result<(), Failure> {
         self.target.restarts.fetch_add(1, Ordering::AcqRel);
-        self.durable = Durable { positions: Vec::new(), gaps: Vec::new(), place: Place::START };
+        self.durable = Durable { positions: Vec::new(), gaps: Vec::new(), place: SinkPosition::START };
         self.flush()
     }
 }
@@ -127,6 +128,6 @@ pub fn until(what: &str, mut condition: impl FnMut() -> bool) {
 
 /// Waits until a sink has acknowledged everything that is currently committed.
 pub fn caught_up(sinks: &Sinks, name: &str) {
-    let late = sinks.catch_up(name, &[1], Duration::from_secs(30));
+    let late = sinks.catch_up(name, &[PartitionId::FIRST], Duration::from_secs(30));
     assert!(late.is_empty(), "{name} is late on {late:?}: {:?}", sinks.list());
 }

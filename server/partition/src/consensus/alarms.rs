@@ -1,12 +1,12 @@
 //! Formats Raft's alarms and configuration changes for the broker log. Broker IDs start at 0 there, as in the CLI,
 //! whereas Raft's node IDs start at 1.
 
+use tidemill_core::ids::BrokerId;
 use tidemill_raft::{Alarm, Change, NodeId};
 
 /// The broker ID of a Raft node.
-fn broker(id: NodeId) -> u64 {
-    assert!(id.is_some(), "a broker has a node ID");
-    id.get() - 1
+pub(crate) fn broker(id: NodeId) -> BrokerId {
+    id.broker().expect("a broker has a node ID")
 }
 
 /// Formats an alarm as a log message.

@@ -106,16 +106,23 @@ impl Consensus {
         let is_slow = self.disk_stall.is_slow;
         if is_slow != was_slow {
             if is_slow {
-                tracing::warn!(partition, leads, "the disk is slow: a write has been pending for 2 s");
+                tracing::warn!(
+                    partition = partition.get(),
+                    leads,
+                    "the disk is slow: a write has been pending for 2 s"
+                );
             } else {
-                tracing::info!(partition, leads, "the disk is no longer slow");
+                tracing::info!(partition = partition.get(), leads, "the disk is no longer slow");
             }
             self.raft.disk_slow(is_slow);
         }
         let Some(required) = self.disk_stall.transfer_index(self.tick_ns).filter(|_| leads) else { return };
         if self.raft.transfer_to_follower_with(Index::new(required.min(log.0))) {
             self.disk_stall.stay_ticks = RETRY_NS / self.tick_ns;
-            tracing::warn!(partition, "the disk is slow: transferring leadership to another replica");
+            tracing::warn!(
+                partition = partition.get(),
+                "the disk is slow: transferring leadership to another replica"
+            );
         }
     }
 
@@ -129,7 +136,10 @@ impl Consensus {
         if is_full && self.is_leader && *retry_ticks == 0 && self.raft.transfer_to_follower_with(Index::ZERO)
         {
             *retry_ticks = RETRY_NS / self.tick_ns;
-            tracing::warn!(partition = self.partition, "the disk is nearly full: transferring leadership");
+            tracing::warn!(
+                partition = self.partition.get(),
+                "the disk is nearly full: transferring leadership"
+            );
         }
     }
 }

@@ -207,7 +207,7 @@ fn read_copies(
 ///
 /// # Errors
 /// The disk failed.
-pub fn read_vote(files: &dyn Files, directory: &Path, identity: Identity) -> Result<Found, IoError> {
+pub fn read_hard_state(files: &dyn Files, directory: &Path, identity: Identity) -> Result<Found, IoError> {
     match files.open(&directory.join("vote"), OpenOptions::default()) {
         Err(error) if error.is_not_found() => Ok(Found::Absent),
         file => read_copies(files, &file?, identity).map(|(_, _, found)| found),

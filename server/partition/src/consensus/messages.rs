@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use tidemill_core::exit::Fatal;
-use tidemill_core::ids::{Index, PartitionId};
+use tidemill_core::ids::Index;
 use tidemill_journal::{ENTRY_HEADER_BYTES, EntryHeader, Identity};
 use tidemill_raft::message::codec::{self, FRAME_HEADER_BYTES};
 use tidemill_raft::message::{Body, Message};
@@ -103,15 +103,15 @@ impl Consensus {
     /// Decodes the header of a peer frame. Returns `None` if it is corrupt, or has the wrong partition or sender.
     pub(crate) fn decode(&self, from: NodeId, header: &[u8]) -> Option<Message> {
         match codec::decode(header) {
-            Ok(frame) if frame.partition.get() == self.partition && frame.message.from == from => {
+            Ok(frame) if frame.partition == self.partition && frame.message.from == from => {
                 Some(frame.message)
             }
             Ok(_) => None,
             Err(error) => {
                 tracing::warn!(
-                    partition = self.partition,
+                    partition = self.partition.get(),
                     "received an invalid message from broker {}: {error}",
-                    from.get() - 1
+                    super::broker(from)
                 );
                 None
             }
@@ -201,7 +201,7 @@ impl Consensus {
             }
             Body::RepairReply { index, .. } => Some((index.get(), index.get())),
             // A snapshot chunk has to be read first, and a reply may be delayed as backpressure from the disk.
-            Body::Snapshot(_) | Body::SnapshotReply { .. } if snapshots.takes(message) => return,
+            Body::Snapshot(_) | Body::SnapshotReply { .. } if snapshots.intercept_outgoing(message) => return,
             _ => None,
         };
         self.outgoing.from_disk.clear();
@@ -226,8 +226,7 @@ impl Consensus {
             }
         }
         let mut header = [0; FRAME_HEADER_BYTES];
-        let partition = PartitionId::new(self.partition).expect("partitions are numbered from 1");
-        codec::encode(partition, message, &mut header);
+        codec::encode(self.partition, message, &mut header);
         let parts = [&header[..], &self.outgoing.from_disk, cached.0, cached.1];
         let sent = peers.send(message.to, self.partition, ReplicaFrame::Consensus, &parts);
         if !sent && matches!(message.body, Body::Append(_)) {
@@ -249,7 +248,11 @@ impl Consensus {
             Err(unreadable) => unreadable,
         };
         let partition = self.partition;
-        tracing::warn!(partition, index, "cannot read an entry to send to another replica: {error}");
+        tracing::warn!(
+            partition = partition.get(),
+            index,
+            "cannot read an entry to send to another replica: {error}"
+        );
         if index > log.committed() {
             // No snapshot can replace an uncommitted entry. It is repaired after the restart.
             let reason = format!("partition {partition}: entry {index}: {error}");

@@ -8,13 +8,13 @@ mod messages;
 mod replica_lag;
 mod transport;
 
-pub(crate) use alarms::{alarm_text, steps_text};
+pub(crate) use alarms::{alarm_text, broker, steps_text};
 pub(crate) use messages::ReceivedEntries;
 pub use replica_lag::{LagMetrics, LaggingReplica};
 pub use transport::{NoPeers, Peers, ReplicaFrame};
 
 use tidemill_core::exit::Fatal;
-use tidemill_core::ids::{Index, Term};
+use tidemill_core::ids::{Index, PartitionId, Term};
 use tidemill_raft::{Leadership, Raft, Role};
 
 use disk_stall::DiskStall;
@@ -30,7 +30,7 @@ const DEFER_NS_MAX_WHEN_SLOW: u64 = 1_000_000;
 
 /// Drives consensus for one replica.
 pub(crate) struct Consensus {
-    partition: u32,
+    partition: PartitionId,
     pub(crate) raft: Raft,
     /// Whether this replica is the leader, as of the last output of Raft that was handled.
     is_leader: bool,
@@ -51,7 +51,7 @@ pub(crate) struct Consensus {
 }
 
 impl Consensus {
-    pub(crate) fn new(partition: u32, raft: Raft, tick_ns: u64, lag: LagMetrics) -> Self {
+    pub(crate) fn new(partition: PartitionId, raft: Raft, tick_ns: u64, lag: LagMetrics) -> Self {
         Self {
             partition,
             raft,
@@ -93,7 +93,7 @@ impl Consensus {
     /// Whether the entry is corrupt and has not been repaired yet.
     pub(crate) fn is_damaged_at(&self, index: u64) -> bool {
         let index = Index::new(index);
-        self.raft.damages().iter().any(|damage| damage.first <= index && index <= damage.last)
+        self.raft.corrupt_ranges().iter().any(|damage| damage.first <= index && index <= damage.last)
     }
 
     /// Records a leadership change. Returns `true` if this replica has just lost leadership.
@@ -102,7 +102,7 @@ impl Consensus {
         let has_lost = self.is_leader && !leads;
         if leads != self.is_leader {
             let term = leadership.term;
-            tracing::info!(partition = self.partition, %term, leads, "leadership changed");
+            tracing::info!(partition = self.partition.get(), %term, leads, "leadership changed");
         }
         self.is_leader = leads;
         if !leads {
@@ -146,12 +146,12 @@ impl Consensus {
             None => {}
         }
         if irreparable.is_some_and(|tail| hard_state.has_stored_suspect_tail(tail)) {
-            let (partition, entries) = (self.partition, self.raft.damages());
+            let (partition, entries) = (self.partition, self.raft.corrupt_ranges());
             tracing::warn!(
-                partition,
+                partition = partition.get(),
                 "no replica has an intact copy of these corrupt, uncommitted entries: {entries:?}"
             );
-            self.raft.discard_damaged_tail();
+            self.raft.discard_corrupt_tail();
         }
     }
 

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_core::ids::Index;
+use tidemill_core::ids::{BrokerId, Index, PartitionId};
 use tidemill_core::metrics::{Gauge, Labels, Registry};
 use tidemill_raft::{NodeId, Progress};
 
@@ -41,7 +41,7 @@ impl LagMetrics {
     }
 
     fn with_labels<T>(&self, follower: NodeId, act: impl FnOnce(Labels<'_>) -> T) -> T {
-        let broker = (follower.get() - 1).to_string();
+        let broker = super::broker(follower).to_string();
         let mut labels: Vec<(&str, &str)> =
             self.labels.iter().map(|(name, value)| (*name, value.as_str())).collect();
         labels.push(("replica", &broker));
@@ -159,7 +159,7 @@ impl ReplicaLag {
 }
 
 /// The advice for operators at the end of the leader's log message.
-fn remedy(partition: u32, replica: LaggingReplica) -> String {
+fn remedy(partition: PartitionId, replica: LaggingReplica) -> String {
     if replica.is_reachable {
         format!(
             "check that broker's log for the cause; if the replica does not catch up, stop the broker, remove \
@@ -230,7 +230,7 @@ impl Consensus {
         let is_stalled = lag.stalled_ticks >= ticks_max;
         if is_stalled && !lag.is_commit_stalled {
             tracing::error!(
-                partition = self.partition,
+                partition = self.partition.get(),
                 committed,
                 "cannot commit: a majority of the replicas is not storing new entries"
             );
@@ -252,9 +252,13 @@ impl Consensus {
 
     /// Handles the leader's notice that this replica is lagging.
     pub(crate) fn on_lag_notice(&mut self, from: NodeId, body: &[u8], lacks_space: bool, now_ns: u64) {
-        let (partition, broker) = (self.partition, from.get() - 1);
+        let (partition, broker) = (self.partition, from.broker().map(BrokerId::get));
         let Ok(missing_entries) = body.try_into().map(u64::from_le_bytes) else {
-            return tracing::warn!(partition, broker, "cannot decode a lag notice from the leader");
+            return tracing::warn!(
+                partition = partition.get(),
+                broker,
+                "cannot decode a lag notice from the leader"
+            );
         };
         if self.is_leader || from != self.raft.leadership().leader {
             return;
@@ -262,7 +266,7 @@ impl Consensus {
         if self.lag.noticed_ns.replace(now_ns).is_none() {
             let reason = self.lag_reason(lacks_space);
             tracing::error!(
-                partition,
+                partition = partition.get(),
                 broker,
                 missing_entries,
                 "this replica is not replicating from its leader{reason}"
@@ -284,14 +288,14 @@ impl Consensus {
     }
 }
 
-fn report(partition: u32, node: NodeId, follower: &Follower, last: Index) {
-    let (broker, missing_entries) = (node.get() - 1, follower.missing_entries(last));
+fn report(partition: PartitionId, node: NodeId, follower: &Follower, last: Index) {
+    let (broker, missing_entries) = (node.broker().map(BrokerId::get), follower.missing_entries(last));
     if !follower.lags {
-        return tracing::info!(partition, broker, "the replica is replicating again");
+        return tracing::info!(partition = partition.get(), broker, "the replica is replicating again");
     }
     let replica = LaggingReplica { node, missing_entries, is_reachable: follower.is_reachable };
     tracing::error!(
-        partition,
+        partition = partition.get(),
         broker,
         missing_entries,
         "a replica is not replicating, and losing another one may make the partition unavailable: {}",

@@ -1,5 +1,6 @@
 //! The transport between the replicas of a partition. It may lose, duplicate, delay and reorder frames.
 
+use tidemill_core::ids::PartitionId;
 use tidemill_raft::NodeId;
 use tidemill_raft::message::Message;
 
@@ -21,10 +22,10 @@ pub enum ReplicaFrame {
 pub trait Peers {
     /// Sends the concatenation of `parts` to the replica of `partition` on `to`. Returns `false` if the frame was
     /// dropped. Raft retransmits as needed.
-    fn send(&mut self, to: NodeId, partition: u32, kind: ReplicaFrame, parts: &[&[u8]]) -> bool;
+    fn send(&mut self, to: NodeId, partition: PartitionId, kind: ReplicaFrame, parts: &[&[u8]]) -> bool;
 
     /// Batches a heartbeat or its reply with those of other partitions. Returns `false` if it must be sent separately.
-    fn gather(&mut self, _partition: u32, _message: &Message) -> bool {
+    fn gather(&mut self, _partition: PartitionId, _message: &Message) -> bool {
         false
     }
 
@@ -37,7 +38,7 @@ pub trait Peers {
 pub struct NoPeers;
 
 impl Peers for NoPeers {
-    fn send(&mut self, _: NodeId, _: u32, _: ReplicaFrame, _: &[&[u8]]) -> bool {
+    fn send(&mut self, _: NodeId, _: PartitionId, _: ReplicaFrame, _: &[&[u8]]) -> bool {
         false
     }
 }

@@ -17,7 +17,7 @@ pub(crate) use entry_id::{entry_id, log_position_after, meta_of};
 use std::borrow::Cow;
 
 use tidemill_core::exit::Fatal;
-use tidemill_core::ids::{Index, Position, Term};
+use tidemill_core::ids::{Index, PartitionId, Position, Term};
 use tidemill_core::io::{Io, IoError};
 use tidemill_journal::{
     ENTRY_HEADER_BYTES, EntryHeader, Journal, JournalFatal, LogPosition, ReadError, Rebuilt,
@@ -31,10 +31,10 @@ use reads::LogReads;
 
 /// The log of one replica.
 pub(crate) struct ReplicaLog {
-    partition: u32,
+    partition: PartitionId,
     journal: Journal,
     committed: u64,
-    /// The start of the log: the position before entry 1, or that of the snapshot that was loaded or installed.
+    /// The last snapshot that was loaded or installed, or the position before entry 1. Compaction does not advance it.
     base: LogPosition,
     cache: EntryCache,
     expander: Expander,
@@ -64,7 +64,7 @@ pub(crate) fn saved_bytes(payload: &[u8], record_count: u32) -> usize {
 
 impl ReplicaLog {
     pub(crate) fn new(
-        partition: u32,
+        partition: PartitionId,
         journal: Journal,
         committed: u64,
         base: LogPosition,
@@ -296,7 +296,7 @@ impl ReplicaLog {
         self.rebuild = None;
         if let Err(error) = &done {
             tracing::error!(
-                partition = self.partition,
+                partition = self.partition.get(),
                 "cannot rewrite a corrupt segment: {error}; its entries stay in memory until the next restart"
             );
         }

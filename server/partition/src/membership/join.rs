@@ -1,7 +1,7 @@
 //! How a replica becomes a member: it bootstraps the group, or the leader adds it. [`super::bootstrap`] explains why
 //! the replicas have to query each other, and `raft/src/recovery.rs` explains how a replica with amnesia rejoins.
 
-use tidemill_core::ids::{Index, Term};
+use tidemill_core::ids::{BrokerId, Index, PartitionId, Term};
 use tidemill_raft::{NodeId, Raft};
 
 use super::bootstrap::{Bootstrap, BootstrapMessage, BootstrapStep};
@@ -16,7 +16,7 @@ const MESSAGE_COUNT_MAX: usize = 64;
 /// This replica's membership status and its transitions.
 #[derive(Debug)]
 pub(crate) struct JoinState {
-    partition: u32,
+    partition: PartitionId,
     status: ReplicaStatus,
     /// While the replica is fresh.
     bootstrap: Option<Bootstrap>,
@@ -30,7 +30,7 @@ pub(crate) struct JoinState {
 }
 
 impl JoinState {
-    pub(crate) fn new(partition: u32, status: ReplicaStatus, consensus: &ConsensusSettings) -> Self {
+    pub(crate) fn new(partition: PartitionId, status: ReplicaStatus, consensus: &ConsensusSettings) -> Self {
         let bootstrap = (status.state == ReplicaState::Fresh).then(|| {
             let (me, founders) = (consensus.node, &consensus.founders.voters);
             Bootstrap::new(me, status.incarnation, founders, mixed(consensus.seed))
@@ -72,7 +72,7 @@ impl JoinState {
     /// Discards the restored data, which is outdated because the seed's group has already run.
     fn discard_seed(&mut self, hard_state: &mut HardStateFile) {
         tracing::warn!(
-            partition = self.partition,
+            partition = self.partition.get(),
             "the restored cluster has already run; this replica discards its restored data and copies the current data \
              from the other brokers"
         );
@@ -99,9 +99,9 @@ impl JoinState {
         }
         let Some(bootstrap) = &mut self.bootstrap else { return };
         if let Some(silent) = bootstrap.silent() {
-            let brokers: Vec<u64> = silent.iter().map(|id| id.get() - 1).collect();
+            let brokers: Vec<_> = silent.iter().filter_map(|id| id.broker()).collect();
             tracing::warn!(
-                partition = self.partition,
+                partition = self.partition.get(),
                 ?brokers,
                 "waiting for these brokers, which are needed to bootstrap the partition or to confirm that it already exists"
             );
@@ -125,7 +125,7 @@ impl JoinState {
             }
             BootstrapStep::Amnesiac(why) => {
                 tracing::warn!(
-                    partition = self.partition,
+                    partition = self.partition.get(),
                     "{why}; this replica waits for the leader to add it as a learner and send it the log"
                 );
                 ReplicaStatus::new(ReplicaState::Amnesiac, incarnation)
@@ -141,8 +141,8 @@ impl JoinState {
         assert!(self.state() == ReplicaState::Fresh, "only a fresh replica bootstraps");
         (self.status, self.undurable, self.bootstrap) = (decided, None, None);
         if decided.state == ReplicaState::Member {
-            tracing::info!(partition = self.partition, "founded");
-            raft.found();
+            tracing::info!(partition = self.partition.get(), "founded");
+            raft.bootstrap();
             self.has_founded = true;
         }
     }
@@ -153,7 +153,7 @@ impl JoinState {
         match (self.state(), raft.is_amnesiac()) {
             (ReplicaState::Member, true) => self.enter(ReplicaState::Amnesiac, hard_state),
             (ReplicaState::Amnesiac, false) => {
-                tracing::info!(partition = self.partition, "this replica has rejoined its group");
+                tracing::info!(partition = self.partition.get(), "this replica has rejoined its group");
                 self.enter(ReplicaState::Member, hard_state);
             }
             _ => {}
@@ -179,8 +179,8 @@ impl JoinState {
     ) {
         match BootstrapMessage::decode(body) {
             None => {
-                let broker = from.get() - 1;
-                tracing::warn!(partition = self.partition, broker, "cannot decode a bootstrap message");
+                let broker = from.broker().map(BrokerId::get);
+                tracing::warn!(partition = self.partition.get(), broker, "cannot decode a bootstrap message");
             }
             // Do not reply while the status is being written.
             Some(_) if self.undurable.is_some() => {}
@@ -231,14 +231,14 @@ fn mixed(seed: u64) -> u64 {
 
 impl ConsensusSettings {
     /// The incarnation number for a disk that is found empty or corrupt at this startup.
-    pub(crate) fn disk_number(&self) -> u64 {
+    pub(crate) fn new_incarnation(&self) -> u64 {
         mixed(mixed(self.seed)).max(1)
     }
 }
 
 /// The status at startup of a replica whose log or snapshot ends at `last`.
 pub(crate) fn status_at_start(found: &Found, last: Index, consensus: &ConsensusSettings) -> ReplicaStatus {
-    let disk = consensus.disk_number();
+    let disk = consensus.new_incarnation();
     let amnesiac = ReplicaStatus::new(ReplicaState::Amnesiac, disk);
     let founders = &consensus.founders.voters;
     match found {
@@ -251,9 +251,9 @@ pub(crate) fn status_at_start(found: &Found, last: Index, consensus: &ConsensusS
             amnesiac
         }
         Found::Absent | Found::Nothing => match consensus.if_empty {
-            EmptyReplica::Founds => ReplicaStatus::new(ReplicaState::Member, disk),
+            EmptyReplica::Bootstraps => ReplicaStatus::new(ReplicaState::Member, disk),
             EmptyReplica::Joins => amnesiac,
-            EmptyReplica::Asks => ReplicaStatus::new(ReplicaState::Fresh, disk),
+            EmptyReplica::QueriesPeers => ReplicaStatus::new(ReplicaState::Fresh, disk),
         },
         // The log is empty, but it had committed entries when the hard state was written.
         Found::State(vote) if last == Index::ZERO && vote.committed > Index::ZERO => amnesiac,

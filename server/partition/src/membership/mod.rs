@@ -9,7 +9,7 @@ mod seed;
 
 use std::collections::VecDeque;
 
-use tidemill_core::ids::Index;
+use tidemill_core::ids::{Index, PartitionId};
 use tidemill_core::invariant::{Violation, ensure};
 use tidemill_raft::{Configuration, ConfigurationChange, MemberSet, NodeId, Raft};
 
@@ -21,7 +21,7 @@ pub use replica_state::ReplicaState;
 
 /// One replica's view of its group.
 pub(crate) struct Membership {
-    partition: u32,
+    partition: PartitionId,
     /// This replica's own status.
     pub(crate) join: JoinState,
     /// The desired voters, according to the catalog.
@@ -38,7 +38,7 @@ pub(crate) struct Membership {
 
 impl Membership {
     pub(crate) fn new(
-        partition: u32,
+        partition: PartitionId,
         join: JoinState,
         target: MemberSet,
         (configuration, configured_at): (Configuration, u64),
@@ -147,7 +147,10 @@ impl Membership {
                 }
                 Err(error) => {
                     let partition = self.partition;
-                    tracing::warn!(partition, "ignoring the configuration change in entry {index}: {error}");
+                    tracing::warn!(
+                        partition = partition.get(),
+                        "ignoring the configuration change in entry {index}: {error}"
+                    );
                 }
             }
             self.note_failover_entry(raft);

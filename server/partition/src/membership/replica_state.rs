@@ -31,7 +31,7 @@ pub enum ReplicaState {
     /// Its disk may have lost votes or acknowledged entries. It does not count until it has rejoined as a learner.
     #[serde(rename = "forgetful")]
     Amnesiac,
-    /// An operator has forced it to continue alone with its log (see `recovery/mod.rs`).
+    /// It starts a new generation from its own log, after a forced recovery (`recovery/mod.rs`) or a restore (`seed.rs`).
     Forced,
     /// Its group has continued without it. Its log is obsolete.
     Superseded,

@@ -15,6 +15,7 @@
 //!
 //! A seed is stored as a status whose list of founders contains nothing but its own disk.
 
+use tidemill_core::ids::PartitionId;
 use tidemill_raft::{MemberSet, NodeId};
 
 use super::bootstrap::BootstrapMessage;
@@ -45,12 +46,12 @@ impl SeedCheck {
     }
 
     /// Counts a tick. Returns the queries to send.
-    pub(super) fn tick(&mut self, partition: u32) -> Vec<(NodeId, BootstrapMessage)> {
+    pub(super) fn tick(&mut self, partition: PartitionId) -> Vec<(NodeId, BootstrapMessage)> {
         self.ticks = self.ticks.wrapping_add(1);
         if self.ticks.is_multiple_of(WARNING_INTERVAL_TICKS) {
-            let brokers: Vec<u64> = self.missing.iter().map(|id| id.get() - 1).collect();
+            let brokers: Vec<_> = self.missing.iter().filter_map(|id| id.broker()).collect();
             tracing::warn!(
-                partition,
+                partition = partition.get(),
                 ?brokers,
                 "the restored partition is waiting for these brokers; restore them from the same backup with the same \
                  --copy and start them, or use `tidemill cluster force` if they are lost"

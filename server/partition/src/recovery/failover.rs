@@ -2,9 +2,10 @@
 //! `raft/src/failover.rs` describes the protocol.
 //!
 //! [`judge_failover`] only explains and plans. Safety does not depend on its reports being current, because the replica
-//! checks each order against its own log, and then needs the vote of every survivor. Brokers count from 0 here.
+//! checks each order against its own log, and then needs the vote of every survivor.
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::ids::BrokerId;
 use tidemill_raft::{Change, ConfigurationChange, MemberSet, NodeId, Transition, generation_of};
 
 use super::survey::brokers;
@@ -27,9 +28,9 @@ pub struct ReplicaReport {
     /// Its commit index.
     pub committed: u64,
     /// The sets of voters that may be in effect. There are several during a change.
-    pub voter_sets: Vec<Vec<u32>>,
+    pub voter_sets: Vec<Vec<BrokerId>>,
     /// The leader that it has heard from recently.
-    pub leader: Option<u32>,
+    pub leader: Option<BrokerId>,
     /// Whether it accepts commands.
     pub is_serving: bool,
 }
@@ -40,14 +41,14 @@ pub struct FailoverOrder {
     /// The generation that is to end. A delayed order has no effect in a later one.
     pub generation: u64,
     /// The brokers that continue.
-    pub survivors: Vec<u32>,
+    pub survivors: Vec<BrokerId>,
 }
 
 /// What a partition needs after the loss of brokers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FailoverVerdict {
     /// Nothing, because these brokers are a majority.
-    HasQuorum(Vec<u32>),
+    HasQuorum(Vec<BrokerId>),
     /// A failover, which loses nothing.
     FailOver(FailoverOrder),
     /// A failover could lose acknowledged commands, for this reason.
@@ -55,15 +56,19 @@ pub enum FailoverVerdict {
 }
 
 /// Compares the number of `survivors` with that of the other voters, in the set where they are weakest.
-fn strength(survivors: &[u32], voter_sets: &[Vec<u32>]) -> std::cmp::Ordering {
-    let compare = |voters: &Vec<u32>| {
+fn strength(survivors: &[BrokerId], voter_sets: &[Vec<BrokerId>]) -> std::cmp::Ordering {
+    let compare = |voters: &Vec<BrokerId>| {
         (2 * voters.iter().filter(|voter| survivors.contains(voter)).count()).cmp(&voters.len())
     };
     voter_sets.iter().map(compare).min().unwrap_or(std::cmp::Ordering::Less)
 }
 
 /// Judges a partition whose replicas should be on `members`, from the reports of brokers that are not `lost`.
-pub fn judge_failover(members: &[u32], lost: &[u32], reports: &[(u32, &ReplicaReport)]) -> FailoverVerdict {
+pub fn judge_failover(
+    members: &[BrokerId],
+    lost: &[BrokerId],
+    reports: &[(BrokerId, &ReplicaReport)],
+) -> FailoverVerdict {
     let usable = reports.iter().map(|(_, report)| *report).filter(|it| it.is_member && !it.is_corrupt);
     let unknown = ReplicaReport { voter_sets: vec![members.to_vec()], ..ReplicaReport::default() };
     let best = usable.max_by_key(|report| (report.end, report.committed)).unwrap_or(&unknown);
@@ -103,24 +108,24 @@ impl Partition {
         ReplicaReport {
             generation: generation_of(self.consensus.term()),
             is_member: self.is_member(),
-            is_corrupt: self.damage_count() > 0,
+            is_corrupt: self.corrupt_range_count() > 0,
             end: (raft.log().last_term().get(), raft.log().last().get()),
             suspect_tail: raft.suspect_tail().map(|tail| (tail.last_term.get(), tail.last_index.get())),
             committed: self.log.committed(),
             voter_sets: self.voter_sets(),
-            leader: raft.has_recent_leader().then(|| (raft.leadership().leader.get() - 1) as u32),
+            leader: raft.leadership().leader.broker().filter(|_| raft.has_recent_leader()),
             is_serving: self.unavailable().is_none(),
         }
     }
 
-    fn voter_sets(&self) -> Vec<Vec<u32>> {
+    fn voter_sets(&self) -> Vec<Vec<BrokerId>> {
         let sets = self.membership.configurations().flat_map(|it| [it.voters, it.outgoing]);
         sets.filter(|set| !set.is_empty()).map(|set| brokers(&set)).collect()
     }
 
     /// Starts a failover, unless it is unsafe or unnecessary. Repeat the order until the partition accepts commands.
     pub fn fail_over(&mut self, order: &FailoverOrder) {
-        let ids: Vec<u64> = order.survivors.iter().map(|broker| u64::from(*broker) + 1).collect();
+        let ids: Vec<u64> = order.survivors.iter().map(|broker| NodeId::of(*broker).get()).collect();
         if let Some(survivors) = MemberSet::of(&ids)
             && order.generation == generation_of(self.consensus.term())
             && self.is_member()
@@ -140,7 +145,7 @@ impl Partition {
         let steps: Vec<Change> = survivors.iter().filter(votes).map(Change::Voter).collect();
         let change = ConfigurationChange::new(Transition::Failover, &steps).expect("one step per member");
         if self.append_change(&change).is_ok() {
-            tracing::warn!(partition = self.id, brokers = ?brokers(&survivors), "failing over to these brokers");
+            tracing::warn!(partition = self.id.get(), brokers = ?brokers(&survivors), "failing over to these brokers");
         }
     }
 }

@@ -2,7 +2,7 @@
 //! are known to be committed.
 
 use tidemill_core::exit::{ExitCode, Fatal};
-use tidemill_core::ids::{Index, Term};
+use tidemill_core::ids::{Index, PartitionId, Term};
 use tidemill_core::io::{Io, IoError, Token};
 use tidemill_journal::{Journal, LogPosition, Options, RecoveryReport, chain_start};
 use tidemill_raft::{Boot, Chain, Configuration, EntryId, MemberSet, Raft, SuspectTail};
@@ -17,7 +17,7 @@ use crate::log::ReplicaLog;
 use crate::membership::replica_state::{ReplicaState, ReplicaStatus};
 use crate::membership::{JoinState, Membership, status_at_start};
 use crate::settings::{ConsensusSettings, EmptyReplica, PartitionSettings};
-use crate::snapshot::{Restored, SnapshotDriver};
+use crate::snapshot::{LoadedPartition, SnapshotDriver};
 use crate::spill::{BlockingSpill, Spill};
 use crate::state_machine::StateMachine;
 
@@ -47,7 +47,7 @@ impl Partition {
         // This is false for a single-replica group that may have moved, because it may have other voters now.
         let is_alone = consensus.is_alone();
         journal.repairable = !is_alone;
-        let (id, identity) = (engine.partition_id, journal.identity);
+        let (id, identity) = (PartitionId::of(engine.partition_id), journal.identity);
         let reader = DirectoryReader {
             engine: &engine,
             directory: &settings.directory,
@@ -58,19 +58,22 @@ impl Partition {
             hard_state_token: Token(journal.token_base.0 | 1 << Options::TOKEN_BITS),
         };
         reader.drop_superseded(&*io.files())?;
-        let Restored { mut engine, mut journal, report, mut snapshots, loaded, spill_files } =
-            reader.restore(io)?;
+        let LoadedPartition { mut engine, mut journal, report, mut snapshots, loaded, spill_files } =
+            reader.load_partition(io)?;
         let applied = loaded.as_ref().map_or(0, |loaded| loaded.index);
         journal.ignore_damage(applied);
         let damages = corrupt_ranges_after(&report, applied, id);
         if report.buffered {
-            tracing::warn!(partition = id, "the filesystem does not support O_DIRECT; using buffered writes");
+            tracing::warn!(
+                partition = id.get(),
+                "the filesystem does not support O_DIRECT; using buffered writes"
+            );
         }
         let (hard_state, known, status) = open_hard_state(io, &reader, &report, &journal, applied)?;
         let is_forced = status.state == ReplicaState::Forced;
         let last = journal.last_index().get();
-        if consensus.if_empty == EmptyReplica::Founds && last == 0 && !is_alone {
-            tracing::info!(partition = id, "founded");
+        if consensus.if_empty == EmptyReplica::Bootstraps && last == 0 && !is_alone {
+            tracing::info!(partition = id.get(), "founded");
         }
         // In a single-replica group, including a forced one, all durable entries are committed.
         let known_committed = if is_alone || is_forced { last } else { known.committed.get().min(last) };
@@ -88,7 +91,7 @@ impl Partition {
         if !is_covered_needed || report.damaged.iter().any(|range| range.first_index <= applied) {
             start.base = start.snapshot;
         }
-        let (files, cold) = (io.files(), settings.snapshots.cold_file());
+        let (files, cold) = (io.files(), settings.snapshots.spill_settings());
         let mut spill = BlockingSpill::new(&*files, &cold, spill_files);
         let tables = (&mut *engine, &mut spill);
         let mut replayed =
@@ -105,7 +108,7 @@ impl Partition {
         snapshots.note_log_bytes(replayed.bytes, &journal);
         if replayed.entry_count > 0 {
             let entries = replayed.entry_count;
-            tracing::info!(partition = id, entries, torn_bytes = report.torn_bytes, "replayed");
+            tracing::info!(partition = id.get(), entries, torn_bytes = report.torn_bytes, "replayed");
         }
         journal.set_committed(Index::new(committed));
         engine.release(committed);
@@ -149,7 +152,7 @@ impl Partition {
             recovery_due_ns: 0,
             settings: saved_settings,
             restart_count: 0,
-            lacks_streams: false,
+            has_lost_streams: false,
         };
         partition.membership.note_failover_entry(&mut partition.consensus.raft);
         partition.state.engine.defer_compilation(true);
@@ -207,16 +210,16 @@ fn boot(
     options.election_ticks = settings.election_ticks;
     options.heartbeat_ticks = settings.heartbeat_ticks;
     options.generation_probe_ticks = settings.election_ticks;
-    options.gather_proposals = true;
-    options.gather_commits = true;
+    options.batch_proposals = true;
+    options.defer_commits = true;
     options.commit_before_transfer = true;
     options.seed = settings.seed;
-    options.snapshot_chunk_bytes = settings.snapshot_piece_bytes;
+    options.snapshot_chunk_bytes = settings.snapshot_chunk_bytes;
     #[cfg(feature = "sabotage")]
     (options.sabotage = crate::sabotage::of_consensus());
     let counts = matches!(status.state, ReplicaState::Member | ReplicaState::Forced);
     let is_founding = status.state == ReplicaState::Member
-        && settings.if_empty == EmptyReplica::Founds
+        && settings.if_empty == EmptyReplica::Bootstraps
         && !settings.is_alone()
         && known.state == Default::default()
         && replayed.log.last() == Index::ZERO;
@@ -227,14 +230,14 @@ fn boot(
         commit,
         configuration: replayed.configuration,
         suspect_tail: known.suspect_tail,
-        damages: &replayed.damages,
+        corrupt_ranges: &replayed.damages,
         amnesia: !counts || is_founding,
         incarnation: status.incarnation,
     };
     let mut raft = Raft::new(options, boot);
     raft.set_zones(&settings.zones);
     if is_founding {
-        raft.found();
+        raft.bootstrap();
     }
     if let Some((term, _)) = replayed.failover.filter(|(_, survivors)| survivors.contains(settings.node)) {
         raft.complete_failover(term);

@@ -14,7 +14,7 @@ use tidemill_journal::Options;
 use crate::consensus::hard_state_file::{Found, HardStateFile, StoredState};
 use crate::membership::replica_state::{ReplicaState, ReplicaStatus};
 use crate::settings::ConsensusSettings;
-use crate::snapshot::{Helper, Restored, SnapshotSettings, restore};
+use crate::snapshot::{Helper, LoadedPartition, SnapshotSettings, load_partition};
 
 /// The settings for reading a replica's directory.
 pub(crate) struct DirectoryReader<'a> {
@@ -30,8 +30,8 @@ pub(crate) struct DirectoryReader<'a> {
 impl DirectoryReader<'_> {
     /// Restores the state from the snapshots and the log. If they are corrupt and other replicas exist, quarantines
     /// them and starts with an empty log.
-    pub(crate) fn restore(&self, io: &mut dyn Io) -> Result<Restored, Fatal> {
-        let found = self.try_restore(io);
+    pub(crate) fn load_partition(&self, io: &mut dyn Io) -> Result<LoadedPartition, Fatal> {
+        let found = self.try_load_partition(io);
         let fatal = match found {
             Err(fatal) if fatal.code == ExitCode::Damage && self.journal.repairable => fatal,
             found => return found,
@@ -47,12 +47,12 @@ impl DirectoryReader<'_> {
                 format!("partition {partition}: cannot quarantine the corrupt files: {error}"),
             )
         })?;
-        self.try_restore(io)
+        self.try_load_partition(io)
     }
 
-    fn try_restore(&self, io: &mut dyn Io) -> Result<Restored, Fatal> {
+    fn try_load_partition(&self, io: &mut dyn Io) -> Result<LoadedPartition, Fatal> {
         let (journal, snapshots) = (self.journal.clone(), self.snapshots.clone());
-        restore(io, self.engine, self.directory, journal, snapshots, self.helper.clone())
+        load_partition(io, self.engine, self.directory, journal, snapshots, self.helper.clone())
     }
 
     /// Quarantines the files of a superseded replica before any of them are read.
@@ -64,7 +64,7 @@ impl DirectoryReader<'_> {
             }
             tracing::warn!(partition, "quarantining this replica's superseded data");
             self.move_files(files, "superseded")?;
-            let status = ReplicaStatus::new(ReplicaState::Amnesiac, self.consensus.disk_number());
+            let status = ReplicaStatus::new(ReplicaState::Amnesiac, self.consensus.new_incarnation());
             vote.replace(files, StoredState { status, ..StoredState::default() })
         });
         dropped.map_err(|error| {
@@ -80,7 +80,7 @@ impl DirectoryReader<'_> {
 
     fn quarantine(&self, files: &dyn Files) -> Result<(), IoError> {
         let (mut vote, _) = self.open_hard_state(files)?;
-        vote.establish(files, ReplicaStatus::new(ReplicaState::Amnesiac, self.consensus.disk_number()))?;
+        vote.establish(files, ReplicaStatus::new(ReplicaState::Amnesiac, self.consensus.new_incarnation()))?;
         self.move_files(files, "damaged")
     }
 

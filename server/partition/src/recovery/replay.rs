@@ -3,12 +3,12 @@
 use std::collections::VecDeque;
 
 use tidemill_core::exit::{ExitCode, Fatal};
-use tidemill_core::ids::{Index, Term};
+use tidemill_core::ids::{Index, PartitionId, Term};
 use tidemill_core::limits::UNCOMMITTED_ENTRY_COUNT_MAX;
 use tidemill_engine::{ApplyError, Engine};
 use tidemill_journal::{Journal, ReadError, RecoveryReport};
 use tidemill_raft::{
-    Chain, Configuration, ConfigurationChange, Damage, EntryId, EntryKind, EntryMeta, Log, MemberSet,
+    Chain, Configuration, ConfigurationChange, CorruptRange, EntryId, EntryKind, EntryMeta, Log, MemberSet,
 };
 use tidemill_record::compact::Expander;
 
@@ -36,7 +36,7 @@ pub(super) struct Replayed {
     /// The size of the entries after the snapshot.
     pub(super) bytes: u64,
     pub(super) undelivered: UndeliveredJobs,
-    pub(super) damages: Vec<Damage>,
+    pub(super) damages: Vec<CorruptRange>,
 }
 
 /// Where reading the log begins.
@@ -72,7 +72,11 @@ impl ReplayStart {
 }
 
 /// Logs all corrupt ranges, and returns the first and last index of those after the snapshot of entry `applied`.
-pub(super) fn corrupt_ranges_after(report: &RecoveryReport, applied: u64, partition: u32) -> Vec<(u64, u64)> {
+pub(super) fn corrupt_ranges_after(
+    report: &RecoveryReport,
+    applied: u64,
+    partition: PartitionId,
+) -> Vec<(u64, u64)> {
     let mut damages = Vec::new();
     for range in &report.damaged {
         let first = range.first_index.max(applied + 1);
@@ -82,7 +86,7 @@ pub(super) fn corrupt_ranges_after(report: &RecoveryReport, applied: u64, partit
         } else {
             "a snapshot covers these entries"
         };
-        tracing::error!(partition, "the journal is corrupt: {range}; {what}");
+        tracing::error!(partition = partition.get(), "the journal is corrupt: {range}; {what}");
         if is_needed {
             damages.push((first, range.last_index));
         }
@@ -91,21 +95,21 @@ pub(super) fn corrupt_ranges_after(report: &RecoveryReport, applied: u64, partit
 }
 
 /// Adds placeholders for corrupt entries to Raft's log. The chain value of the last one is not known yet.
-fn push_corrupt(log: &mut Log, first: u64, last: u64) -> Damage {
+fn push_corrupt(log: &mut Log, first: u64, last: u64) -> CorruptRange {
     for index in first..=last {
         let (term, none) = (log.last_term(), Chain::new(0));
         let index = Index::new(index);
         let kind = EntryKind::Normal;
         log.push(&EntryMeta { index, term, chain_before: none, chain: none, length: 0, kind });
     }
-    Damage { first: Index::new(first), last: Index::new(last), chain_of_last: Chain::new(0) }
+    CorruptRange { first: Index::new(first), last: Index::new(last), chain_of_last: Chain::new(0) }
 }
 
 /// Reads the log from `start` and applies entries up to `committed`. Effects up to `settled` were already released.
 pub(super) fn replay(
     (engine, spill): (&mut Engine, &mut BlockingSpill<'_>),
     journal: &Journal,
-    partition: u32,
+    partition: PartitionId,
     start: &ReplayStart,
     (committed, settled): (u64, u64),
     damages: &[(u64, u64)],
@@ -142,7 +146,10 @@ pub(super) fn replay(
             Ok(None) => break,
             Err(error) if at <= loaded => {
                 // The snapshot covers this entry. Only other replicas could need it.
-                tracing::error!(partition, "{error}; using the log from entry {loaded} onward");
+                tracing::error!(
+                    partition = partition.get(),
+                    "{error}; using the log from entry {loaded} onward"
+                );
                 reader.seek_index(loaded + 1).map_err(unreadable)?;
                 replayed.log = Log::new(start.snapshot, RECENT_ENTRY_COUNT);
                 continue;

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use tidemill_core::ids::{Index, Term};
+use tidemill_core::ids::{BrokerId, Index, Term};
 use tidemill_core::io::{DurableMethod, Files, Token};
 use tidemill_journal::{Identity, Journal, Options, Reader};
 use tidemill_raft::{
@@ -14,13 +14,13 @@ use tidemill_raft::{
 };
 use tidemill_record::compact;
 
-use crate::consensus::hard_state_file::{Found, HardStateFile, StoredState, read_vote};
+use crate::consensus::hard_state_file::{Found, HardStateFile, StoredState, read_hard_state};
 use crate::log::meta_of;
 use crate::membership::replica_state::{ReplicaState, ReplicaStatus};
 use crate::membership::{changed, take_configuration};
 use crate::snapshot::newest_on_disk;
 
-/// The replica of a partition on one disk. Brokers count from 0.
+/// The replica of a partition on one disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicaSurvey {
@@ -37,9 +37,9 @@ pub struct ReplicaSurvey {
     /// When the last record was written, epoch ms.
     pub written_ms: Option<i64>,
     /// The sets of voters, each of which needs a majority. There are several if a change was in progress.
-    pub quorums: Vec<Vec<u32>>,
+    pub quorums: Vec<Vec<BrokerId>>,
     /// All brokers that may have a copy.
-    pub members: Vec<u32>,
+    pub members: Vec<BrokerId>,
     /// Descriptions of corrupt ranges that are followed by intact entries.
     pub damage: Vec<String>,
     /// Whether it was restored from a backup and still waits for the other members.
@@ -59,8 +59,8 @@ pub struct StoppedReplica<'a> {
     pub founders: Configuration,
 }
 
-pub(super) fn brokers(set: &MemberSet) -> Vec<u32> {
-    set.iter().map(|id| u32::try_from(id.get() - 1).expect("brokers have small numbers")).collect()
+pub(super) fn brokers(set: &MemberSet) -> Vec<BrokerId> {
+    set.iter().filter_map(NodeId::broker).collect()
 }
 
 impl ReplicaSurvey {
@@ -88,7 +88,7 @@ impl StoppedReplica<'_> {
     /// # Errors
     /// The disk cannot be read.
     pub fn survey(&self) -> Result<ReplicaSurvey, String> {
-        let vote = read_vote(&*self.files, self.directory, self.identity);
+        let vote = read_hard_state(&*self.files, self.directory, self.identity);
         let vote = vote.map_err(|error| self.context("cannot read the Raft state")(&error))?;
         let is_seed = matches!(vote, Found::State(vote) if vote.status.is_seed());
         let (state, known) = match vote {
@@ -172,9 +172,9 @@ impl StoppedReplica<'_> {
     ///
     /// # Errors
     /// The disk failed.
-    pub fn order_restored(&self, broker: u32, members: &[u32]) -> Result<(), String> {
+    pub fn order_restored(&self, broker: BrokerId, members: &[BrokerId]) -> Result<(), String> {
         assert!(members.contains(&broker), "the restored broker must be a member");
-        let seed = (members.len() > 1).then(|| NodeId::new(u64::from(broker) + 1));
+        let seed = (members.len() > 1).then(|| NodeId::of(broker));
         self.order(&self.survey()?, seed)
     }
 

@@ -69,7 +69,7 @@ impl SnapshotSettings {
     /// Errors are ignored, because opening the partition retries and falls back to the previous snapshot. Blocking.
     pub fn load_ahead(&self, files: &dyn Files) {
         let found = list(files, &self.directory).ok().and_then(|found| found.into_iter().next());
-        let how = (&self.ahead, &self.cold_file());
+        let how = (&self.ahead, &self.spill_settings());
         let loaded = found
             .and_then(|found| load_prefetching(files, &found.path, self.identity, found.index, how).ok());
         *self.ahead.state() = loaded;

@@ -8,7 +8,7 @@ use tidemill_engine::StateCheck;
 use tidemill_engine::table::LoadError;
 use tidemill_journal::Identity;
 
-use super::block::{Kind, ROW_BYTES_USUAL};
+use super::block::{Kind, ROW_BYTES_DEFAULT};
 use super::encoder::{Encoder, first_rows};
 use super::meta::SnapshotMeta;
 use super::read::{Blocks, Reader, Sink, SnapshotError, check_digests};
@@ -148,8 +148,8 @@ impl<'a> SnapshotWriter<'a> {
     /// # Errors
     /// The disk failed. Malformed rows are not reported, so the caller must validate them.
     pub fn rows(&mut self, mut slice: &[u8]) -> Result<(), IoError> {
-        while let length @ 1.. = first_rows(slice, ROW_BYTES_USUAL.saturating_sub(self.rows.len())) {
-            if !self.rows.is_empty() && self.rows.len() + length > ROW_BYTES_USUAL {
+        while let length @ 1.. = first_rows(slice, ROW_BYTES_DEFAULT.saturating_sub(self.rows.len())) {
+            if !self.rows.is_empty() && self.rows.len() + length > ROW_BYTES_DEFAULT {
                 self.encoder.put(Kind::Rows, &std::mem::take(&mut self.rows));
                 self.write_output()?;
             }

@@ -22,7 +22,7 @@ pub const ROWS_VERSION: u32 = 1;
 /// Bytes before a block's body.
 pub const BLOCK_HEADER_BYTES: usize = 64;
 /// The default size of the rows in a block, chosen so that the block fills exactly one write.
-pub const ROW_BYTES_USUAL: usize = tidemill_core::limits::SNAPSHOT_SLICE_BYTES - BLOCK_HEADER_BYTES;
+pub const ROW_BYTES_DEFAULT: usize = tidemill_core::limits::SNAPSHOT_SLICE_BYTES - BLOCK_HEADER_BYTES;
 /// The largest body: one row of the largest size, with its key.
 pub const BLOCK_BODY_BYTES_MAX: usize = tidemill_engine::table::ROW_BYTES_MAX + BLOCK_BYTES;
 

@@ -35,9 +35,9 @@ pub struct CheckpointSettings {
 
 impl CheckpointSettings {
     /// The defaults of a broker.
-    pub const USUAL: Self = Self { log_factor: 20, copied_above: 64 << 20, file_bytes: 32 << 20 };
+    pub const DEFAULT: Self = Self { log_factor: 20, copied_above: 64 << 20, file_bytes: 32 << 20 };
     /// Rows are written to spill files only when they are evicted.
-    pub const NONE: Self = Self { copied_above: usize::MAX, ..Self::USUAL };
+    pub const NONE: Self = Self { copied_above: usize::MAX, ..Self::DEFAULT };
 }
 
 /// Makes the next start verify all rows of a checkpoint before it uses the checkpoint.

@@ -10,7 +10,7 @@
 //! log, which contains all that it has acknowledged. Entries after the snapshot stay in the log if they match it,
 //! because a follower receives a snapshot in the middle of its log when no replica can repair corrupt entries.
 
-use tidemill_core::ids::{Index, PartitionId, Term};
+use tidemill_core::ids::{BrokerId, Index, PartitionId, Term};
 use tidemill_core::io::Io;
 use tidemill_engine::Engine;
 use tidemill_journal::LogPosition;
@@ -26,7 +26,7 @@ use crate::{Peers, ReplicaFrame};
 
 /// The snapshots of one partition, and their transfers to and from other replicas.
 pub(crate) struct SnapshotDriver {
-    partition: u32,
+    partition: PartitionId,
     pub(crate) snapshots: Snapshots,
     /// The chunk in the message that is being processed.
     chunk: Option<SnapshotChunk>,
@@ -39,7 +39,7 @@ pub(crate) struct SnapshotDriver {
 }
 
 impl SnapshotDriver {
-    pub(crate) fn new(partition: u32, snapshots: Snapshots) -> Self {
+    pub(crate) fn new(partition: PartitionId, snapshots: Snapshots) -> Self {
         Self { partition, snapshots, chunk: None, sender: NodeId::NONE, reply: None, is_installing: false }
     }
 
@@ -81,7 +81,7 @@ impl SnapshotDriver {
     }
 
     /// Records the sender of an incoming message, and its snapshot chunk if it has one.
-    pub(crate) fn note_piece(&mut self, message: &Message) {
+    pub(crate) fn note_chunk(&mut self, message: &Message) {
         self.sender = message.from;
         self.chunk = match message.body {
             Body::Snapshot(chunk) => Some(chunk),
@@ -91,7 +91,7 @@ impl SnapshotDriver {
 
     /// Intercepts an outgoing message that cannot be sent yet: a chunk whose bytes must be read first, or a reply that
     /// requests more chunks while the disk is behind. Returns false if the message can be sent now.
-    pub(crate) fn takes(&mut self, message: &Message) -> bool {
+    pub(crate) fn intercept_outgoing(&mut self, message: &Message) -> bool {
         match message.body {
             Body::Snapshot(chunk) => self.snapshots.request_chunk(message, &chunk),
             Body::SnapshotReply { rejected: false, .. } if self.snapshots.is_backlogged() => {
@@ -108,7 +108,7 @@ impl SnapshotDriver {
         while let Some(event) = raft.output().snapshots.get(at).copied() {
             at += 1;
             match event {
-                SnapshotEvent::Wanted { to } => self.snapshots.offer(to),
+                SnapshotEvent::Requested { to } => self.snapshots.offer(to),
                 SnapshotEvent::Finished { to } => self.on_finished(raft, is_leader, to),
                 SnapshotEvent::Write { index, offset, .. } => self.write_chunk(raft, index, offset, payload),
                 SnapshotEvent::Install { last_included } => {
@@ -148,7 +148,7 @@ impl SnapshotDriver {
                     if !reaches_log || !raft.send_snapshot(to, last_included, bytes) {
                         self.snapshots.stop_sending(to);
                     } else {
-                        let (partition, broker) = (self.partition, to.get() - 1);
+                        let (partition, broker) = (self.partition.get(), to.broker().map(BrokerId::get));
                         tracing::info!(partition, broker, index = %last_included.index, bytes, "sending a snapshot");
                     }
                     if !reaches_log {
@@ -206,13 +206,12 @@ impl SnapshotDriver {
     }
 
     /// Sends the chunks that have been read, and the reply that was delayed for the disk.
-    pub(crate) fn send_pieces(&mut self, raft: &Raft, is_leader: bool, peers: &mut dyn Peers) {
-        let (id, term) = (self.partition, raft.hard_state().term);
-        let partition = PartitionId::new(id).expect("partitions are numbered from 1");
+    pub(crate) fn send_chunks(&mut self, raft: &Raft, is_leader: bool, peers: &mut dyn Peers) {
+        let (partition, term) = (self.partition, raft.hard_state().term);
         let mut send = |message: &Message, bytes: &[u8]| {
             let mut header = [0; FRAME_HEADER_BYTES];
             codec::encode(partition, message, &mut header);
-            peers.send(message.to, id, ReplicaFrame::Consensus, &[&header, bytes])
+            peers.send(message.to, partition, ReplicaFrame::Consensus, &[&header, bytes])
         };
         let is_current = |message: &Message| {
             let is_delegated = matches!(message.body, Body::Snapshot(chunk) if chunk.delegated);

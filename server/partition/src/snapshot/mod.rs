@@ -7,7 +7,8 @@
 //! - A snapshot is valid once its entry is committed and durable in the local log, its file is durable under its final
 //!   name, and everything written for it has been read back and matches the digests of the tables.
 //! - At most two are retained. They share only spill files, which have two copies. The log after the *older* snapshot
-//!   is retained, or the whole log while there is only one. Startup therefore survives the loss of any one file.
+//!   is retained, or the whole log while there is only one. Startup therefore survives the loss of any one file,
+//!   except for a snapshot that was received, which can be the only local copy until the next one is taken.
 //! - A spill file is deleted only when neither the tables nor a retained or unfinished snapshot refer to it.
 //! - An error in this module fails the snapshot, never the partition.
 
@@ -27,12 +28,12 @@ mod meta;
 mod part_reader;
 mod read;
 mod receiving;
-mod restore;
 mod schedule;
 mod sending;
+mod startup;
 mod store;
 mod stored;
-mod taking;
+mod task;
 #[cfg(test)]
 mod tests;
 mod verification;
@@ -49,15 +50,15 @@ use tidemill_journal::{Identity, Journal, LogPosition, Options};
 
 pub use ahead::LoadAhead;
 pub use backup::{OpenSnapshot, SnapshotWriter, open_up_to};
-pub use block::{FORMAT_VERSION, ROW_BYTES_USUAL, ROWS_VERSION};
+pub use block::{FORMAT_VERSION, ROW_BYTES_DEFAULT, ROWS_VERSION};
 pub use checkpoint::CheckpointSettings;
 pub(crate) use driver::SnapshotDriver;
 pub use helper::{Helper, Task};
 pub use meta::{SnapshotMeta, first_difference};
 pub use read::SnapshotError;
 pub use receiving::{ChunkResult, IncomingId, Installed};
-pub use restore::{Restored, restore};
 pub use sending::Offer;
+pub use startup::{LoadedPartition, load_partition};
 pub use store::{Origin, RetainedSnapshot, SnapshotStore, newest_on_disk, next_on_disk};
 pub use stored::StoredState;
 
@@ -65,10 +66,10 @@ use compaction::Compaction;
 use receiving::{IncomingSnapshot, RECEIVING};
 use schedule::{Schedule, allows_checkpoints};
 use sending::{SENDING, Transfers};
-use taking::{SnapshotTask, TaskResult, WRITING};
+use task::{SnapshotTask, TaskResult, WRITING};
 use verification::Verification;
 
-use crate::spill::{ColdFileSettings, SpillFiles};
+use crate::spill::{SpillFiles, SpillSettings};
 
 /// The delay before a failed snapshot is retried, ns.
 const RETRY_NS: u64 = 10_000_000_000;
@@ -104,8 +105,8 @@ pub struct SnapshotSettings {
 
 impl SnapshotSettings {
     /// The settings of the spill files, which are stored next to the snapshots.
-    pub(crate) fn cold_file(&self) -> ColdFileSettings {
-        ColdFileSettings {
+    pub(crate) fn spill_settings(&self) -> SpillSettings {
+        SpillSettings {
             directory: self.directory.clone(),
             direct: self.direct,
             hot_bytes_max: self.hot_bytes_max,
@@ -139,7 +140,7 @@ pub struct SnapshotStatus {
     /// Snapshots that failed.
     pub failed_count: u64,
     /// Failed snapshots whose rows did not match the digests of the tables.
-    pub wrong_count: u64,
+    pub digest_mismatch_count: u64,
     /// Snapshots that were received from other replicas and installed.
     pub installed_count: u64,
     /// The replica that last started to send a snapshot to this one.
@@ -243,7 +244,7 @@ impl Snapshots {
 
     /// Continues the counters of `former` after its replica has restarted within the process. Reads for other replicas
     /// may still be in flight, and their completions must not be mistaken for those of new transfers.
-    pub(crate) fn succeed(&mut self, former: &Self) {
+    pub(crate) fn continue_from(&mut self, former: &Self) {
         assert!(former.is_at_rest(), "the previous snapshots still have I/O in flight");
         (self.outgoing.number, self.attempt_count) = (former.outgoing.number, former.attempt_count);
     }
@@ -258,7 +259,7 @@ impl Snapshots {
     ///
     /// # Errors
     /// A file cannot be deleted, or nothing would be left to start from. The message is for the operator.
-    pub fn discard_taken_behind(
+    pub fn discard_taken_after(
         &mut self,
         files: &dyn Files,
         agreed: u64,
@@ -317,7 +318,7 @@ impl Snapshots {
     }
 
     /// Resets the schedule when the journal restarts after a received snapshot.
-    pub fn log_restarts(&mut self, journal: &Journal) {
+    pub fn note_log_restart(&mut self, journal: &Journal) {
         self.schedule.log_mark = i128::from(journal.status().content_bytes);
     }
 
@@ -425,7 +426,7 @@ impl Snapshots {
                 return self.retain(target);
             }
             TaskResult::DigestMismatch(reason) => {
-                self.status.wrong_count += 1;
+                self.status.digest_mismatch_count += 1;
                 Some(reason)
             }
             TaskResult::Failed(reason) => reason,

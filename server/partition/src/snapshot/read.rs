@@ -11,7 +11,7 @@ use tidemill_engine::table::{LoadError, Registry, TableDigest};
 use tidemill_engine::{StateCheck, StateLoader};
 use tidemill_journal::Identity;
 
-use crate::spill::{BlockingSpill, ColdFileSettings, SpillFiles};
+use crate::spill::{BlockingSpill, SpillFiles, SpillSettings};
 
 use super::ahead::LoadAhead;
 use super::block::{BlockHeader, Kind, computed_checksum, stored_checksum};
@@ -435,7 +435,7 @@ pub(super) fn load(
     path: &Path,
     identity: Identity,
     index: u64,
-    how: (&LoadAhead, &ColdFileSettings),
+    how: (&LoadAhead, &SpillSettings),
 ) -> Result<(SnapshotMeta, LoadedState), SnapshotError> {
     load_blocks(files, Blocks::open(files, path, identity, index, false)?, how)
 }
@@ -446,7 +446,7 @@ pub(super) fn load_prefetching(
     path: &Path,
     identity: Identity,
     index: u64,
-    how: (&LoadAhead, &ColdFileSettings),
+    how: (&LoadAhead, &SpillSettings),
 ) -> Result<(SnapshotMeta, LoadedState), SnapshotError> {
     let blocks = Blocks::open(files, path, identity, index, false)?;
     blocks.prefetching(files, |blocks| load_blocks(files, blocks, how))
@@ -455,7 +455,7 @@ pub(super) fn load_prefetching(
 fn load_blocks(
     files: &dyn Files,
     blocks: Blocks,
-    (ahead, cold): (&LoadAhead, &ColdFileSettings),
+    (ahead, cold): (&LoadAhead, &SpillSettings),
 ) -> Result<(SnapshotMeta, LoadedState), SnapshotError> {
     let mut reading = Reader::begin(files, blocks)?;
     if reading.meta.is_checkpoint()
@@ -477,7 +477,7 @@ fn load_blocks(
 pub(super) fn load_rows(
     files: &dyn Files,
     reading: Reader,
-    (ahead, cold): (&LoadAhead, &ColdFileSettings),
+    (ahead, cold): (&LoadAhead, &SpillSettings),
     watch: &mut dyn FnMut(&[u8]),
 ) -> Result<(SnapshotMeta, LoadedState), SnapshotError> {
     let path = &reading.blocks.path.clone();

@@ -133,7 +133,7 @@ impl Snapshots {
             offset == 0 && self.receiving.as_ref().is_none_or(|known| !same(known) || known.received > 0);
         if is_restart {
             if self.receiving.as_ref().is_some_and(|known| known.is_in_flight) {
-                // The operation in flight must complete first. The sender will retransmit.
+                // The operation in flight must complete first. This transfer is refused, and the leader starts another.
                 return ChunkResult::Expected(0);
             }
             self.attempt_count += 1;
@@ -223,7 +223,7 @@ impl Snapshots {
             if task.is_none() {
                 let (files, identity, index) = (io.files(), self.settings.identity, receiving.id.index);
                 let temporary = receiving.temporary.clone();
-                let cold = self.settings.cold_file();
+                let cold = self.settings.spill_settings();
                 let work = move || {
                     let reading =
                         Reader::begin(&*files, Blocks::open(&*files, &temporary, identity, index, false)?)?;

@@ -13,6 +13,7 @@
 use std::collections::VecDeque;
 use std::path::PathBuf;
 
+use tidemill_core::ids::BrokerId;
 use tidemill_core::io::{AlignedBuffer, Completion, File, Io, OpenOptions, Operation, Outcome};
 use tidemill_journal::Identity;
 use tidemill_raft::message::{Message, SnapshotChunk};
@@ -283,7 +284,7 @@ impl Snapshots {
         };
         tracing::error!(
             partition,
-            broker = to.get() - 1,
+            broker = to.broker().map(BrokerId::get),
             "cannot read the snapshot to send to another replica: {problem}"
         );
         self.mark_suspect(to);

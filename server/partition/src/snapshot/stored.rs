@@ -13,7 +13,7 @@ use super::LoadAhead;
 use super::meta::SnapshotMeta;
 use super::read::{Blocks, LoadedState, Reader, SnapshotError, load_rows};
 use super::store::list;
-use crate::spill::{BlockingSpill, ColdFileSettings};
+use crate::spill::{BlockingSpill, SpillSettings};
 
 /// A read-only state that was loaded from a snapshot.
 pub struct StoredState<'a> {
@@ -33,7 +33,7 @@ impl<'a> StoredState<'a> {
         files: &'a dyn Files,
         (directory, identity): (&Path, Identity),
         index: u64,
-        cold: &'a ColdFileSettings,
+        cold: &'a SpillSettings,
     ) -> Result<Option<Self>, SnapshotError> {
         let found = list(files, directory)?.into_iter().find(|found| found.index == index);
         let Some(found) = found else { return Ok(None) };

@@ -46,7 +46,7 @@ mod tests {
     #[test]
     fn over_the_limit_work_finishes_one_at_a_time_with_eviction_in_between() {
         let mut waiting = WaitingWork::default();
-        let (first, own) = (waiting.add(Work::Look, None), waiting.add(Work::Own, None));
+        let (first, own) = (waiting.add(Work::Prefetch, None), waiting.add(Work::Own, None));
         waiting.expect_reads(own, 1);
         let mut state = Backpressure::Off;
         let mut admitted = |is_over_limit, can_evict, waiting: &WaitingWork, numbers: [u64; 2]| {
@@ -56,8 +56,8 @@ mod tests {
         assert_eq!(admitted(false, true, &waiting, [first, own]), [true, true]);
         assert_eq!(admitted(true, true, &waiting, [first, own]), [true, false]);
         assert_eq!(admitted(true, true, &waiting, [first, own]), [true, false]);
-        waiting.done(first, &Work::Look);
-        let second = waiting.add(Work::Look, None);
+        waiting.done(first, &Work::Prefetch);
+        let second = waiting.add(Work::Prefetch, None);
         assert_eq!(admitted(true, true, &waiting, [own, second]), [false, false]);
         assert_eq!(admitted(true, false, &waiting, [own, second]), [true, false], "eviction has stalled");
         waiting.on_read(own);

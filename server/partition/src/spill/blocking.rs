@@ -5,12 +5,12 @@ use tidemill_engine::table::{ColdBatch, ColdSearch, SearchFor, WantedRows, split
 use tidemill_engine::{Spilling, StateLoader};
 
 use super::READ_ATTEMPTS;
-use super::files::{ColdFileSettings, Health, SpillFiles};
+use super::files::{Health, SpillFiles, SpillSettings};
 
 /// The spill files of a state that is being loaded. If it is dropped, it deletes the files that it has created.
 pub(crate) struct BlockingSpill<'a> {
     files: &'a dyn Files,
-    settings: &'a ColdFileSettings,
+    settings: &'a SpillSettings,
     spill: SpillFiles,
     /// The files that existed before. Checkpoints may refer to them.
     inherited: Vec<u32>,
@@ -28,7 +28,7 @@ impl Drop for BlockingSpill<'_> {
 }
 
 impl<'a> BlockingSpill<'a> {
-    pub(crate) fn new(files: &'a dyn Files, settings: &'a ColdFileSettings, spill: SpillFiles) -> Self {
+    pub(crate) fn new(files: &'a dyn Files, settings: &'a SpillSettings, spill: SpillFiles) -> Self {
         let inherited = spill.by_number.keys().copied().filter(|_| !settings.is_temporary).collect();
         Self { files, settings, spill, inherited, has_failed: false, batch: ColdBatch::default() }
     }

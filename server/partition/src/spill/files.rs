@@ -27,7 +27,7 @@ const GARBAGE_FRACTION: u64 = 4;
 
 /// The location of spill files, and the thresholds for using them.
 #[derive(Clone, Debug)]
-pub struct ColdFileSettings {
+pub struct SpillSettings {
     pub(crate) directory: PathBuf,
     /// Whether to bypass the page cache where the filesystem allows it.
     pub(crate) direct: bool,
@@ -43,7 +43,7 @@ pub struct ColdFileSettings {
     pub(crate) last_number: Arc<AtomicU32>,
 }
 
-impl ColdFileSettings {
+impl SpillSettings {
     /// Settings for a reader of a snapshot, which keeps rows beyond `hot_bytes_max` in temporary files.
     pub fn for_readers(directory: &Path, hot_bytes_max: usize) -> Self {
         Self {
@@ -51,7 +51,7 @@ impl ColdFileSettings {
             direct: false,
             hot_bytes_max,
             copied_above: usize::MAX,
-            file_bytes: crate::snapshot::CheckpointSettings::USUAL.file_bytes,
+            file_bytes: crate::snapshot::CheckpointSettings::DEFAULT.file_bytes,
             is_temporary: true,
             last_number: Arc::default(),
         }

@@ -13,9 +13,9 @@
 //! - Reloaded rows must match the hash in memory. If neither copy does, the process exits, and the next start verifies
 //!   its checkpoints in full.
 
-mod allowance;
 mod backpressure;
 mod blocking;
+mod budget;
 mod copies;
 mod files;
 mod reads;
@@ -24,6 +24,7 @@ mod waiting;
 use std::sync::Arc;
 
 use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::{
     AlignedBuffer, BLOCK_BYTES, Completion, Durability, File, Io, Operation, Outcome, Token,
 };
@@ -38,12 +39,12 @@ use tidemill_journal::Options;
 use crate::snapshot::{Helper, Task};
 
 pub(crate) use blocking::BlockingSpill;
-pub use files::{ColdFileSettings, SpillFiles};
 pub(crate) use files::{Health, ROWS_SUFFIX, SpillFile, file_number};
+pub use files::{SpillFiles, SpillSettings};
 pub(crate) use waiting::{WaitingCommand, WaitingWork, Work};
 
-use allowance::RowBudget;
 use backpressure::Backpressure;
+use budget::RowBudget;
 use copies::{CopyScheduler, RowStats};
 use files::COPY_COUNT;
 use reads::{Purpose, Read, Reads};
@@ -78,8 +79,8 @@ struct Write {
 
 /// The spilled rows of one partition, and the work that is waiting for them to be reloaded.
 pub(crate) struct Spill {
-    partition: u32,
-    settings: ColdFileSettings,
+    partition: PartitionId,
+    settings: SpillSettings,
     token_base: Token,
     helper: Helper,
     pub(crate) files: SpillFiles,
@@ -106,8 +107,8 @@ pub(crate) struct Spill {
 impl Spill {
     /// Continues with the files of a state that was loaded.
     pub(crate) fn new(
-        partition: u32,
-        settings: ColdFileSettings,
+        partition: PartitionId,
+        settings: SpillSettings,
         token_base: Token,
         helper: Helper,
         files: SpillFiles,
@@ -330,7 +331,7 @@ impl Spill {
     fn pause_after_error(&mut self, error: &dyn std::fmt::Display, now_ns: u64) {
         self.not_before_ns = now_ns + RETRY_NS;
         tracing::warn!(
-            partition = self.partition,
+            partition = self.partition.get(),
             "cannot evict rows, so they stay in memory for now: {error}"
         );
     }
@@ -364,7 +365,7 @@ impl Spill {
             }
             Err(error) if read.attempt_count < READ_ATTEMPTS => {
                 tracing::warn!(
-                    partition = self.partition,
+                    partition = self.partition.get(),
                     "cannot read from the spill file: {error}; retrying"
                 );
                 self.files.report(split_address(read.start).0, Health::Degraded);

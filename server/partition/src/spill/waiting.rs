@@ -68,7 +68,7 @@ pub(crate) enum Work {
     Command(WaitingCommand),
     Query(PendingQuery),
     /// Only loads the rows. The caller that needs them retries by itself.
-    Look,
+    Prefetch,
     /// The partition's own work: leftover commands, sweeps, job pushes, and applying the leader's entries.
     Own,
 }
@@ -77,7 +77,7 @@ impl Work {
     fn byte_count(&self) -> usize {
         match self {
             Self::Command(command) => command.value.len(),
-            Self::Query(_) | Self::Look | Self::Own => 0,
+            Self::Query(_) | Self::Prefetch | Self::Own => 0,
         }
     }
 }

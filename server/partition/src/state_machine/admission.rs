@@ -44,7 +44,7 @@ pub struct Pressure {
 
 /// The memory that is still available to a partition, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MemoryRoom {
+pub struct MemoryHeadroom {
     /// For new instances.
     pub for_new: usize,
     /// Additional headroom for the commands that running instances need, such as messages.

@@ -10,6 +10,7 @@ mod query;
 mod stage_times;
 mod undelivered_jobs;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::stages::StageHistograms;
 use tidemill_core::time::{Clock, Now, Timestamp};
 use tidemill_engine::state::{JobState, State};
@@ -17,7 +18,7 @@ use tidemill_engine::{ApplyError, Effects, Engine, MemoryLimits, Pending, Proces
 use tidemill_record::frame::{FrameKind, RefusalFrame, encoded};
 use tidemill_record::{Input, SliceOut};
 
-pub use admission::{MemoryRoom, Pressure, Refusal};
+pub use admission::{MemoryHeadroom, Pressure, Refusal};
 pub(crate) use admission::{is_out_of_space, refusal};
 pub use pending_effects::EffectKind;
 pub(crate) use pending_effects::PendingEffects;
@@ -65,13 +66,13 @@ pub fn aborted() -> i32 {
 /// The status code for an unknown outcome, or a retryable code if that fault is injected.
 #[cfg(feature = "sabotage")]
 pub fn aborted() -> i32 {
-    let planted = crate::sabotage::is_planted(crate::sabotage::Planted::RetryAfterHandOver);
+    let planted = crate::sabotage::is_injected(crate::sabotage::InjectedFault::RetryAfterHandOver);
     if planted { 14 } else { ABORTED }
 }
 
 /// The state machine of one replica.
 pub(crate) struct StateMachine {
-    partition: u32,
+    partition: PartitionId,
     pub(crate) engine: Engine,
     /// Effects of the entry that is being processed.
     effects: Effects,
@@ -104,7 +105,7 @@ pub(crate) struct StateMachine {
 
 impl StateMachine {
     pub(crate) fn new(
-        partition: u32,
+        partition: PartitionId,
         mut engine: Engine,
         (applied, undelivered): (u64, UndeliveredJobs),
         (stages, queries): (StageHistograms, QueryMetrics),
@@ -143,7 +144,7 @@ impl StateMachine {
     }
 
     /// Recomputes the memory limits from the current usage and the memory that is still available.
-    pub(crate) fn set_memory_room(&mut self, room: MemoryRoom) {
+    pub(crate) fn set_memory_headroom(&mut self, room: MemoryHeadroom) {
         self.memory_bytes = self.engine.memory_bytes();
         self.memory_bytes_max = self.memory_bytes.saturating_add(room.for_new);
         self.memory_bytes_beyond = room.beyond;
@@ -277,7 +278,7 @@ impl StateMachine {
             }
         });
         #[cfg(feature = "sabotage")]
-        let keeps = crate::sabotage::is_planted(crate::sabotage::Planted::SkipUndo);
+        let keeps = crate::sabotage::is_injected(crate::sabotage::InjectedFault::SkipUndo);
         #[cfg(not(feature = "sabotage"))]
         let keeps = false;
         let last_kept = if keeps { self.applied.max(committed) } else { committed };
@@ -384,7 +385,7 @@ impl StateMachine {
         self.engine.look(is_activated).unwrap_or(true).then_some(key)
     }
 
-    fn partition(&self) -> u32 {
+    fn partition(&self) -> PartitionId {
         self.partition
     }
 }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use tidemill_core::metrics::{Counter, Labels, Registry};
 use tidemill_engine::QueryError;
-use tidemill_raft::{Raft, ReadAnswer, RequestId};
+use tidemill_raft::{Raft, ReadResult, RequestId};
 use tidemill_record::frame::{FrameKind, QueryFrame, RefusalFrame, encoded};
 use tidemill_record::value::Value;
 
@@ -76,7 +76,7 @@ impl StateMachine {
         is_serving: bool,
         (last_index, committed): (u64, u64),
     ) {
-        while let Some(ReadAnswer { request, index }) = raft.output().reads.pop() {
+        while let Some(ReadResult { request, index }) = raft.output().reads.pop() {
             let pending = &mut self.queries.pending;
             let Some(at) = pending.iter().position(|query| query.number == request) else { continue };
             let query = pending.remove(at).expect("just found");
@@ -138,7 +138,7 @@ impl StateMachine {
             Err(error) => {
                 self.queries.metrics.failed.increment();
                 let (partition, name, key) = (self.partition(), frame.question, frame.key);
-                tracing::error!(partition, question = name, key, "{error}");
+                tracing::error!(partition = partition.get(), question = name, key, "{error}");
                 self.refuse(query, index, INTERNAL, &error.to_string());
             }
         }

@@ -39,15 +39,15 @@ fn abandoned(seed: u64, entry_count: u64) -> (World, usize) {
 fn a_replica_that_misses_uncommitted_entries_gets_the_log_again() {
     seeds(28_000, 24, |seed| {
         let (mut world, old) = abandoned(seed, seed % 12);
-        assert!(world.replicas[old].partition.as_ref().expect("it runs").damage_count() > 0);
+        assert!(world.replicas[old].partition.as_ref().expect("it runs").corrupt_range_count() > 0);
         // No client sends commands meanwhile.
         world.heal();
-        assert_eq!(world.replicas[old].partition.as_ref().expect("it runs").damage_count(), 0);
+        assert_eq!(world.replicas[old].partition.as_ref().expect("it runs").corrupt_range_count(), 0);
         check_acknowledged(&mut world);
         world.crash(old);
         world.start(old);
         world.heal();
-        assert_eq!(world.replicas[old].partition.as_ref().expect("it runs").damage_count(), 0);
+        assert_eq!(world.replicas[old].partition.as_ref().expect("it runs").corrupt_range_count(), 0);
         check_acknowledged(&mut world);
     });
 }

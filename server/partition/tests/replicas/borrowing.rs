@@ -43,7 +43,7 @@ fn the_replica_with_the_end_of_the_log_borrows_a_snapshot_and_leads() {
         restart(&mut world);
         world.start(other);
         let last = partition(&world, node).journal().last_index();
-        assert_eq!(partition(&world, node).damage_count(), 1);
+        assert_eq!(partition(&world, node).corrupt_range_count(), 1);
         assert!(partition(&world, other).journal().last_index() < last);
         for _ in 0..1500 {
             if world.leader().is_some() {
@@ -52,7 +52,7 @@ fn the_replica_with_the_end_of_the_log_borrows_a_snapshot_and_leads() {
             world.reliable_round();
         }
         assert_eq!(world.leader(), Some(node), "{:?}", world.describe());
-        assert_eq!(partition(&world, node).damage_count(), 0);
+        assert_eq!(partition(&world, node).corrupt_range_count(), 0);
         borrowed.fetch_add(installed_count(&world, node) as usize, Ordering::Relaxed);
         assert!(partition(&world, node).journal().last_index() >= last);
         check_acknowledged(&mut world);

@@ -193,7 +193,7 @@ fn a_replica_that_loses_both_copies_recovers_from_the_others() {
     let waiting = jobs(&world);
     corrupt(&world, ".rows");
     world.failing = Some(0);
-    world.replicas[0].partition.as_mut().unwrap().look(|state| state.job(waiting[0]).is_some());
+    world.replicas[0].partition.as_mut().unwrap().try_read_state(|state| state.job(waiting[0]).is_some());
     for _ in 0..500 {
         if world.exited.is_empty() {
             world.reliable_round();
@@ -223,7 +223,11 @@ fn a_fault_in_any_operation_leaves_two_complete_snapshots() {
             let (waiting, disk) = (jobs(&world), world.replicas[0].disk.clone());
             let faulty = disk.index() + number;
             disk.inject(faulty, fault);
-            world.replicas[0].partition.as_mut().unwrap().look(|state| state.job(waiting[0]).is_some());
+            world.replicas[0]
+                .partition
+                .as_mut()
+                .unwrap()
+                .try_read_state(|state| state.job(waiting[0]).is_some());
             idle(&mut world, 4);
             if disk.index() <= faulty {
                 break;
@@ -282,7 +286,7 @@ fn a_checkpoint_whose_rows_do_not_add_up_is_discarded() {
     restart(&mut world);
     add_instances(&mut world, 60, 5);
     assert!(status(&world).failed_count > 0 && status(&world).taken_count == 0, "{:?}", status(&world));
-    assert!(status(&world).wrong_count > 0);
+    assert!(status(&world).digest_mismatch_count > 0);
 }
 
 #[test]

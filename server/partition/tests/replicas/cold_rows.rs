@@ -55,7 +55,8 @@ pub fn instance_of(world: &mut World, job: i64) -> i64 {
     for _ in 0..200 {
         let leader = world.leader().expect("there is one");
         let partition = world.replicas[leader].partition.as_mut().expect("it runs");
-        let found = partition.look(|state| state.job(job).expect("the job exists").job.process_instance_key);
+        let found = partition
+            .try_read_state(|state| state.job(job).expect("the job exists").job.process_instance_key);
         if let Some(found) = found {
             return found;
         }

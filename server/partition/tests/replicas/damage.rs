@@ -174,20 +174,20 @@ fn damage_in_one_log_is_repaired_by_the_others() {
         for other in (0..3).filter(|other| Some(*other) != absent) {
             world.start(other);
         }
-        assert!(partition(&world, node).damage_count() > 0, "{found}");
+        assert!(partition(&world, node).corrupt_range_count() > 0, "{found}");
         // Each entry needs a round trip to repair.
         for _ in 0..3000 {
-            if partition(&world, node).damage_count() == 0 {
+            if partition(&world, node).corrupt_range_count() == 0 {
                 break;
             }
             world.reliable_round();
             let leads = world.leader() == Some(node);
             assert!(
-                !leads || partition(&world, node).damage_count() == 0,
+                !leads || partition(&world, node).corrupt_range_count() == 0,
                 "a replica with corrupt entries must not lead"
             );
         }
-        assert_eq!(partition(&world, node).damage_count(), 0, "{:?}", world.describe());
+        assert_eq!(partition(&world, node).corrupt_range_count(), 0, "{:?}", world.describe());
         check_acknowledged(&mut world);
         assert_eq!(inspect(&disk).map(|_| ()), Ok(()), "the log is also repaired on disk");
         // Check the repaired content by making the replica necessary for a quorum.
@@ -223,14 +223,14 @@ fn disjoint_damage_in_all_logs_is_repaired() {
         assert!(damaged >= 3);
         (0..3).for_each(|node| world.start(node));
         for _ in 0..3000 {
-            if (0..3).all(|node| partition(&world, node).damage_count() == 0) {
+            if (0..3).all(|node| partition(&world, node).corrupt_range_count() == 0) {
                 break;
             }
             world.reliable_round();
         }
         check_acknowledged(&mut world);
         for node in 0..3 {
-            assert_eq!(partition(&world, node).damage_count(), 0);
+            assert_eq!(partition(&world, node).corrupt_range_count(), 0);
             assert_eq!(inspect(&world.replicas[node].disk).map(|_| ()), Ok(()), "replica {node}");
         }
     });
@@ -249,7 +249,7 @@ fn a_broken_segment_header_is_repaired() {
         inspect(&disk).expect_err("the log is corrupt");
         (0..3).for_each(|node| world.start(node));
         check_acknowledged(&mut world);
-        assert_eq!(partition(&world, node).damage_count(), 0);
+        assert_eq!(partition(&world, node).corrupt_range_count(), 0);
         assert_eq!(inspect(&disk).map(|_| ()), Ok(()));
     });
 }
@@ -291,7 +291,7 @@ fn a_crash_in_a_repair_is_repaired_again() {
             world.crash(0);
             world.start(0);
             check_acknowledged(&mut world);
-            assert_eq!(partition(&world, 0).damage_count(), 0);
+            assert_eq!(partition(&world, 0).corrupt_range_count(), 0);
             assert_eq!(inspect(&disk).map(|_| ()), Ok(()));
         });
     }
@@ -321,9 +321,9 @@ fn damage_that_no_replica_can_repair_is_replaced_by_a_snapshot() {
         assert!(all[at].indices.1 <= 40, "{:?}", all[at].indices);
         damage(&disk, &all[at], seed % 2, &all[at]);
         restart(&mut world);
-        assert_eq!(partition(&world, node).damage_count(), 1);
+        assert_eq!(partition(&world, node).corrupt_range_count(), 1);
         for round in 0..600 {
-            if partition(&world, node).damage_count() == 0 {
+            if partition(&world, node).corrupt_range_count() == 0 {
                 break;
             }
             if let Some(leader) = world.leader().filter(|_| round % 3 == 0) {
@@ -333,13 +333,13 @@ fn damage_that_no_replica_can_repair_is_replaced_by_a_snapshot() {
             world.reliable_round();
             assert!(partition(&world, node).journal().last_index() >= last, "it keeps acknowledged entries");
         }
-        assert_eq!(partition(&world, node).damage_count(), 0, "{:?}", world.describe());
+        assert_eq!(partition(&world, node).corrupt_range_count(), 0, "{:?}", world.describe());
         assert_eq!(installed_count(&world, node), 1);
         check_acknowledged(&mut world);
         // After a restart, the replica still has all data and is eligible to lead.
         world.crash(node);
         restart(&mut world);
-        assert_eq!(partition(&world, node).damage_count(), 0);
+        assert_eq!(partition(&world, node).corrupt_range_count(), 0);
         world.crash(0);
         (0..200).for_each(|_| world.reliable_round());
         assert!(world.leader().is_some(), "{:?}", world.describe());
@@ -386,6 +386,6 @@ fn a_failing_read_is_not_told_as_damage() {
     disk.set_rates(FaultRates::default());
     assert_eq!(inspect(&disk).map(|_| ()), Ok(()), "the log is intact");
     world.start(node);
-    assert_eq!(partition(&world, node).damage_count(), 0);
+    assert_eq!(partition(&world, node).corrupt_range_count(), 0);
     check_acknowledged(&mut world);
 }

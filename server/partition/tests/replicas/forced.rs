@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::io::sim::SimRandom;
 use tidemill_engine::positions::RECOVERY_DELAY_NS;
 use tidemill_journal::Identity;
@@ -171,21 +172,27 @@ fn the_best_survivor_has_all_entries_that_any_survivor_committed() {
         }
         crash_all(&mut world);
         let first = random.below(5) as u32;
-        let lost: Vec<u32> = (0..3).map(|number| (first + number) % 5).collect();
-        let left: Vec<u32> = (0..5).filter(|broker| !lost.contains(broker)).collect();
-        let surveys = |broker: &u32| BrokerSurvey {
+        let all = [0, 1, 2, 3, 4].map(BrokerId);
+        let lost: Vec<BrokerId> = (0..3).map(|number| BrokerId((first + number) % 5)).collect();
+        let left: Vec<BrokerId> = all.into_iter().filter(|broker| !lost.contains(broker)).collect();
+        let surveys = |broker: &BrokerId| BrokerSurvey {
             broker: *broker,
             cluster_id: 7,
-            replicas: vec![survey(&world, *broker as usize)],
+            replicas: vec![survey(&world, broker.index())],
         };
         let surveys: Vec<BrokerSurvey> = left.iter().map(surveys).collect();
         let committed = surveys.iter().map(|of| of.replicas[0].committed).max().unwrap();
-        let Verdict::Force(best) = judge(1, &[0, 1, 2, 3, 4], &lost, &surveys) else { panic!("not forced") };
-        assert!(left.contains(&best) && survey(&world, best as usize).last_index >= committed);
-        assert_eq!(judge(1, &[0, 1, 2, 3, 4], &lost, &surveys[..1]), Verdict::Ask(vec![surveys[1].broker]));
-        assert_eq!(judge(1, &[0, 1, 2, 3, 4], &lost[..2], &surveys), Verdict::GoesOn);
-        lost.iter().for_each(|broker| world.wipe(*broker as usize));
-        order(&world, best as usize);
+        let Verdict::Force(best) = judge(PartitionId::FIRST, &all, &lost, &surveys) else {
+            panic!("not forced")
+        };
+        assert!(left.contains(&best) && survey(&world, best.index()).last_index >= committed);
+        assert_eq!(
+            judge(PartitionId::FIRST, &all, &lost, &surveys[..1]),
+            Verdict::Ask(vec![surveys[1].broker])
+        );
+        assert_eq!(judge(PartitionId::FIRST, &all, &lost[..2], &surveys), Verdict::HasQuorum);
+        lost.iter().for_each(|broker| world.wipe(broker.index()));
+        order(&world, best.index());
         world.clients.done.clear();
         until_all_rejoined(&mut world);
         publish_some(&mut world, 3);

@@ -37,7 +37,7 @@ fn of(ids: &[u64]) -> Configuration {
 fn is_reconfigured(world: &World, ids: &[u64]) -> bool {
     let leader = world.leader().and_then(|node| world.replicas[node].partition.as_ref());
     let knows = |id: &u64| configuration(world, *id as usize - 1) == Some(of(ids));
-    leader.is_some_and(Partition::has_arrived) && ids.iter().all(knows)
+    leader.is_some_and(Partition::has_reached_target) && ids.iter().all(knows)
 }
 
 /// Runs until the group has the desired voters. Calls `disturb` between rounds.

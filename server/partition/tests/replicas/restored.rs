@@ -50,7 +50,7 @@ fn disk_of(copy: &Copy, seed: u64) -> SimDisk {
 }
 
 /// Stops all replicas, replaces their disks with the copies, and starts those in `order` one at a time.
-fn restore(world: &mut World, copies: &[(usize, Copy)], seed: u64, order: &[usize]) {
+fn load_partition(world: &mut World, copies: &[(usize, Copy)], seed: u64, order: &[usize]) {
     for (node, copy) in copies {
         if world.replicas[*node].partition.is_some() {
             world.crash(*node);
@@ -69,7 +69,8 @@ fn assert_recovers(world: &mut World) {
     let mut whole_rounds = 0;
     for round in 0.. {
         publish_some(world, 1);
-        let is_whole = |node: usize| world.replicas[node].partition.as_ref().is_some_and(|it| it.is_whole());
+        let is_whole =
+            |node: usize| world.replicas[node].partition.as_ref().is_some_and(|it| it.is_fully_replicated());
         whole_rounds = if (0..world.replicas.len()).all(is_whole) { whole_rounds + 1 } else { 0 };
         if whole_rounds == 50 {
             break;
@@ -109,7 +110,7 @@ fn the_newest_of_three_copies_follows_a_majority_of_older_ones() {
             })
             .collect();
         // The older ones write new entries before the newest starts.
-        restore(&mut world, &copies, 39, &nodes[..2]);
+        load_partition(&mut world, &copies, 39, &nodes[..2]);
         publish_some(&mut world, 10);
         world.start(newest);
         assert_recovers(&mut world);
@@ -139,7 +140,7 @@ fn a_newest_copy_that_wins_an_election_steps_down() {
         publish_some(&mut world, 20);
         let newest = (0, copy(&mut world, 0, 0));
         let [first, second] = older;
-        restore(&mut world, &[first, second, newest], seed, &[1, 2]);
+        load_partition(&mut world, &[first, second, newest], seed, &[1, 2]);
         (0..60).for_each(|_| world.reliable_round());
         publish_some(&mut world, 10);
         assert!(!world.clients.done.is_empty(), "the older copies work");
@@ -169,7 +170,7 @@ fn a_group_recovers_from_copies_taken_at_arbitrary_times() {
         if random.below(2) == 0 {
             order.swap(0, 1);
         }
-        restore(&mut world, &copies, seed, &order);
+        load_partition(&mut world, &copies, seed, &order);
         assert_recovers(&mut world);
     });
 }

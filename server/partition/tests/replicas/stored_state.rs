@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use tidemill_journal::Identity;
-use tidemill_partition::ColdFileSettings;
+use tidemill_partition::SpillSettings;
 use tidemill_partition::snapshot::StoredState;
 use tidemill_record::frame::encoded;
 use tidemill_record::value::ProcessInstanceCreationValue;
@@ -41,7 +41,7 @@ fn filled() -> World {
 /// The events of all instances, and the peak memory use of their rows.
 fn read_events(world: &World, hot_bytes_max: usize) -> (Vec<u8>, usize) {
     let (files, directory) = (world.replicas[0].disk.files(), Path::new("partition-1/snapshots"));
-    let cold = ColdFileSettings::for_readers(directory, hot_bytes_max);
+    let cold = SpillSettings::for_readers(directory, hot_bytes_max);
     let (identity, index) =
         (Identity { cluster: 7, partition: 1 }, partition(world, 0).snapshot_status().newest_index);
     let mut state =

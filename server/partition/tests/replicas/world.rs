@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::sim::{SimDisk, SimIo, SimRandom};
 use tidemill_core::io::{Io, Token};
 use tidemill_core::level::{AgreedLevel, Level};
@@ -39,8 +40,8 @@ pub struct Packet {
 struct Outbox<'a>(NodeId, &'a mut Vec<Packet>);
 
 impl Peers for Outbox<'_> {
-    fn send(&mut self, to: NodeId, partition: u32, kind: ReplicaFrame, parts: &[&[u8]]) -> bool {
-        assert!(partition == 1, "there is no other partition");
+    fn send(&mut self, to: NodeId, partition: PartitionId, kind: ReplicaFrame, parts: &[&[u8]]) -> bool {
+        assert!(partition == PartitionId::FIRST, "there is no other partition");
         self.1.push(Packet { from: self.0, to, kind, bytes: parts.concat() });
         true
     }
@@ -120,7 +121,7 @@ fn settings(node: usize, initial_member_count: usize, seed: u64, profile: Profil
     journal.batch_bytes = 32 * 1024;
     let mut consensus = ConsensusSettings::new(NodeId::new(node as u64 + 1), &ids, seed);
     consensus.tick_ns = TICK_NS;
-    consensus.snapshot_piece_bytes = profile.chunk_bytes;
+    consensus.snapshot_chunk_bytes = profile.chunk_bytes;
     consensus.compare_every = 8;
     PartitionSettings {
         snapshots: SnapshotSettings {
@@ -300,7 +301,10 @@ impl World {
         });
         let sent = partition.send(&mut Outbox(NodeId::new(node as u64 + 1), network));
         match sent.and_then(|()| partition.write(io, now)) {
-            Ok(()) => self.check_digest(node),
+            Ok(()) => {
+                partition.validate().unwrap_or_else(|violation| panic!("replica {node}: {violation}"));
+                self.check_digest(node);
+            }
             Err(fatal) => {
                 let differs = fatal.code == ExitCode::Divergence && self.diverged == Some(node);
                 assert!(differs || self.failing == Some(node), "replica {node}: {fatal}");

@@ -1,5 +1,6 @@
 //! Groups in two zones: failover to one of them, and snapshots that stay within a zone.
 
+use tidemill_core::ids::BrokerId;
 use tidemill_partition::{FailoverOrder, FailoverVerdict, Partition, judge_failover};
 use tidemill_raft::{NodeId, generation_of};
 
@@ -32,7 +33,9 @@ fn until(world: &mut World, what: &str, mut is_done: impl FnMut(&mut World) -> b
 
 fn until_complete(world: &mut World) {
     world.heal();
-    until(world, "all vote", |world| (0..world.replicas.len()).all(|node| partition(world, node).is_whole()));
+    until(world, "all vote", |world| {
+        (0..world.replicas.len()).all(|node| partition(world, node).is_fully_replicated())
+    });
 }
 
 fn lead(world: &mut World, node: usize) {
@@ -44,8 +47,8 @@ fn lead(world: &mut World, node: usize) {
 }
 
 fn verdict(world: &World, west: usize) -> FailoverVerdict {
-    let all: Vec<u32> = (0..world.replicas.len() as u32).collect();
-    let report = |node: &u32| Some((*node, world.replicas[*node as usize].partition.as_ref()?.report()));
+    let all: Vec<BrokerId> = BrokerId::below(world.replicas.len() as u32).collect();
+    let report = |id: &BrokerId| Some((*id, world.replicas[id.index()].partition.as_ref()?.report()));
     let reports: Vec<_> = all[west..].iter().filter_map(report).collect();
     judge_failover(&all, &all[..west], &reports.iter().map(|(node, it)| (*node, it)).collect::<Vec<_>>())
 }
@@ -154,7 +157,10 @@ fn an_unsafe_order_is_refused_and_has_no_effect() {
         fault(&mut world);
         for survivors in [vec![2], vec![2, 3], vec![2, 2]] {
             for _ in 0..100 {
-                send_order(&mut world, &FailoverOrder { generation: 0, survivors: survivors.clone() });
+                send_order(
+                    &mut world,
+                    &FailoverOrder { generation: 0, survivors: BrokerId::list(&survivors) },
+                );
                 world.reliable_round();
             }
             assert_eq!(world.leader(), None, "{expected}");

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use rusqlite::Connection;
 use rusqlite::types::{Value, ValueRef};
+use tidemill_core::ids::PartitionId;
 
 use crate::archive::Segment;
 use crate::store::redo::{REDO_TABLES, RecentLog};
@@ -21,7 +22,7 @@ impl History {
     ///
     /// # Errors
     /// A file cannot be read.
-    pub fn contents(&self, partition: u32) -> Result<Contents, Box<dyn std::error::Error>> {
+    pub fn contents(&self, partition: PartitionId) -> Result<Contents, Box<dyn std::error::Error>> {
         let (files, mut contents) = (self.settings.files(partition), Contents::new());
         for (file, path) in [("open.db", files.running()), ("definitions.db", files.definitions())] {
             let connection = database::open_existing(&path)?;

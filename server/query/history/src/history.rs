@@ -5,6 +5,7 @@ use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
 use tidemill_record::DEFAULT_TENANT;
@@ -22,9 +23,9 @@ use crate::store::Store;
 /// The history's interface to its cluster.
 pub trait Cluster: Send + Sync {
     /// The tenant that owns a partition's topic; `None` for the default tenant.
-    fn tenant(&self, partition: u32) -> Option<String>;
+    fn tenant(&self, partition: PartitionId) -> Option<String>;
     /// The other brokers that may have the history of a partition.
-    fn replicas(&self, partition: u32) -> Vec<Box<dyn Replica>>;
+    fn replicas(&self, partition: PartitionId) -> Vec<Box<dyn Replica>>;
     /// The formats that all brokers can read.
     fn level(&self) -> Level;
 }
@@ -37,9 +38,9 @@ pub struct History {
     cluster: Option<Arc<dyn Cluster>>,
     /// The reference is weak, because exporters refer to the history.
     external: Arc<OnceLock<Weak<dyn ExternalStore>>>,
-    partitions: Arc<Mutex<BTreeMap<u32, Arc<Gate>>>>,
+    partitions: Arc<Mutex<BTreeMap<PartitionId, Arc<Gate>>>>,
     /// The partitions that queries cover; `None` for all.
-    selected: Option<Arc<[u32]>>,
+    selected: Option<Arc<[PartitionId]>>,
     /// See [`Self::step_count`].
     steps: Arc<AtomicU64>,
     /// Limits queries to some processes or decisions; `None` for no limit.
@@ -81,12 +82,12 @@ impl History {
     }
 
     /// Whether an external store receives the finished instances of a partition.
-    pub fn is_exported(&self, partition: u32) -> bool {
+    pub fn is_exported(&self, partition: PartitionId) -> bool {
         self.external().is_some_and(|external| external.exported_position(partition).is_some())
     }
 
     /// A view of only these partitions.
-    pub fn only(&self, partitions: &[u32]) -> Self {
+    pub fn only(&self, partitions: &[PartitionId]) -> Self {
         Self { selected: Some(partitions.into()), ..self.clone() }
     }
 
@@ -95,12 +96,13 @@ impl History {
         Self { visibility, ..self.clone() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u32, Arc<Gate>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<PartitionId, Arc<Gate>>> {
         self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn gates(&self) -> Vec<(u32, Arc<Gate>)> {
-        let is_selected = |id: &u32| self.selected.as_ref().is_none_or(|selected| selected.contains(id));
+    pub(crate) fn gates(&self) -> Vec<(PartitionId, Arc<Gate>)> {
+        let is_selected =
+            |id: &PartitionId| self.selected.as_ref().is_none_or(|selected| selected.contains(id));
         self.lock()
             .iter()
             .filter(|(id, _)| is_selected(id))
@@ -108,17 +110,17 @@ impl History {
             .collect()
     }
 
-    fn partitions_where(&self, holds: impl Fn(&Gate) -> bool) -> Vec<u32> {
+    fn partitions_where(&self, holds: impl Fn(&Gate) -> bool) -> Vec<PartitionId> {
         self.gates().into_iter().filter(|(_, gate)| holds(gate)).map(|(id, _)| id).collect()
     }
 
     /// The partitions that it follows.
-    pub fn partitions(&self) -> Vec<u32> {
+    pub fn partitions(&self) -> Vec<PartitionId> {
         self.partitions_where(|_| true)
     }
 
     /// The partitions whose running instances are not all known, because the log has a gap or the files are not open.
-    pub fn incomplete(&self) -> Vec<u32> {
+    pub fn incomplete(&self) -> Vec<PartitionId> {
         self.partitions_where(|gate| {
             let catalog = gate.read();
             catalog.is_incomplete || !catalog.is_open
@@ -126,7 +128,7 @@ impl History {
     }
 
     /// The partitions whose history is being copied from another replica.
-    pub fn copying(&self) -> Vec<u32> {
+    pub fn copying(&self) -> Vec<PartitionId> {
         self.partitions_where(|gate| gate.is_copying.load(Ordering::Acquire))
     }
 
@@ -144,7 +146,7 @@ impl History {
     /// The files of the selected partitions, each as of its last write.
     pub(crate) fn sources(&self) -> Result<Sources, SearchError> {
         let limits = Limits::new(&self.clock, &self.steps, self.visibility.clone());
-        let open = |(partition, gate): (u32, Arc<Gate>)| {
+        let open = |(partition, gate): (PartitionId, Arc<Gate>)| {
             let tenant = self.cluster().and_then(|cluster| cluster.tenant(partition));
             View::open(
                 self.settings.files(partition),
@@ -176,7 +178,7 @@ impl History {
         &self,
         query: &Query,
         statistic: Option<&Statistic>,
-    ) -> Result<(Part, Vec<u32>, Completeness), SearchError> {
+    ) -> Result<(Part, Vec<PartitionId>, Completeness), SearchError> {
         let sources = self.check_corruption(self.sources())?;
         let part = self.check_corruption(match statistic {
             None => sources.find(query).map(Part::Found),
@@ -217,19 +219,19 @@ impl History {
     ///
     /// # Errors
     /// The disk failed.
-    pub fn export(&self, partition: u32) -> io::Result<Option<Export>> {
+    pub fn export(&self, partition: PartitionId) -> io::Result<Option<Export>> {
         Export::begin(self.settings.files(partition))
     }
 
     /// The partitions that have files, including those that have moved to other brokers.
-    pub fn stored_partitions(&self) -> Vec<u32> {
+    pub fn stored_partitions(&self) -> Vec<PartitionId> {
         let entries = std::fs::read_dir(&self.settings.folder).into_iter().flatten().flatten();
-        entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect()
+        entries.filter_map(|entry| PartitionId::new(entry.file_name().to_str()?.parse().ok()?)).collect()
     }
 }
 
 impl OpenSink for History {
-    fn open(&self, partition: u32) -> Result<Box<dyn Sink>, Failure> {
+    fn open(&self, partition: PartitionId) -> Result<Box<dyn Sink>, Failure> {
         let gate = {
             let mut partitions = self.lock();
             let gate = Arc::clone(partitions.entry(partition).or_default());
@@ -239,13 +241,13 @@ impl OpenSink for History {
         Ok(Box::new(Store::open(partition, self.clone(), gate)?))
     }
 
-    fn close(&self, partition: u32) {
+    fn close(&self, partition: PartitionId) {
         let mut partitions = self.lock();
         partitions.remove(&partition);
         self.settings.set_partition_count(partitions.len() as u64);
     }
 
-    fn remove(&self, partition: u32) -> Result<(), Failure> {
+    fn remove(&self, partition: PartitionId) -> Result<(), Failure> {
         self.close(partition);
         std::fs::remove_dir_all(self.settings.files(partition).folder()).map_err(Failure::of)
     }

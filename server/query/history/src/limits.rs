@@ -12,8 +12,6 @@ pub const HISTORY_BYTES_PENDING_MIN: usize = 1 << 20;
 pub const HISTORY_MEMORY_DIVISOR: u64 = 64;
 /// By default the history may take the size of the disk divided by this.
 pub const HISTORY_DISK_DIVISOR: u64 = 5;
-/// The default retention period.
-pub const HISTORY_DAYS_DEFAULT: u32 = 30;
 /// Lists show at most this many bytes of a variable's value.
 pub const PREVIEW_BYTES_MAX: usize = 8191;
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::{Counter, Gauge, LongDurations, Registry, SeriesLimit};
 use tidemill_core::task::Next;
 use tidemill_search::SearchError;
@@ -55,7 +56,7 @@ struct Series {
 }
 
 impl Series {
-    fn register(registry: &Registry, partition: u32, process: &str) -> Self {
+    fn register(registry: &Registry, partition: PartitionId, process: &str) -> Self {
         let partition = partition.to_string();
         let labels = [("partition", &*partition), ("process", process)];
         let events = ["started", "completed", "canceled"].map(|action| {
@@ -86,7 +87,7 @@ pub struct ProcessMetrics {
     registry: Registry,
     limit: SeriesLimit,
     /// By partition and label.
-    series: BTreeMap<u32, HashMap<String, Series>>,
+    series: BTreeMap<PartitionId, HashMap<String, Series>>,
 }
 
 impl ProcessMetrics {
@@ -96,7 +97,7 @@ impl ProcessMetrics {
     }
 
     /// Updates the metrics. It is the step of a background task.
-    pub fn update(&mut self, is_leader: impl Fn(u32) -> bool) -> Next {
+    pub fn update(&mut self, is_leader: impl Fn(PartitionId) -> bool) -> Next {
         let start_ns = self.history.clock.monotonic_ns();
         let (led, followed): (Vec<_>, Vec<_>) =
             self.history.gates().into_iter().partition(|(id, _)| is_leader(*id));
@@ -110,7 +111,10 @@ impl ProcessMetrics {
             let activity = gate.take_activity();
             if let Err(error) = self.update_partition(partition, &gate, &activity) {
                 gate.add_activity(&activity);
-                tracing::warn!(partition, "cannot update the metrics of processes: {error}");
+                tracing::warn!(
+                    partition = partition.get(),
+                    "cannot update the metrics of processes: {error}"
+                );
             }
         }
         let elapsed = Duration::from_nanos(self.history.clock.monotonic_ns() - start_ns);
@@ -119,7 +123,7 @@ impl ProcessMetrics {
 
     fn update_partition(
         &mut self,
-        partition: u32,
+        partition: PartitionId,
         gate: &Gate,
         activity: &KeyMap<Activity>,
     ) -> Result<(), SearchError> {
@@ -130,7 +134,7 @@ impl ProcessMetrics {
         };
         let (all, mut gauges) = (self.series.entry(partition).or_default(), HashMap::<&str, [i64; 3]>::new());
         for (definition, backlog) in &backlogs {
-            let label = self.limit.label(partition, &backlog.process_id);
+            let label = self.limit.label(partition.get(), &backlog.process_id);
             let series = all
                 .entry(label.to_owned())
                 .or_insert_with(|| Series::register(&self.registry, partition, label));

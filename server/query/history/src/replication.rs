@@ -12,7 +12,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use rusqlite::Connection;
 use rusqlite::backup::{Backup, StepResult};
 use serde::{Deserialize, Serialize};
-use tidemill_sinks::Place;
+use tidemill_core::ids::PartitionId;
+use tidemill_sinks::SinkPosition;
 
 use crate::archive::{self, Summary};
 use crate::database::{self, unless_missing};
@@ -30,7 +31,7 @@ const TEMPORARY: &str = ".tmp";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
     /// The history has the log up to here.
-    pub place: Place,
+    pub place: SinkPosition,
     /// The last position that it has missed; 0 for none.
     pub gap_end: i64,
     /// Instances that started at this time or later are complete.
@@ -236,7 +237,7 @@ pub struct Import(Files);
 
 impl Import {
     /// `folder` is the directory of the whole history.
-    pub fn new(folder: &Path, partition: u32) -> Self {
+    pub fn new(folder: &Path, partition: PartitionId) -> Self {
         Self(Files::new(folder.join(partition.to_string())))
     }
 
@@ -261,7 +262,7 @@ impl Import {
             let mut running = database::open(&self.0.running())?;
             let transaction = running.transaction()?;
             let mut marks = Marks::read(&transaction)?;
-            marks.set_place(Place { chain: None, ..marks.place() });
+            marks.set_place(SinkPosition { chain: None, ..marks.place() });
             marks.write(&transaction).and_then(|()| transaction.commit())
         };
         detach().map_err(io::Error::other)?;

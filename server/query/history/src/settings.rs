@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use tidemill_core::ids::PartitionId;
+
 use crate::Masks;
 use crate::files::Files;
 use crate::limits::{
@@ -77,7 +79,7 @@ impl Settings {
     }
 
     /// The files of a partition.
-    pub(crate) fn files(&self, partition: u32) -> Files {
+    pub(crate) fn files(&self, partition: PartitionId) -> Files {
         Files::new(self.folder.join(partition.to_string()))
     }
 }

@@ -5,13 +5,14 @@ use std::path::PathBuf;
 use crate::streams::json_of;
 use serde_json::{Value, json};
 use std::sync::Arc;
-use tidemill_cluster::{BrokerId, ClusterView, Distribution, PartitionMap};
+use tidemill_cluster::{ClusterView, Distribution, PartitionMap};
+use tidemill_core::ids::BrokerId;
 use tidemill_core::time::Clock;
-use tidemill_history::audit::AuditLog;
+use tidemill_history::audit::{AuditLog, AuditReplication, AuditSearch};
 use tidemill_identity::audit::{
     ActorType, AuditWriter, Category, EntityType, Entry, Location, OperationType, Outcome,
 };
-use tidemill_search::scatter::{AuditReplication, AuditSearch, LocalAuditLog, PeerClient};
+use tidemill_search::scatter::PeerClient;
 use tidemill_search::{Coverage, Part, Request, Response, Scope, Search, SearchError, Searcher};
 
 /// A folder that is gone with its test.
@@ -27,7 +28,8 @@ impl Folder {
 
     fn log(&self, broker: u32) -> Arc<AuditLog> {
         Arc::new(
-            AuditLog::start(&self.0.join(broker.to_string()), broker, Clock::system()).expect("a thread"),
+            AuditLog::start(&self.0.join(broker.to_string()), BrokerId(broker), Clock::system())
+                .expect("a thread"),
         )
     }
 }
@@ -59,8 +61,8 @@ fn entry(time_ms: i64, actor: &str, instance: i64) -> Entry {
 
 /// Serves a request as the standalone broker does.
 fn serve(log: &Arc<AuditLog>, request: &Request, tenants: Option<&[String]>) -> Result<Value, SearchError> {
-    let map = PartitionMap::new(Distribution::new(1, 1, 1).unwrap(), 0, 1);
-    let peers = PeerClient::new(Arc::new(ClusterView::new(1, String::new(), map)), Clock::system(), None);
+    let map = PartitionMap::new(Distribution::new(1, 1, 1).unwrap(), BrokerId(0), 1);
+    let peers = PeerClient::new(Arc::new(ClusterView::new(String::new(), map)), Clock::system(), None);
     let scope = Scope { tenants: tenants.map(<[String]>::to_vec), ..Scope::default() };
     AuditSearch::start(AuditReplication::start(log.clone(), Arc::new(peers)).unwrap())
         .unwrap()
@@ -112,7 +114,7 @@ fn entries_of_all_brokers_are_in_the_order_of_their_times_page_after_page() {
     assert_eq!(names(&unsorted), ["p01", "p02", "p03"], "keys begin with the time");
     let key = |index: usize| unsorted["items"][index]["auditLogKey"].as_str().expect("a key");
     assert_eq!(
-        (logs[0].broker_of(key(1).parse().unwrap()), &unsorted["items"][1]["brokerId"]),
+        (tidemill_history::audit::broker_of(key(1).parse().unwrap()), &unsorted["items"][1]["brokerId"]),
         (BrokerId(2), &json!(2))
     );
     let request = Request::parse("GET", &format!("audit-logs/{}", key(2)), "", b"").unwrap();

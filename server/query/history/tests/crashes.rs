@@ -5,6 +5,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use rusqlite::Connection;
+use tidemill_core::ids::PartitionId;
 use tidemill_search::SearchError;
 use tidemill_sinks::{Gap, OpenSink};
 
@@ -15,13 +16,13 @@ use crate::streams::{Folder, Log, START_MS, all_streams, history};
 const VICTIM: &str = "TIDEMILL_HISTORY_VICTIM";
 
 pub fn log() -> Log {
-    let mut log = Log::new(1);
+    let mut log = Log::new(PartitionId::FIRST);
     all_streams().iter().step_by(2).for_each(|name| log.append(name));
     log
 }
 
 pub fn assert_same(one: &Path, other: &Path) {
-    let [one, other] = [one, other].map(|folder| history(folder).contents(1).unwrap());
+    let [one, other] = [one, other].map(|folder| history(folder).contents(PartitionId::FIRST).unwrap());
     assert_eq!(one.keys().collect::<Vec<_>>(), other.keys().collect::<Vec<_>>());
     // The marks say how the files came about.
     for (table, rows) in one.iter().filter(|(table, _)| *table != "open.db/mark") {
@@ -38,7 +39,7 @@ fn existing_files_gain_appended_columns() {
     let mut log = log();
     let rest = log.entries.split_off(log.entries.len() / 2);
     for folder in [&older, &whole] {
-        log.feed(&mut history(&folder.0).open(1).unwrap());
+        log.feed(&mut history(&folder.0).open(PartitionId::FIRST).unwrap());
     }
     // One history loses the last column of some tables, and the other one only its values.
     for (file, table) in [("open.db", "instance"), ("open.db", "user_task"), ("definitions.db", "process")] {
@@ -57,7 +58,7 @@ fn existing_files_gain_appended_columns() {
     }
     log.entries.extend(rest);
     for folder in [&older, &whole] {
-        log.feed(&mut history(&folder.0).open(1).unwrap());
+        log.feed(&mut history(&folder.0).open(PartitionId::FIRST).unwrap());
     }
     assert_same(&older.0, &whole.0);
 }
@@ -66,11 +67,11 @@ fn existing_files_gain_appended_columns() {
 fn a_corrupt_segment_is_found_by_a_search_and_written_again() {
     let (damaged, whole) = (Folder::new("damaged-day"), Folder::new("sound-day"));
     let log = log();
-    log.feed(&mut history(&whole.0).open(1).unwrap());
+    log.feed(&mut history(&whole.0).open(PartitionId::FIRST).unwrap());
     let history = history(&damaged.0);
-    log.feed(&mut history.open(1).unwrap());
+    log.feed(&mut history.open(PartitionId::FIRST).unwrap());
     let segment = damaged.0.join("1/ended/000000.db");
-    let mut store = history.open(1).unwrap();
+    let mut store = history.open(PartitionId::FIRST).unwrap();
     // SQLite's own check does not notice this.
     Connection::open(&segment)
         .unwrap()
@@ -80,7 +81,7 @@ fn a_corrupt_segment_is_found_by_a_search_and_written_again() {
     assert!(matches!(answer, Err(SearchError::Corrupt(_))), "{answer:?}");
     assert!(store.needs_repair() && store.repair(1));
     drop(store);
-    let mut store = history.open(1).unwrap();
+    let mut store = history.open(PartitionId::FIRST).unwrap();
     assert_eq!(store.acknowledged().index, 0);
     log.feed(&mut store);
     drop(store);
@@ -93,7 +94,7 @@ fn a_corrupt_segment_is_found_by_a_search_and_written_again() {
 fn victim() {
     let Some(folder) = std::env::var_os(VICTIM) else { return };
     let (log, history) = (log(), history(Path::new(&folder)));
-    let mut store = history.open(1).expect("the store opens after any crash");
+    let mut store = history.open(PartitionId::FIRST).expect("the store opens after any crash");
     for (at, batch) in log.batches(store.acknowledged(), 40).enumerate() {
         store.deliver(&batch).unwrap();
         if at % 5 == 4 {
@@ -108,7 +109,7 @@ fn victim() {
 #[test]
 fn killed_at_any_moment_it_equals_one_built_anew() {
     let (killed, whole) = (Folder::new("killed"), Folder::new("whole"));
-    log().feed(&mut history(&whole.0).open(1).unwrap());
+    log().feed(&mut history(&whole.0).open(PartitionId::FIRST).unwrap());
     let mut kills = 0;
     for round in 0.. {
         let mut victim = Command::new(std::env::current_exe().unwrap())
@@ -139,13 +140,13 @@ fn killed_at_any_moment_it_equals_one_built_anew() {
 fn a_damaged_file_is_put_aside_and_built_anew() {
     let (damaged, whole) = (Folder::new("damaged"), Folder::new("sound"));
     let log = log();
-    log.feed(&mut history(&whole.0).open(1).unwrap());
+    log.feed(&mut history(&whole.0).open(PartitionId::FIRST).unwrap());
     for file in ["open.db", "definitions.db"] {
-        log.feed(&mut history(&damaged.0).open(1).unwrap());
+        log.feed(&mut history(&damaged.0).open(PartitionId::FIRST).unwrap());
         let path = damaged.0.join("1").join(file);
         let length = path.metadata().unwrap().len() as usize;
         std::fs::write(&path, vec![0x5a; length]).unwrap();
-        let mut store = history(&damaged.0).open(1).expect("it begins anew");
+        let mut store = history(&damaged.0).open(PartitionId::FIRST).expect("it begins anew");
         assert_eq!(store.acknowledged().index, 0);
         log.feed(&mut store);
         assert!(damaged.0.join("1").join(format!("{file}.damaged")).exists());
@@ -158,10 +159,10 @@ fn a_damaged_file_is_put_aside_and_built_anew() {
 #[test]
 fn rows_do_not_depend_on_when_they_are_written() {
     let (often, once) = (Folder::new("often"), Folder::new("once"));
-    let mut log = Log::new(1);
+    let mut log = Log::new(PartitionId::FIRST);
     all_streams().iter().for_each(|name| log.append(name));
-    log.feed(&mut crate::recent::rows_only(&once).open(1).unwrap());
-    let mut store = history(&often.0).open(1).unwrap();
+    log.feed(&mut crate::recent::rows_only(&once).open(PartitionId::FIRST).unwrap());
+    let mut store = history(&often.0).open(PartitionId::FIRST).unwrap();
     for batch in log.batches(store.acknowledged(), 7) {
         store.deliver(&batch).unwrap();
         store.flush().unwrap();
@@ -185,7 +186,7 @@ fn rows_do_not_depend_on_when_they_are_written() {
 #[test]
 fn what_runs_is_not_counted_anew_when_a_day_begins() {
     let folder = Folder::new("days");
-    let mut store = history(&folder.0).open(1).unwrap();
+    let mut store = history(&folder.0).open(PartitionId::FIRST).unwrap();
     let running = Connection::open(folder.0.join("1").join("open.db")).unwrap();
     running.execute("INSERT INTO now VALUES (-1, 'of no instance', 1, 0)", []).unwrap();
     let (size, mut write_count) =
@@ -206,18 +207,18 @@ fn what_the_log_has_lost_is_told() {
     let folder = Folder::new("gap");
     let log = log();
     let history = history(&folder.0);
-    let mut store = history.open(1).unwrap();
+    let mut store = history.open(PartitionId::FIRST).unwrap();
     let next = log.entries[499].1;
     let gap = Gap { first_position: 1, last_position: next.next_position - 1 };
     store.skip(gap, next).unwrap();
-    assert_eq!(history.incomplete(), [1]);
+    assert_eq!(history.incomplete(), [PartitionId::FIRST]);
     drop(store);
-    let mut store = history.open(1).expect("it remembers");
+    let mut store = history.open(PartitionId::FIRST).expect("it remembers");
     log.feed(&mut store);
     let since = history.completeness().since_ms;
     assert!(since > START_MS, "{since}");
     drop(store);
     let again = crate::streams::history(&folder.0);
-    drop(again.open(1).unwrap());
+    drop(again.open(PartitionId::FIRST).unwrap());
     assert_eq!(again.completeness().since_ms, since);
 }

@@ -3,6 +3,7 @@
 //! Each has a task and two variables. One in fifty waits for a message instead, one in fifty for a person, and one in
 //! fifty evaluates a decision on its way.
 
+use tidemill_core::ids::PartitionId;
 use tidemill_history::History;
 use tidemill_record::value::{
     DecisionEvaluationValue, EvaluatedDecisionValue, IncidentValue, JobValue, ProcessInstanceValue,
@@ -14,7 +15,7 @@ use tidemill_record::{
     RecordHeader, RecordType, RejectionType, UserTaskIntent, ValueType, VariableIntent, compose_key,
     put_record,
 };
-use tidemill_sinks::{Batch, OpenSink, Place};
+use tidemill_sinks::{Batch, OpenSink, SinkPosition};
 
 /// Processes that there are; half of all instances belong to the first one.
 const PROCESSES: u64 = 50;
@@ -35,7 +36,7 @@ pub struct Size {
 pub struct Crowd<'f> {
     follower: &'f mut dyn FnMut(Batch),
     bytes: Vec<u8>,
-    place: Place,
+    place: SinkPosition,
     next_key: u64,
     time_ms: i64,
     definitions: Vec<i64>,
@@ -61,7 +62,7 @@ struct Instance {
 impl Crowd<'_> {
     /// Fills the first partition of a history, from `start_ms` on.
     pub fn fill(history: &History, size: Size, start_ms: i64) {
-        let mut store = history.open(1).expect("an empty folder");
+        let mut store = history.open(PartitionId::FIRST).expect("an empty folder");
         Self::write(size, start_ms, &mut |batch| store.deliver(&batch).expect("the disk is there"));
         store.flush().expect("the disk is there");
     }
@@ -71,7 +72,7 @@ impl Crowd<'_> {
         let mut crowd = Crowd {
             follower,
             bytes: Vec::with_capacity(2 * BATCH_BYTES),
-            place: Place::START,
+            place: SinkPosition::START,
             next_key: 1,
             time_ms: start_ms,
             definitions: Vec::new(),

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use serde_json::json;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::time::{Clock, Timestamp};
 use tidemill_history::History;
 use tidemill_sinks::OpenSink;
@@ -18,27 +19,27 @@ fn count(history: &History, entity: &str) -> usize {
 fn key(log: &Log, entity: &str, field: &str) -> i64 {
     let folder = Folder::new(&format!("key-of-{entity}"));
     let history = history(&folder.0);
-    log.feed(&mut history.open(1).unwrap());
+    log.feed(&mut history.open(PartitionId::FIRST).unwrap());
     search(&history, entity, json!({}))["items"][0][field].as_str().unwrap().parse().unwrap()
 }
 
 #[test]
 fn an_instance_that_ends_after_the_deletion_of_its_definition_is_erased_too() {
-    let (folder, mut log) = (Folder::new("erased-later"), Log::new(1));
+    let (folder, mut log) = (Folder::new("erased-later"), Log::new(PartitionId::FIRST));
     log.append(STREAM);
     let definition = key(&log, "process-definitions", "processDefinitionKey");
     // The deletion comes just before the instance's last event.
     let rest = log.entries.split_off(log.entries.len() - 3);
     log.append_deletion("RESOURCE", definition);
     let history = history(&folder.0);
-    let mut store = history.open(1).unwrap();
+    let mut store = history.open(PartitionId::FIRST).unwrap();
     log.feed(&mut store);
-    assert_eq!(history.contents(1).unwrap()["open.db/instance"].len(), 1);
+    assert_eq!(history.contents(PartitionId::FIRST).unwrap()["open.db/instance"].len(), 1);
     log.append_entries(rest);
     log.feed(&mut store);
     assert!(
         history
-            .contents(1)
+            .contents(PartitionId::FIRST)
             .unwrap()
             .iter()
             .all(|(table, rows)| !table.starts_with("ended") || rows.is_empty())
@@ -47,14 +48,14 @@ fn an_instance_that_ends_after_the_deletion_of_its_definition_is_erased_too() {
 
 #[test]
 fn an_erasure_that_a_copy_delays_is_completed_without_another_write() {
-    let (folder, mut log) = (Folder::new("erased-twice"), Log::new(1));
+    let (folder, mut log) = (Folder::new("erased-twice"), Log::new(PartitionId::FIRST));
     log.append(STREAM);
     let (clock, time) = Clock::simulated(Timestamp(START_MS));
     let history = History::new(settings(&folder.0), clock);
-    let mut store = history.open(1).unwrap();
+    let mut store = history.open(PartitionId::FIRST).unwrap();
     log.feed(&mut store);
     std::fs::write(folder.0.join("1/open.db.damaged"), "old variables").unwrap();
-    let copy = history.export(1).unwrap();
+    let copy = history.export(PartitionId::FIRST).unwrap();
     log.append_deletion("PROCESS_INSTANCE", key(&log, "process-instances", "processInstanceKey"));
     log.feed(&mut store);
     let log_bytes = |folder: &Path| folder.join("1/open.db-wal").metadata().unwrap().len();

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value as Json, json};
+use tidemill_core::ids::PartitionId;
 use tidemill_history::History;
 use tidemill_sinks::OpenSink;
 
@@ -111,12 +112,12 @@ impl Model {
 #[test]
 fn filters_agree_with_a_naive_model() {
     let folder = Folder::new("filters");
-    let mut log = Log::new(1);
+    let mut log = Log::new(PartitionId::FIRST);
     for name in ["call", "job_fail_incident", "user_task_people", "error_uncaught", "job_fail_incident"] {
         log.append(name);
     }
     let history = history(&folder.0);
-    log.feed(&mut history.open(1).expect("an empty folder"));
+    log.feed(&mut history.open(PartitionId::FIRST).expect("an empty folder"));
     let all = |entity| items(&history, entity, &json!({}));
     let model = Model { instances: all("process-instances"), elements: all("element-instances") };
     assert!(model.elements.iter().any(|element| element["hasIncident"] == true));

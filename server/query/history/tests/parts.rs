@@ -1,6 +1,7 @@
 //! The merged parts of several brokers equal the response of one broker that has all partitions.
 
 use serde_json::{Value as Json, json};
+use tidemill_core::ids::PartitionId;
 use tidemill_history::History;
 use tidemill_search::{Coverage, Part, Request, Response, Search};
 use tidemill_sinks::OpenSink;
@@ -21,12 +22,12 @@ const STREAMS: [&str; 7] = [
 fn three_partitions(folder: &Folder) -> History {
     let history = history(&folder.0);
     for partition in 1..=3 {
-        let mut log = Log::new(partition);
+        let mut log = Log::new(PartitionId::of(partition));
         STREAMS.iter().for_each(|name| log.append(name));
         if partition == 3 {
             STREAMS.repeat(3).iter().for_each(|name| log.append(name));
         }
-        log.feed(&mut history.open(partition).expect("an empty folder"));
+        log.feed(&mut history.open(PartitionId::of(partition)).expect("an empty folder"));
     }
     history
 }
@@ -35,7 +36,8 @@ fn three_partitions(folder: &Folder) -> History {
 fn merged(history: &History, request: &Request, brokers: &[&[u32]]) -> Json {
     let Search::All(query, statistic) = &request.search else { panic!("{request:?} is a lookup") };
     let parts = brokers.iter().map(|partitions| {
-        let part = history.only(partitions).part(query, statistic.as_ref()).expect("a part");
+        let partitions: Vec<_> = partitions.iter().copied().map(PartitionId::of).collect();
+        let part = history.only(&partitions).part(query, statistic.as_ref()).expect("a part");
         serde_json::from_slice::<Part>(&serde_json::to_vec(&part).unwrap()).expect("parts are sent as JSON")
     });
     json_of(Response::merge(query, statistic.as_ref(), parts.collect(), Coverage::default()).unwrap())
@@ -89,7 +91,7 @@ fn two_brokers_answer_as_one() {
 #[test]
 fn what_every_broker_knows_is_found_once() {
     let folder = Folder::new("two-deployed");
-    let history = three_partitions(&folder).only(&[1]);
+    let history = three_partitions(&folder).only(&[PartitionId::FIRST]);
     let body = json!({"sort": [{"field": "name"}], "page": {"limit": 3}}).to_string();
     for path in ["process-definitions/search", "decision-definitions/search"] {
         let request = Request::parse("POST", path, "", body.as_bytes()).unwrap();

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_core::time::{Clock, Timestamp};
 use tidemill_history::limits::RECENT_TIME_MAX;
@@ -31,11 +32,11 @@ const ENTITIES: [&str; 9] = [
 struct Unfinished;
 
 impl Cluster for Unfinished {
-    fn tenant(&self, _: u32) -> Option<String> {
+    fn tenant(&self, _: PartitionId) -> Option<String> {
         None
     }
 
-    fn replicas(&self, _: u32) -> Vec<Box<dyn Replica>> {
+    fn replicas(&self, _: PartitionId) -> Vec<Box<dyn Replica>> {
         Vec::new()
     }
 
@@ -121,8 +122,8 @@ fn searches_do_not_depend_on_where_an_instance_is() {
     let folders = [Folder::new("recent"), Folder::new("recent-rows")];
     let (clock, time) = Clock::simulated(Timestamp(START_MS));
     let histories = [History::new(settings(&folders[0].0), clock), rows_only(&folders[1])];
-    let mut stores = histories.each_ref().map(|history| history.open(1).unwrap());
-    let mut log = Log::new(1);
+    let mut stores = histories.each_ref().map(|history| history.open(PartitionId::FIRST).unwrap());
+    let mut log = Log::new(PartitionId::FIRST);
     all_streams().iter().step_by(3).for_each(|name| log.append(name));
     let (batch_count, mut compared, mut had_recent) = (log.entries.len() / 13, 0, false);
     for (number, batch) in log.batches(stores[0].acknowledged(), 13).enumerate() {
@@ -159,7 +160,7 @@ fn many_instances_are_evicted_oldest_first_and_restored_after_a_restart() {
     let mut small = settings(&folders[0].0);
     small.memory_bytes = 64 << 20;
     let histories = [History::new(small, Clock::system()), rows_only(&folders[1])];
-    let mut stores = histories.each_ref().map(|history| history.open(1).unwrap());
+    let mut stores = histories.each_ref().map(|history| history.open(PartitionId::FIRST).unwrap());
     Crowd::write(
         Size { ended: 500, span_ms: 1_000, running: 4_000, incidents: 40 },
         START_MS,
@@ -170,7 +171,7 @@ fn many_instances_are_evicted_oldest_first_and_restored_after_a_restart() {
     let stored = row_count(&folders[0], "instance");
     assert!((1_000..3_500).contains(&stored), "{stored} instances are rows");
     drop(stores);
-    let _stores = histories.each_ref().map(|history| history.open(1).unwrap());
+    let _stores = histories.each_ref().map(|history| history.open(PartitionId::FIRST).unwrap());
     assert_eq!(row_count(&folders[0], "instance"), stored);
     assert!(assert_same_responses(&histories[0], &histories[1], 1) > 100);
 }
@@ -187,11 +188,11 @@ fn copy_folder(from: &Path, to: &Path) {
 #[test]
 fn the_archive_is_restored_from_the_redo_log() {
     let (crashed, whole, log) = (Folder::new("power"), Folder::new("no-failure"), crate::crashes::log());
-    log.feed(&mut history(&whole.0).open(1).unwrap());
+    log.feed(&mut history(&whole.0).open(PartitionId::FIRST).unwrap());
     let (archive, synced, mut restored_count) = (crashed.0.join("1/ended"), crashed.0.join("synced"), 0);
     // The archive keeps none, half or all of the commits.
     for kept_count in [0, 10, 20].into_iter().cycle() {
-        let mut store = history(&crashed.0).open(1).unwrap();
+        let mut store = history(&crashed.0).open(PartitionId::FIRST).unwrap();
         if store.acknowledged().index == log.entries.len() as u64 {
             break;
         }
@@ -245,11 +246,13 @@ impl Events {
 
 #[test]
 fn ending_many_large_instances_does_not_fill_the_redo_log() {
-    let (folder, mut events) = (Folder::new("large-ends"), Events { log: Log::new(1), key: 0 });
+    let (folder, mut events) =
+        (Folder::new("large-ends"), Events { log: Log::new(PartitionId::FIRST), key: 0 });
     let mut small = settings(&folder.0);
     small.memory_bytes = 64 << 20;
     let history = History::new(small, Clock::system());
-    let (mut store, text) = (history.open(1).unwrap(), json!("x".repeat(300_000)).to_string());
+    let (mut store, text) =
+        (history.open(PartitionId::FIRST).unwrap(), json!("x".repeat(300_000)).to_string());
     (1..=40).for_each(|number| events.start(number, &text));
     events.log.feed(&mut store);
     for number in 1..=40 {
@@ -266,9 +269,10 @@ fn ending_many_large_instances_does_not_fill_the_redo_log() {
 #[test]
 fn changed_items_are_visible_in_every_tier() {
     for (text_bytes, is_stored) in [(10, false), (300_000, true)] {
-        let (folder, mut events) = (Folder::new("items"), Events { log: Log::new(1), key: 0 });
+        let (folder, mut events) =
+            (Folder::new("items"), Events { log: Log::new(PartitionId::FIRST), key: 0 });
         let (history, text) = (history(&folder.0), "x".repeat(text_bytes));
-        let mut store = history.open(1).unwrap();
+        let mut store = history.open(PartitionId::FIRST).unwrap();
         let mut expect = |events: &Events, list: Json| {
             events.log.feed(&mut store);
             let found =
@@ -303,13 +307,14 @@ fn changed_items_are_visible_in_every_tier() {
 
 #[test]
 fn a_deletion_overwrites_the_redo_log_and_keeps_the_other_instances() {
-    let (folder, mut events) = (Folder::new("redo-erased"), Events { log: Log::new(1), key: 0 });
+    let (folder, mut events) =
+        (Folder::new("redo-erased"), Events { log: Log::new(PartitionId::FIRST), key: 0 });
     let has = |text: &str| {
         let files = ["open.db", "open.db-wal"]
             .map(|name| std::fs::read(folder.0.join("1").join(name)).unwrap_or_default());
         files.concat().windows(text.len()).any(|bytes| bytes == text.as_bytes())
     };
-    let mut store: Box<dyn Sink> = history(&folder.0).open(1).unwrap();
+    let mut store: Box<dyn Sink> = history(&folder.0).open(PartitionId::FIRST).unwrap();
     events.start(1, "\"still running\"");
     events.start(2, "\"must be erased\"");
     events.log.feed(&mut store);
@@ -321,7 +326,7 @@ fn a_deletion_overwrites_the_redo_log_and_keeps_the_other_instances() {
     assert!(!has("must be erased"));
     drop(store);
     let history = history(&folder.0);
-    let _store = history.open(1).unwrap();
+    let _store = history.open(PartitionId::FIRST).unwrap();
     let variables = search(&history, "variables", json!({}))["items"].take();
     assert_eq!(
         (variables.as_array().unwrap().len(), &variables[0]["value"]),

@@ -3,8 +3,9 @@
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
 
+use tidemill_core::ids::PartitionId;
 use tidemill_history::{Cluster, Export, History, HistoryFile, Replica, Status};
-use tidemill_sinks::{Gap, OpenSink, Place, Sink};
+use tidemill_sinks::{Gap, OpenSink, Sink, SinkPosition};
 
 use crate::crashes::{assert_same, log};
 use crate::streams::{Folder, Log, history};
@@ -23,11 +24,11 @@ impl std::fmt::Display for Peer {
 impl Replica for Peer {
     fn status(&self) -> io::Result<Option<Status>> {
         self.1.lock().unwrap()("status")?;
-        Ok(self.0.export(1)?.map(|export| export.status))
+        Ok(self.0.export(PartitionId::FIRST)?.map(|export| export.status))
     }
 
     fn open(&mut self) -> io::Result<Vec<HistoryFile>> {
-        self.2.get_mut().unwrap().insert(self.0.export(1)?.unwrap()).files()
+        self.2.get_mut().unwrap().insert(self.0.export(PartitionId::FIRST)?.unwrap()).files()
     }
 
     fn read(&mut self, name: &str, out: &mut dyn Write) -> io::Result<()> {
@@ -37,11 +38,11 @@ impl Replica for Peer {
 }
 
 impl Cluster for Peer {
-    fn tenant(&self, _: u32) -> Option<String> {
+    fn tenant(&self, _: PartitionId) -> Option<String> {
         None
     }
 
-    fn replicas(&self, _: u32) -> Vec<Box<dyn Replica>> {
+    fn replicas(&self, _: PartitionId) -> Vec<Box<dyn Replica>> {
         vec![Box::new(Self(self.0.clone(), self.1.clone(), Mutex::default()))]
     }
 
@@ -57,11 +58,11 @@ fn feed_up_to(log: &Log, store: &mut Box<dyn Sink>, index: u64) {
 }
 
 /// An empty history whose log starts after `next`.
-fn with_gap(folder: &Folder, peer: Peer, next: Place) -> (History, Box<dyn Sink>) {
+fn with_gap(folder: &Folder, peer: Peer, next: SinkPosition) -> (History, Box<dyn Sink>) {
     let history = history(&folder.0).with_cluster(Arc::new(peer));
-    let mut store = history.open(1).unwrap();
+    let mut store = history.open(PartitionId::FIRST).unwrap();
     store.skip(Gap { first_position: 1, last_position: next.next_position - 1 }, next).unwrap();
-    assert!(store.needs_repair() && history.copying() == [1]);
+    assert!(store.needs_repair() && history.copying() == [PartitionId::FIRST]);
     (history, store)
 }
 
@@ -69,7 +70,7 @@ fn with_gap(folder: &Folder, peer: Peer, next: Place) -> (History, Box<dyn Sink>
 fn a_copy_of_a_history_that_is_being_written_continues_from_its_own_place() {
     let (source, target, log) = (Folder::new("copy-source"), Folder::new("copy-target"), Arc::new(log()));
     let (peer, count) = (history(&source.0), log.entries.len() as u64);
-    let mut writer = peer.open(1).unwrap();
+    let mut writer = peer.open(PartitionId::FIRST).unwrap();
     feed_up_to(&log, &mut writer, count / 2);
     let (shared, mut index) = (log.clone(), count / 2);
     let writes = move |name: &str| {
@@ -84,14 +85,14 @@ fn a_copy_of_a_history_that_is_being_written_continues_from_its_own_place() {
         with_gap(&target, Peer(peer.clone(), Arc::new(Mutex::new(writes)), Mutex::default()), next);
     assert!(store.repair(next.index + 1));
     drop(store);
-    let mut store = copy.open(1).unwrap();
+    let mut store = copy.open(PartitionId::FIRST).unwrap();
     assert_eq!((store.acknowledged().index, copy.completeness().since_ms), (count / 2, 0));
     let at_start = Folder::new("copy-start");
-    feed_up_to(&log, &mut history(&at_start.0).open(1).unwrap(), count / 2);
+    feed_up_to(&log, &mut history(&at_start.0).open(PartitionId::FIRST).unwrap(), count / 2);
     assert_same(&target.0, &at_start.0);
     assert!(copy.copying().is_empty() && copy.incomplete().is_empty() && !store.needs_repair());
     log.feed(&mut store);
-    log.feed(&mut peer.open(1).unwrap());
+    log.feed(&mut peer.open(PartitionId::FIRST).unwrap());
     assert_same(&target.0, &source.0);
 }
 
@@ -99,7 +100,7 @@ fn a_copy_of_a_history_that_is_being_written_continues_from_its_own_place() {
 fn a_failed_or_useless_copy_changes_nothing() {
     let (source, log) = (Folder::new("failing-source"), log());
     let peer = history(&source.0);
-    feed_up_to(&log, &mut peer.open(1).unwrap(), 1_000);
+    feed_up_to(&log, &mut peer.open(PartitionId::FIRST).unwrap(), 1_000);
     let fails = |name: &str| if name.starts_with("ended") { Err(io::Error::other("lost")) } else { Ok(()) };
     // In the second case, the peer has not reached the end of the gap.
     for (entry, is_retried) in [(500, true), (2_000, false)] {
@@ -109,8 +110,8 @@ fn a_failed_or_useless_copy_changes_nothing() {
         assert!(!store.repair(next.index + 1));
         assert_eq!(store.is_recovering(), is_retried);
         drop(store);
-        assert_eq!(copy.open(1).unwrap().acknowledged(), next);
-        assert!(copy.incomplete() == [1] && !target.0.join("1/incoming").exists());
+        assert_eq!(copy.open(PartitionId::FIRST).unwrap().acknowledged(), next);
+        assert!(copy.incomplete() == [PartitionId::FIRST] && !target.0.join("1/incoming").exists());
     }
 }
 
@@ -138,8 +139,11 @@ fn a_long_history_with_a_recent_gap_is_not_replaced_by_a_short_one() {
         log.feed(store);
     };
     let short = history(&source.0);
-    skip(&mut short.open(1).unwrap(), 1_500);
-    let mut store = history(&target.0).with_cluster(Arc::new(peer_of(&short, |_| Ok(())))).open(1).unwrap();
+    skip(&mut short.open(PartitionId::FIRST).unwrap(), 1_500);
+    let mut store = history(&target.0)
+        .with_cluster(Arc::new(peer_of(&short, |_| Ok(()))))
+        .open(PartitionId::FIRST)
+        .unwrap();
     feed_up_to(&log, &mut store, 2_000);
     skip(&mut store, 2_010);
     assert!(store.needs_repair() && !store.repair(2_012) && !store.is_recovering());
@@ -149,15 +153,15 @@ fn a_long_history_with_a_recent_gap_is_not_replaced_by_a_short_one() {
 fn a_corrupt_segment_that_the_log_cannot_restore_is_reported_and_then_copied() {
     let (source, target, log) = (Folder::new("repair-source"), Folder::new("repair-target"), log());
     let peer = history(&source.0);
-    log.feed(&mut peer.open(1).unwrap());
+    log.feed(&mut peer.open(PartitionId::FIRST).unwrap());
     let damaged = history(&target.0).with_cluster(Arc::new(peer_of(&peer, |_| Ok(()))));
-    log.feed(&mut damaged.open(1).unwrap());
+    log.feed(&mut damaged.open(PartitionId::FIRST).unwrap());
     std::fs::write(target.0.join("1/ended/000000.db"), [0x5a; 8192]).unwrap();
-    let (mut store, end) = (damaged.open(1).unwrap(), log.entries.last().unwrap().1);
+    let (mut store, end) = (damaged.open(PartitionId::FIRST).unwrap(), log.entries.last().unwrap().1);
     assert_eq!(store.acknowledged(), end, "running instances and counters stay");
     assert!(damaged.completeness().since_ms > 0 && store.repair(end.index));
     drop(store);
-    drop(damaged.open(1).unwrap());
+    drop(damaged.open(PartitionId::FIRST).unwrap());
     assert_eq!(damaged.completeness().since_ms, 0);
     assert_same(&target.0, &source.0);
 }
@@ -168,5 +172,5 @@ fn a_history_that_is_being_created_has_nothing_to_copy() {
     let folder = Folder::new("being-created");
     std::fs::create_dir(folder.0.join("1")).unwrap();
     std::fs::write(folder.0.join("1/open.db"), "").unwrap();
-    assert!(history(&folder.0).export(1).unwrap().is_none());
+    assert!(history(&folder.0).export(PartitionId::FIRST).unwrap().is_none());
 }

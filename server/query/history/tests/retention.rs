@@ -1,6 +1,7 @@
 //! Retention removes the oldest instances first, and reports from when the history is complete.
 
 use serde_json::json;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::time::{Clock, Timestamp};
 use tidemill_history::{History, Masks, Mode, Settings};
 use tidemill_search::rfc3339;
@@ -54,7 +55,7 @@ fn the_size_limit_removes_the_oldest_segments() {
     assert!((1_000..COUNT - 1_000).contains(&kept), "{kept}");
     assert_eq!(total(&history, &json!({})), kept);
     let reopened = crate::streams::history(&folder.0);
-    drop(reopened.open(1).unwrap());
+    drop(reopened.open(PartitionId::FIRST).unwrap());
     assert_eq!(reopened.completeness().since_ms, history.completeness().since_ms);
 }
 
@@ -73,6 +74,6 @@ fn a_missing_segment_is_reported() {
     drop(filled(&folder, (Mode::Full, 1 << 30, 30), 4 * DAY_MS, START_MS));
     std::fs::remove_file(folder.0.join("1/ended/000002.db")).unwrap();
     let history = crate::streams::history(&folder.0);
-    drop(history.open(1).unwrap());
+    drop(history.open(PartitionId::FIRST).unwrap());
     assert!(history.completeness().since_ms > START_MS + 2 * DAY_MS);
 }

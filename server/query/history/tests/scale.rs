@@ -9,6 +9,7 @@
 use std::time::Instant;
 
 use serde_json::json;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::time::{Clock, Timestamp};
 use tidemill_history::limits::RECENT_TIME_MAX;
 use tidemill_history::{History, Masks, Mode, Settings};
@@ -72,7 +73,7 @@ fn filled(folder: &Folder, size: Size, start_ms: i64, clock: Clock) -> History {
         Crowd::fill(&history, size, start_ms);
         println!("written in {:.0} s", start.elapsed().as_secs_f64());
     }
-    drop(history.open(1).expect("it opens again"));
+    drop(history.open(PartitionId::FIRST).expect("it opens again"));
     history
 }
 
@@ -103,7 +104,7 @@ fn lists_cost_no_more_where_there_is_more() {
     let (clock, time) = Clock::simulated(Timestamp(START_MS));
     let size = Size { ended: 50_000, span_ms: 2 * DAY_MS, running: 50_000, incidents: 1_000 };
     let history = filled(&folder, size, START_MS, clock);
-    let mut store = history.open(1).unwrap();
+    let mut store = history.open(PartitionId::FIRST).unwrap();
     // While running instances are in memory, both tiers can fill the page. After their eviction, only one does.
     for item_steps in [100, 0] {
         assert_lists_are_cheap(&history, item_steps);
@@ -185,7 +186,7 @@ fn an_instance_costs_little() {
             Settings::new(&folder.0, Mode::Full, 10 << 30, 30, Masks::default()),
             Clock::system(),
         );
-        let mut store = history.open(1).expect("an empty folder");
+        let mut store = history.open(PartitionId::FIRST).expect("an empty folder");
         let (start, mut taken, mut flushed_ms) = (processor_us(), 0.0, START_MS);
         for batch in &batches {
             let before = processor_us();

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use serde_json::Value as Json;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
 use tidemill_history::{History, Masks, Mode, Settings};
 use tidemill_record::{
@@ -11,7 +12,7 @@ use tidemill_record::{
     put_record,
 };
 use tidemill_search::{Coverage, Request, Response, Search, SearchError};
-use tidemill_sinks::{Batch, OpenSink, Place, Sink};
+use tidemill_sinks::{Batch, OpenSink, Sink, SinkPosition};
 
 pub const START_MS: i64 = 1_798_700_000_000;
 
@@ -35,16 +36,16 @@ impl Drop for Folder {
 
 /// One log made of several streams.
 pub struct Log {
-    pub partition: u32,
+    pub partition: PartitionId,
     next_position: i64,
     next_key: u64,
     time_ms: i64,
     /// An entry for each record, with the place behind it.
-    pub entries: Vec<(Vec<u8>, Place)>,
+    pub entries: Vec<(Vec<u8>, SinkPosition)>,
 }
 
 impl Log {
-    pub fn new(partition: u32) -> Self {
+    pub fn new(partition: PartitionId) -> Self {
         Self { partition, next_position: 1, next_key: 1, time_ms: START_MS, entries: Vec::new() }
     }
 
@@ -90,11 +91,11 @@ impl Log {
     }
 
     /// Appends entries that were split off.
-    pub fn append_entries(&mut self, entries: Vec<(Vec<u8>, Place)>) {
+    pub fn append_entries(&mut self, entries: Vec<(Vec<u8>, SinkPosition)>) {
         for (bytes, _) in entries {
             let index = self.entries.len() as u64 + 1;
             self.entries
-                .push((bytes, Place { index, next_position: self.next_position, chain: Some(index) }));
+                .push((bytes, SinkPosition { index, next_position: self.next_position, chain: Some(index) }));
         }
     }
 
@@ -108,7 +109,7 @@ impl Log {
                     |prefix: &str| text.strip_prefix(prefix)?.parse().ok().filter(|key: &u64| *key < 100_000);
                 if let Some(key) = number("K") {
                     *highest = key.max(*highest);
-                    *json = compose_key(self.partition, self.next_key + key).into();
+                    *json = compose_key(self.partition.get(), self.next_key + key).into();
                 } else if let Some(parts) = text.strip_prefix("T+") {
                     let ms = parts.split('+').map(|part| part.parse::<i64>().unwrap_or(0)).sum::<i64>();
                     *json = (self.time_ms + ms).into();
@@ -144,11 +145,11 @@ impl Log {
         put_record(&mut bytes, &header, "", |out| out.extend_from_slice(&value));
         self.next_position += 1;
         let (index, next_position) = (self.entries.len() as u64 + 1, self.next_position);
-        self.entries.push((bytes, Place { index, next_position, chain: Some(index) }));
+        self.entries.push((bytes, SinkPosition { index, next_position, chain: Some(index) }));
     }
 
     /// Everything behind a place, in batches of so many entries.
-    pub fn batches(&self, from: Place, entry_count: usize) -> impl Iterator<Item = Batch> {
+    pub fn batches(&self, from: SinkPosition, entry_count: usize) -> impl Iterator<Item = Batch> {
         self.entries[from.index as usize..].chunks(entry_count).map(|entries| {
             let bytes = entries.iter().flat_map(|(bytes, _)| bytes.iter().copied()).collect();
             Batch::new(bytes, entries.last().expect("chunks are not empty").1)
@@ -174,10 +175,10 @@ pub fn history(folder: &Path) -> History {
 
 /// The history of these streams on one partition.
 pub fn history_of(folder: &Folder, names: &[&str]) -> (History, Log) {
-    let mut log = Log::new(1);
+    let mut log = Log::new(PartitionId::FIRST);
     names.iter().for_each(|name| log.append(name));
     let history = history(&folder.0);
-    log.feed(&mut history.open(1).expect("an empty folder"));
+    log.feed(&mut history.open(PartitionId::FIRST).expect("an empty folder"));
     (history, log)
 }
 

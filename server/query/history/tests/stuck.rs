@@ -1,6 +1,7 @@
 //! The marks of stuck instances.
 
 use serde_json::{Value as Json, json};
+use tidemill_core::ids::PartitionId;
 use tidemill_sinks::OpenSink;
 
 use crate::streams::{Folder, history, history_of, search};
@@ -22,7 +23,7 @@ fn a_history_of_release_0_3_gains_the_marks_and_keeps_its_other_tables() {
     let history = history(&folder.0);
     let mut after = |intent: &str, marked: i64| {
         log.append_dead_end(intent, marked, key);
-        log.feed(&mut history.open(1).expect("the history opens"));
+        log.feed(&mut history.open(PartitionId::FIRST).expect("the history opens"));
         let filters = [
             json!({"isStuck": true}),
             json!({"stuckReason": "JOIN"}),

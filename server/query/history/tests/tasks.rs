@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::time::{Clock, Timestamp};
 use tidemill_history::History;
 use tidemill_record::compose_key;
@@ -80,7 +81,7 @@ fn task_event(log: &mut Log, number: u64, task: &Json) {
 
 /// `memory_bytes` decides how many instances stay out of `open.db`.
 fn start(folder: &Folder, memory_bytes: u64) -> (History, Log) {
-    let (mut settings, mut log) = (settings(&folder.0), Log::new(1));
+    let (mut settings, mut log) = (settings(&folder.0), Log::new(PartitionId::FIRST));
     settings.memory_bytes = memory_bytes;
     for (key, id) in [(1, "even"), (2, "odd")] {
         log.append_event(
@@ -172,11 +173,11 @@ fn random_searches_agree_with_a_naive_filter() {
             task_event(&mut log, *number, task);
             instance_event(&mut log, *number, "ELEMENT_COMPLETED");
         }
-        log.feed(&mut history.open(1).unwrap());
+        log.feed(&mut history.open(PartitionId::FIRST).unwrap());
         (0..120).for_each(|_| check_random_search(&history, &tasks, &mut random));
         if round == 3 {
             // This leaves the file as release 0.3 has written it.
-            history.close(1);
+            history.close(PartitionId::FIRST);
             let triggers =
                 ["replaced", "inserted", "updated", "deleted"].map(|it| format!("DROP TRIGGER task_{it};"));
             let open = rusqlite::Connection::open(folder.0.join("1/open.db")).unwrap();
@@ -197,7 +198,7 @@ fn a_clerks_list_does_not_read_all_tasks() {
         });
         task_event(&mut log, number, &task);
     }
-    log.feed(&mut history.open(1).unwrap());
+    log.feed(&mut history.open(PartitionId::FIRST).unwrap());
     for (group, order) in ["all", "team100"].into_iter().flat_map(|group| ORDERS.map(|order| (group, order)))
     {
         let clerk =

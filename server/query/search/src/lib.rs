@@ -33,7 +33,7 @@ mod value;
 pub use endpoint::{ENDPOINTS, Endpoint, Store};
 pub use error::SearchError;
 pub use page::{Completeness, Coverage, Page, PageInfo};
-pub use parse::parse_key;
+pub use parse::{Clause, parse_key};
 pub use part::{Aggregates, Found, Item, Part, add_to, rows_of};
 pub use query::{Condition, Operator, Order, PageRequest, Query, Start, Test};
 pub use request::{Lookup, RecordsQuery, Request, Response, Scope, Search, Searcher, TaskViewer, Visibility};

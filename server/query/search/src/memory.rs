@@ -33,12 +33,8 @@ pub fn holds(condition: &Condition, item: &Json) -> bool {
 fn passes(kind: Kind, value: &Value, test: &Test) -> bool {
     let is_null = || kind.null().as_ref() == Some(value);
     match test {
-        Test::Compare(Operator::Eq, operand) => value == operand,
-        Test::Compare(Operator::Ne, operand) => value != operand,
-        Test::Compare(Operator::Lt, operand) => value < operand && !is_null(),
-        Test::Compare(Operator::Le, operand) => value <= operand && !is_null(),
-        Test::Compare(Operator::Gt, operand) => value > operand,
-        Test::Compare(Operator::Ge, operand) => value >= operand,
+        Test::Compare(Operator::Lt | Operator::Le, _) if is_null() => false,
+        Test::Compare(operator, operand) => operator.accepts(value.cmp(operand)),
         Test::In(is_in, values) => values.contains(value) == *is_in,
         Test::Like(_) if matches!(kind, Kind::Text(true)) && is_null() => false,
         Test::Like(pattern) => matches!(value, Value::Text(text) if matches(pattern, text)),

@@ -3,8 +3,7 @@
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::value::RawValue;
-use tidemill_cluster::BrokerId;
-use tidemill_core::ids::PartitionId;
+use tidemill_core::ids::{BrokerId, PartitionId};
 
 use crate::limits::{SEARCH_COUNT_MAX, SEARCH_PAGE_BYTES_MAX};
 use crate::part::first_beyond;

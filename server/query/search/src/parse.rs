@@ -114,6 +114,49 @@ fn list<'j>(json: &'j Json, path: &str) -> Parsed<&'j Vec<Json>> {
     json.as_array().ok_or_else(|| unreadable(path, "expected an array"))
 }
 
+/// An operator of a filter with its operand, which has not been converted to the type of a field yet.
+#[derive(Clone, Copy, Debug)]
+pub enum Clause<'j> {
+    /// `$eq`, `$neq`, `$gt`, `$gte`, `$lt` or `$lte`.
+    Compare(Operator, &'j Json),
+    /// `$in` (true) or `$notIn` (false).
+    In(bool, &'j [Json]),
+    /// `$exists`.
+    Exists(bool),
+    /// `$like`.
+    Like(&'j str),
+}
+
+impl<'j> Clause<'j> {
+    /// Parses the member of a filter at `path`.
+    ///
+    /// # Errors
+    /// The operator is unknown, or the operand has the wrong type or is too long.
+    pub fn parse(operator: &str, operand: &'j Json, path: &str) -> Parsed<Self> {
+        Ok(match operator {
+            "$eq" => Self::Compare(Operator::Eq, operand),
+            "$neq" => Self::Compare(Operator::Ne, operand),
+            "$gt" => Self::Compare(Operator::Gt, operand),
+            "$gte" => Self::Compare(Operator::Ge, operand),
+            "$lt" => Self::Compare(Operator::Lt, operand),
+            "$lte" => Self::Compare(Operator::Le, operand),
+            "$in" | "$notIn" => Self::In(operator == "$in", list(operand, path)?),
+            "$exists" => {
+                Self::Exists(operand.as_bool().ok_or_else(|| unreadable(path, "expected true or false"))?)
+            }
+            "$like" => match operand.as_str().ok_or_else(|| unreadable(path, "expected a string"))? {
+                pattern if pattern.chars().count() <= SEARCH_PATTERN_LENGTH_MAX => Self::Like(pattern),
+                _ => {
+                    return invalid(format!(
+                        "The value for {path} is longer than {SEARCH_PATTERN_LENGTH_MAX} characters"
+                    ));
+                }
+            },
+            _ => return Err(unknown(path)),
+        })
+    }
+}
+
 /// Parses a filter and counts its conditions.
 struct FilterParser {
     entity: &'static Entity,
@@ -209,27 +252,16 @@ impl FilterParser {
         let mut tests = Vec::new();
         for (operator, operand) in operators {
             let path = format!("{path}.{operator}");
-            let compare = |operator| value(field, operand, &path).map(|value| Test::Compare(operator, value));
             let is_ordered = matches!(field.kind, Kind::Integer | Kind::Date);
-            let test = match operator.as_str() {
-                "$eq" => compare(Operator::Eq)?,
-                "$neq" => compare(Operator::Ne)?,
-                "$gt" if is_ordered => compare(Operator::Gt)?,
-                "$gte" if is_ordered => compare(Operator::Ge)?,
-                "$lt" if is_ordered => compare(Operator::Lt)?,
-                "$lte" if is_ordered => compare(Operator::Le)?,
-                "$in" | "$notIn" => {
-                    let operands = list(operand, &path)?;
-                    if operands.is_empty() && (operator == "$notIn" || is_in_unused(field, operators)) {
-                        continue;
-                    }
-                    Test::In(operator == "$in", self.values(field, operands, &path)?)
+            let test = match Clause::parse(operator, operand, &path)? {
+                Clause::Compare(operator, _) if operator.is_ordering() && !is_ordered => {
+                    return Err(unknown(&path));
                 }
-                "$exists" => Test::Exists(
-                    operand.as_bool().ok_or_else(|| unreadable(&path, "expected true or false"))?,
-                ),
-                "$like" => like(field, operand, &path)?,
-                _ => return Err(unknown(&path)),
+                Clause::Compare(operator, operand) => Test::Compare(operator, value(field, operand, &path)?),
+                Clause::In(is_in, []) if !is_in || is_in_unused(field, operators) => continue,
+                Clause::In(is_in, operands) => Test::In(is_in, self.values(field, operands, &path)?),
+                Clause::Exists(exists) => Test::Exists(exists),
+                Clause::Like(pattern) => like(field, pattern, &path)?,
             };
             self.count(1, &path)?;
             tests.push(test);
@@ -283,13 +315,7 @@ fn with_surrogate_pairs(pattern: &str) -> String {
     pattern.chars().map(spell).collect()
 }
 
-fn like(field: &Field, json: &Json, path: &str) -> Parsed<Test> {
-    let pattern = json.as_str().ok_or_else(|| unreadable(path, "expected a string"))?;
-    if pattern.chars().count() > SEARCH_PATTERN_LENGTH_MAX {
-        return invalid(format!(
-            "The value for {path} is longer than {SEARCH_PATTERN_LENGTH_MAX} characters"
-        ));
-    }
+fn like(field: &Field, pattern: &str, path: &str) -> Parsed<Test> {
     match field.kind {
         Kind::Text(_) if field.comparison == Comparison::Json => {
             Ok(Test::Like(with_surrogate_pairs(pattern)))

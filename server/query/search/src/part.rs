@@ -21,7 +21,7 @@ pub enum Part {
 
 impl Part {
     /// Drops the last items so that the part fits into a frame. Escaping them as JSON text adds up to a half.
-    pub(crate) fn truncate_for_peer(&mut self) {
+    pub fn truncate_for_peer(&mut self) {
         let Self::Found(found) = self else { return };
         if let Some(end) = first_beyond(&found.items, SEARCH_PART_BYTES_MAX).filter(|end| *end > 0) {
             found.items.truncate(end);

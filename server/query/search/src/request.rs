@@ -19,7 +19,7 @@ pub trait Searcher: Send + Sync {
     fn search(&self, request: &Request, scope: &Scope) -> Result<Response, SearchError>;
 
     /// Whether an external store may have instances of a partition that searches do not find.
-    fn is_exported(&self, _partition: u32) -> bool {
+    fn is_exported(&self, _partition: PartitionId) -> bool {
         false
     }
 }
@@ -32,10 +32,12 @@ pub struct Request {
     /// The key in the path, if there is one.
     pub key: Option<i64>,
     /// The client's text. Peers receive this, because release 0.2 understands nothing else.
-    pub(crate) method: &'static str,
-    pub(crate) path: String,
+    pub method: &'static str,
+    /// The path of the HTTP request, which is forwarded to peers.
+    pub path: String,
     pub(crate) query_string: String,
-    pub(crate) body: Vec<u8>,
+    /// The body of the HTTP request, which is forwarded to peers.
+    pub body: Vec<u8>,
 }
 
 impl Request {

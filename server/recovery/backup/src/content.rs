@@ -19,7 +19,7 @@ use tidemill_record::{RecordView, compact};
 use crate::chunk::Progress;
 use crate::key::content_hash;
 use crate::manifest::{Chunk, Complete, FORMAT, StoredSnapshot, read};
-use crate::{BackupError, BackupId, Begun, PartitionManifest, Store};
+use crate::{BackupError, BackupId, BackupMetadata, PartitionManifest, Store};
 
 pub(crate) const STORED_HEADER_BYTES: usize = 24;
 
@@ -273,7 +273,7 @@ pub(crate) fn complete_of(store: &Store, id: BackupId) -> Result<Complete, Backu
     if let Some(complete) = read::<Complete>(store, &id.object("complete"))? {
         return Ok(complete);
     }
-    let exists = read::<Begun>(store, &id.object("begun"))?.is_some();
+    let exists = read::<BackupMetadata>(store, &id.object("begun"))?.is_some();
     let why = if exists { "is not complete" } else { "does not exist" };
     Err(BackupError::Unusable(format!(
         "backup {id} {why}; run `tidemill backup list` to see the available backups"

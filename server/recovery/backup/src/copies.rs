@@ -3,6 +3,8 @@
 //! The brokers of a new cluster are restored separately, but must derive the same cluster ID. Each of them therefore
 //! records its restores in the store: its first restore belongs to copy 1, its second to copy 2, and so on.
 
+use tidemill_core::ids::BrokerId;
+
 use crate::limits::COPY_COUNT_MAX;
 use crate::lock::random_number;
 use crate::{BackupError, BackupId, Store};
@@ -23,7 +25,7 @@ pub fn join_copy(
     store: &Store,
     id: BackupId,
     cluster: u64,
-    node_id: u32,
+    node_id: BrokerId,
     token: u64,
 ) -> Result<u32, BackupError> {
     for copy in 1..=COPY_COUNT_MAX {

@@ -7,7 +7,7 @@ use crate::key::content_hash;
 use crate::lock::random_number;
 use crate::manifest::{Complete, Failed, read, write};
 use crate::overview::{complete_ids, purpose_of};
-use crate::{BackupError, BackupId, Begun, PartitionManifest, Store, StoreLock, remove_unfinished};
+use crate::{BackupError, BackupId, BackupMetadata, PartitionManifest, Store, StoreLock, remove_unfinished};
 
 /// A backup in progress. Dropping it leaves the backup unfinished.
 pub struct Creation {
@@ -48,19 +48,19 @@ impl Creation {
     ///
     /// # Errors
     /// The store fails.
-    pub fn describe(&self, begun: &Begun) -> Result<(), BackupError> {
-        assert!(begun.id == self.id && begun.nonce == self.nonce, "the same backup");
-        write(self.lock.store(), &self.id.object("begun"), begun)
+    pub fn describe(&self, metadata: &BackupMetadata) -> Result<(), BackupError> {
+        assert!(metadata.id == self.id && metadata.nonce == self.nonce, "the same backup");
+        write(self.lock.store(), &self.id.object("begun"), metadata)
     }
 
     /// Checks the manifests of all partitions, and marks the backup as complete.
     ///
     /// # Errors
     /// A partition is missing, or the store fails.
-    pub fn complete(&self, begun: &Begun, ended_ms: i64) -> Result<Completed, BackupError> {
+    pub fn complete(&self, metadata: &BackupMetadata, ended_ms: i64) -> Result<Completed, BackupError> {
         let store = self.lock.store();
         let (mut partitions, mut completed) = (Vec::new(), Completed { bytes: 0, sent_bytes: 0 });
-        for cut in &begun.cuts {
+        for cut in &metadata.cuts {
             let name = self.id.partition(cut.partition);
             let text = store.get(&name)?.ok_or_else(|| BackupError::corrupt(&name, "it is missing"))?;
             let manifest: PartitionManifest = serde_json::from_slice(&text)
@@ -73,18 +73,18 @@ impl Creation {
             partitions.push((cut.partition, content_hash(store.key(), &text)));
         }
         let complete = Complete {
-            began_ms: begun.began_ms,
-            covered_ms: begun.covered_ms,
+            began_ms: metadata.began_ms,
+            covered_ms: metadata.covered_ms,
             ended_ms,
-            version: begun.version.clone(),
-            cluster_name: begun.cluster_name.clone(),
+            version: metadata.version.clone(),
+            cluster_name: metadata.cluster_name.clone(),
             partitions,
             bytes: completed.bytes,
             sent_bytes: completed.sent_bytes,
-            cluster_id: begun.cluster_id,
-            lineage: begun.lineage.clone(),
-            cuts: begun.cuts.clone(),
-            deleted_below: begun.deleted_partitions().max().map_or(0, |last| last + 1),
+            cluster_id: metadata.cluster_id,
+            lineage: metadata.lineage.clone(),
+            cuts: metadata.cuts.clone(),
+            deleted_below: metadata.deleted_partitions().max().map_or(0, |last| last + 1),
         };
         self.lock.check()?;
         write(store, &self.id.object("complete"), &complete)?;
@@ -104,9 +104,10 @@ impl Creation {
 ///
 /// # Errors
 /// The store fails, or has no such backup.
-pub fn begun(store: &Store, id: BackupId, nonce: u64) -> Result<Begun, BackupError> {
-    let begun = read::<Begun>(store, &id.object("begun"))?.filter(|begun| begun.nonce == nonce);
-    begun.ok_or_else(|| {
+pub fn read_metadata(store: &Store, id: BackupId, nonce: u64) -> Result<BackupMetadata, BackupError> {
+    let metadata =
+        read::<BackupMetadata>(store, &id.object("begun"))?.filter(|metadata| metadata.nonce == nonce);
+    metadata.ok_or_else(|| {
         BackupError::Setting(format!(
             "backup {id} was not found in {store}; all brokers must use the same --backup-store, and a directory must be \
              shared between their machines"
@@ -118,7 +119,7 @@ pub fn begun(store: &Store, id: BackupId, nonce: u64) -> Result<Begun, BackupErr
 ///
 /// # Errors
 /// The store fails.
-pub fn keep_partition(store: &Store, id: BackupId, manifest: &PartitionManifest) -> Result<(), BackupError> {
+pub fn write_manifest(store: &Store, id: BackupId, manifest: &PartitionManifest) -> Result<(), BackupError> {
     write(store, &id.partition(manifest.cut.partition), manifest)
 }
 

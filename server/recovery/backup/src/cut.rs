@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_cluster::{ClusterView, ReplicaPlacement, Topic};
+use tidemill_core::ids::BrokerId;
 
 use crate::Cut;
 
@@ -17,8 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// How often the mark is retried on a partition that cannot append another entry.
 const MARK_COUNT_MAX: u32 = 100;
 
-/// Each partition with the broker (from 1) that led it at the cut.
-pub type Cuts = Vec<(u32, Cut)>;
+/// Each partition with the broker that led it at the cut.
+pub type Cuts = Vec<(BrokerId, Cut)>;
 
 /// A cut, and the catalog at that cut.
 pub struct ClusterCut {
@@ -31,14 +32,14 @@ pub struct ClusterCut {
 }
 
 /// The leader of each partition and its status, in one phase of a cut.
-type Phase = BTreeMap<u32, (u32, LeaderStatus)>;
+type Phase = BTreeMap<u32, (BrokerId, LeaderStatus)>;
 
 /// The brokers of a cluster, as seen by the one that coordinates a cut. The simulator implements this as well.
 pub trait Brokers {
     /// The coordinator's view of the cluster.
     fn view(&self) -> &ClusterView;
-    /// Runs a step on all reachable brokers. Returns each partition leader's status, with its broker's number (from 1).
-    fn step(&mut self, step: CutStep) -> Vec<(u32, LeaderStatus)>;
+    /// Runs a step on all reachable brokers. Returns each partition leader's status, with its broker.
+    fn step(&mut self, step: CutStep) -> Vec<(BrokerId, LeaderStatus)>;
     /// The coordinator's monotonic clock.
     fn now_ns(&self) -> u64;
     /// Blocks for `time`, or advances the simulated clock.
@@ -65,9 +66,9 @@ pub fn cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
 
 fn take_step(brokers: &mut dyn Brokers, step: CutStep) -> Phase {
     let mut phase = Phase::new();
-    for (node, status) in brokers.step(step) {
+    for (broker, status) in brokers.step(step) {
         if phase.get(&status.partition).is_none_or(|(_, known)| known.term < status.term) {
-            phase.insert(status.partition, (node, status));
+            phase.insert(status.partition, (broker, status));
         }
     }
     phase
@@ -104,8 +105,8 @@ fn try_cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
         }
     }
     let cut = |partition: u32| {
-        let (node, LeaderStatus { term, index, chain, .. }) = marked[&partition];
-        (node, Cut { partition, index, term, chain })
+        let (broker, LeaderStatus { term, index, chain, .. }) = marked[&partition];
+        (broker, Cut { partition, index, term, chain })
     };
     Ok(ClusterCut { cuts: partitions.into_iter().map(cut).collect(), topics, placement })
 }
@@ -146,7 +147,7 @@ mod tests {
 
     fn phase(term: u64, index: u64, committed: u64) -> Phase {
         let status = LeaderStatus { partition: 1, term, index, chain: 0, committed, catalog: None };
-        Phase::from([(1, (1, status))])
+        Phase::from([(1, (BrokerId::FIRST, status))])
     }
 
     #[test]

@@ -8,9 +8,9 @@ use crate::chunk::{Chunker, Progress, send_all};
 use crate::content::{chunk, manifest_of};
 use crate::limits::CHUNK_BYTES_MIN;
 use crate::manifest::StoredFile;
-use crate::moment::CATALOG_PARTITION;
+use crate::restore_point::CATALOG_PARTITION;
 use crate::upload::has_all;
-use crate::{BackupError, Moment, PartitionManifest, Store};
+use crate::{BackupError, PartitionManifest, RestorePoint, Store};
 
 impl PartitionManifest {
     /// Whether the documents belong in this manifest.
@@ -58,12 +58,12 @@ impl PartitionManifest {
     }
 }
 
-impl Moment {
+impl RestorePoint {
     fn document_groups(&self, store: &Store) -> Result<Vec<StoredFile>, BackupError> {
-        if self.begun.cuts.iter().all(|cut| cut.partition != CATALOG_PARTITION) {
+        if self.metadata.cuts.iter().all(|cut| cut.partition != CATALOG_PARTITION) {
             return Ok(Vec::new());
         }
-        Ok(manifest_of(store, self.begun.id, &self.complete, CATALOG_PARTITION)?.documents)
+        Ok(manifest_of(store, self.metadata.id, &self.complete, CATALOG_PARTITION)?.documents)
     }
 
     /// Whether the backup contains documents.

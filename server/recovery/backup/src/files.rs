@@ -8,7 +8,7 @@ use crate::chunk::{Progress, send_all};
 use crate::content::{chunk, manifest_of};
 use crate::manifest::StoredFile;
 use crate::upload::has_all;
-use crate::{BackupError, Moment, PartitionManifest, Store};
+use crate::{BackupError, PartitionManifest, RestorePoint, Store};
 
 /// The files are databases whose pages keep their offsets, so chunks of a fixed size are shared between backups.
 const CHUNK_BYTES: u64 = 4 << 20;
@@ -57,7 +57,7 @@ impl PartitionManifest {
     }
 }
 
-impl Moment {
+impl RestorePoint {
     /// Reads and checks the files of a partition. `create` returns the file that a name is written to, or `None` to
     /// discard the data.
     ///
@@ -71,11 +71,11 @@ impl Moment {
         progress: &Progress,
     ) -> Result<(), BackupError> {
         // The partition may have been created after the backup.
-        if self.begun.cuts.iter().all(|cut| cut.partition != partition) {
+        if self.metadata.cuts.iter().all(|cut| cut.partition != partition) {
             return Ok(());
         }
         for StoredFile { name, chunks, .. } in
-            &manifest_of(store, self.begun.id, &self.complete, partition)?.files
+            &manifest_of(store, self.metadata.id, &self.complete, partition)?.files
         {
             let mut file = create(name).map_err(failed(name))?;
             for listed in chunks {

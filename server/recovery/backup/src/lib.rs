@@ -1,7 +1,7 @@
 //! The backup store, log archiving, and the upload and restore of partitions.
 //!
 //! A [`Store`] is a directory or an S3 bucket, optionally encrypted with a [`Key`]. A [`Creation`] represents a backup
-//! in progress, [`upload()`] writes one partition to it, and [`LogStream`] archives the log. A [`Moment`] is the state
+//! in progress, [`upload()`] writes one partition to it, and [`LogStream`] archives the log. A [`RestorePoint`] is the state
 //! that a restore returns to, and [`verify()`] checks a backup with a dry run of the restore. The [`standby`] module
 //! keeps a local mirror of a store.
 //!
@@ -40,26 +40,26 @@ mod key;
 pub mod limits;
 mod lock;
 mod manifest;
-mod moment;
 mod overview;
 mod restore;
+mod restore_point;
 pub mod standby;
 mod store;
 mod upload;
 mod verify;
 
 pub use archive::{
-    ARCHIVE_INTERVAL, ArchiveGaps, LogStream, Mark, Stored, load_marks, log_archiver, read_archived_records,
-    save_marks,
+    ARCHIVE_INTERVAL, ArchiveGaps, LogStream, Mark, StoreContents, load_marks, log_archiver,
+    read_archived_records, save_marks,
 };
 pub use copies::{join_copy, restore_token};
-pub use creation::{Completed, Creation, begun, earlier_manifest, keep_partition};
+pub use creation::{Completed, Creation, earlier_manifest, read_metadata, write_manifest};
 pub use error::BackupError;
 pub use key::Key;
 pub use lock::{Holder, StoreLock};
-pub use manifest::{BackupId, Begun, Cut, FORMAT, PartitionManifest, StoredTopic};
-pub use moment::{Moment, Wanted, time_text};
+pub use manifest::{BackupId, BackupMetadata, Cut, FORMAT, PartitionManifest, StoredTopic};
 pub use overview::{Overview, State, clusters, delete, expired, find, list, remove_unfinished};
+pub use restore_point::{RestorePoint, RestoreTarget, time_text};
 pub use store::Store;
 pub use tidemill_objects::Location;
 pub use upload::{Progress, Source, upload};

@@ -7,6 +7,7 @@ use std::str::FromStr;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tidemill_cluster::{Lineage, SettingValues};
+use tidemill_core::ids::BrokerId;
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_record::TopicStage;
 
@@ -128,7 +129,7 @@ mod stage_name {
 /// The metadata of a backup and its cluster, which is stored as the `begun` object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Begun {
+pub struct BackupMetadata {
     /// The format version of the whole backup.
     pub format: u32,
     /// The version of the broker that made it.
@@ -159,7 +160,7 @@ pub struct Begun {
     /// The initial number of brokers.
     pub founder_count: u32,
     /// The brokers at the time of the backup.
-    pub brokers: Vec<u32>,
+    pub brokers: Vec<BrokerId>,
     /// The changes of membership and replica placement since the cluster was bootstrapped.
     pub changes: Vec<serde_json::Value>,
     /// All ranges of partitions except the initial one of the default topic, including deleted ones.
@@ -168,7 +169,7 @@ pub struct Begun {
     pub cuts: Vec<Cut>,
 }
 
-impl Begun {
+impl BackupMetadata {
     /// The cluster and its ancestors.
     pub fn lineage(&self) -> Lineage {
         self.lineage.clone().unwrap_or_else(|| Lineage::of_log(self.cluster_id, true))
@@ -275,7 +276,7 @@ pub(crate) struct Complete {
     /// A partition below this number that has no cut was deleted before the backup.
     #[serde(default)]
     pub(crate) deleted_below: u32,
-    /// [`Begun::covered_ms`]. Releases up to 0.3 do not repeat it here.
+    /// [`BackupMetadata::covered_ms`]. Releases up to 0.3 do not repeat it here.
     #[serde(default)]
     pub(crate) covered_ms: Option<i64>,
 }

@@ -12,7 +12,7 @@ use crate::archive::{Archive, prune};
 use crate::collect::collect;
 use crate::lock::current;
 use crate::manifest::{Complete, Failed, read};
-use crate::{BackupError, BackupId, Begun, Store, StoreLock};
+use crate::{BackupError, BackupId, BackupMetadata, Store, StoreLock};
 
 /// The prefix of the lock's purpose while a backup is in progress.
 const BACKUP_PURPOSE_PREFIX: &str = "backup ";
@@ -153,10 +153,10 @@ fn read_overview(
     {
         return Overview::of_complete(store, id, complete, archives);
     }
-    if let Some(begun) = read::<Begun>(store, &id.object("begun"))? {
-        overview.began_ms = Some(begun.began_ms);
-        (overview.version, overview.cluster_name) = (begun.version, begun.cluster_name);
-        overview.partitions = begun.cuts.iter().map(|cut| cut.partition).collect();
+    if let Some(metadata) = read::<BackupMetadata>(store, &id.object("begun"))? {
+        overview.began_ms = Some(metadata.began_ms);
+        (overview.version, overview.cluster_name) = (metadata.version, metadata.cluster_name);
+        overview.partitions = metadata.cuts.iter().map(|cut| cut.partition).collect();
     }
     overview.state = match read::<Failed>(store, &id.object("failed"))? {
         Some(Failed { reason }) => State::Failed(reason),

@@ -10,7 +10,7 @@ use tidemill_partition::snapshot::{SnapshotMeta, SnapshotWriter};
 
 use crate::archive::{Until, follow};
 use crate::content::{StoredEntry, Target, log_start, manifest_of, read_partition};
-use crate::moment::{LogReplay, Moment, time_text};
+use crate::restore_point::{LogReplay, RestorePoint, time_text};
 use crate::{BackupError, Progress, Store};
 
 /// The maximum number of journal operations in flight.
@@ -120,7 +120,7 @@ impl Target for Writer<'_> {
     }
 }
 
-impl Moment {
+impl RestorePoint {
     /// Restores a partition into the empty `directory`, as part of cluster `cluster_id`. All data is verified as it is
     /// read.
     ///
@@ -141,7 +141,7 @@ impl Moment {
     /// Restores a partition through `io`, which may be a simulated disk.
     ///
     /// # Errors
-    /// See [`Moment::restore_partition`].
+    /// See [`RestorePoint::restore_partition`].
     pub fn restore_partition_on(
         &self,
         io: Box<dyn Io>,
@@ -185,8 +185,8 @@ impl Moment {
         target: &mut dyn Target,
         progress: &Progress,
     ) -> Result<LogPosition, BackupError> {
-        let id = self.begun.id;
-        if self.begun.cuts.iter().any(|cut| cut.partition == partition) {
+        let id = self.metadata.id;
+        if self.metadata.cuts.iter().any(|cut| cut.partition == partition) {
             let manifest = manifest_of(store, id, &self.complete, partition)?;
             return read_partition(store, &id.partition(partition), &manifest, target, progress);
         }
@@ -194,7 +194,7 @@ impl Moment {
             return Err(BackupError::Unusable(format!("backup {id} does not contain partition {partition}")));
         }
         // The partition was created after the backup, so the archive has its log from the first entry.
-        let start = log_start(Identity { cluster: self.begun.cluster_id, partition });
+        let start = log_start(Identity { cluster: self.metadata.cluster_id, partition });
         target.log(start)?;
         Ok(start)
     }

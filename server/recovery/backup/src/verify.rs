@@ -1,6 +1,6 @@
 //! Checks a backup by a dry run of its restore.
 //!
-//! The dry run uses the restore's own code ([`Moment`]) and goes to the latest reported time, so it reads
+//! The dry run uses the restore's own code ([`RestorePoint`]) and goes to the latest reported time, so it reads
 //! everything that a restore to this or any earlier time needs. The rest of the archived log is then checked for gaps.
 
 use std::collections::BTreeSet;
@@ -11,9 +11,9 @@ use tidemill_journal::{Identity, LogPosition};
 use crate::archive::{Archive, Until, follow, list_pieces};
 use crate::content::{Discard, log_start};
 use crate::manifest::Complete;
-use crate::moment::{LogReplay, gap_text};
 use crate::overview::complete_backups;
-use crate::{BackupError, BackupId, Begun, Moment, Progress, Store, StoredTopic, time_text};
+use crate::restore_point::{LogReplay, gap_text};
+use crate::{BackupError, BackupId, BackupMetadata, Progress, RestorePoint, Store, StoredTopic, time_text};
 
 /// A gap is reported if this many listings show it. One listing can miss pieces that a running broker is merging.
 const GAP_LISTING_COUNT: u32 = 3;
@@ -40,49 +40,49 @@ pub struct Verified {
 pub fn verify(
     store: &Store,
     id: BackupId,
-    plan: impl FnOnce(&mut Moment) -> Result<(), String>,
+    plan: impl FnOnce(&mut RestorePoint) -> Result<(), String>,
     progress: &Progress,
 ) -> Result<Verified, BackupError> {
-    let mut moment = Moment::of_backup(store, id)?;
-    let cluster_id = moment.complete.cluster_id;
+    let mut restore_point = RestorePoint::of_backup(store, id)?;
+    let cluster_id = restore_point.complete.cluster_id;
     let mut archive = Archive::read(store, cluster_id)?;
     if let Some(error) = archive.corrupt_marks.pop() {
         return Err(error);
     }
-    let later = later_backups(store, id, &moment.complete)?;
+    let later = later_backups(store, id, &restore_point.complete)?;
     let next_ms = later.first().map_or(i64::MAX, |next| next.began_ms);
-    let log_to_ms = archive.reach(&moment.complete, next_ms);
+    let log_to_ms = archive.reach(&restore_point.complete, next_ms);
     let unused = match log_to_ms {
         Some(time_ms) => {
-            moment.log = Some(LogReplay { time_ms, archive, catalog: None });
+            restore_point.log = Some(LogReplay { time_ms, archive, catalog: None });
             None
         }
         None => Some(archive),
     };
-    plan(&mut moment).map_err(BackupError::Unusable)?;
+    plan(&mut restore_point).map_err(BackupError::Unusable)?;
 
     let archive =
-        moment.log.as_ref().map(|log| &log.archive).or(unused.as_ref()).expect("one of them has it");
-    let deleted: BTreeSet<u32> = moment.begun.deleted_partitions().collect();
-    let known = partitions(&moment.begun);
+        restore_point.log.as_ref().map(|log| &log.archive).or(unused.as_ref()).expect("one of them has it");
+    let deleted: BTreeSet<u32> = restore_point.metadata.deleted_partitions().collect();
+    let known = partitions(&restore_point.metadata);
     let mut first_gap = None;
     for partition in known.iter().copied().chain(archive.partitions()).collect::<BTreeSet<u32>>() {
         let identity = Identity { cluster: cluster_id, partition };
-        if moment.complete.needs_log_after(partition) == u64::MAX {
+        if restore_point.complete.needs_log_after(partition) == u64::MAX {
             continue;
         }
-        moment.restore_files(store, partition, &|_| Ok(None), progress)?;
+        restore_point.restore_files(store, partition, &|_| Ok(None), progress)?;
         let end = if deleted.contains(&partition) {
             // A restore to an earlier time needs it. The search for gaps reads its log.
-            moment.read_backup(store, partition, &mut Discard, progress)?
+            restore_point.read_backup(store, partition, &mut Discard, progress)?
         } else if known.contains(&partition) {
-            moment.read_partition(store, partition, &mut Discard, progress)?
+            restore_point.read_partition(store, partition, &mut Discard, progress)?
         } else {
             log_start(identity)
         };
         first_gap = first_gap.or(find_gap(store, archive, identity, end, &later, progress)?);
     }
-    moment.read_documents(store, &mut |_| Ok(()), progress)?;
+    restore_point.read_documents(store, &mut |_| Ok(()), progress)?;
     if let Some(gap) = first_gap {
         let usable = log_to_ms
             .map_or("only to the time when it was taken".to_owned(), |ms| format!("up to {}", time_text(ms)));
@@ -91,16 +91,16 @@ pub fn verify(
         )));
     }
     Ok(Verified {
-        partition_count: moment.complete.partitions.len(),
+        partition_count: restore_point.complete.partitions.len(),
         bytes: progress.read_bytes.load(Ordering::Relaxed),
         log_to_ms,
     })
 }
 
 /// All partitions, including deleted ones.
-fn partitions(begun: &Begun) -> BTreeSet<u32> {
-    let of_topics = begun.topics.iter().flat_map(StoredTopic::partitions);
-    begun.cuts.iter().map(|cut| cut.partition).chain(of_topics).collect()
+fn partitions(metadata: &BackupMetadata) -> BTreeSet<u32> {
+    let of_topics = metadata.topics.iter().flat_map(StoredTopic::partitions);
+    metadata.cuts.iter().map(|cut| cut.partition).chain(of_topics).collect()
 }
 
 /// The usable later backups of the same cluster, oldest first.

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use tidemill_backup::{
-    BackupError, BackupId, Cut, Location, LogStream, Mark, Moment, Progress, Store, Stored, Wanted, delete,
-    join_copy, list, save_marks,
+    BackupError, BackupId, Cut, Location, LogStream, Mark, Progress, RestorePoint, RestoreTarget, Store,
+    StoreContents, delete, join_copy, list, save_marks,
 };
-use tidemill_core::ids::Index;
+use tidemill_core::ids::{BrokerId, Index};
 use tidemill_core::io::Io;
 use tidemill_journal::Journal;
 use tidemill_record::value::{TopicValue, Value};
@@ -52,7 +52,7 @@ impl Site {
     }
 
     pub fn resume(&self, is_corrupt: bool) -> Option<LogStream> {
-        let stored = Stored::read(&self.store, CLUSTER).unwrap();
+        let stored = StoreContents::read(&self.store, CLUSTER).unwrap();
         LogStream::resume(&self.journal.handle(), 1, &stored, is_corrupt)
     }
 
@@ -60,14 +60,14 @@ impl Site {
         let end = self.journal.last_index().get();
         stream.send(&self.store, end, &Progress::default()).unwrap();
         let mark = Mark { partition: 1, term: 2, index: end, covered_ms: self.now_ms + 500 };
-        save_marks(&self.store, CLUSTER, 0, &[mark]).unwrap();
+        save_marks(&self.store, CLUSTER, BrokerId(0), &[mark]).unwrap();
     }
 
     /// Restores the partition, and returns the index of its last entry.
-    pub fn restored(&self, name: &str, wanted: Wanted) -> Result<u64, BackupError> {
-        let moment = Moment::find(&self.store, wanted)?;
+    pub fn restored(&self, name: &str, wanted: RestoreTarget) -> Result<u64, BackupError> {
+        let restore_point = RestorePoint::find(&self.store, wanted)?;
         let directory = self.directory.0.join(name);
-        moment.restore_partition(&self.store, 1, &directory, CLUSTER + 1, &Progress::default())?;
+        restore_point.restore_partition(&self.store, 1, &directory, CLUSTER + 1, &Progress::default())?;
         Ok(open(&directory, CLUSTER + 1).1.last_index().get())
     }
 
@@ -99,14 +99,14 @@ fn any_second_of_an_incrementally_archived_log_can_be_restored() {
     site.write(9);
     site.send(&mut stream);
 
-    assert_eq!(site.restored("all", Wanted::Latest).unwrap(), 60);
-    assert_eq!(site.restored("backup", Wanted::Backup(id)).unwrap(), 11);
-    assert_eq!(site.restored("first", Wanted::Time(11_999, None)).unwrap(), 11);
+    assert_eq!(site.restored("all", RestoreTarget::Latest).unwrap(), 60);
+    assert_eq!(site.restored("backup", RestoreTarget::Backup(id)).unwrap(), 11);
+    assert_eq!(site.restored("first", RestoreTarget::Time(11_999, None)).unwrap(), 11);
     for second in [12, 30, 51, 52, 60] {
-        let last = site.restored(&format!("to-{second}"), Wanted::Time(second * 1000, None)).unwrap();
+        let last = site.restored(&format!("to-{second}"), RestoreTarget::Time(second * 1000, None)).unwrap();
         assert_eq!(last, second as u64, "one entry per second");
     }
-    let beyond = site.restored("beyond", Wanted::Time(61_000, None)).unwrap_err().to_string();
+    let beyond = site.restored("beyond", RestoreTarget::Time(61_000, None)).unwrap_err().to_string();
     assert!(beyond.contains("ends at 1970-01-01T00:01:00.5 UTC"), "{beyond}");
     assert_eq!(list(&site.store).unwrap()[0].log_to_ms, Some(60_500));
     assert_eq!(verify(&site.store, id).unwrap().log_to_ms, Some(60_500));
@@ -117,9 +117,9 @@ fn the_reported_time_can_be_restored_without_archived_log() {
     let mut site = Site::new("no-log");
     site.write(10);
     site.back_up(1);
-    let time_ms = Stored::read(&site.store, CLUSTER).unwrap().restorable_ms().unwrap();
-    assert_eq!(site.restored("reported", Wanted::Time(time_ms, None)).unwrap(), 11);
-    assert!(site.restored("later", Wanted::Time(time_ms + 1, None)).is_err());
+    let time_ms = StoreContents::read(&site.store, CLUSTER).unwrap().restorable_ms().unwrap();
+    assert_eq!(site.restored("reported", RestoreTarget::Time(time_ms, None)).unwrap(), 11);
+    assert!(site.restored("later", RestoreTarget::Time(time_ms + 1, None)).is_err());
 }
 
 /// The broker was killed after it had sent the catalog's log, and before it had sent that of the new partitions.
@@ -143,12 +143,12 @@ fn the_restorable_time_ends_before_a_topic_whose_log_is_not_archived() {
     site.send(&mut stream);
     let restorable_ms = || list(&site.store).unwrap()[0].log_to_ms;
     assert_eq!(restorable_ms(), Some(3399));
-    assert_eq!(site.restored("before", Wanted::Latest).unwrap(), 3);
+    assert_eq!(site.restored("before", RestoreTarget::Latest).unwrap(), 3);
 
     let idle = |partition| Mark { partition, term: 1, index: 0, covered_ms: 5000 };
-    save_marks(&site.store, CLUSTER, 1, &[idle(2)]).unwrap();
+    save_marks(&site.store, CLUSTER, BrokerId(1), &[idle(2)]).unwrap();
     assert_eq!(restorable_ms(), Some(3399), "partition 3 is still missing");
-    save_marks(&site.store, CLUSTER, 1, &[idle(2), idle(3)]).unwrap();
+    save_marks(&site.store, CLUSTER, BrokerId(1), &[idle(2), idle(3)]).unwrap();
     assert_eq!(restorable_ms(), Some(5000));
 }
 
@@ -163,8 +163,8 @@ fn log_between_backups_is_sent_although_later_ones_were_made_before_it() {
     let mut stream = site.stream().unwrap();
     assert_eq!(stream.sent_index(), 1);
     site.send(&mut stream);
-    assert_eq!(site.restored("between", Wanted::Time(4000, None)).unwrap(), 4);
-    assert_eq!(site.restored("behind", Wanted::Time(9000, None)).unwrap(), 9);
+    assert_eq!(site.restored("between", RestoreTarget::Time(4000, None)).unwrap(), 4);
+    assert_eq!(site.restored("behind", RestoreTarget::Time(9000, None)).unwrap(), 9);
 }
 
 #[test]
@@ -188,8 +188,8 @@ fn pieces_that_overlap_or_belong_to_another_log_do_no_harm() {
     assert_eq!(stream.sent_index(), 1, "the first cluster's pieces do not continue this log");
     other.write(60);
     other.send(&mut stream);
-    assert_eq!(site.restored("past", Wanted::Time(20_000, None)).unwrap(), 20);
-    assert_eq!(site.restored("present", Wanted::Time(531_000, None)).unwrap(), 31);
+    assert_eq!(site.restored("past", RestoreTarget::Time(20_000, None)).unwrap(), 20);
+    assert_eq!(site.restored("present", RestoreTarget::Time(531_000, None)).unwrap(), 31);
 }
 
 #[test]
@@ -205,8 +205,8 @@ fn a_gap_ends_the_restorable_range_until_the_next_backup() {
     let end = site.journal.last_index();
     assert!(site.journal.compact_keeping(Index::new(end.get()), 0) > 0, "some log is compacted");
     assert!(site.stream().is_none());
-    assert_eq!(site.restored("before", Wanted::Time(9_000, None)).unwrap(), 9);
-    let lost = site.restored("lost", Wanted::Time(20_000, None)).unwrap_err().to_string();
+    assert_eq!(site.restored("before", RestoreTarget::Time(9_000, None)).unwrap(), 9);
+    let lost = site.restored("lost", RestoreTarget::Time(20_000, None)).unwrap_err().to_string();
     assert!(lost.contains("backup 1 ends at"), "{lost}");
 }
 
@@ -225,9 +225,9 @@ fn a_corrupt_piece_is_detected_and_never_restored() {
     std::fs::write(&piece, &bytes).unwrap();
     let found = verify(&site.store, id).unwrap_err();
     assert!(matches!(found, BackupError::Corrupt { .. }), "{found}");
-    assert!(matches!(site.restored("x", Wanted::Time(5000, None)), Err(BackupError::Corrupt { .. })));
+    assert!(matches!(site.restored("x", RestoreTarget::Time(5000, None)), Err(BackupError::Corrupt { .. })));
     std::fs::write(&piece, &whole).unwrap();
-    assert_eq!(site.restored("y", Wanted::Time(5000, None)).unwrap(), 5);
+    assert_eq!(site.restored("y", RestoreTarget::Time(5000, None)).unwrap(), 5);
 }
 
 #[test]
@@ -246,9 +246,12 @@ fn archived_log_is_deleted_with_the_last_backup_that_needs_it() {
     assert!(delete(&site.store, first, "somebody").unwrap());
     let after = site.pieces().len();
     assert!(0 < after && after < before, "{after} of {before} pieces are left");
-    assert_eq!(site.restored("late", Wanted::Time(20_000, None)).unwrap(), 20);
+    assert_eq!(site.restored("late", RestoreTarget::Time(20_000, None)).unwrap(), 20);
     assert!(
-        site.restored("early", Wanted::Time(5000, None)).unwrap_err().to_string().contains("first backup")
+        site.restored("early", RestoreTarget::Time(5000, None))
+            .unwrap_err()
+            .to_string()
+            .contains("first backup")
     );
     assert!(delete(&site.store, second, "somebody").unwrap());
     assert!(site.pieces().is_empty() && site.stream().is_none());
@@ -258,7 +261,7 @@ fn archived_log_is_deleted_with_the_last_backup_that_needs_it() {
 fn each_restored_cluster_gets_its_own_copy_number() {
     let mut site = Site::new("copies");
     let id = site.back_up(1);
-    let join = |cluster, node, token| join_copy(&site.store, id, cluster, node, token).unwrap();
+    let join = |cluster, node, token| join_copy(&site.store, id, cluster, BrokerId(node), token).unwrap();
     assert_eq!([join(7, 0, 10), join(7, 1, 11), join(7, 2, 12)], [1, 1, 1]);
     assert_eq!(join(7, 1, 11), 1, "an interrupted restore keeps its copy number");
     assert_eq!([join(7, 2, 22), join(7, 0, 20), join(7, 1, 21)], [2, 2, 2]);
@@ -278,5 +281,5 @@ fn the_log_after_the_oldest_backup_is_kept_whatever_its_id() {
     site.back_up(2);
     let last = site.back_up(3);
     assert!(delete(&site.store, last, "somebody").unwrap());
-    assert_eq!(site.restored("early", Wanted::Time(5000, None)).unwrap(), 5);
+    assert_eq!(site.restored("early", RestoreTarget::Time(5000, None)).unwrap(), 5);
 }

@@ -4,7 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use tidemill_backup::{BackupId, Creation, Moment, Progress, State, Wanted, delete, join_copy, list};
+use tidemill_backup::{
+    BackupId, Creation, Progress, RestorePoint, RestoreTarget, State, delete, join_copy, list,
+};
+use tidemill_core::ids::BrokerId;
 
 use crate::archive::Site;
 use crate::log::{CLUSTER, open, verify};
@@ -42,7 +45,7 @@ fn corrupt(path: &Path) {
 }
 
 /// Restores into a directory that is removed again, and returns the last index.
-fn restore(site: &Site, wanted: Wanted) -> Result<u64, String> {
+fn restore(site: &Site, wanted: RestoreTarget) -> Result<u64, String> {
     let result = site.restored("restored", wanted).map_err(|error| error.to_string());
     let _ = fs::remove_dir_all(site.directory.0.join("restored"));
     result
@@ -68,11 +71,11 @@ fn verify_passes_only_if_restore_succeeds() {
                     failure_count += 1;
                     continue;
                 };
-                assert_eq!(restore(&site, Wanted::Backup(id)), Ok(cut), "{name} is {fault}");
+                assert_eq!(restore(&site, RestoreTarget::Backup(id)), Ok(cut), "{name} is {fault}");
                 if let Some(time_ms) = verified.log_to_ms {
                     let expected = Ok(time_ms as u64 / 1000);
                     assert_eq!(
-                        restore(&site, Wanted::Time(time_ms, Some(id))),
+                        restore(&site, RestoreTarget::Time(time_ms, Some(id))),
                         expected,
                         "{name} is {fault}"
                     );
@@ -95,7 +98,7 @@ fn a_hole_in_the_log_is_reported_by_verify_and_by_a_restore_of_the_latest_state(
     verify(&site.store, first).unwrap();
     let error = verify(&site.store, second).unwrap_err().to_string();
     assert!(error.contains("entries 19 to 22 of partition 1") && error.contains("00:00:17.999"), "{error}");
-    let warnings = Moment::find(&site.store, Wanted::Latest).unwrap().warnings;
+    let warnings = RestorePoint::find(&site.store, RestoreTarget::Latest).unwrap().warnings;
     assert!(warnings.concat().contains("entries 19 to 22"), "{warnings:?}");
 }
 
@@ -121,11 +124,11 @@ fn a_corrupt_backup_does_not_block_the_others() {
     for name in ["backups/2/complete", "backups/2/partition-1"] {
         corrupt(&root.join(name));
     }
-    assert_eq!(restore(&site, Wanted::Time(20_000, None)), Ok(20));
-    assert_eq!(restore(&site, Wanted::Latest), Ok(26));
-    let warnings = Moment::find(&site.store, Wanted::Latest).unwrap().warnings;
+    assert_eq!(restore(&site, RestoreTarget::Time(20_000, None)), Ok(20));
+    assert_eq!(restore(&site, RestoreTarget::Latest), Ok(26));
+    let warnings = RestorePoint::find(&site.store, RestoreTarget::Latest).unwrap().warnings;
     assert!(warnings.concat().contains("backups/2/complete"), "{warnings:?}");
-    assert!(restore(&site, Wanted::Time(20_000, Some(second))).is_err());
+    assert!(restore(&site, RestoreTarget::Time(20_000, Some(second))).is_err());
     assert_eq!(verify(&site.store, first).unwrap().log_to_ms, Some(26_500));
     let states: Vec<State> = list(&site.store).unwrap().into_iter().map(|backup| backup.state).collect();
     assert!(matches!(&states[..], [State::Complete, State::Failed(reason)] if reason.contains("2/complete")));
@@ -146,13 +149,13 @@ fn a_corrupt_backup_does_not_block_the_others() {
 fn corrupt_bookkeeping_does_not_block_a_restore() {
     let (site, [_, second]) = two_backups("bookkeeping");
     let root = site.directory.0.join("store");
-    assert_eq!(join_copy(&site.store, second, 7, 0, 10).unwrap(), 1);
+    assert_eq!(join_copy(&site.store, second, 7, BrokerId(0), 10).unwrap(), 1);
     corrupt(&root.join("backups/2/restored-0000000000000007-1-0"));
-    assert_eq!(join_copy(&site.store, second, 7, 0, 11).unwrap(), 2);
+    assert_eq!(join_copy(&site.store, second, 7, BrokerId(0), 11).unwrap(), 2);
 
     corrupt(&root.join(format!("log/{CLUSTER:016x}/reached-0")));
     fs::write(root.join("lock"), "").unwrap();
-    assert_eq!(restore(&site, Wanted::Time(20_000, None)), Ok(20));
+    assert_eq!(restore(&site, RestoreTarget::Time(20_000, None)), Ok(20));
     assert_eq!(list(&site.store).unwrap().len(), 2);
     site.send(&mut site.stream().unwrap());
     assert_eq!(verify(&site.store, second).unwrap().log_to_ms, Some(26_500), "the mark was written again");
@@ -181,11 +184,12 @@ fn a_restore_finds_pieces_that_were_merged_after_it_listed_them() {
     let mut stream = site.stream().unwrap();
     site.write(2);
     site.send(&mut stream);
-    let (moment, listed) = (Moment::find(&site.store, Wanted::Latest).unwrap(), site.pieces());
+    let (restore_point, listed) =
+        (RestorePoint::find(&site.store, RestoreTarget::Latest).unwrap(), site.pieces());
     site.write(3);
     site.send(&mut stream);
     assert!(!listed[0].exists());
     let directory = site.directory.0.join("new");
-    moment.restore_partition(&site.store, 1, &directory, CLUSTER + 1, &Progress::default()).unwrap();
+    restore_point.restore_partition(&site.store, 1, &directory, CLUSTER + 1, &Progress::default()).unwrap();
     assert_eq!(open(&directory, CLUSTER + 1).1.last_index().get(), 3);
 }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use tidemill_backup::{
-    BackupError, BackupId, Creation, Location, Moment, Progress, State, Store, Wanted, delete, list,
+    BackupError, BackupId, Creation, Location, Progress, RestorePoint, RestoreTarget, State, Store, delete,
+    list,
 };
 
 use crate::log::{CLUSTER, TempDir, append, back_up, describe, open, verify};
@@ -35,7 +36,7 @@ fn a_log_is_restored_with_a_new_cluster_id() {
     let id = BackupId::new(1).unwrap();
     let progress = Progress::default();
     let new = directory.0.join("new");
-    let backup = Moment::find(&store, Wanted::Backup(id)).unwrap();
+    let backup = RestorePoint::find(&store, RestoreTarget::Backup(id)).unwrap();
     backup.restore_partition(&store, 1, &new, CLUSTER + 1, &progress).unwrap();
     assert!(progress.read_bytes.load(Ordering::Relaxed) > 50 * 3000);
     let (_, restored) = open(&new, CLUSTER + 1);

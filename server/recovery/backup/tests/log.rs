@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tidemill_backup::{
-    BackupError, BackupId, Begun, Creation, Cut, FORMAT, Progress, Source, Store, Verified, begun,
-    earlier_manifest, keep_partition, upload,
+    BackupError, BackupId, BackupMetadata, Creation, Cut, FORMAT, Progress, Source, Store, Verified,
+    earlier_manifest, read_metadata, upload, write_manifest,
 };
-use tidemill_core::ids::Term;
+use tidemill_core::ids::{BrokerId, Term};
 use tidemill_core::io::{BackendChoice, DurableMethod, Io, Token, open_io};
 use tidemill_journal::{Identity, Journal, Options};
 use tidemill_record::{Intent, JobIntent, RecordHeader, RecordType, RejectionType, ValueType, put_record};
@@ -114,8 +114,8 @@ fn end_of(journal: &Journal) -> Cut {
     Cut { partition: 1, index: end.index, term: end.term, chain: end.chain.unwrap() }
 }
 
-pub fn describe(id: BackupId, nonce: u64, (cut, began_ms): (Cut, i64)) -> Begun {
-    Begun {
+pub fn describe(id: BackupId, nonce: u64, (cut, began_ms): (Cut, i64)) -> BackupMetadata {
+    BackupMetadata {
         format: FORMAT,
         version: "test".to_owned(),
         id,
@@ -129,7 +129,7 @@ pub fn describe(id: BackupId, nonce: u64, (cut, began_ms): (Cut, i64)) -> Begun 
         partition_count: 1,
         replication_factor: 1,
         founder_count: 1,
-        brokers: vec![0],
+        brokers: vec![BrokerId(0)],
         changes: Vec::new(),
         topics: Vec::new(),
         cuts: vec![cut],
@@ -156,8 +156,11 @@ pub fn back_up(
     let source = Source::open(io.files(), &snapshots, journal.handle(), CLUSTER, cut)?;
     let metadata = describe(id, creation.nonce, (cut, began_ms));
     creation.describe(&metadata)?;
-    assert!(begun(store, id, creation.nonce).is_ok() && begun(store, id, creation.nonce ^ 1).is_err());
+    assert!(
+        read_metadata(store, id, creation.nonce).is_ok()
+            && read_metadata(store, id, creation.nonce ^ 1).is_err()
+    );
     let manifest = upload(store, &source, earlier_manifest(store, 1).as_ref(), &Progress::default())?;
-    keep_partition(store, id, &manifest)?;
+    write_manifest(store, id, &manifest)?;
     Ok(creation.complete(&metadata, began_ms + 1)?.sent_bytes)
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tidemill_backup::standby::{Layout, Member, Mirror, Plan, Promotion, RecoveryPoint, Status, Updater};
 use tidemill_backup::{BackupError, BackupId, Mark, Progress, delete, list, save_marks};
+use tidemill_core::ids::BrokerId;
 
 use crate::archive::Site;
 use crate::log::{CLUSTER, open, verify};
@@ -38,14 +39,15 @@ impl Standby {
         for _ in 0..2 {
             while self.updater.update(&site.store, self.now_ms, self.free_bytes)? {}
         }
-        Ok(self.mirror.status(0, self.now_ms))
+        Ok(self.mirror.status(BrokerId(0), self.now_ms))
     }
 
     /// Restores the reported point and returns its last entry. Entry N of a site is written in second N.
     fn restored(&self) -> u64 {
-        let Some(point) = self.mirror.status(0, 0).latest() else { return 0 };
-        let (moment, directory) = (self.mirror.moment(point).unwrap(), self.directory.join("restored"));
-        moment
+        let Some(point) = self.mirror.status(BrokerId(0), 0).latest() else { return 0 };
+        let (restore_point, directory) =
+            (self.mirror.restore_point(point).unwrap(), self.directory.join("restored"));
+        restore_point
             .restore_partition(self.mirror.store(), 1, &directory, CLUSTER + 1, &Progress::default())
             .unwrap();
         let last = open(&directory, CLUSTER + 1).1.last_index().get();
@@ -68,11 +70,11 @@ impl Member for Standby {
     }
 
     fn status(&mut self) -> Result<Status, String> {
-        Ok(self.mirror.status(0, self.now_ms))
+        Ok(self.mirror.status(BrokerId(0), self.now_ms))
     }
 
     fn check(&mut self, _: RecoveryPoint) -> Result<Layout, String> {
-        Ok(Layout { brokers: vec![0], ..Layout::default() })
+        Ok(Layout { brokers: vec![BrokerId(0)], ..Layout::default() })
     }
 
     fn accept(&mut self, promotion: &Promotion) -> Result<(), String> {
@@ -124,7 +126,10 @@ fn a_standby_can_restore_its_reported_point_after_a_crash_at_any_change() {
             }
             crash_count += 1;
             let mut restarted = Standby::open(&site);
-            assert_eq!(restarted.mirror.status(0, 0).latest(), standby.mirror.status(0, 0).latest());
+            assert_eq!(
+                restarted.mirror.status(BrokerId(0), 0).latest(),
+                standby.mirror.status(BrokerId(0), 0).latest()
+            );
             assert!(restarted.restored() >= last);
             assert_eq!(restarted.update(&site).unwrap().lag_ms, Some(0));
         }
@@ -193,8 +198,13 @@ fn a_standby_keeps_following_the_log_if_a_new_backup_is_corrupt() {
 #[test]
 fn a_standby_ignores_the_marks_of_a_log_that_has_diverged() {
     let (site, mut standby) = following("standby-diverged");
-    save_marks(&site.store, CLUSTER, 0, &[Mark { partition: 1, term: 9, index: 5, covered_ms: 9000 }])
-        .unwrap();
+    save_marks(
+        &site.store,
+        CLUSTER,
+        BrokerId(0),
+        &[Mark { partition: 1, term: 9, index: 5, covered_ms: 9000 }],
+    )
+    .unwrap();
     assert!(standby.update(&site).unwrap().problems.concat().contains("has a gap"));
     assert_eq!(standby.restored(), 6);
 }
@@ -223,8 +233,13 @@ fn a_standby_is_safe_to_promote_only_after_it_has_seen_the_primary_stop() {
     standby.update(&site).unwrap();
     assert_eq!(standby.risks(), "");
     // A primary whose clock is behind writes a new mark.
-    save_marks(&site.store, CLUSTER, 0, &[Mark { partition: 1, term: 2, index: 6, covered_ms: 6900 }])
-        .unwrap();
+    save_marks(
+        &site.store,
+        CLUSTER,
+        BrokerId(0),
+        &[Mark { partition: 1, term: 2, index: 6, covered_ms: 6900 }],
+    )
+    .unwrap();
     standby.update(&site).unwrap();
     assert!(standby.risks().contains("may still be running"));
     site.now_ms += 20_000;

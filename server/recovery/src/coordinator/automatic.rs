@@ -8,16 +8,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tidemill_backup::{ArchiveGaps, BackupId, LogStream, Stored};
+use tidemill_backup::{ArchiveGaps, BackupId, LogStream, StoreContents};
 use tidemill_cluster::{ClusterView, OnlineSetting};
 use tidemill_core::background::Backoff;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::task::{Next, Task};
 use tidemill_shard::reconciler::is_recovered;
 
 use super::{Coordinator, Refused};
 
 /// The leader of this partition makes the scheduled backups.
-const CATALOG_PARTITION: u32 = 1;
+const CATALOG_PARTITION: PartitionId = PartitionId::FIRST;
 /// Time between two checks.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest pause between two attempts. It starts at twice [`POLL_INTERVAL`] and doubles.
@@ -117,10 +118,10 @@ impl Coordinator {
         if schedule.purpose(now_ms).is_none() || !is_responsible || !self.may_coordinate() {
             return Ok(false);
         }
-        let stored = Stored::read(&*self.local.open_store()?, self.view.cluster_id())?;
+        let stored = StoreContents::read(&*self.local.open_store()?, self.view.cluster_id())?;
         if let Some(journal) = (self.local.journals)(CATALOG_PARTITION).filter(|_| leads) {
             schedule.may_lack_base &=
-                LogStream::resume(&journal, CATALOG_PARTITION, &stored, false).is_none();
+                LogStream::resume(&journal, CATALOG_PARTITION.get(), &stored, false).is_none();
         }
         schedule.newest_ms = schedule.newest_ms.max(stored.newest_ms.unwrap_or(0));
         let Some(purpose) = schedule.purpose(now_ms).filter(|_| !stored.is_creating) else {

@@ -5,11 +5,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tidemill_backup::cut::{Brokers, ClusterCut, Cuts, cut};
-use tidemill_backup::{BackupError, BackupId, Begun, Creation, Cut, Overview, Store};
+use tidemill_backup::{BackupError, BackupId, BackupMetadata, Creation, Cut, Overview, Store};
 use tidemill_cluster::cut::{CLOCK_DIFFERENCE_MS_MAX, CutStep, LeaderStatus};
 use tidemill_cluster::peer_rpc::PeerRpc;
-use tidemill_cluster::{BrokerId, ClusterView, Lineage};
+use tidemill_cluster::{ClusterView, Lineage};
 use tidemill_core::background;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::metrics::Registry;
 use tidemill_shard::reconciler::is_recovered;
 
@@ -83,11 +84,11 @@ impl Brokers for &Coordinator {
         &self.view
     }
 
-    fn step(&mut self, step: CutStep) -> Vec<(u32, LeaderStatus)> {
+    fn step(&mut self, step: CutStep) -> Vec<(BrokerId, LeaderStatus)> {
         let mut all = Vec::new();
-        for (node, reply) in self.call_all(&self.nodes(), &BackupRequest::Step(step)) {
+        for (broker, reply) in self.call_all(&self.reachable_brokers(), &BackupRequest::Step(step)) {
             let Some(BackupResponse::Statuses(statuses)) = reply else { continue };
-            all.extend(statuses.into_iter().map(|status| (node, status)));
+            all.extend(statuses.into_iter().map(|status| (broker, status)));
         }
         all
     }
@@ -160,9 +161,10 @@ impl Coordinator {
 
     /// The leader of partition 1 uploads the documents, so it needs the store that the other brokers use.
     fn check_documents(&self) -> Result<(), BackupError> {
-        let has_store = |broker: &u32| Some(self.view.settings_of(*broker)?.get("document-store")? == "set");
+        let has_store =
+            |broker: &BrokerId| Some(self.view.settings_of(*broker)?.get("document-store")? == "set");
         let is_used = self.view.catalog().placement().brokers().iter().any(|it| has_store(it) == Some(true));
-        let leader = self.view.leaders().leader(1).map(|(node, _)| node - 1);
+        let leader = self.view.leaders().leader(PartitionId::FIRST).map(|(broker, _)| broker);
         match leader.filter(|leader| is_used && has_store(leader) == Some(false)) {
             Some(leader) => Err(BackupError::Local(format!(
                 "broker {leader} leads partition 1 and has no --document-store, so the backup would lack the documents"
@@ -171,31 +173,30 @@ impl Coordinator {
         }
     }
 
-    /// The node numbers (from 1) of this broker and its reachable peers.
-    pub(super) fn nodes(&self) -> Vec<u32> {
-        let own = self.view.node();
-        let others = self.view.peers().into_iter().map(|peer| peer.member.node);
-        let others = others.filter(|node| *node != own && self.view.is_reachable_broker(*node));
+    /// This broker and its reachable peers.
+    pub(super) fn reachable_brokers(&self) -> Vec<BrokerId> {
+        let own = self.view.broker_id();
+        let others = self.view.peers().into_iter().map(|peer| peer.broker);
+        let others = others.filter(|broker| *broker != own && self.view.is_reachable_broker(*broker));
         std::iter::once(own).chain(others).collect()
     }
 
     /// Sends a request to several brokers at the same time.
     pub(super) fn call_all(
         &self,
-        nodes: &[u32],
+        brokers: &[BrokerId],
         request: &BackupRequest,
-    ) -> Vec<(u32, Option<BackupResponse>)> {
-        let own = self.view.node();
-        let others = nodes.iter().copied().filter(|node| *node != own);
-        let calls: Vec<_> = others
-            .map(|node| (node, self.rpc.as_ref().map(|rpc| rpc.call(BrokerId::of_node(node), request))))
-            .collect();
+    ) -> Vec<(BrokerId, Option<BackupResponse>)> {
+        let own = self.view.broker_id();
+        let others = brokers.iter().copied().filter(|broker| *broker != own);
+        let calls: Vec<_> =
+            others.map(|broker| (broker, self.rpc.as_ref().map(|rpc| rpc.call(broker, request)))).collect();
         let mut replies = Vec::new();
-        if nodes.contains(&own) {
+        if brokers.contains(&own) {
             replies.push((own, Some(self.local.reply(request.clone()))));
         }
-        for (node, call) in calls {
-            replies.push((node, call.and_then(|call| call.wait(PEER_TIMEOUT).ok())));
+        for (broker, call) in calls {
+            replies.push((broker, call.and_then(|call| call.wait(PEER_TIMEOUT).ok())));
         }
         replies
     }
@@ -261,18 +262,18 @@ impl Coordinator {
         let cut = cut(&mut &*self).map_err(|reason| {
             BackupError::Local(format!("cannot take a consistent cut of the partitions: {reason}"))
         })?;
-        let nodes: Vec<u32> = self
-            .nodes()
+        let brokers: Vec<BrokerId> = self
+            .reachable_brokers()
             .into_iter()
-            .filter(|node| cut.cuts.iter().any(|(leader, _)| leader == node))
+            .filter(|broker| cut.cuts.iter().any(|(leader, _)| leader == broker))
             .collect();
-        let result = self.start_uploads(id, &creation, &cut.cuts, &nodes).and_then(|()| {
-            let begun = self.describe(id, creation.nonce, &cut, covered_ms);
-            creation.describe(&begun)?;
+        let result = self.start_uploads(id, &creation, &cut.cuts, &brokers).and_then(|()| {
+            let metadata = self.describe(id, creation.nonce, &cut, covered_ms);
+            creation.describe(&metadata)?;
             // The requester may have timed out.
             let _ = started.try_send(Ok(()));
-            self.wait_for_all(creation.nonce, &nodes)?;
-            creation.complete(&begun, self.local.clock.wall().ms())
+            self.wait_for_all(creation.nonce, &brokers)?;
+            creation.complete(&metadata, self.local.clock.wall().ms())
         });
         match result {
             Ok(done) => {
@@ -285,7 +286,7 @@ impl Coordinator {
                 Ok(())
             }
             Err(error) => {
-                self.call_all(&nodes, &BackupRequest::Cancel { nonce: creation.nonce });
+                self.call_all(&brokers, &BackupRequest::Cancel { nonce: creation.nonce });
                 creation.fail(&error.to_string());
                 Err(error)
             }
@@ -298,36 +299,39 @@ impl Coordinator {
         id: BackupId,
         creation: &Creation,
         cuts: &Cuts,
-        nodes: &[u32],
+        brokers: &[BrokerId],
     ) -> Result<(), BackupError> {
-        for node in nodes {
+        for broker in brokers {
             let own: Vec<Cut> =
-                cuts.iter().filter(|(leader, _)| leader == node).map(|(_, cut)| *cut).collect();
+                cuts.iter().filter(|(leader, _)| leader == broker).map(|(_, cut)| *cut).collect();
             let request = BackupRequest::Take { id, nonce: creation.nonce, cuts: own };
-            match self.call_all(&[*node], &request).pop() {
+            match self.call_all(&[*broker], &request).pop() {
                 Some((_, Some(BackupResponse::Working))) => {}
-                Some((_, Some(BackupResponse::Failed(reason)))) => return Err(broker_error(*node, &reason)),
-                _ => return Err(broker_error(*node, "it is not responding")),
+                Some((_, Some(BackupResponse::Failed(reason)))) => {
+                    return Err(broker_error(*broker, &reason));
+                }
+                _ => return Err(broker_error(*broker, "it is not responding")),
             }
         }
         Ok(())
     }
 
-    fn wait_for_all(&self, nonce: u64, nodes: &[u32]) -> Result<(), BackupError> {
+    fn wait_for_all(&self, nonce: u64, brokers: &[BrokerId]) -> Result<(), BackupError> {
         let clock = &self.local.clock;
-        let mut left: Vec<(u32, u64)> = nodes.iter().map(|node| (*node, clock.monotonic_ns())).collect();
+        let mut left: Vec<(BrokerId, u64)> =
+            brokers.iter().map(|broker| (*broker, clock.monotonic_ns())).collect();
         while !left.is_empty() {
             std::thread::sleep(POLL_INTERVAL);
-            let polled: Vec<u32> = left.iter().map(|(node, _)| *node).collect();
-            for (node, reply) in self.call_all(&polled, &BackupRequest::Look { nonce }) {
+            let polled: Vec<BrokerId> = left.iter().map(|(broker, _)| *broker).collect();
+            for (broker, reply) in self.call_all(&polled, &BackupRequest::Look { nonce }) {
                 let now_ns = clock.monotonic_ns();
-                let at = left.iter().position(|(other, _)| *other == node).expect("it was polled");
+                let at = left.iter().position(|(other, _)| *other == broker).expect("it was polled");
                 match reply {
                     Some(BackupResponse::Done) => drop(left.swap_remove(at)),
-                    Some(BackupResponse::Failed(reason)) => return Err(broker_error(node, &reason)),
+                    Some(BackupResponse::Failed(reason)) => return Err(broker_error(broker, &reason)),
                     Some(_) => left[at].1 = now_ns,
                     None if now_ns - left[at].1 >= UNRESPONSIVE_NS_MAX => {
-                        return Err(broker_error(node, "it stopped responding"));
+                        return Err(broker_error(broker, "it stopped responding"));
                     }
                     None => {}
                 }
@@ -336,11 +340,11 @@ impl Coordinator {
         Ok(())
     }
 
-    fn describe(&self, id: BackupId, nonce: u64, cut: &ClusterCut, covered_ms: i64) -> Begun {
+    fn describe(&self, id: BackupId, nonce: u64, cut: &ClusterCut, covered_ms: i64) -> BackupMetadata {
         let identity = self.local.directory.identity();
         let ClusterCut { cuts, topics, placement } = cut;
         let row = |row| serde_json::to_value(row).expect("plain data");
-        Begun {
+        BackupMetadata {
             format: tidemill_backup::FORMAT,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             id,
@@ -380,6 +384,6 @@ impl Coordinator {
     }
 }
 
-fn broker_error(node: u32, what: &str) -> BackupError {
-    BackupError::Local(format!("broker {}: {what}", node - 1))
+fn broker_error(broker: BrokerId, what: &str) -> BackupError {
+    BackupError::Local(format!("broker {broker}: {what}"))
 }

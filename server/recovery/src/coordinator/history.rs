@@ -10,13 +10,13 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tidemill_backup::{BackupError, Moment, PartitionManifest, Progress, Source, Store};
+use tidemill_backup::{BackupError, PartitionManifest, Progress, RestorePoint, Source, Store};
 use tidemill_core::background;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_directory::{AUDIT, HISTORY};
-use tidemill_history::audit::{self, AuditLog};
+use tidemill_history::audit::{self, AuditReplication};
 use tidemill_history::{Export, History, HistoryFile, Import};
-use tidemill_search::scatter::AuditReplication;
 
 /// The partition whose manifest also has the audit log.
 const AUDIT_PARTITION: u32 = 1;
@@ -29,7 +29,7 @@ type Prepared = (u64, BTreeMap<u32, io::Result<Export>>);
 /// Copies this broker's history and audit log into backups.
 pub struct HistoryBackup {
     history: Option<History>,
-    audit: Option<Arc<AuditReplication<AuditLog>>>,
+    audit: Option<Arc<AuditReplication>>,
     level: AgreedLevel,
     prepared: Arc<Mutex<Prepared>>,
 }
@@ -51,11 +51,7 @@ fn failed(error: io::Error) -> BackupError {
 
 impl HistoryBackup {
     /// A broker may have neither a history nor an audit log.
-    pub fn new(
-        history: Option<History>,
-        audit: Option<Arc<AuditReplication<AuditLog>>>,
-        level: AgreedLevel,
-    ) -> Self {
+    pub fn new(history: Option<History>, audit: Option<Arc<AuditReplication>>, level: AgreedLevel) -> Self {
         Self { history, audit, level, prepared: Arc::default() }
     }
 
@@ -73,7 +69,7 @@ impl HistoryBackup {
             false => history.export(partition),
         };
         *lock(&self.prepared) =
-            (cut, partitions.filter_map(|it| Some((it, export(it).transpose()?))).collect());
+            (cut, partitions.filter_map(|it| Some((it, export(PartitionId::of(it)).transpose()?))).collect());
         let prepared = Arc::clone(&self.prepared);
         let expire = move || {
             std::thread::sleep(PREPARED_TIME_MAX);
@@ -142,8 +138,8 @@ impl HistoryBackup {
 
 /// Writes the files that a backup has for a partition into a data directory.
 pub(crate) fn restore_history(
-    (store, moment): (&Store, &Moment),
-    partition: u32,
+    (store, restore_point): (&Store, &RestorePoint),
+    partition: PartitionId,
     data_dir: &Path,
     progress: &Progress,
 ) -> Result<(), String> {
@@ -155,7 +151,9 @@ pub(crate) fn restore_history(
         }
         _ => Err(io::Error::other("the backup contains a file that this release does not support")),
     };
-    moment.restore_files(store, partition, &create, progress).map_err(|error| error.to_string())?;
+    restore_point
+        .restore_files(store, partition.get(), &create, progress)
+        .map_err(|error| error.to_string())?;
     let sync = |path: &Path| if path.exists() { File::open(path)?.sync_all() } else { Ok(()) };
     let finished =
         import.finish().and_then(|()| sync(&data_dir.join(HISTORY))).and_then(|()| sync(&audit_dir));

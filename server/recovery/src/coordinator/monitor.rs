@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use serde::Serialize;
-use tidemill_backup::{BackupError, BackupId, Stored, time_text};
+use tidemill_backup::{BackupError, BackupId, StoreContents, time_text};
 use tidemill_cluster::{OnlineSetting, Problem};
 use tidemill_core::metrics::{Counter, Registry};
 use tidemill_core::task::{Next, Task};
@@ -130,7 +130,7 @@ impl Coordinator {
         let archives_log = self.view.settings().archives_log();
         expectation.archiving_ms = if archives_log { expectation.archiving_ms.min(now_ms) } else { i64::MAX };
         let read = self.local.open_store().and_then(|store| {
-            let stored = Stored::read(&store, self.view.cluster_id())?;
+            let stored = StoreContents::read(&store, self.view.cluster_id())?;
             // Another upgraded cluster may have backups with the same log ID.
             let is_own = stored.has_base() && self.lineage().id == self.view.cluster_id();
             if is_own { Ok(stored) } else { self.check_owner(&store).map(|()| stored) }
@@ -163,7 +163,12 @@ impl Coordinator {
         self.view.problems().set(Problem::LogArchive, problem);
     }
 
-    fn backup_problem(&self, stored: &Stored, expectation: &Expectation, now_ms: i64) -> Option<String> {
+    fn backup_problem(
+        &self,
+        stored: &StoreContents,
+        expectation: &Expectation,
+        now_ms: i64,
+    ) -> Option<String> {
         let interval_ms =
             i64::from(self.view.settings().seconds(OnlineSetting::BackupIntervalSeconds)?) * 1000;
         let failure = lock(&self.monitor.failure).clone().filter(|(ms, _)| Some(*ms) > stored.newest_ms);

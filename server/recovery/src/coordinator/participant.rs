@@ -7,13 +7,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tidemill_backup::{
-    BackupError, BackupId, Cut, Progress, Source, Store, begun, earlier_manifest, keep_partition,
+    BackupError, BackupId, Cut, Progress, Source, Store, earlier_manifest, read_metadata, write_manifest,
 };
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_core::background;
 use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::{BackendChoice, Files, open_io};
 use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
@@ -33,7 +34,7 @@ const METADATA_WAIT_NS_MAX: u64 = 60_000_000_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns the log of a local replica.
-pub type Journals = Box<dyn Fn(u32) -> Option<JournalHandle> + Send + Sync>;
+pub type Journals = Box<dyn Fn(PartitionId) -> Option<JournalHandle> + Send + Sync>;
 
 /// This broker's upload for one backup.
 struct Upload {
@@ -174,10 +175,9 @@ impl Participant {
     }
 
     fn source(&self, cut: Cut) -> Result<Source, BackupError> {
-        let partition = cut.partition;
-        let journal = (self.journals)(partition);
-        let journal = journal.ok_or_else(|| {
-            BackupError::Local(format!("partition {partition} has moved to another broker"))
+        let found = PartitionId::new(cut.partition).and_then(|id| Some((id, (self.journals)(id)?)));
+        let (partition, journal) = found.ok_or_else(|| {
+            BackupError::Local(format!("partition {} has moved to another broker", cut.partition))
         })?;
         let snapshots = self.directory.partition_path(partition).join("snapshots");
         Source::open(Arc::clone(&self.files), &snapshots, journal, self.view.cluster_id(), cut)
@@ -189,7 +189,7 @@ impl Participant {
         let store = self.open_store()?;
         let until_ns = self.clock.monotonic_ns() + METADATA_WAIT_NS_MAX;
         // The coordinator writes the metadata only after all leaders have pinned their partitions.
-        while let Err(error) = begun(&store, id, upload.nonce) {
+        while let Err(error) = read_metadata(&store, id, upload.nonce) {
             if self.clock.monotonic_ns() >= until_ns || upload.progress.is_cancelled.load(Ordering::Relaxed) {
                 return Err(error);
             }
@@ -205,7 +205,7 @@ impl Participant {
                 let (store, now_ms) = ((&*store, earlier.as_ref()), self.clock.wall().ms());
                 back_up(&self.documents, &mut manifest, store, now_ms, &upload.progress)?;
             }
-            keep_partition(&store, id, &manifest)?;
+            write_manifest(&store, id, &manifest)?;
         }
         Ok(())
     }

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use tidemill_backup::cut::{Brokers, Cuts, cut};
 use tidemill_backup::{
-    BackupError, BackupId, Begun, Creation, FORMAT, Progress, Source, earlier_manifest, keep_partition,
-    upload,
+    BackupError, BackupId, BackupMetadata, Creation, FORMAT, Progress, Source, earlier_manifest, upload,
+    write_manifest,
 };
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::cut::{CutStep, LeaderStatus};
+use tidemill_core::ids::BrokerId;
 use tidemill_shard::ShardOrder;
 
 use super::{Backups, committed, failed};
@@ -34,22 +35,22 @@ impl Brokers for SimulatedBrokers<'_> {
         &self.view
     }
 
-    fn step(&mut self, step: CutStep) -> Vec<(u32, LeaderStatus)> {
+    fn step(&mut self, step: CutStep) -> Vec<(BrokerId, LeaderStatus)> {
         let (mut pending, mut statuses) = (Vec::new(), Vec::new());
         for host in &mut self.world.hosts {
             for run in host.process.iter_mut().flat_map(|process| &mut process.shards) {
                 let (sender, receiver) = channel();
                 run.orders.send(ShardOrder::Cut(step, sender)).expect("a shard keeps its receiver");
                 run.next_ns = run.next_ns.min(self.world.now_ns + self.world.rng.between(1_000, 2 * MS_NS));
-                pending.push((host.site.node(), receiver));
+                pending.push((host.site.broker_id(), receiver));
             }
         }
         let end_ns = self.world.now_ns + STEP_NS_MAX;
         while !pending.is_empty() && self.world.now_ns < end_ns && self.outcome.is_ok() {
             self.sleep(Duration::from_millis(1));
-            pending.retain(|(node, receiver)| match receiver.try_recv() {
+            pending.retain(|(broker, receiver)| match receiver.try_recv() {
                 Ok(led) => {
-                    statuses.extend(led.into_iter().map(|status| (*node, status)));
+                    statuses.extend(led.into_iter().map(|status| (*broker, status)));
                     false
                 }
                 Err(error) => error == TryRecvError::Empty,
@@ -113,7 +114,7 @@ impl Backups {
         cuts: &Cuts,
     ) -> Result<(), BackupError> {
         let broker_count = world.hosts.len() as u32;
-        let begun = Begun {
+        let metadata = BackupMetadata {
             format: FORMAT,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             id,
@@ -127,15 +128,15 @@ impl Backups {
             partition_count: world.swarm.partition_count,
             replication_factor: world.swarm.replication_factor,
             founder_count: broker_count,
-            brokers: (0..broker_count).collect(),
+            brokers: BrokerId::below(broker_count).collect(),
             changes: Vec::new(),
             topics: Vec::new(),
             cuts: cuts.iter().map(|(_, cut)| *cut).collect(),
         };
-        creation.describe(&begun)?;
-        for (node, cut) in cuts {
-            let host = &world.hosts[*node as usize - 1];
-            let replica = host.replicas().find(|replica| replica.id() == cut.partition);
+        creation.describe(&metadata)?;
+        for (broker, cut) in cuts {
+            let host = &world.hosts[broker.index()];
+            let replica = host.replicas().find(|replica| replica.id().get() == cut.partition);
             let replica = replica.ok_or_else(|| BackupError::Local("its leader has stopped".to_owned()))?;
             let manifest = host.disk.inspect(|| {
                 let snapshots = directory_of(cut.partition).join("snapshots");
@@ -144,8 +145,8 @@ impl Backups {
                 let earlier = earlier_manifest(&self.store, cut.partition);
                 upload(&self.store, &source, earlier.as_ref(), &Progress::default())
             })?;
-            keep_partition(&self.store, id, &manifest)?;
+            write_manifest(&self.store, id, &manifest)?;
         }
-        creation.complete(&begun, begun.began_ms).map(drop)
+        creation.complete(&metadata, metadata.began_ms).map(drop)
     }
 }

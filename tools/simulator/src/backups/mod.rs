@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tidemill_backup::log_archiver;
-use tidemill_backup::{BackupId, Location, Moment, Store, Stored, Wanted, delete};
+use tidemill_backup::{BackupId, Location, RestorePoint, RestoreTarget, Store, StoreContents, delete};
 use tidemill_core::metrics::Registry;
 use tidemill_sinks::SinkRunner;
 
@@ -50,7 +50,7 @@ pub struct Backups {
     /// The committed logs of replaced clusters, by cluster id.
     replaced: BTreeMap<u64, Oracle>,
     /// The state that the current cluster was restored to.
-    origin: Option<Moment>,
+    origin: Option<RestorePoint>,
     _folder: TemporaryFolder,
 }
 
@@ -120,18 +120,22 @@ impl Backups {
 
     /// The time that `tidemill status` reports as restorable, epoch ms.
     pub fn restorable_ms(&self, world: &World) -> Result<Option<i64>, String> {
-        Stored::read(&self.store, world.cluster_id).map(|stored| stored.restorable_ms()).map_err(failed)
+        StoreContents::read(&self.store, world.cluster_id)
+            .map(|stored| stored.restorable_ms())
+            .map_err(failed)
     }
 
     /// The time that `restore --to latest` would reach with archived log, epoch ms.
     pub fn latest_ms(&self) -> Result<Option<i64>, String> {
-        Moment::find(&self.store, Wanted::Latest).map(|moment| moment.time_ms()).map_err(failed)
+        RestorePoint::find(&self.store, RestoreTarget::Latest)
+            .map(|restore_point| restore_point.time_ms())
+            .map_err(failed)
     }
 
     /// Deletes a random backup, if there are several. The current cluster's origin stays.
     pub fn delete_any(&mut self, world: &mut World) -> Result<(), String> {
         let Some(id) = self.pick(world).filter(|_| self.complete.len() > 1) else { return Ok(()) };
-        if self.origin.as_ref().is_some_and(|origin| origin.begun.id == id) {
+        if self.origin.as_ref().is_some_and(|origin| origin.metadata.id == id) {
             return Ok(());
         }
         // A standby that starts without it could follow an earlier cluster.

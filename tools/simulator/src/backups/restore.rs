@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use tidemill_backup::{Moment, Progress, Store, Wanted, find};
+use tidemill_backup::{Progress, RestorePoint, RestoreTarget, Store, find};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::Token;
 use tidemill_core::io::sim::SimDisk;
 use tidemill_core::limits::IO_DEPTH;
@@ -34,22 +35,23 @@ impl Backups {
         let Some(id) = self.pick(world) else { return Ok(false) };
         let backup = find(&self.store, id).map_err(failed)?.ok_or("a complete backup is not listed")?;
         let wanted = match backup.began_ms.zip(backup.log_to_ms) {
-            Some((from_ms, to_ms)) if world.rng.permille(700) => {
-                Wanted::Time(from_ms + world.rng.between(0, (to_ms - from_ms) as u64 + 1) as i64, Some(id))
-            }
-            _ => Wanted::Backup(id),
+            Some((from_ms, to_ms)) if world.rng.permille(700) => RestoreTarget::Time(
+                from_ms + world.rng.between(0, (to_ms - from_ms) as u64 + 1) as i64,
+                Some(id),
+            ),
+            _ => RestoreTarget::Backup(id),
         };
         self.restore(world, wanted).map(|()| true)
     }
 
     /// Replaces the cluster by one with the newest state in the store.
     pub fn restore_latest(&mut self, world: &mut World) -> Result<(), String> {
-        self.restore(world, Wanted::Latest)
+        self.restore(world, RestoreTarget::Latest)
     }
 
     /// Replaces the cluster by one with the state of a time.
     pub fn restore_to(&mut self, world: &mut World, time_ms: i64) -> Result<(), String> {
-        self.restore(world, Wanted::Time(time_ms, None))
+        self.restore(world, RestoreTarget::Time(time_ms, None))
     }
 
     /// Restores the time that the cluster reports to a scratch disk, unless that was done before.
@@ -63,15 +65,16 @@ impl Backups {
     }
 
     fn restore_to_scratch(&self, world: &World, time_ms: i64) -> Result<(), String> {
-        let moment = Moment::find(&self.store, Wanted::Time(time_ms, None)).map_err(failed)?;
-        if moment.begun.cluster_id != world.cluster_id {
-            return Err(format!("a restore chooses backup {} of another cluster", moment.begun.id));
+        let restore_point =
+            RestorePoint::find(&self.store, RestoreTarget::Time(time_ms, None)).map_err(failed)?;
+        if restore_point.metadata.cluster_id != world.cluster_id {
+            return Err(format!("a restore chooses backup {} of another cluster", restore_point.metadata.id));
         }
         let disk = SimDisk::new(1);
         for partition in 1..=world.swarm.partition_count {
             let identity = Identity { cluster: world.cluster_id, partition };
-            restore_partition(&disk, (&self.store, &moment), identity)?;
-            self.check_partition((&disk, identity), &world.oracle, (&moment, Some(time_ms)))?;
+            restore_partition(&disk, (&self.store, &restore_point), identity)?;
+            self.check_partition((&disk, identity), &world.oracle, (&restore_point, Some(time_ms)))?;
         }
         Ok(())
     }
@@ -81,7 +84,7 @@ impl Backups {
     pub fn restore_one_again(&mut self, world: &mut World) -> Result<(), String> {
         let Some(origin) = &self.origin else { return Ok(()) };
         let partition = world.rng.between(1, u64::from(world.swarm.partition_count) + 1) as u32;
-        let host = world.hosts[0].site.map().members(partition)[0] as usize;
+        let host = world.hosts[0].site.map().members(PartitionId::of(partition))[0].index();
         if !world.loses_disk_if_spare(host) {
             return Ok(());
         }
@@ -96,13 +99,14 @@ impl Backups {
         Ok(())
     }
 
-    fn restore(&mut self, world: &mut World, wanted: Wanted) -> Result<(), String> {
-        let moment = Moment::find(&self.store, wanted).map_err(|error| format!("{wanted:?}: {error}"))?;
+    fn restore(&mut self, world: &mut World, wanted: RestoreTarget) -> Result<(), String> {
+        let restore_point =
+            RestorePoint::find(&self.store, wanted).map_err(|error| format!("{wanted:?}: {error}"))?;
         let store = Arc::clone(&self.store);
-        let sources = vec![(&*store, &moment); world.hosts.len()];
-        self.replace_cluster(world, &sources, moment.time_ms())
+        let sources = vec![(&*store, &restore_point); world.hosts.len()];
+        self.replace_cluster(world, &sources, restore_point.time_ms())
             .map_err(|what| format!("{wanted:?}: {what}"))?;
-        self.origin = Some(moment);
+        self.origin = Some(restore_point);
         Ok(())
     }
 
@@ -110,30 +114,31 @@ impl Backups {
     pub(super) fn replace_cluster(
         &mut self,
         world: &mut World,
-        sources: &[(&Store, &Moment)],
+        sources: &[(&Store, &RestorePoint)],
         promised_ms: Option<i64>,
     ) -> Result<(), String> {
-        let moment = sources[0].1;
+        let restore_point = sources[0].1;
         (self.origin, self.standby, self.has_own_backup) = (None, Vec::new(), false);
         (0..world.hosts.len()).for_each(|host| world.replace_disk(host));
         world.check_history()?;
         world.history.start_over();
         world.clients.iter_mut().for_each(|client| client.jobs_held.clear());
-        let numbers = [moment.begun.id.get() as i64, moment.time_ms().unwrap_or(-1)];
+        let numbers = [restore_point.metadata.id.get() as i64, restore_point.time_ms().unwrap_or(-1)];
         world.trace.event(world.now_ns, "restored", &numbers, String::new);
         world.counts.restores += 1;
-        world.counts.restores_to_time += u64::from(moment.time_ms().is_some());
+        world.counts.restores_to_time += u64::from(restore_point.time_ms().is_some());
         let replaced_id = std::mem::replace(&mut world.cluster_id, CLUSTER_ID + world.counts.restores);
         self.replaced.insert(replaced_id, std::mem::replace(&mut world.oracle, Oracle::new(&world.swarm)));
         for (host, source) in world.hosts.iter_mut().zip(sources) {
             Self::restore_host(host, *source, world.cluster_id)?;
             host.restart_ns = world.now_ns + world.rng.between(MS_NS, SECOND_NS);
         }
-        let (original, mut logs) = (&self.replaced[&moment.begun.cluster_id], Vec::new());
+        let (original, mut logs) = (&self.replaced[&restore_point.metadata.cluster_id], Vec::new());
         for partition in 1..=world.swarm.partition_count {
-            let seed = &world.hosts[world.hosts[0].site.map().members(partition)[0] as usize];
+            let seed = &world.hosts[world.hosts[0].site.map().members(PartitionId::of(partition))[0].index()];
             let identity = Identity { cluster: world.cluster_id, partition };
-            let chains = self.check_partition((&seed.disk, identity), original, (moment, promised_ms))?;
+            let chains =
+                self.check_partition((&seed.disk, identity), original, (restore_point, promised_ms))?;
             logs.push(chains.into_iter().zip(original.entries(partition)));
         }
         // The checks across partitions need the original order. They also fail if the cut is inconsistent.
@@ -147,21 +152,25 @@ impl Backups {
     }
 
     /// Does to an empty disk what `tidemill backup restore` does.
-    fn restore_host(host: &mut Host, source: (&Store, &Moment), cluster_id: u64) -> Result<(), String> {
+    fn restore_host(host: &mut Host, source: (&Store, &RestorePoint), cluster_id: u64) -> Result<(), String> {
         (host.site.cluster_id, host.site.bootstrap) = (cluster_id, Default::default());
         host.site.placement.raise_level(tidemill_core::level::Level::LATEST);
-        let (map, broker) = (host.site.map(), host.site.number as u32);
+        let (map, broker) = (host.site.map(), host.site.broker_id());
         // A full or slow disk would only make the operator repeat the command, or wait.
         host.disk.set_space(None);
         host.disk.set_latency_ns(1_000, 2_000);
         for partition in map.partitions().filter(|partition| map.is_held(*partition)) {
             let members = map.members(partition);
             if members[0] != broker {
-                host.with_replica(partition, |replica| replica.order_rejoin())?;
+                host.with_replica(partition.get(), |replica| replica.order_rejoin())?;
                 continue;
             }
-            restore_partition(&host.disk, source, Identity { cluster: cluster_id, partition })?;
-            host.with_replica(partition, |replica| replica.order_restored(broker, &members))?;
+            restore_partition(
+                &host.disk,
+                source,
+                Identity { cluster: cluster_id, partition: partition.get() },
+            )?;
+            host.with_replica(partition.get(), |replica| replica.order_restored(broker, &members))?;
         }
         host.disk.set_latency_ns(20_000, 200_000);
         Ok(())
@@ -172,13 +181,13 @@ impl Backups {
         &self,
         (disk, identity): (&SimDisk, Identity),
         original: &Oracle,
-        (moment, promised_ms): (&Moment, Option<i64>),
+        (restore_point, promised_ms): (&RestorePoint, Option<i64>),
     ) -> Result<Vec<u64>, String> {
         let partition = identity.partition;
         let log = disk.inspect(|| read_log(disk, identity)).map_err(|error| error.to_string())?;
         let last = log.snapshot_index + log.entries.len() as u64;
         let promised = promised_ms.map_or(0, |ms| original.committed_before(partition, ms - CLOCK_ERROR_MS));
-        let required = promised.max(self.started[&moment.begun.id][partition as usize - 1]);
+        let required = promised.max(self.started[&restore_point.metadata.id][partition as usize - 1]);
         if last < required {
             return Err(format!(
                 "partition {partition} is restored up to entry {last}, but {required} were committed"
@@ -205,11 +214,11 @@ impl Backups {
 
 fn restore_partition(
     disk: &SimDisk,
-    (store, moment): (&Store, &Moment),
+    (store, restore_point): (&Store, &RestorePoint),
     identity: Identity,
 ) -> Result<(), String> {
     let (io, partition) = (Box::new(disk.io(IO_DEPTH)), identity.partition);
-    moment
+    restore_point
         .restore_partition_on(io, store, identity, &directory_of(partition), &Progress::default())
         .map_err(|error| format!("partition {partition} cannot be restored: {error}"))
 }

@@ -13,6 +13,7 @@ use tidemill_backup::standby::{
     Layout, Member, Mirror, Plan, Promotion, RecoveryPoint, Status, Updater, common_point,
 };
 use tidemill_backup::{BackupError, Location, Store};
+use tidemill_core::ids::BrokerId;
 
 use super::{Backups, failed};
 use crate::temporary_folder::TemporaryFolder;
@@ -24,7 +25,7 @@ const CRASHED: &str = "the standby broker crashed";
 const FAULTY_ATTEMPT_COUNT: usize = 4;
 
 pub(super) struct StandbyBroker {
-    node_id: u32,
+    node_id: BrokerId,
     broker_count: u32,
     mirror: Arc<Mirror>,
     updater: Updater,
@@ -37,7 +38,7 @@ pub(super) struct StandbyBroker {
 }
 
 impl StandbyBroker {
-    fn new(node_id: u32, broker_count: u32) -> Result<Self, String> {
+    fn new(node_id: BrokerId, broker_count: u32) -> Result<Self, String> {
         let folder = TemporaryFolder::new();
         let mirror = Arc::new(Mirror::open(folder.path(), None).map_err(failed)?);
         let updater = Updater::new(Arc::clone(&mirror));
@@ -103,8 +104,8 @@ impl Member for StandbyBroker {
 
     fn check(&mut self, point: RecoveryPoint) -> Result<Layout, String> {
         self.request(|broker| {
-            broker.mirror.moment(point).map_err(failed)?;
-            Ok(Layout { brokers: (0..broker.broker_count).collect(), ..Layout::default() })
+            broker.mirror.restore_point(point).map_err(failed)?;
+            Ok(Layout { brokers: BrokerId::below(broker.broker_count).collect(), ..Layout::default() })
         })
     }
 
@@ -119,7 +120,7 @@ impl Backups {
         let count = world.hosts.len() as u32;
         if self.standby.is_empty() && self.has_own_backup {
             self.standby =
-                (0..count).map(|node| StandbyBroker::new(node, count)).collect::<Result<_, _>>()?;
+                BrokerId::below(count).map(|id| StandbyBroker::new(id, count)).collect::<Result<_, _>>()?;
         }
         let has_faults = world.now_ns < world.swarm.faults_ns;
         for broker in &mut self.standby {
@@ -149,7 +150,7 @@ impl Backups {
                 _ => *broker = StandbyBroker::new(broker.node_id, count)?,
             }
             broker.report()?;
-            let numbers = [broker.node_id.into(), broker.reported_ms.unwrap_or(-1)];
+            let numbers = [broker.node_id.get().into(), broker.reported_ms.unwrap_or(-1)];
             world.trace.event(world.now_ns, "standby", &numbers, String::new);
         }
         Ok(())
@@ -178,10 +179,10 @@ impl Backups {
             if broker.report()?.recovery_points != before {
                 return Err(format!("the mirror of broker {} changed after its promotion", broker.node_id));
             }
-            sources.push((broker.mirror.store(), broker.mirror.moment(point).map_err(failed)?));
+            sources.push((broker.mirror.store(), broker.mirror.restore_point(point).map_err(failed)?));
         }
         world.counts.promotions += 1;
-        let sources: Vec<_> = sources.iter().map(|(store, moment)| (*store, moment)).collect();
+        let sources: Vec<_> = sources.iter().map(|(store, restore_point)| (*store, restore_point)).collect();
         self.replace_cluster(world, &sources, Some(point.time_ms))
             .map_err(|what| format!("{point:?}: {what}"))?;
         Ok(true)

@@ -6,6 +6,7 @@
 
 use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS};
 use tidemill_cluster::{OnlineSetting, Problem};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_shard::ShardOrder;
 
@@ -252,7 +253,7 @@ impl Operator<'_> {
             if let Some(process) = world.hosts[host].process.as_mut().filter(|_| is_outdated) {
                 let command =
                     process.view.catalog().metadata().put_command(&OnlineSetting::TimeZone.entry(), zone);
-                let run = &mut process.shards[process.view.map().shard_of(1)];
+                let run = &mut process.shards[process.view.map().shard_of(PartitionId::FIRST)];
                 run.next_ns = run.next_ns.min(now_ns);
                 run.orders.send(ShardOrder::PutMetadata(command)).expect("the shard runs");
             }

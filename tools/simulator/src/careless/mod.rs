@@ -217,7 +217,7 @@ impl Operator<'_> {
         }
         for process in world.hosts.iter().filter_map(|host| host.process.as_ref()) {
             if process.view.candidate().is_some() && process.view.catalog().metadata_revision() > 0 {
-                return Err(format!("machine {} has metadata without a cluster", process.view.node() - 1));
+                return Err(format!("machine {} has metadata without a cluster", process.view.broker_id()));
             }
         }
         Ok(())

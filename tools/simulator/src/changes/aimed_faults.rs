@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use tidemill_cluster::ChangeRequest;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_partition::Partition;
 use tidemill_raft::MemberSet;
 
@@ -115,24 +116,28 @@ impl AimedFaults {
 
 fn survives(world: &World, (partition, factor): (u32, u32), lost: usize) -> bool {
     let placement = &world.oracle.catalog.placement;
-    let replica = |host: usize| world.hosts[host].replicas().find(|replica| replica.id() == partition);
+    let replica = |host: usize| world.hosts[host].replicas().find(|replica| replica.id().get() == partition);
     // A broker claims its replica of a new topic before it knows the topic.
-    let is_needed = factor < 3 && placement.members(partition, factor).contains(&(lost as u32));
-    if !is_needed && world.hosts[lost].process.is_some() && !world.hosts[lost].site.map().is_held(partition) {
+    let is_needed =
+        factor < 3 && placement.members(PartitionId::of(partition), factor).contains(&BrokerId(lost as u32));
+    if !is_needed
+        && world.hosts[lost].process.is_some()
+        && !world.hosts[lost].site.map().is_held(PartitionId::of(partition))
+    {
         return true;
     }
     let Some(leader) = world.leader_of(partition) else { return false };
     let planned = [
-        world.hosts[leader].site.placement.members(partition, factor),
-        placement.members(partition, factor),
-        placement.wanted(partition, factor),
+        world.hosts[leader].site.placement.members(PartitionId::of(partition), factor),
+        placement.members(PartitionId::of(partition), factor),
+        placement.wanted(PartitionId::of(partition), factor),
     ];
     let keeps_quorum = |voters: &MemberSet| {
-        let hosts = || voters.iter().map(|node| node.get() as usize - 1);
+        let hosts = || voters.iter().filter_map(|node| node.broker()).map(BrokerId::index);
         let intact = hosts().filter(|host| *host != lost && replica(*host).is_some_and(Partition::is_member));
         hosts().all(|host| host != lost) || 2 * intact.count() > voters.len()
     };
     let mut current = (0..world.hosts.len()).filter_map(replica).map(Partition::configuration);
-    planned.iter().all(|members| members.len() >= 3 || !members.contains(&(lost as u32)))
+    planned.iter().all(|members| members.len() >= 3 || !members.contains(&BrokerId(lost as u32)))
         && current.all(|group| keeps_quorum(&group.voters) && keeps_quorum(&group.outgoing))
 }

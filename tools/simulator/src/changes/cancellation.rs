@@ -1,6 +1,7 @@
 //! Operations that cancel a change or a growth at a random step.
 
 use tidemill_cluster::Topic;
+use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::commands::{DeleteTopic, ExtendTopic};
 use tidemill_record::TopicStage;
 use tidemill_shard::ClusterRequest;
@@ -26,8 +27,7 @@ pub fn cancel_change(
     if operator.faults.has_lost_disk || change == old.last_layout_change() {
         return Ok(());
     }
-    let added =
-        operator.expected.brokers.iter().find(|it| !before.brokers.contains(it)).map(|it| *it as usize);
+    let added = operator.expected.brokers.iter().find(|it| !before.brokers.contains(it)).map(|it| it.index());
     let failed = added.filter(|host| {
         operator.world.rng.permille(700) && operator.faults.may_lose_disk(operator.world, *host)
     });
@@ -42,13 +42,18 @@ pub fn cancel_change(
     let catalog = &operator.world.oracle.catalog;
     let (placement, factors) = (&catalog.placement, catalog.factors());
     let outcome = if placement.last_layout_change() == change {
-        if let Some(remaining) = placement.moves_left(factors.into_iter()).first() {
+        if let Some(remaining) = placement
+            .moves_left(factors.into_iter().map(|(id, factor)| (PartitionId::of(id), factor)))
+            .first()
+        {
             return Err(format!("nothing was cancelled, although the move {remaining:?} is incomplete"));
         }
         failed.into_iter().for_each(|host| operator.switch_on(host));
         "too late"
     } else {
-        if factors.iter().any(|&(id, factor)| placement.wanted(id, factor) != old.wanted(id, factor)) {
+        if factors.iter().any(|&(id, factor)| {
+            placement.wanted(PartitionId::of(id), factor) != old.wanted(PartitionId::of(id), factor)
+        }) {
             return Err(format!("the cancellation has led to {placement:?} instead of {old:?}"));
         }
         operator.expected = before;
@@ -61,7 +66,7 @@ pub fn cancel_change(
 /// Does what `tidemill cluster change --cancel` does. It succeeds when a repetition has nothing left to cancel.
 fn try_rollback(operator: &mut Operator<'_>) -> Result<(), String> {
     let world = &mut *operator.world;
-    let host = world.rng.pick(&operator.expected.brokers) as usize;
+    let host = world.rng.pick(&operator.expected.brokers).index();
     let view = &world.hosts[host].process.as_ref().ok_or("the broker is down")?.view;
     let (placement, catalog) = (view.catalog().placement(), &world.oracle.catalog);
     if placement.change() != catalog.placement.change() || view.catalog().len() != catalog.rows.len() {
@@ -84,7 +89,7 @@ pub fn cancel_growth(operator: &mut Operator<'_>) -> Result<(), String> {
     let stage = |world: &World| range(world).map(|range| range.stage);
     // The request is sent once, because a delayed repetition would start another growth after the cancellation.
     let world = &mut *operator.world;
-    let host = world.rng.pick(&operator.expected.brokers) as usize;
+    let host = world.rng.pick(&operator.expected.brokers).index();
     let process = world.hosts[host].process.as_mut().ok_or("a broker of a complete cluster is down")?;
     let command = ExtendTopic { name: name.clone(), tenant, partition_count, default_factor };
     process.gateway_ns = world.now_ns;

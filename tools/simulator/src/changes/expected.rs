@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_cluster::{ChangeRequest, DEFAULT_TOPIC};
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_record::TopicStage;
 
 use crate::host::directory_of;
@@ -19,7 +20,7 @@ pub struct ExpectedTopic {
 /// The requested cluster.
 #[derive(Clone, Debug)]
 pub struct Expected {
-    pub brokers: Vec<u32>,
+    pub brokers: Vec<BrokerId>,
     pub topics: BTreeMap<String, ExpectedTopic>,
 }
 
@@ -29,7 +30,7 @@ impl Expected {
         let default =
             ExpectedTopic { partition_count: swarm.partition_count, factor: swarm.replication_factor };
         Self {
-            brokers: (0..swarm.broker_count as u32).collect(),
+            brokers: BrokerId::below(swarm.broker_count as u32).collect(),
             topics: [(DEFAULT_TOPIC.to_owned(), default)].into(),
         }
     }
@@ -61,7 +62,11 @@ impl Expected {
     /// The first difference.
     pub fn compare(&self, world: &World) -> Result<(), String> {
         let catalog = &world.oracle.catalog;
-        if let Some(remaining) = catalog.placement.moves_left(catalog.factors().into_iter()).first() {
+        if let Some(remaining) = catalog
+            .placement
+            .moves_left(catalog.factors().into_iter().map(|(id, factor)| (PartitionId::of(id), factor)))
+            .first()
+        {
             return Err(format!("the move {remaining:?} is incomplete"));
         }
         if let Some(growing) = catalog.rows.iter().find(|row| row.stage < TopicStage::Active) {
@@ -106,20 +111,25 @@ impl Expected {
 
     fn compare_group(&self, world: &World, partition: u32, factor: usize) -> Result<(), String> {
         world.leader_of(partition).ok_or("has no leader")?;
-        let replica = |broker: u32| world.hosts[broker as usize].replicas().find(|it| it.id() == partition);
-        let holders: Vec<u32> = (0..world.hosts.len() as u32).filter(|it| replica(*it).is_some()).collect();
+        let replica =
+            |broker: BrokerId| world.hosts[broker.index()].replicas().find(|it| it.id().get() == partition);
+        let holders: Vec<BrokerId> =
+            BrokerId::below(world.hosts.len() as u32).filter(|it| replica(*it).is_some()).collect();
         if holders.len() != factor || holders.iter().any(|broker| !self.brokers.contains(broker)) {
             return Err(format!("has replicas on {holders:?}"));
         }
         for replica in holders.iter().filter_map(|broker| replica(*broker)) {
             let group = replica.configuration();
-            let voters = group.voters.iter().map(|node| node.get() as u32 - 1);
-            if !replica.is_whole() || !group.learners.is_empty() || !voters.eq(holders.iter().copied()) {
+            let voters = group.voters.iter().filter_map(|node| node.broker());
+            if !replica.is_fully_replicated()
+                || !group.learners.is_empty()
+                || !voters.eq(holders.iter().copied())
+            {
                 return Err(format!("has an incomplete replica with {group:?}"));
             }
         }
-        let zone_count = |brokers: &[u32]| {
-            brokers.iter().map(|it| &world.hosts[*it as usize].site.zone).collect::<BTreeSet<_>>().len()
+        let zone_count = |brokers: &[BrokerId]| {
+            brokers.iter().map(|it| &world.hosts[it.index()].site.zone).collect::<BTreeSet<_>>().len()
         };
         if zone_count(&holders) < factor.min(zone_count(&self.brokers)) {
             return Err(format!("is in too few zones on {holders:?}"));

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use tidemill_cluster::ChangeRequest;
-use tidemill_core::ids::Term;
+use tidemill_core::ids::{BrokerId, Term};
 use tidemill_partition::Partition;
 use tidemill_raft::generation_of;
 use tidemill_shard::{ClusterRequest, FailoverHandle, FailoverPhase, FailoverRequest};
@@ -190,7 +190,8 @@ impl Outage<'_, '_> {
         for partition in self.operator.world.oracle.catalog.partitions() {
             let hosts = &self.operator.world.hosts;
             let report = |host: &usize| {
-                let replica = hosts[*host].replicas().find(|it| it.id() == partition && it.is_member())?;
+                let replica =
+                    hosts[*host].replicas().find(|it| it.id().get() == partition && it.is_member())?;
                 Some((*host, replica.report()))
             };
             let reports: Vec<_> = self.survivors.iter().filter_map(report).collect();
@@ -251,8 +252,9 @@ impl Outage<'_, '_> {
         })?;
         let world = &mut *self.operator.world;
         for &host in &self.lost {
-            let votes =
-                |it: &Partition| it.configuration().is_voter(tidemill_raft::NodeId::new(host as u64 + 1));
+            let votes = |it: &Partition| {
+                it.configuration().is_voter(tidemill_raft::NodeId::of(BrokerId(host as u32)))
+            };
             let is_needed =
                 |it: &usize| world.hosts[*it].process.is_none() || world.hosts[*it].replicas().any(votes);
             if !survivors.iter().any(is_needed) && world.rng.permille(400) {

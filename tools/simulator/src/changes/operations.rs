@@ -1,6 +1,7 @@
 //! The operations that the operator chooses from.
 
 use tidemill_cluster::ChangeRequest;
+use tidemill_core::ids::BrokerId;
 
 use super::expected::ExpectedTopic;
 use super::operator::Operator;
@@ -68,8 +69,10 @@ impl Operator<'_> {
         self.expected.brokers.len() as u32
     }
 
-    fn spares(&self) -> Vec<u32> {
-        (0..self.world.hosts.len() as u32).filter(|it| !self.expected.brokers.contains(it)).collect()
+    fn spares(&self) -> Vec<BrokerId> {
+        BrokerId::below(self.world.hosts.len() as u32)
+            .filter(|it| !self.expected.brokers.contains(it))
+            .collect()
     }
 
     fn has_zones(&self) -> bool {
@@ -85,7 +88,7 @@ impl Operator<'_> {
     }
 
     /// Chooses brokers to add. A single broker is first restarted with `--accept-peers`.
-    fn choose_new_brokers(&mut self, count: u32) -> Vec<u32> {
+    fn choose_new_brokers(&mut self, count: u32) -> Vec<BrokerId> {
         if !std::mem::replace(&mut self.world.hosts[0].site.has_peers, true) {
             self.restart(0);
         }
@@ -128,9 +131,9 @@ fn remove_broker(operator: &mut Operator<'_>) -> Result<(), String> {
 /// Adds one broker and removes another, which may have failed permanently.
 fn replace_broker(operator: &mut Operator<'_>) -> Result<(), String> {
     let old = operator.world.rng.pick(&operator.expected.brokers);
-    if operator.world.rng.permille(500) && operator.faults.may_lose_disk(operator.world, old as usize) {
-        operator.faults.lose_disk(operator.world, old as usize);
-        operator.switch_off(old as usize);
+    if operator.world.rng.permille(500) && operator.faults.may_lose_disk(operator.world, old.index()) {
+        operator.faults.lose_disk(operator.world, old.index());
+        operator.switch_off(old.index());
     }
     let add = operator.choose_new_brokers(1);
     operator.change(&ChangeRequest { add, remove: vec![old], ..ChangeRequest::default() })
@@ -165,7 +168,7 @@ fn introduce_zones(operator: &mut Operator<'_>) -> Result<(), String> {
         operator.run_for(100_000_000)?;
     }
     operator.wait_until("the catalog to record the zones", |it| {
-        let zone = |broker: &u32| it.world.hosts[*broker as usize].site.zone.as_deref();
+        let zone = |broker: &BrokerId| it.world.hosts[broker.index()].site.zone.as_deref();
         let (brokers, placement) = (&it.expected.brokers, &it.world.oracle.catalog.placement);
         brokers.iter().all(|broker| zone(broker) == zone(&brokers[0]))
             || brokers.iter().all(|broker| zone(broker) == placement.zone_of(*broker))
@@ -175,7 +178,7 @@ fn introduce_zones(operator: &mut Operator<'_>) -> Result<(), String> {
 /// Each partition must then get a leader in that zone without further requests.
 fn prefer_zone(operator: &mut Operator<'_>) -> Result<(), String> {
     let broker = operator.world.rng.pick(&operator.expected.brokers);
-    let zone = operator.world.hosts[broker as usize].site.zone.clone();
+    let zone = operator.world.hosts[broker.index()].site.zone.clone();
     let preferred_zones = Some(zone.iter().cloned().collect());
     operator.change(&ChangeRequest { preferred_zones, ..ChangeRequest::default() })?;
     let mut remaining = operator.world.oracle.catalog.partitions();

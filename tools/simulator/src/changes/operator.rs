@@ -1,6 +1,7 @@
 //! The actions that operations consist of. Aimed faults are injected whenever the operator lets time pass.
 
 use tidemill_cluster::{ChangeRequest, ClusterView};
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_dispatch::simulated::ClientCall;
 use tidemill_shard::ClusterRequest;
 
@@ -71,7 +72,7 @@ impl<'w> Operator<'w> {
         self.retry(|it| it.expected.compare(it.world))?;
         self.faults.has_lost_disk = false;
         for host in self.world.hosts_in_use() {
-            if !self.expected.brokers.contains(&(host as u32)) && self.world.rng.permille(700) {
+            if !self.expected.brokers.contains(&BrokerId(host as u32)) && self.world.rng.permille(700) {
                 self.switch_off(host);
             }
         }
@@ -104,7 +105,7 @@ impl<'w> Operator<'w> {
         if self.faults.has_lost_disk && request.replication_factor.is_some() {
             self.wait_for_completion()?;
         }
-        request.add.iter().for_each(|broker| self.switch_on(*broker as usize));
+        request.add.iter().for_each(|broker| self.switch_on(broker.index()));
         self.world.trace.event(self.world.now_ns, "change", &[], || format!("{request:?}"));
         self.faults.pending_request = Some(request.clone());
         self.retry(|it| it.try_change(request))?;
@@ -115,7 +116,7 @@ impl<'w> Operator<'w> {
 
     fn try_change(&mut self, request: &ChangeRequest) -> Result<(), String> {
         let world = &mut *self.world;
-        let host = world.rng.pick(&self.expected.brokers) as usize;
+        let host = world.rng.pick(&self.expected.brokers).index();
         let process = world.hosts[host].process.as_mut().ok_or("the broker is down")?;
         let (view, catalog) = (&process.view, &world.oracle.catalog);
         let placement = view.catalog().placement();
@@ -131,7 +132,7 @@ impl<'w> Operator<'w> {
     /// Passes a request to a broker, as its HTTP routes do.
     pub fn submit(&mut self, host: usize, request: ClusterRequest) -> Result<(), String> {
         let process = self.world.hosts[host].process.as_mut().ok_or("the broker is down")?;
-        let shard = process.view.map().shard_of(1);
+        let shard = process.view.map().shard_of(PartitionId::FIRST);
         let membership = process.membership.as_ref().ok_or("the broker has no peer port")?;
         membership.changes[shard].try_send(request).map_err(|error| error.to_string())?;
         process.shards[shard].next_ns = self.world.now_ns;
@@ -148,7 +149,7 @@ impl<'w> Operator<'w> {
             if is_committed(world) {
                 return Ok(());
             }
-            let host = world.rng.pick(&expected.brokers) as usize;
+            let host = world.rng.pick(&expected.brokers).index();
             let process = world.hosts[host].process.as_mut().ok_or("the broker is down")?;
             let command = command(&process.view)?;
             let reason = format!("{command:?} is not committed");

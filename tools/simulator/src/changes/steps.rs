@@ -36,9 +36,9 @@ impl World {
         for replica in process.shards[shard].shard.app().partitions() {
             let (now, installed) = (replica.configuration(), replica.snapshot_status().installed_count);
             let (before, installed_before) =
-                self.steps.replicas.entry((host, replica.id())).or_insert((*now, 0));
+                self.steps.replicas.entry((host, replica.id().get())).or_insert((*now, 0));
             if std::mem::replace(installed_before, installed) < installed {
-                found.push(("snapshot installed".to_owned(), replica.id()));
+                found.push(("snapshot installed".to_owned(), replica.id().get()));
             }
             if now == before {
                 continue;
@@ -50,7 +50,7 @@ impl World {
                 () if now.voters.len() < before.voters.len() => "voter removed",
                 () => "learners changed",
             };
-            found.extend(replica.is_serving().then(|| (name.to_owned(), replica.id())));
+            found.extend(replica.is_serving().then(|| (name.to_owned(), replica.id().get())));
             *before = *now;
         }
         found.into_iter().for_each(|(name, partition)| self.note_step(name, host, partition));

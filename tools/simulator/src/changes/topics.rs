@@ -137,7 +137,7 @@ fn publish_backlog(operator: &mut Operator<'_>, topic: &str, ids: Range<i64>) ->
             variables: format!("{{\"paid_by\":{operation}}}"),
             ..PublishMessage::default()
         };
-        if let Some(process) = &mut world.hosts[world.rng.pick(&operator.expected.brokers) as usize].process {
+        if let Some(process) = &mut world.hosts[world.rng.pick(&operator.expected.brokers).index()].process {
             process.gateway_ns = world.now_ns;
             let _ =
                 process.gateway.start_call_in(Some(topic.to_owned()), message.into(), process.monotonic_ns());

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use tidemill_core::ids::BrokerId;
 use tidemill_partition::Partition;
 use tidemill_raft::{NodeId, Role, generation_of};
 
@@ -44,11 +45,12 @@ impl ZoneSteps {
         for (host, machine) in world.hosts.iter().enumerate() {
             for replica in machine.replicas() {
                 let now = ReplicaState::of(replica);
-                let Some(before) = self.0.insert((host, replica.id()), now).filter(|it| *it != now) else {
+                let Some(before) = self.0.insert((host, replica.id().get()), now).filter(|it| *it != now)
+                else {
                     continue;
                 };
                 let delegate = now.snapshot_source.filter(|it| *it != replica.leadership().leader);
-                let delegate = delegate.map(|it| it.get() as usize - 1);
+                let delegate = delegate.and_then(|it| it.broker()).map(BrokerId::index);
                 let delegate = delegate.filter(|it| world.hosts[*it].site.zone == machine.site.zone);
                 if let Some(source) = delegate.filter(|_| now.snapshot_source != before.snapshot_source) {
                     found.push(("sending a snapshot within the zone", source, replica.id()));
@@ -72,6 +74,6 @@ impl ZoneSteps {
         }
         found
             .into_iter()
-            .for_each(|(name, host, partition)| world.note_step(name.to_owned(), host, partition));
+            .for_each(|(name, host, partition)| world.note_step(name.to_owned(), host, partition.get()));
     }
 }

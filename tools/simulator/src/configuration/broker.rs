@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use tidemill_cluster::{ClusterView, MetadataError, MetadataUpdate, UpdateStep};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::Files;
 use tidemill_core::level::Level;
 use tidemill_exporters::{Author, SINKS_ENTRY, SharedState, SinkChange, SinkCommand};
@@ -58,7 +59,7 @@ pub fn step_update(
 ) -> Option<Result<(), MetadataError>> {
     match update.step(change) {
         Ok(UpdateStep::Submit(command)) => {
-            let run = &mut process.shards[process.view.map().shard_of(1)];
+            let run = &mut process.shards[process.view.map().shard_of(PartitionId::FIRST)];
             run.next_ns = run.next_ns.min(now_ns);
             run.orders.send(ShardOrder::PutMetadata(command)).expect("a shard keeps its receiver");
             None
@@ -128,9 +129,9 @@ impl Broker {
     pub fn advance(&self, request: &mut Request, process: &mut Process, now_ns: u64) -> Option<Response> {
         let outcome = match request {
             Request::Sink(update, change) => {
-                let (node, cluster_id, now_ms) =
-                    (self.view.node(), self.view.cluster_id(), process.wall_ms());
-                let author = Author { node, cluster_id, now_ms, configured: &BTreeMap::new() };
+                let (broker, cluster_id, now_ms) =
+                    (self.view.broker_id(), self.view.cluster_id(), process.wall_ms());
+                let author = Author { broker, cluster_id, now_ms, configured: &BTreeMap::new() };
                 // The cluster was never one of release 0.3.
                 step_update(update, (process, now_ns), |it| {
                     change.content(it, author, || Ok(BTreeMap::new()))

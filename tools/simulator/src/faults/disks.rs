@@ -1,5 +1,6 @@
 //! Lost and damaged disks in clusters. A quorum always keeps everything.
 
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::io::sim::SECTOR_BYTES;
 use tidemill_journal::Identity;
 
@@ -79,15 +80,20 @@ impl World {
 
     /// A partition with a complete replica on this machine and on all others of its group, with its last entry.
     fn pick_partition_to_damage(&mut self, host: usize) -> Option<(u32, u64)> {
-        let held: Vec<u32> = self.hosts[host].replicas().map(Partition::id).collect();
+        let held: Vec<u32> = self.hosts[host].replicas().map(|it| it.id().get()).collect();
         if self.swarm.replication_factor < 3 || held.is_empty() {
             return None;
         }
         let partition = held[self.rng.below(held.len())];
         let mut last = u64::MAX;
         for other in 0..self.hosts.len() {
-            if self.hosts[other].site.distribution.rank(partition, other as u32).is_some() {
-                let replica = self.hosts[other].replicas().find(|one| one.id() == partition)?;
+            if self.hosts[other]
+                .site
+                .distribution
+                .rank(PartitionId::of(partition), BrokerId(other as u32))
+                .is_some()
+            {
+                let replica = self.hosts[other].replicas().find(|one| one.id().get() == partition)?;
                 let durable =
                     replica.journal().durable_index().get().max(replica.snapshot_status().newest_index);
                 last = last.min(replica.applied_index().min(replica.committed_index()).min(durable));
@@ -171,7 +177,7 @@ impl World {
         let disk = self.hosts[host].disk.clone();
         let mut found = snapshots(&disk, &directory_of(partition).join("snapshots"));
         found.retain(|path| disk.durable_content(path).is_some_and(|content| !content.is_empty()));
-        let replica = self.hosts[host].replicas().find(|one| one.id() == partition);
+        let replica = self.hosts[host].replicas().find(|one| one.id().get() == partition);
         let begins = replica.is_some_and(|one| one.journal().first_index().get() == 1);
         let is_log_whole = begins && !self.injected_damage.had(host, partition);
         if found.is_empty() || self.injected_damage.has(host, partition) {

@@ -1,5 +1,6 @@
 //! Faults between machines, and power losses of all machines.
 
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_raft::Change;
 
 use crate::site::address;
@@ -99,9 +100,10 @@ impl World {
         let Some(process) = &mut self.hosts[leader].process else { return };
         for run in &mut process.shards {
             let mut partitions = run.shard.app_mut().partitions_mut().iter_mut();
-            let Some(leading) = partitions.find(|one| one.id() == partition) else { continue };
+            let Some(leading) = partitions.find(|one| one.id().get() == partition) else { continue };
             let voters = leading.configuration().voters;
-            let others = voters.as_slice().iter().filter(|voter| voter.get() != leader as u64 + 1);
+            let others =
+                voters.as_slice().iter().filter(|voter| voter.broker() != Some(BrokerId(leader as u32)));
             let steps: Vec<Change> = others
                 .cycle()
                 .skip(first)
@@ -133,13 +135,13 @@ impl World {
     /// An operator requests a transfer of leadership to a random broker.
     pub(super) fn ask_for_transfer(&mut self, host: usize) {
         let partition = self.rng.pick(&self.oracle.catalog.partitions());
-        let to = 1 + self.rng.below(self.hosts.len()) as u32;
+        let to = BrokerId(self.rng.below(self.hosts.len()) as u32);
         let place = &mut self.hosts[host];
-        let held = place.site.map().members(partition).contains(&(to - 1));
+        let held = place.site.map().members(PartitionId::of(partition)).contains(&to);
         let Some(process) = place.process.as_mut().filter(|_| held) else { return };
         let Some(membership) = &process.membership else { return };
-        let shard = process.view.map().shard_of(partition);
-        if membership.transfers[shard].try_send((partition, to)).is_ok() {
+        let shard = process.view.map().shard_of(PartitionId::of(partition));
+        if membership.transfers[shard].try_send((PartitionId::of(partition), to)).is_ok() {
             self.counts.transfers += 1;
             process.shards[shard].next_ns = self.now_ns;
         }

@@ -2,6 +2,7 @@
 
 use tidemill_cluster::bootstrap::BootstrapRecord;
 use tidemill_cluster::{ReplicaPlacement, Topic};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::sim::SimDisk;
 use tidemill_core::level::Level;
 use tidemill_journal::JournalHandle;
@@ -59,7 +60,12 @@ impl World {
         let Machine { steps, opened, .. } = machine;
         if let Some((folder, pace)) = sinks.as_ref().zip(swarm.sinks.as_ref()).filter(|_| !opened.is_empty())
         {
-            let runs = folder.follow(pace, opened.into_iter(), (disk, &process.clock, &process.view), now_ns);
+            let runs = folder.follow(
+                pace,
+                opened.into_iter().map(|(id, log)| (PartitionId::of(id), log)),
+                (disk, &process.clock, &process.view),
+                now_ns,
+            );
             process.sinks.extend(runs);
         }
         for (name, partition) in steps {
@@ -118,7 +124,7 @@ impl Environment for Machine<'_> {
     }
 
     fn prepare(&mut self, replica: ReplicaSpec) -> Result<PartitionSettings, String> {
-        self.steps.push(("replica opening", replica.partition));
+        self.steps.push(("replica opening", replica.partition.get()));
         Ok(partition_settings(self.swarm, self.site, replica, self.seed ^ self.now_ns))
     }
 
@@ -128,18 +134,18 @@ impl Environment for Machine<'_> {
         run.orders.send(order).map_err(|_| "the shard has stopped".to_owned())
     }
 
-    fn attach(&mut self, partition: u32, journal: JournalHandle) {
-        self.opened.push((partition, journal));
-        self.steps.push(("replica opened", partition));
+    fn attach(&mut self, partition: PartitionId, journal: JournalHandle) {
+        self.opened.push((partition.get(), journal));
+        self.steps.push(("replica opened", partition.get()));
     }
 
-    fn detach(&mut self, partition: u32) {
-        self.steps.push(("replica retired", partition));
+    fn detach(&mut self, partition: PartitionId) {
+        self.steps.push(("replica retired", partition.get()));
     }
 
-    fn delete_files(&mut self, partition: u32) -> Result<(), String> {
-        remove_replica(self.disk, partition);
-        self.steps.push(("files deleted", partition));
+    fn delete_files(&mut self, partition: PartitionId) -> Result<(), String> {
+        remove_replica(self.disk, partition.get());
+        self.steps.push(("files deleted", partition.get()));
         Ok(())
     }
 

@@ -172,25 +172,33 @@ impl Process {
         oracle: &mut Oracle,
         injected_damage: &InjectedDamage,
     ) -> Result<(), String> {
+        self.view.catalog().validate().map_err(|error| format!("machine {host}: {error}"))?;
         let run = &mut self.shards[shard];
         let partitions = run.shard.app().partitions();
         if run.followers.len() > partitions.len() {
-            run.followers.retain(|id, _| partitions.iter().any(|partition| partition.id() == *id));
+            run.followers.retain(|id, _| partitions.iter().any(|partition| partition.id().get() == *id));
         }
         for partition in partitions {
-            let follower = run.followers.entry(partition.id()).or_insert_with(|| {
+            let follower = run.followers.entry(partition.id().get()).or_insert_with(|| {
                 oracle.add_replica(host, engine_config(&self.view, partition.id()));
                 Follower::new(&partition.journal().handle())
             });
+            partition
+                .validate()
+                .map_err(|error| format!("machine {host}, partition {}: {error}", partition.id()))?;
             oracle.watch(host, partition)?;
             if let Some(membership) = &self.membership {
-                oracle.watch_view(host, partition.id(), membership.view.leaders().leader(partition.id()))?;
+                oracle.watch_view(
+                    host,
+                    partition.id().get(),
+                    membership.view.leaders().leader(partition.id()),
+                )?;
             }
             if partition.committed_index() < follower.seen() {
                 // The replica was replaced.
                 *follower = Follower::new(&partition.journal().handle());
             }
-            follower.is_damaged = injected_damage.had(host, partition.id());
+            follower.is_damaged = injected_damage.had(host, partition.id().get());
             if partition.committed_index() > follower.seen() {
                 oracle.follow(host, partition, follower).map_err(|what| format!("machine {host}: {what}"))?;
                 oracle.compare(partition)?;
@@ -245,7 +253,7 @@ impl Process {
         let partitions = self.shards.iter().flat_map(|run| run.shard.app().partitions());
         self.has_opened_all()
             && partitions.into_iter().all(|partition| {
-                let known = oracle.known(partition.id());
+                let known = oracle.known(partition.id().get());
                 partition.committed_index() >= known && partition.applied_index() >= known
             })
     }
@@ -256,20 +264,20 @@ impl Process {
         self.has_opened_all()
             && partitions.all(|partition| {
                 let logged = partition.journal().durable_index().get();
-                logged.max(partition.snapshot_status().newest_index) >= oracle.known(partition.id())
+                logged.max(partition.snapshot_status().newest_index) >= oracle.known(partition.id().get())
             })
     }
 
     /// Whether all replicas are voters with complete logs.
     pub fn is_whole(&self) -> bool {
         let mut partitions = self.shards.iter().flat_map(|run| run.shard.app().partitions());
-        self.has_opened_all() && partitions.all(Partition::is_whole)
+        self.has_opened_all() && partitions.all(Partition::is_fully_replicated)
     }
 
     /// The partitions that this process serves.
     pub fn served(&self) -> impl Iterator<Item = u32> {
         let partitions = self.shards.iter().flat_map(|run| run.shard.app().partitions());
-        partitions.filter(|partition| partition.is_serving()).map(|partition| partition.id())
+        partitions.filter(|partition| partition.is_serving()).map(|partition| partition.id().get())
     }
 
     /// Reads all logs again from their first entries.
@@ -284,14 +292,14 @@ impl Process {
     ) -> Result<(), String> {
         for run in &self.shards {
             for partition in run.shard.app().partitions() {
-                if partition.snapshot_status().wrong_count > 0 {
+                if partition.snapshot_status().digest_mismatch_count > 0 {
                     return Err(format!(
                         "partition {}: a snapshot is not what the tables had",
                         partition.id()
                     ));
                 }
                 let mut follower = Follower::new(&partition.journal().handle());
-                follower.is_damaged = injected_damage.had(host, partition.id());
+                follower.is_damaged = injected_damage.had(host, partition.id().get());
                 oracle.read_again(partition, &mut follower)?;
                 oracle.compare(partition)?;
             }

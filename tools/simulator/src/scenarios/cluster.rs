@@ -176,9 +176,9 @@ fn check_handover(world: &mut World, host: usize) -> Result<(), String> {
         let mut before = written.iter().filter(|(partition, _)| *partition == one.id());
         before.any(|(_, last)| one.journal().durable_index() < *last)
     });
-    let late: Vec<u32> = late.map(|one| one.id()).collect();
+    let late: Vec<_> = late.map(|one| one.id()).collect();
     world.run_until(began_ns + SERVES_NS_MAX)?;
-    let led = late.into_iter().find(|partition| world.leader_of(*partition) == Some(host));
+    let led = late.into_iter().find(|partition| world.leader_of(partition.get()) == Some(host));
     led.map_or(Ok(()), |partition| {
         let seconds = SERVES_NS_MAX / SECOND_NS;
         Err(format!("machine {host} has a slow disk and leads partition {partition} {seconds} s later"))

@@ -22,7 +22,7 @@ fn describe(partition: &Partition, known: u64) -> String {
         partition.applied_index(),
         partition.is_idle(),
         partition.is_member(),
-        partition.damage_count(),
+        partition.corrupt_range_count(),
         partition.configuration(),
     )
 }
@@ -37,7 +37,7 @@ impl World {
             }
             for partition in host.replicas() {
                 let id = partition.id();
-                let what = describe(partition, self.oracle.known(id));
+                let what = describe(partition, self.oracle.known(id.get()));
                 text.push_str(&format!("\n  machine {number} partition {id}: {what}"));
             }
         }
@@ -54,8 +54,8 @@ impl World {
         }
         for partition in self.hosts[host].replicas() {
             let id = partition.id();
-            let what = describe(partition, self.oracle.known(id));
-            let before = self.traced_replicas.insert((host, id), what.clone());
+            let what = describe(partition, self.oracle.known(id.get()));
+            let before = self.traced_replicas.insert((host, id.get()), what.clone());
             if before.is_none_or(|before| before != what) {
                 self.trace.remark(self.now_ns, &format!("replica {host} {id} {what}"));
             }

@@ -1,7 +1,7 @@
 //! The end of a run: the faults stop, all instances end, and the final state is checked.
 
 use tidemill_checks::linear::{self, JobsEnd};
-use tidemill_record::frame::QueryFrame;
+use tidemill_record::query::GetInstance;
 
 use super::*;
 use crate::host::Process;
@@ -66,10 +66,10 @@ impl World {
         let jobs = ledger.jobs.iter().filter(|(_, job)| job.instance == first).map(|job| format!("{job:?}"));
         let partition = u32::try_from(tidemill_record::partition_of_key(first)).unwrap_or(0);
         let leader = self.leader_of(partition).map(|leader| &self.hosts[leader]);
-        let replica = leader.and_then(|host| host.replicas().find(|replica| replica.id() == partition));
-        let question = QueryFrame { question: "instance", key: first, ..QueryFrame::default() };
-        let state = replica.and_then(|replica| replica.engine().query(&question).ok());
-        let state = state.map_or_else(String::new, |state| state.json);
+        let replica = leader.and_then(|host| host.replicas().find(|replica| replica.id().get() == partition));
+        let state = replica
+            .and_then(|replica| replica.engine().query_json(&GetInstance { key: first }))
+            .unwrap_or_default();
         format!(
             "not at its end {} s after the faults: {} instances ({}), jobs of the first [{}], {state}, {}, \
              incidents {}, lost messages {:?}{}",

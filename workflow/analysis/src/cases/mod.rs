@@ -10,7 +10,7 @@ use hashbrown::HashMap;
 use tidemill_feel::Zone;
 use tidemill_model::Process;
 use tidemill_record::BpmnElementType;
-use tidemill_record::frame::QueryFrame;
+use tidemill_record::query::GetInstance;
 
 pub use format::{Case, read};
 pub use report::{Coverage, Outcome, junit};
@@ -85,12 +85,7 @@ impl Runner {
             (run.element_type, run.state) == (BpmnElementType::Process, Expected::IsActive)
         });
         let describe = |(key, _): (&i64, _)| {
-            let result = self.sandbox.engine().query(&QueryFrame {
-                question: "instance",
-                key: *key,
-                ..QueryFrame::default()
-            });
-            serde_json::from_str(&result.ok()?.json).ok()
+            serde_json::from_str(&self.sandbox.engine().query_json(&GetInstance { key: *key })?).ok()
         };
         Err(Failure { message, instances: active.take(SHOWN_INSTANCES_MAX).filter_map(describe).collect() })
     }

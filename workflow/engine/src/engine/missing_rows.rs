@@ -11,6 +11,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use tidemill_feel::budget::Preempted;
 use tidemill_record::frame::QueryFrame;
+use tidemill_record::query::Query;
 use tidemill_record::{SliceOut, records};
 
 use super::Engine;
@@ -152,11 +153,11 @@ impl Engine {
         self.rows_for_entry(missing, None, entry)
     }
 
-    /// The same for a question about an element instance or its process instance, about jobs, or about timers.
-    pub(super) fn rows_for_query(&self, missing: &MissingRows, question: &QueryFrame<'_>) -> Vec<WantedRows> {
-        let (mut wanted, key) = (Wanted::new(&self.state, missing.range), question.key);
-        if question.question == "job-holds" {
-            question.texts.iter().filter_map(|key| key.parse().ok()).for_each(|key| wanted.add_key(key));
+    /// The rows to load for a query of an element instance or its process instance, of jobs, or of timers.
+    pub(super) fn rows_for_query(&self, missing: &MissingRows, frame: &QueryFrame<'_>) -> Vec<WantedRows> {
+        let (mut wanted, key) = (Wanted::new(&self.state, missing.range), frame.key);
+        if let Some(Query::GetJobHolds(query)) = Query::decode(frame) {
+            query.job_keys.into_iter().for_each(|key| wanted.add_key(key));
         } else if key < 0 {
             wanted.add_due(i64::MAX);
         }

@@ -1,21 +1,16 @@
-//! Queries of the state, answered with JSON documents of limited size in the order of keys.
+//! Executes the [queries](tidemill_record::query) of the state. Responses have a limited size.
 //!
 //! A panic while reading ends only the query. The state is unchanged, because queries do not write.
 
+mod administration;
 mod batch_operations;
-mod cluster_variables;
+mod definitions;
 mod entries;
-mod existence;
-mod global_listeners;
-mod identity;
-mod incidents;
-mod inputs;
 mod instance;
 mod job_policies;
+mod lists;
 mod owner;
 mod present;
-mod resources;
-mod timers;
 mod waits;
 mod webhooks;
 
@@ -23,12 +18,16 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use thiserror::Error;
 use tidemill_record::frame::{QueryAnswerFrame, QueryFrame};
-use tidemill_record::{List, message_pack_to_json};
+use tidemill_record::query::response::{AwaitedInstance, Contents, Digest, Json, Running, printed};
+use tidemill_record::query::{Query, Request};
+use tidemill_record::value::Value;
+use tidemill_record::{List, json_with_key_texts, message_pack_to_json};
 
 use super::Engine;
 use super::batch::panic_message;
 use crate::definition::MissingModel;
-use crate::state::{Counter, ShownTime, VariableCollector};
+use crate::expression::camunda;
+use crate::state::{Counter, NumberRow, VariableCollector};
 use crate::table::{MissingRows, WantedRows};
 
 pub use present::{InstanceEvents, instance_of_row};
@@ -38,23 +37,28 @@ pub use present::{InstanceEvents, instance_of_row};
 pub struct QueryResult {
     /// Whether the requested object exists.
     pub found: bool,
-    /// The answer as JSON.
+    /// The response as JSON.
     pub json: String,
-    /// Where the next query has to continue an incomplete list (its `from`); -1 if the list is complete.
+    /// The position of the next page; -1 after the last one.
     pub next: i64,
 }
 
+/// The query is passed only to check the type of its response.
+fn paged<Q: Request>(_: &Q, page: impl Into<Option<(Q::Response, Option<i64>)>>) -> Option<QueryResult> {
+    let (response, next) = page.into()?;
+    Some(QueryResult { found: true, json: json_with_key_texts(&response), next: next.unwrap_or(-1) })
+}
+
+fn single<Q: Request>(query: &Q, response: impl Into<Option<Q::Response>>) -> Option<QueryResult> {
+    paged(query, (response.into()?, None))
+}
+
+fn to_json(message_pack: &[u8]) -> Json {
+    printed(|out| message_pack_to_json(message_pack, out))
+}
+
 impl QueryResult {
-    /// The result for an object that does not exist.
-    fn not_found() -> Self {
-        Self { found: false, json: String::new(), next: -1 }
-    }
-
-    fn complete(json: String) -> Self {
-        Self { found: true, json, next: -1 }
-    }
-
-    /// Converts the result to the answer for this request.
+    /// Converts the result to the frame that responds to a request.
     pub fn frame(&self, request_id: i64) -> QueryAnswerFrame<'_> {
         QueryAnswerFrame { request_id, found: self.found, json: &self.json, next: self.next }
     }
@@ -63,10 +67,10 @@ impl QueryResult {
 /// Why a query has no result.
 #[derive(Debug, Error)]
 pub enum QueryError {
-    /// An engine error, or damaged rows.
+    /// A bug in the engine, or corrupt rows.
     #[error("reading the state failed: {0}")]
     Failed(String),
-    /// These rows have to come back into memory before.
+    /// These spilled rows must be loaded first.
     #[error("the rows of {} key ranges are not in memory", .0.len())]
     Missing(Vec<WantedRows>),
     /// The large model with this key has to be compiled first.
@@ -75,119 +79,102 @@ pub enum QueryError {
 }
 
 impl Engine {
-    /// Answers a query about the state:
-    ///
-    /// ```text
-    ///   instance     a process instance by its `key` or that of an element instance
-    ///   element      the element instance `key` with its wait states
-    ///   inputs       the input mappings of the element of the job `key`
-    ///   tagged       the key of the latest process definition with a version tag; `texts`: the process id, the tag
-    ///   incidents    the incidents of all instances, from the key `from` on
-    ///   timers       the timers that are due next
-    ///   digest       the digest of all tables
-    ///   message      whether a message would be correlated; `texts`: its name, its correlation key
-    ///   job-type     whether there can be jobs of a type; `texts`: the type; may need several queries
-    ///   takers       whether processes take a message or a signal, and others than these; `texts`: `message` or `signal`,
-    ///                its name, patterns of process ids; may need several queries
-    ///   batches      batch operations from the key `from` on, with their progress on this partition
-    ///   batch        the one with this `key`
-    ///   batch-items  its items from the index `from` on; `texts`: an outcome or "", a key or ""
-    ///   owner        the process or decision that a `key` of any kind belongs to
-    ///   place        the process, instance, element instance and job that a `key` of any kind belongs to
-    ///   running      whether instances of the process definition `key` run on this partition
-    ///   contents     the numbers of running instances and buffered messages
-    ///   resource     the RPA script or generic resource `key`, with its content from the offset `from` on
-    ///   awaited      the instance whose result the request `key` waits for
-    ///   variables    what the element instance `key` sees, by name
-    ///   camunda      the `camunda` context of the element instance `key`, or of none; `texts`: the expression that reads it
-    ///   cluster-variables  the variables of a scope; `texts`: `GLOBAL` or `TENANT`, a name or ""
-    ///   clock        what the clock shows: {"pinned":MS}, {"offset":MS} or {}
-    ///   due          whether anything that was due at the engine time `key`, or a command that follows from it, is unprocessed
-    ///   identity     the rows of the identity directory, from the revision `from` on; may need several queries
-    ///   session      a console session; `texts`: its id
-    ///   listeners    the global task listeners
-    ///   job-policies the job policies of the topic, with the numbers of jobs on this partition
-    ///   job-holds    which jobs wait for a limit or a pause; `texts`: their keys
-    ///   webhooks     the webhooks in use, from the index `from` on; `texts`: a context or ""; may need several queries
-    ///   purge        the key of the last purge, or 0
-    /// ```
-    ///
-    /// The result of an unknown query is "not found", because newer gateways may send queries that this version does
-    /// not know.
+    /// Executes a query. An unknown one finds nothing, because it may come from a broker of a later release.
     ///
     /// # Errors
-    /// [`QueryError`] if reading has panicked, or rows are cold.
-    pub fn query(&self, question: &QueryFrame<'_>) -> Result<QueryResult, QueryError> {
+    /// [`QueryError`] if reading has panicked, or needs something that is not in memory.
+    pub fn query(&self, frame: &QueryFrame<'_>) -> Result<QueryResult, QueryError> {
         // Reading uses only shared borrows. A panic cannot leave a partial change.
-        let result = catch_unwind(AssertUnwindSafe(|| self.answer(question)));
-        result.map_err(|panic| {
-            match (panic.downcast_ref::<MissingRows>(), panic.downcast_ref::<MissingModel>()) {
-                (Some(missing), _) => QueryError::Missing(self.rows_for_query(missing, question)),
-                (_, Some(model)) => QueryError::MissingModel(model.key),
-                _ => QueryError::Failed(panic_message(panic.as_ref())),
+        match catch_unwind(AssertUnwindSafe(|| self.execute_query(frame))) {
+            Ok(result) => Ok(result.unwrap_or(QueryResult { found: false, json: String::new(), next: -1 })),
+            Err(panic) => {
+                Err(match (panic.downcast_ref::<MissingRows>(), panic.downcast_ref::<MissingModel>()) {
+                    (Some(missing), _) => QueryError::Missing(self.rows_for_query(missing, frame)),
+                    (_, Some(model)) => QueryError::MissingModel(model.key),
+                    _ => QueryError::Failed(panic_message(panic.as_ref())),
+                })
             }
-        })
-    }
-
-    fn answer(&self, question: &QueryFrame<'_>) -> QueryResult {
-        let QueryFrame { key, from, .. } = *question;
-        let mut texts = question.texts.iter();
-        let mut text = || texts.next().unwrap_or_default();
-        match question.question {
-            "instance" => self.query_instance(key),
-            "element" => self.query_element(key),
-            "inputs" => self.query_inputs(key),
-            "tagged" => match self.state.tagged_or_draining_process(text(), text()) {
-                Some(key) => QueryResult::complete(key.to_string()),
-                None => QueryResult::not_found(),
-            },
-            "incidents" => self.query_incidents(from),
-            "timers" => self.query_timers(),
-            "digest" => QueryResult::complete(format!("{{\"digest\":\"{:016x}\"}}", self.digest())),
-            "message" => self.query_message(text(), text()),
-            "job-type" => self.query_job_type(text(), from),
-            "takers" => self.query_takers(question.texts, from),
-            "batches" => self.query_batch_operations(from),
-            "batch" => self.query_batch_operation(key),
-            "batch-items" => self.query_batch_items(key, from, text(), text()),
-            "owner" => self.query_owner(key),
-            "place" => self.query_place(key),
-            "running" => self.query_running(key),
-            "contents" => self.query_contents(),
-            "resource" => self.query_resource(key, from),
-            "awaited" => self.query_awaited_instance(key),
-            "identity" => self.query_identity(from),
-            "session" => self.query_session(text()),
-            "listeners" => self.query_global_listeners(),
-            "job-policies" => self.query_job_policies(),
-            "job-holds" => self.query_job_holds(question.texts.iter()),
-            "webhooks" => self.query_webhooks(text(), from),
-            "variables" => self.query_variables(key),
-            "camunda" => self.query_camunda_context(key, text()),
-            "cluster-variables" => self.query_cluster_variables(text(), text()),
-            "clock" => QueryResult::complete(match self.state.shown_time() {
-                ShownTime::Machine => "{}".to_owned(),
-                ShownTime::Ahead(offset_ms) => format!("{{\"offset\":{offset_ms}}}"),
-                ShownTime::Pinned(time_ms) => format!("{{\"pinned\":{time_ms}}}"),
-            }),
-            "due" => QueryResult::complete(self.has_work_due_at(key).to_string()),
-            "purge" => QueryResult::complete(self.state.counter(Counter::Purge).to_string()),
-            // A test hook for queries that panic.
-            pattern if self.config.failing_on.is_some_and(|bytes| bytes == pattern.as_bytes()) => {
-                panic!("told to fail")
-            }
-            _ => QueryResult::not_found(),
         }
     }
 
-    fn query_variables(&self, key: i64) -> QueryResult {
-        if self.state.element(key).is_none() {
-            return QueryResult::not_found();
+    /// The first page of a response as JSON, for tools that own the engine. `None` if the query fails or finds nothing.
+    pub fn query_json(&self, request: &impl Request) -> Option<String> {
+        let result = self.query(&QueryFrame::take(&request.encode(-1)).ok()?).ok()?;
+        result.found.then_some(result.json)
+    }
+
+    fn execute_query(&self, frame: &QueryFrame<'_>) -> Option<QueryResult> {
+        // A test hook for queries that panic.
+        assert!(self.config.failing_on != Some(frame.question.as_bytes()), "told to fail");
+        let (state, from) = (&self.state, frame.from);
+        match &Query::decode(frame)? {
+            Query::GetInstance(it) => single(it, self.query_instance(it.key)),
+            Query::GetElement(it) => single(it, self.query_element(it.key)),
+            Query::GetVariables(it) => single(it, self.query_variables(it.key)),
+            Query::GetCamundaContext(it) => {
+                let sources = (!it.expression.is_empty()).then_some(&it.expression as &dyn camunda::Sources);
+                single(it, to_json(&camunda::encode(state, it.scope_key, sources)))
+            }
+            Query::GetInputs(it) => single(it, self.query_inputs(it.job_key)),
+            Query::GetOwner(it) => single(it, self.query_owner(it.key)),
+            Query::GetLocation(it) => single(it, self.query_location(it.key)),
+            Query::GetAwaitedInstance(it) => single(
+                it,
+                AwaitedInstance {
+                    is_running: true,
+                    process_instance_key: self.awaiting.key_of(it.request_id)?,
+                },
+            ),
+            Query::ListIncidents(it) => paged(it, self.query_incidents(from)),
+            Query::ListTimers(it) => single(it, self.query_timers()),
+            Query::FindTaggedProcess(it) => {
+                single(it, state.tagged_or_draining_process(it.process_id, it.tag))
+            }
+            Query::HasInstances(it) => {
+                let has_instances =
+                    state.is_available(it.definition_key) && state.running.contains(&it.definition_key);
+                single(it, Running { has_instances })
+            }
+            Query::GetResource(it) => paged(it, self.query_resource(it.key, from)),
+            Query::IsMessageAwaited(it) => single(it, self.query_message(it.name, it.correlation_key)),
+            Query::IsJobTypeKnown(it) => paged(it, self.query_job_type(it.job_type, from)),
+            Query::FindReceivers(it) => paged(it, self.query_receivers(it, from)),
+            Query::ListWebhooks(it) => paged(it, self.query_webhooks(it.context, from)),
+            Query::GetBatch(it) => single(it, self.query_batch(it.key)),
+            Query::ListBatches(it) => paged(it, self.query_batches(from)),
+            Query::ListBatchItems(it) => paged(it, self.query_batch_items(it, from)),
+            Query::ListClusterVariables(it) => single(it, self.query_cluster_variables(it.scope, it.name)),
+            Query::ListGlobalListeners(it) => single(it, self.query_global_listeners()),
+            Query::ListJobPolicies(it) => single(it, self.query_job_policies()),
+            Query::GetJobHolds(it) => single(it, self.query_job_holds(&it.job_keys)),
+            Query::ListIdentityRows(it) => paged(it, self.query_identity(from)),
+            Query::GetSession(it) => single(it, self.query_session(it.id)),
+            Query::GetDigest(it) => single(it, Digest { digest: format!("{:016x}", self.digest()) }),
+            Query::CountContents(it) => single(it, self.query_contents()),
+            Query::GetClock(it) => single(it, self.query_clock()),
+            Query::IsWorkDue(it) => single(it, self.has_work_due_at(it.time_ms)),
+            Query::GetLastPurge(it) => single(it, state.counter(Counter::Purge)),
         }
-        let (mut variables, mut json) = (Vec::new(), String::new());
-        let scratch = &mut VariableCollector::default();
-        self.state.collect_variables(key, List::EMPTY, false, scratch, &mut variables);
-        message_pack_to_json(&variables, &mut json);
-        QueryResult::complete(json)
+    }
+
+    fn query_variables(&self, key: i64) -> Option<Json> {
+        self.state.element(key)?;
+        let mut variables = Vec::new();
+        self.state.collect_variables(
+            key,
+            List::EMPTY,
+            false,
+            &mut VariableCollector::default(),
+            &mut variables,
+        );
+        Some(to_json(&variables))
+    }
+
+    fn query_contents(&self) -> Contents {
+        let counts = self.state.running.rows_from(0).filter_map(|(_, key, _)| self.state.running.row(&key));
+        Contents {
+            instances: counts.map(|NumberRow { number }| number as u64).sum(),
+            messages: self.state.messages.len() as u64,
+        }
     }
 }

@@ -31,6 +31,7 @@ mod signals;
 mod states;
 mod suspension;
 mod user_tasks;
+mod validate;
 mod variables;
 
 pub use batch_operations::BatchItem;

@@ -59,6 +59,8 @@ pub struct Answer {
 }
 
 pub struct Harness {
+    /// Whether the test has broken an invariant on purpose.
+    pub is_corrupt: bool,
     pub engine: Engine,
     pub now_ms: i64,
     pub log: Vec<Entry>,
@@ -125,6 +127,7 @@ impl Harness {
             random_draining: None,
             after_entry: None,
             cold_file: None,
+            is_corrupt: false,
         }
     }
 
@@ -240,6 +243,14 @@ impl Harness {
             self.log.push(Entry { index, now_ms: self.now_ms, cause, bytes });
         }
         self.add_effects();
+        // The check reads all rows, so large states are sampled.
+        if self.cold_file.is_none()
+            && !self.is_corrupt
+            && (index < 1_000 || index.is_power_of_two())
+            && self.engine.state().elements.len() < 2_000
+        {
+            self.engine.state().validate().unwrap();
+        }
         if let Some(after_entry) = self.after_entry {
             after_entry(self);
         }

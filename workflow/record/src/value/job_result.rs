@@ -95,6 +95,7 @@ impl<'a> EncodedJobResult<'a> {
 
 impl<'a> Field<'a> for EncodedJobResult<'a> {
     const EXPECTED: &'static str = "a job result";
+    const SHAPE: crate::Shape = <JobResultValue<'a> as crate::value::Value<'a>>::SHAPE;
 
     fn put<O: Out>(&self, out: &mut O) {
         out.put_bytes(self.0);

@@ -109,6 +109,8 @@ use crate::{Input, KeyForm, Level, Malformed, Out, is_key_name, key_text};
 
 /// The value of a record, which borrows from its encoding.
 pub trait Value<'a>: Copy + Default {
+    /// The names and types of the printed fields.
+    const SHAPE: crate::Shape = crate::Shape::Hidden;
     /// Appends the encoding.
     fn put<O: Out>(&self, out: &mut O);
     /// Decodes a value without copying.
@@ -199,6 +201,8 @@ macro_rules! record_value {
         }
 
         impl<'a> $crate::value::Value<'a> for $name<'a> {
+            const SHAPE: $crate::Shape = $crate::Shape::Object(&[$(($json, $crate::record_value!(@shape $mark $type))),+]);
+
             fn put<O: $crate::Out>(&self, out: &mut O) {
                 let mut optional = $crate::value::OptionalFields::new([$($crate::record_value!(@set $mark self $field)),+]);
                 $(if $crate::record_value!(@put $mark optional) {
@@ -260,6 +264,9 @@ macro_rules! record_value {
             $crate::record_value!(@print shown $self $field $json $form $out);
         }
     };
+    (@shape hidden $type:ty) => { $crate::Shape::Hidden };
+    (@shape hidden_0_4 $type:ty) => { $crate::Shape::Hidden };
+    (@shape $mark:ident $type:ty) => { <$type as $crate::Field<'a>>::SHAPE };
     (@set newer $self:ident $field:ident) => { $self.$field != Self::default().$field };
     (@set newest $self:ident $field:ident) => { $crate::record_value!(@set newer $self $field) };
     (@set since_0_4 $self:ident $field:ident) => { $crate::record_value!(@set newer $self $field) };
@@ -287,6 +294,7 @@ macro_rules! nested_value {
     ($name:ident) => {
         impl<'a> crate::Field<'a> for $name<'a> {
             const EXPECTED: &'static str = "an object";
+            const SHAPE: crate::Shape = <Self as crate::value::Value<'a>>::SHAPE;
             fn put<O: crate::Out>(&self, out: &mut O) {
                 // The length is written after the value.
                 let start = out.position();

@@ -56,6 +56,7 @@ pub struct TerminateInstruction(pub i64);
 
 impl<'a> Field<'a> for TerminateInstruction {
     const EXPECTED: &'static str = "an object with an elementInstanceKey";
+    const SHAPE: crate::Shape = crate::Shape::Object(&[("elementInstanceKey", crate::Shape::Long)]);
     fn put<O: Out>(&self, out: &mut O) {
         self.0.put(out);
     }

@@ -42,7 +42,7 @@ impl Guard {
     /// They are missing or invalid, or cannot be checked now.
     pub async fn authenticate(&self, headers: &HeaderMap, client: &Client) -> Result<Arc<Caller>, Refusal> {
         let credentials = client.credentials(headers.get(AUTHORIZATION));
-        if let Some(cached) = self.identity.look(&credentials) {
+        if let Some(cached) = self.identity.try_authenticate(&credentials) {
             return cached;
         }
         // Wrong passwords are counted per address.

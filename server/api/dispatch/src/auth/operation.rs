@@ -32,7 +32,7 @@ impl Operation {
     /// # Panics
     /// If a change by people or administrators has no audit kind.
     pub fn assert_audited(&self) {
-        let needs_audit = self.requirement.permission().is_some_and(|it| !it.is_read() && !it.is_everyday());
+        let needs_audit = self.requirement.permission().is_some_and(|it| !it.is_read() && !it.is_routine());
         assert!(
             self.audit.is_some() || self.is_dry_run || !needs_audit,
             "{} {} has no audit kind",

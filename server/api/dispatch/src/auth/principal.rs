@@ -105,7 +105,7 @@ impl Principal {
     }
 
     fn ids_of(&self, permission: Permission) -> Option<AllowedIds> {
-        Some(AllowedIds { permission, patterns: self.caller()?.allowance.ids(permission)?.clone() })
+        Some(AllowedIds { permission, patterns: self.caller()?.permissions.ids(permission)?.clone() })
     }
 
     /// Whether the request is stored in the audit log, not just logged.

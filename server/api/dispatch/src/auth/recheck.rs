@@ -28,7 +28,7 @@ impl AuthRecheck {
         loop {
             tokio::time::sleep(Self::INTERVAL).await;
             match self.check().await {
-                Err(refusal) if !refusal.is_passing() => return refusal,
+                Err(refusal) if !refusal.is_transient() => return refusal,
                 _ => {}
             }
         }

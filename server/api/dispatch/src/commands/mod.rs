@@ -32,6 +32,7 @@ pub use resources::*;
 pub use user_tasks::*;
 
 use crate::auth::AuditTarget;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::limits::NAME_BYTES_MAX;
 use tidemill_record::limits::BUSINESS_ID_CHARS_MAX;
 use tidemill_record::value::Value;
@@ -128,8 +129,8 @@ pub struct Scratch {
     pub(crate) caller: String,
     /// The idempotency key, for a new instance.
     pub(crate) idempotency_key: IdempotencyKey,
-    /// The partition to which another one has redirected the command; 0 for none.
-    pub(crate) redirected_to: u32,
+    /// The partition to which another one has redirected the command.
+    pub(crate) redirected_to: Option<PartitionId>,
 }
 
 impl Scratch {
@@ -148,7 +149,7 @@ impl Scratch {
         self.tenant.clear();
         self.trace = None;
         self.caller.clear();
-        (self.idempotency_key, self.redirected_to) = (IdempotencyKey::default(), 0);
+        (self.idempotency_key, self.redirected_to) = (IdempotencyKey::default(), None);
         self.process_ids.clear();
         (self.from_key, self.from_priority) = (i64::MIN, 0);
         for list in [&mut self.list, &mut self.other_list] {

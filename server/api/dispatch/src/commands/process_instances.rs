@@ -76,7 +76,7 @@ impl Command for CreateProcessInstance {
         let idempotency_key = scratch.idempotency_key.text()?;
         let value = ProcessInstanceCreationValue {
             idempotency_key,
-            redirected_to: scratch.redirected_to as i32,
+            redirected_to: scratch.redirected_to.map_or(0, |partition| partition.get() as i32),
             bpmn_process_id: &self.bpmn_process_id,
             version: self.version,
             process_definition_key: self.process_definition_key,
@@ -92,11 +92,11 @@ impl Command for CreateProcessInstance {
             ..Default::default()
         };
         put_value(&value, &mut scratch.value);
-        let route = match self.business_id.as_str() {
-            _ if scratch.redirected_to > 0 => Route::Partition(scratch.redirected_to),
+        let route = match (scratch.redirected_to, self.business_id.as_str()) {
+            (Some(partition), _) => Route::Partition(partition.get()),
             _ if !idempotency_key.is_empty() => Route::IdempotencyKey(correlation_hash(idempotency_key)),
-            "" => Route::Anywhere,
-            id => Route::BusinessId(correlation_hash(id)),
+            (_, "") => Route::Anywhere,
+            (_, id) => Route::BusinessId(correlation_hash(id)),
         };
         let header = Header::without_key(ValueType::ProcessInstanceCreation, intent, route);
         Ok(header.with_reference(self.operation_reference))

@@ -98,7 +98,7 @@ impl TaskCaller {
     pub fn with_permission(caller: Option<&Caller>, permission: Permission) -> Option<Self> {
         let Some(caller) = caller else { return Some(Self::default()) };
         let (permitted, claimable) = match permission {
-            _ if !caller.allowance.contains(permission) => return None,
+            _ if !caller.permissions.contains(permission) => return None,
             Permission::TaskClaim => (caller.patterns(Permission::TaskUpdate), caller.patterns(permission)),
             _ => (caller.patterns(permission), Some(IdPatterns::default())),
         };

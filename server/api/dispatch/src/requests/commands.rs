@@ -7,7 +7,9 @@ use tidemill_cluster::OnlineSetting;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_record::frame::{CommandFrame, FrameKind, QueryFrame, encoded};
+use tidemill_record::query::{ListIdentityRows, Request};
 use tidemill_record::value::JobValue;
+use tidemill_record::value::Value;
 use tidemill_record::{DEFAULT_TENANT, JobIntent, ValueType, level_of_value, partition_of_key};
 
 use super::open_requests::{OpenRequest, Outcome};
@@ -89,7 +91,7 @@ impl PendingRequests {
                     return Ok(id);
                 }
                 // This thread's queue is full, so an immediate retry would not help.
-                Err(error) => attempt.refused(Refusal { error, transient: false, moved_to: 0 })?,
+                Err(error) => attempt.refused(Refusal { error, transient: false, moved_to: None })?,
             }
         }
     }
@@ -120,7 +122,7 @@ impl PendingRequests {
         topic: usize,
         options: &CallOptions,
         attempt: &mut Attempt,
-    ) -> Result<u32, ApiError> {
+    ) -> Result<PartitionId, ApiError> {
         let known = self.topic(topic);
         if known.topic.is_deleted() {
             return Err(error::unknown_topic(&known.topic.name));
@@ -140,7 +142,9 @@ impl PendingRequests {
             Route::Catalog => i64::from(CATALOG_PARTITION),
             Route::Partition(id) => i64::from(id),
             Route::IdempotencyKey(hash) => i64::from(known.topic.business_id_partition(hash)),
-            Route::Correlation(hash) => i64::from(known.topic.message_partition(hash).max(attempt.moved_to)),
+            Route::Correlation(hash) => i64::from(
+                known.topic.message_partition(hash).max(attempt.moved_to.map_or(0, PartitionId::get)),
+            ),
             Route::Anywhere | Route::BusinessId(_) if count == 0 => i64::from(first),
             Route::Anywhere | Route::BusinessId(_) => {
                 let start = match attempt.start {
@@ -162,27 +166,32 @@ impl PendingRequests {
                 i64::from(self.topic(topic).partitions[(start + attempt.refusals.len()) % count])
             }
         };
-        let known = usize::try_from(wanted).ok().and_then(|index| *self.link_of.get(index)?);
-        known.map(|_| wanted as u32).ok_or_else(|| match header.route {
+        self.linked(wanted).ok_or_else(|| match header.route {
             Route::Key(key) if self.is_key_deleted(key) => error::unknown_key(key),
             _ => error::unknown_partition(wanted),
         })
+    }
+
+    /// The partition with this number, if a shard serves it.
+    pub(super) fn linked(&self, number: i64) -> Option<PartitionId> {
+        let number = u32::try_from(number).ok()?;
+        self.link_of.get(number as usize)?.and(PartitionId::new(number))
     }
 
     /// Sends the command encoded in `scratch` and registers the open request.
     fn submit(
         &mut self,
         header: &Header,
-        partition_id: u32,
+        partition_id: PartitionId,
         timeout_ms: u64,
         now_ms: u64,
     ) -> Result<i64, ApiError> {
-        let link = self.link_of[partition_id as usize]
+        let link = self.link_of[partition_id.get() as usize]
             .ok_or_else(|| error::unknown_partition(partition_id.into()))?;
         let id = self.register(header.lane, partition_id, link, timeout_ms, now_ms)?;
         let frame = CommandFrame {
             request_id: id,
-            partition_id: partition_id as i32,
+            partition_id: partition_id.get() as i32,
             value_type: header.value_type,
             intent: i32::from(header.intent.0),
             key: header.key,
@@ -199,7 +208,7 @@ impl PendingRequests {
     fn register(
         &mut self,
         lane: Lane,
-        partition_id: u32,
+        partition_id: PartitionId,
         link: usize,
         timeout_ms: u64,
         now_ms: u64,
@@ -221,7 +230,7 @@ impl PendingRequests {
     }
 
     #[cold]
-    fn not_sent(&mut self, id: i64, error: SendError, partition_id: u32) -> ApiError {
+    fn not_sent(&mut self, id: i64, error: SendError, partition_id: PartitionId) -> ApiError {
         self.open.remove(id);
         self.metrics.refusals.increment();
         match error {
@@ -241,7 +250,7 @@ impl PendingRequests {
         &mut self,
         request: &ActivateJobs,
         filter: &JobFilter,
-        partition_id: u32,
+        partition_id: PartitionId,
         now_ms: u64,
     ) -> Result<i64, ApiError> {
         self.clear_scratch(self.topic_of(partition_id));
@@ -265,22 +274,23 @@ impl PendingRequests {
     pub(crate) fn query(
         &mut self,
         principal: &Principal,
-        partition: PartitionId,
-        query: &QueryFrame<'_>,
+        partition_id: PartitionId,
+        encoded_query: &[u8],
         now_ms: u64,
     ) -> Result<i64, ApiError> {
         if self.draining {
             return Err(error::shutting_down());
         }
         self.refresh_topics();
-        let (partition_id, timeout_ms) = (partition.get(), self.config.request_timeout_ms);
-        let link = self.link_of.get(partition_id as usize).copied().flatten();
+        let timeout_ms = self.config.request_timeout_ms;
+        let link = self.link_of.get(partition_id.get() as usize).copied().flatten();
         let link = link.filter(|_| principal.may_act_for(self.topics.tenant_of(partition_id)));
         let link = link.ok_or_else(|| error::unknown_partition(partition_id.into()))?;
+        let query = QueryFrame::take(encoded_query).expect("`Request::encode` has produced it");
         // Overload must not delay the revocation of a user. A broker sends one such query at a time.
-        let lane = if query.question == "identity" { Lane::Reserved } else { Lane::Normal };
+        let lane = if query.question == ListIdentityRows::NAME { Lane::Reserved } else { Lane::Normal };
         let id = self.register(lane, partition_id, link, timeout_ms, now_ms)?;
-        let frame = QueryFrame { request_id: id, partition_id: partition_id as i32, ..*query };
+        let frame = QueryFrame { request_id: id, partition_id: partition_id.get() as i32, ..query };
         let sent = self.links[link].send(FrameKind::Query, &frame, encoded(&frame).len(), (lane, id));
         sent.map_err(|error| self.not_sent(id, error, partition_id))?;
         Ok(id)

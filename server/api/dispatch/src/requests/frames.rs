@@ -18,7 +18,7 @@ impl PendingRequests {
             Some(FrameKind::Refusal) => RefusalFrame::take(bytes).map(|frame| self.on_refusal(&frame)),
             Some(FrameKind::Push) => PushFrame::take(bytes).map(|frame| self.on_push(shard, &frame, now_ms)),
             Some(FrameKind::JobsAvailable) => JobsAvailableFrame::take(bytes).map(|frame| {
-                let topic = self.topic_of(u32::try_from(frame.partition_id).unwrap_or(0));
+                let topic = self.topic_of_number(frame.partition_id.into());
                 self.job_waiters.notice(topic, frame.job_type);
             }),
             Some(FrameKind::QueryAnswer) => {
@@ -59,8 +59,7 @@ impl PendingRequests {
         // After these codes, the command may be retried on another partition.
         let failure = match code {
             ErrorCode::ResourceExhausted | ErrorCode::Unavailable => {
-                let is_known = self.link_of.get(refusal.moved_to as usize).is_some_and(Option::is_some);
-                let moved_to = if is_known { refusal.moved_to as u32 } else { 0 };
+                let moved_to = self.linked(refusal.moved_to.into());
                 Failure::Refused(Refusal { error, transient: refusal.transient, moved_to })
             }
             _ => Failure::Failed(error),
@@ -70,7 +69,11 @@ impl PendingRequests {
 
     fn on_query_response(&mut self, answer: &QueryAnswerFrame<'_>) {
         let QueryAnswerFrame { found, json, next, .. } = *answer;
-        let reply = QueryResponse { found, json: json.to_owned(), next };
+        let reply = QueryResponse {
+            json: found.then(|| json.to_owned()),
+            next: (next >= 0).then_some(next),
+            response: std::marker::PhantomData,
+        };
         self.finish(answer.request_id, Ok(Reply::Query(reply)));
     }
 
@@ -84,7 +87,7 @@ impl PendingRequests {
     fn on_push(&mut self, shard: usize, push: &PushFrame<'_>, now_ms: u64) {
         self.metrics.pushes.increment();
         let credit_max = self.streams.credit_max;
-        let partition = u32::try_from(partition_of_key(push.job_key)).unwrap_or(0);
+        let topic = self.topic_of_number(partition_of_key(push.job_key));
         if self.streams.slab.get_mut(push.stream_id).is_none() {
             // The shard missed the close and would push the same job again.
             self.send_close(push.stream_id, shard);
@@ -93,12 +96,12 @@ impl PendingRequests {
         let Ok(mut job) = JobValue::take(push.job) else { return self.yield_jobs(&[push.job_key]) };
         let resolved;
         if has_secrets(&job) {
-            let tenant = self.topics.tenant_of(partition).to_owned();
+            let tenant = self.topics.list[topic].topic.tenant.clone();
             resolved = self.resolve_job(push.job_key, &job, &tenant);
             let Some(resolved) = &resolved else { return self.skip_push(push.stream_id, shard) };
             job = resolved.apply(job);
         }
-        let tenant = self.topics.tenant_of(partition);
+        let tenant = self.topics.list[topic].topic.tenant.as_str();
         let tenant_id = if tenant.is_empty() { job.tenant_id } else { tenant };
         let stream = self.streams.slab.get_mut(push.stream_id).expect("it was found above");
         let mut message = Vec::with_capacity(push.job.len() + push.job.len() / 2 + 64);

@@ -11,6 +11,7 @@
 use std::collections::VecDeque;
 
 use crate::{ApiError, ErrorCode};
+use tidemill_core::ids::PartitionId;
 use tidemill_identity::IdPatterns;
 use tidemill_record::value::JobBatchValue;
 
@@ -55,10 +56,10 @@ pub(crate) struct LongPoll {
     /// The index of its topic in the list of known topics.
     topic: usize,
     /// The partitions left in this round.
-    remaining: VecDeque<u32>,
+    remaining: VecDeque<PartitionId>,
     is_in_round: bool,
     /// The partition of the latest request.
-    current: u32,
+    current: Option<PartitionId>,
     /// The deadline; `None` if the poll does not wait.
     ends_at_ms: Option<u64>,
     has_response: bool,
@@ -105,7 +106,7 @@ impl LongPoll {
         let mut poll = Self {
             remaining: VecDeque::new(),
             is_in_round: false,
-            current: 0,
+            current: None,
             topic,
             request,
             filter,
@@ -164,7 +165,7 @@ impl LongPoll {
         loop {
             while self.request.max_jobs_to_activate > 0 {
                 let Some(partition_id) = self.remaining.pop_front() else { break };
-                self.current = partition_id;
+                self.current = Some(partition_id);
                 match requests.request_jobs(&self.request, &self.filter, partition_id, now_ms) {
                     Ok(id) => return Step::AwaitResponse(id),
                     Err(refusal) if is_transient(&refusal) => self.refusals.push(refusal),
@@ -240,9 +241,9 @@ impl LongPoll {
         let keys: Vec<i64> = batch.job_keys.iter().collect();
         (self.has_response, self.is_truncated) = (true, batch.truncated);
         (self.filter.from_key, self.filter.from_priority) = (batch.from_key, batch.from_priority);
-        if batch.truncated {
+        if let Some(current) = self.current.filter(|_| batch.truncated) {
             // The rest follows in the next message. A job too large for any message has become an incident.
-            self.remaining.push_front(self.current);
+            self.remaining.push_front(current);
         }
         if keys.is_empty() {
             return Ok(None);

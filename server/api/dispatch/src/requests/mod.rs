@@ -34,6 +34,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use crate::ApiError;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::ring::Producer;
 use tokio::sync::Notify;
 
@@ -120,11 +121,11 @@ pub(crate) struct Attempt {
     candidate_count: usize,
     refusals: Vec<ApiError>,
     /// The partition and request id of the last send.
-    pub(crate) last_sent: Option<(u32, i64)>,
+    pub(crate) last_sent: Option<(PartitionId, i64)>,
     /// At least one refusal was transient.
     transient: bool,
-    /// The partition to which the command was last redirected; 0 for none.
-    moved_to: u32,
+    /// The partition to which the command was last redirected.
+    moved_to: Option<PartitionId>,
     /// Message slots only move to higher ids, but a creation can also be redirected to a lower one.
     is_creation: bool,
     redirect_count: u32,
@@ -137,7 +138,7 @@ impl Attempt {
     /// No partition is left to try.
     pub(crate) fn refused(&mut self, refusal: Refusal) -> Result<(), ApiError> {
         let may_descend =
-            self.is_creation && refusal.moved_to > 0 && self.redirect_count < REDIRECT_COUNT_MAX;
+            self.is_creation && refusal.moved_to.is_some() && self.redirect_count < REDIRECT_COUNT_MAX;
         if refusal.moved_to > self.moved_to || may_descend {
             (self.moved_to, self.redirect_count) = (refusal.moved_to, self.redirect_count + 1);
             return Ok(());
@@ -164,17 +165,17 @@ impl PendingRequests {
     /// Creates an empty table. Each link comes with its shard's partitions.
     pub(crate) fn new(
         config: RequestsConfig,
-        links: Vec<(Producer, Vec<u32>)>,
+        links: Vec<(Producer, Vec<PartitionId>)>,
         rearm: Arc<Notify>,
         metrics: GatewayMetrics,
     ) -> Self {
-        let mut partitions: Vec<u32> = links.iter().flat_map(|(_, partitions)| partitions.clone()).collect();
+        let mut partitions: Vec<PartitionId> =
+            links.iter().flat_map(|(_, partitions)| partitions.clone()).collect();
         partitions.sort_unstable();
-        assert!(partitions.first() != Some(&0), "partitions are numbered from 1");
         assert!(partitions.windows(2).all(|pair| pair[0] < pair[1]), "a partition lives on one shard");
-        let mut link_of = vec![None; partitions.last().map_or(1, |last| *last as usize + 1)];
+        let mut link_of = vec![None; partitions.last().map_or(1, |last| last.get() as usize + 1)];
         for (index, (_, on_shard)) in links.iter().enumerate() {
-            on_shard.iter().for_each(|partition| link_of[*partition as usize] = Some(index));
+            on_shard.iter().for_each(|partition| link_of[partition.get() as usize] = Some(index));
         }
         Self {
             open: OpenRequests::new(config.thread, config.open_request_count_max),

@@ -3,6 +3,7 @@
 use std::task::{Context, Poll, Waker};
 
 use crate::ApiError;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::limits::OPEN_REQUEST_COUNT_MAX;
 
 use super::slab::Slab;
@@ -35,8 +36,8 @@ pub(crate) struct Refusal {
     pub(crate) error: ApiError,
     /// Whether a retry may succeed soon.
     pub(crate) transient: bool,
-    /// The partition to which the slot of a message has moved; 0 for none.
-    pub(crate) moved_to: u32,
+    /// The partition to which the slot of a message has moved.
+    pub(crate) moved_to: Option<PartitionId>,
 }
 
 /// Capacity for [`Lane::Reserved`] when the table is otherwise full.
@@ -46,7 +47,7 @@ const RESERVED_COUNT: usize = OPEN_REQUEST_COUNT_MAX / 8;
 pub(crate) struct OpenRequest {
     pub(crate) deadline_ms: u64,
     pub(crate) timeout_ms: u64,
-    pub(crate) partition_id: u32,
+    pub(crate) partition_id: PartitionId,
     pub(crate) link: usize,
     pub(crate) outcome: Option<Outcome>,
     pub(crate) waker: Option<Waker>,
@@ -83,7 +84,7 @@ impl OpenRequests {
 
     /// The caller must have checked the capacity.
     pub(crate) fn insert(&mut self, open: OpenRequest) -> i64 {
-        let partition = open.partition_id as usize;
+        let partition = open.partition_id.get() as usize;
         self.counts.resize(self.counts.len().max(partition + 1), 0);
         self.counts[partition] += 1;
         self.slab.insert(open).expect("there is room")
@@ -91,7 +92,7 @@ impl OpenRequests {
 
     pub(crate) fn remove(&mut self, id: i64) -> Option<OpenRequest> {
         let open = self.slab.remove(id)?;
-        self.counts[open.partition_id as usize] -= 1;
+        self.counts[open.partition_id.get() as usize] -= 1;
         Some(open)
     }
 
@@ -100,8 +101,8 @@ impl OpenRequests {
         self.slab.get(id).is_some_and(|open| open.outcome.is_none())
     }
 
-    pub(crate) fn count_at(&self, partition: u32) -> u32 {
-        self.counts.get(partition as usize).copied().unwrap_or(0)
+    pub(crate) fn count_at(&self, partition: PartitionId) -> u32 {
+        self.counts.get(partition.get() as usize).copied().unwrap_or(0)
     }
 
     /// Polls for the outcome.

@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::task::{Context, Poll};
 
+use tidemill_core::ids::PartitionId;
+
 use super::job_waiters::Round;
 use super::{Parking, PendingRequests};
 
@@ -13,7 +15,12 @@ impl PendingRequests {
     }
 
     /// Starts a round and returns its partitions in order. `None` if polls wait for too many job types.
-    pub(crate) fn start_round(&mut self, topic: usize, job_type: &str, now_ms: u64) -> Option<VecDeque<u32>> {
+    pub(crate) fn start_round(
+        &mut self,
+        topic: usize,
+        job_type: &str,
+        now_ms: u64,
+    ) -> Option<VecDeque<PartitionId>> {
         self.job_waiters.start_round(topic, job_type, now_ms).then(|| self.poll_order(topic))
     }
 
@@ -55,7 +62,7 @@ impl PendingRequests {
     }
 
     /// The topic's partitions in polling order.
-    fn poll_order(&mut self, topic: usize) -> VecDeque<u32> {
+    fn poll_order(&mut self, topic: usize) -> VecDeque<PartitionId> {
         let known = &mut self.topics.list[topic];
         let count = known.partitions.len();
         let start = if count == 0 { 0 } else { known.placement.next(count) };

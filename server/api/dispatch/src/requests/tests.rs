@@ -34,7 +34,7 @@ pub(super) fn requests_of(
     for partitions in shards {
         let (_, shard_waker) = waker().unwrap();
         let (producer, consumer) = ring(64 * 1024, 1 << 20, shard_waker, None);
-        links.push((producer, partitions.to_vec()));
+        links.push((producer, partitions.iter().copied().map(PartitionId::of).collect()));
         ends.push(consumer);
     }
     let config = RequestsConfig {
@@ -211,13 +211,13 @@ fn jobs_of_a_client_that_is_gone_are_yielded() {
     let request = ActivateJobs { job_type: "t".to_owned(), max_jobs_to_activate: 1, ..Default::default() };
     // The client disconnects before the response.
     let (mut requests, mut ends) = requests(&[&[1]]);
-    let id = requests.request_jobs(&request, &JobFilter::default(), 1, 0).unwrap();
+    let id = requests.request_jobs(&request, &JobFilter::default(), PartitionId::FIRST, 0).unwrap();
     requests.abandon(id);
     sent(&mut ends[0]);
     answer_batch(&mut requests, id, &[key]);
     assert_eq!(sent(&mut ends[0]), [(FrameKind::Command, YIELD, key)]);
     // The client disconnects before reading the response.
-    let id = requests.request_jobs(&request, &JobFilter::default(), 1, 0).unwrap();
+    let id = requests.request_jobs(&request, &JobFilter::default(), PartitionId::FIRST, 0).unwrap();
     answer_batch(&mut requests, id, &[key]);
     sent(&mut ends[0]);
     requests.abandon(id);

@@ -209,7 +209,7 @@ fn new_instances_are_placed_by_the_topics_policy() {
         requests.abandon(id);
         assert!(
             attempt
-                .refused(Refusal { error: error::exhausted("full"), transient: false, moved_to: 0 })
+                .refused(Refusal { error: error::exhausted("full"), transient: false, moved_to: None })
                 .is_err()
         );
     }

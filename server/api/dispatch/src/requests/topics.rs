@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::auth::Principal;
 use tidemill_cluster::{Policy, Topic, TopicDirectory};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::limits::MESSAGE_BYTES_MAX;
 use tidemill_record::{DEFAULT_TENANT, TopicStage, partition_of_key};
 
@@ -21,7 +22,7 @@ use crate::tenant::{Tenants, check_tenant, check_tenants, is_default};
 pub(crate) struct KnownTopic {
     pub(crate) topic: Topic,
     /// Its reachable partitions, in order.
-    pub(crate) partitions: Vec<u32>,
+    pub(crate) partitions: Vec<PartitionId>,
     /// The number of partitions at the end of the list that do not have the deployed resources yet.
     unready_count: usize,
     pub(crate) placement: Placement,
@@ -29,13 +30,15 @@ pub(crate) struct KnownTopic {
 
 impl KnownTopic {
     /// The partitions that take new instances.
-    pub(crate) fn placeable(&self) -> &[u32] {
+    pub(crate) fn placeable(&self) -> &[PartitionId] {
         &self.partitions[..self.partitions.len() - self.unready_count]
     }
 
     /// The index in [`Self::placeable`] of the partition that gets the messages with this hash.
     fn index_of_hash(&self, hash: i32) -> usize {
-        self.placeable().binary_search(&self.topic.message_partition(hash)).unwrap_or(0)
+        self.placeable()
+            .binary_search_by_key(&self.topic.message_partition(hash), |partition| partition.get())
+            .unwrap_or(0)
     }
 }
 
@@ -63,19 +66,23 @@ pub(crate) struct KnownTopics {
 
 impl KnownTopics {
     /// Starts with the default topic and the linked partitions.
-    pub(crate) fn new(topic_directory: Arc<TopicDirectory>, reachable: Vec<u32>, thread: usize) -> Self {
+    pub(crate) fn new(
+        topic_directory: Arc<TopicDirectory>,
+        reachable: Vec<PartitionId>,
+        thread: usize,
+    ) -> Self {
         let topic = Topic { added: Vec::new(), ..topic_directory.topics()[0].clone() };
         let placement = Placement::starting_at(thread);
         let default = KnownTopic { topic, partitions: reachable, unready_count: 0, placement };
         Self { topic_directory, version: 0, thread, list: vec![default], of_partition: Vec::new() }
     }
 
-    fn of_partition(&self, partition: u32) -> usize {
-        self.of_partition.get(partition as usize).map_or(0, |topic| usize::from(*topic))
+    fn of_partition(&self, partition: PartitionId) -> usize {
+        self.of_partition.get(partition.get() as usize).map_or(0, |topic| usize::from(*topic))
     }
 
     /// The tenant of a partition's topic; empty if it has none.
-    pub(super) fn tenant_of(&self, partition: u32) -> &str {
+    pub(super) fn tenant_of(&self, partition: PartitionId) -> &str {
         &self.list[self.of_partition(partition)].topic.tenant
     }
 
@@ -114,7 +121,7 @@ impl PendingRequests {
         for topic in all.iter() {
             let index = self.topics.position(|known| known.first() == topic.first()).unwrap_or_else(|| {
                 let (partitions, placement) =
-                    (topic.range().collect(), Placement::starting_at(self.topics.thread));
+                    (topic.ids().collect(), Placement::starting_at(self.topics.thread));
                 self.topics.list.push(KnownTopic {
                     topic: topic.clone(),
                     partitions,
@@ -128,7 +135,7 @@ impl PendingRequests {
             let known = &mut self.topics.list[index];
             let before = std::mem::replace(&mut known.topic, topic.clone());
             if !topic.added.is_empty() || !before.added.is_empty() {
-                known.partitions = topic.partitions().map(|id| id.get()).collect();
+                known.partitions = topic.partitions().collect();
                 known.unready_count =
                     known.partitions.len() - topic.ranges(TopicStage::Moving).flatten().count();
                 self.update_streams(index);
@@ -142,8 +149,11 @@ impl PendingRequests {
     /// Stops routing to deleted partitions, and fails their open requests.
     fn unlink(&mut self, deleted: &Topic, error: impl Fn() -> ApiError) {
         deleted.ranges(TopicStage::Creating).flatten().for_each(|id| self.link_of[id as usize] = None);
-        for open in
-            self.open.slab.iter_mut().filter(|it| it.outcome.is_none() && deleted.contains(it.partition_id))
+        for open in self
+            .open
+            .slab
+            .iter_mut()
+            .filter(|it| it.outcome.is_none() && deleted.contains(it.partition_id.get()))
         {
             open.finish(Err(Failure::Failed(error())));
         }
@@ -201,8 +211,13 @@ impl PendingRequests {
     }
 
     /// The topic of a partition.
-    pub(crate) fn topic_of(&self, partition: u32) -> usize {
+    pub(crate) fn topic_of(&self, partition: PartitionId) -> usize {
         self.topics.of_partition(partition)
+    }
+
+    /// The topic of a partition that a key or a frame names; the default topic if there is no such partition.
+    pub(crate) fn topic_of_number(&self, number: i64) -> usize {
+        u32::try_from(number).ok().and_then(PartitionId::new).map_or(0, |partition| self.topic_of(partition))
     }
 
     /// The topic of this name.
@@ -264,8 +279,7 @@ impl PendingRequests {
         if let Some(index) = chosen {
             return Ok(index);
         }
-        let partition = u32::try_from(partition_of_key(key)).unwrap_or(0);
-        Ok(Some(self.topic_of(partition))
+        Ok(Some(self.topic_of_number(partition_of_key(key)))
             .filter(|index| key > 0 && !self.topic(*index).topic.is_deleted())
             .unwrap_or(0))
     }
@@ -339,7 +353,7 @@ impl PendingRequests {
     }
 
     /// Whether a partition's topic has reached its share of open requests: half, if there are several topics.
-    pub(crate) fn is_topic_full(&self, partition: u32) -> bool {
+    pub(crate) fn is_topic_full(&self, partition: PartitionId) -> bool {
         if self.topics.list[1..].iter().rev().all(|known| known.topic.is_deleted()) {
             return false;
         }
@@ -363,8 +377,8 @@ impl PendingRequests {
             Policy::RoundRobin => {}
             Policy::LeastLoaded => {
                 let (topic_directory, open) = (&self.topics.topic_directory, &self.open);
-                let load = |partition: u32| {
-                    u64::from(topic_directory.load(partition)) + u64::from(open.count_at(partition))
+                let load = |partition: PartitionId| {
+                    u64::from(topic_directory.load(partition.get())) + u64::from(open.count_at(partition))
                 };
                 return (known.placement.least_loaded(&known.partitions[..count], load), false);
             }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use tidemill_cluster::TopicDirectory;
 use tidemill_identity::replication::{Store, StoreError};
-use tidemill_record::frame::{QueryFrame, encoded};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{CallId, CallResult, ClientCall, Reply, SimulatedGateway};
@@ -87,8 +86,8 @@ impl StoreGateway for Connection {
         self.request(command.into()).await.map(drop)
     }
 
-    async fn read(&self, frame: QueryFrame<'_>) -> Result<QueryResponse, StoreError> {
-        let request = ClientCall::EncodedQuery(encoded(&frame), store_partition());
+    async fn read(&self, frame: Vec<u8>) -> Result<QueryResponse, StoreError> {
+        let request = ClientCall::Query(frame, store_partition());
         match self.request(request).await.map_err(unavailable)? {
             Reply::Query(response) => Ok(response),
             Reply::Event(_) => unreachable!("a query has no event"),

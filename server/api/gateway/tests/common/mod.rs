@@ -11,6 +11,7 @@ use serde_json::json;
 use tidemill_cluster::Topic;
 use tidemill_cluster::topology::TopologySource;
 use tidemill_cluster::topology::{Broker, Health, Replica, Role, Topology};
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::limits::FRAME_BYTES_MAX;
 use tidemill_core::metrics::Registry;
 use tidemill_core::ring::ring;
@@ -79,7 +80,8 @@ impl World {
                 let (shard_start, consumer) =
                     ring(256 * 1024, FRAME_BYTES_MAX, gateway_waker.clone(), Some(shard_waker));
                 shard.add_rings(shard_end, shard_start);
-                links.push(ShardLink { producer, consumer, partitions: partitions.clone() });
+                let ids = partitions.iter().copied().map(PartitionId::of).collect();
+                links.push(ShardLink { producer, consumer, partitions: ids });
             }
             threads.push(GatewayThread { sleeper, links });
         }
@@ -143,7 +145,8 @@ impl TopologySource for OneBroker {
     fn topology(&self) -> Topology {
         let replica = |partition_id| Replica { partition_id, role: Role::Leader, health: Health::Healthy };
         let partitions = (1..=self.partition_count).map(replica).collect();
-        let broker = Broker { node_id: 0, host: "127.0.0.1".to_owned(), port: 26501, partitions };
+        let broker =
+            Broker { node_id: BrokerId::FIRST, host: "127.0.0.1".to_owned(), port: 26501, partitions };
         Topology {
             brokers: vec![broker],
             cluster_size: 1,
@@ -153,8 +156,8 @@ impl TopologySource for OneBroker {
         }
     }
 
-    fn node(&self) -> u32 {
-        0
+    fn broker_id(&self) -> BrokerId {
+        BrokerId::FIRST
     }
 }
 

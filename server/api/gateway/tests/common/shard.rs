@@ -183,6 +183,9 @@ fn take(state: &mut State, thread: usize, kind: FrameKind, bytes: &[u8]) -> Opti
             let frame = QueryFrame::take(bytes).unwrap();
             let mut json = format!("[{{\"{}\":{}}}]", frame.question, frame.partition_id);
             let mut found = frame.key == -1 || frame.key & 0xffff == 1;
+            if frame.question == "incidents" {
+                json = format!("[{{\"key\":{},\"incident\":{{}}}}]", frame.partition_id);
+            }
             if frame.question == "owner" {
                 let id = if found { "order-new" } else { "secret" };
                 json = format!("{{\"processId\":\"{id}\"}}");

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use tidemill_cluster::topology::{Topology, TopologySource};
+use tidemill_core::ids::BrokerId;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufWriter, DuplexStream, duplex};
 
 use super::*;
@@ -21,8 +22,8 @@ impl TopologySource for NoBrokers {
         Topology::default()
     }
 
-    fn node(&self) -> u32 {
-        0
+    fn broker_id(&self) -> BrokerId {
+        BrokerId::FIRST
     }
 }
 

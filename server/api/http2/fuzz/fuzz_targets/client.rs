@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use tidemill_http2::{Answer, ClientConnection};
+use tidemill_http2::{ClientConnection, ClientEvent};
 
 const HEAD: [(&str, &str); 2] = [(":method", "POST"), (":path", "/a")];
 
@@ -13,7 +13,7 @@ fuzz_target!(|bytes: &[u8]| {
     let (mut input, mut started) = (Vec::new(), 0u32);
     // Each step: frame type, flags, stream, length, and the size of a call to start before the frame.
     while let Some(([kind, flags, stream, length, size], payload)) = rest.split_first_chunk::<5>() {
-        if *size > 0 && client.has_room() {
+        if *size > 0 && client.has_capacity() {
             started += 1;
             open.push(started);
             client.begin(HEAD.into_iter(), &vec![*size; usize::from(*size) * 700], started);
@@ -25,11 +25,11 @@ fuzz_target!(|bytes: &[u8]| {
         loop {
             let Ok(received) = client.receive(&input) else { return };
             let ended = match received.event {
-                Some(Answer::Part { call, end, .. }) => {
+                Some(ClientEvent::Part { call, end, .. }) => {
                     assert!(open.contains(&call), "received a response for a finished call");
                     if end.is_some() { vec![call] } else { Vec::new() }
                 }
-                Some(Answer::Leaving { refused }) => refused,
+                Some(ClientEvent::GoAway { refused }) => refused,
                 None => Vec::new(),
             };
             let before = open.len();

@@ -1,15 +1,15 @@
 //! HPACK header compression (RFC 7541).
 
+mod cache;
 mod decoder;
 mod encoder;
 mod huffman;
-mod known;
 mod request;
 mod table;
 
+pub(crate) use cache::BlockCache;
 pub(crate) use decoder::Decoder;
 pub(crate) use encoder::Encoder;
-pub(crate) use known::BlockCache;
 pub(crate) use request::RequestEncoder;
 pub(crate) use table::{Field, Name};
 

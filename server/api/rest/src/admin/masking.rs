@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::Result;
 use serde_json::value::RawValue;
 use tidemill_record::ValueType;
-use tidemill_record::masks::{self, MASKED_VALUE, Masks, Shown, replace_member};
+use tidemill_record::masks::{self, MASKED_VALUE, Masks, replace_member};
 
 use crate::visibility::HIDDEN_NAME;
 
@@ -47,19 +47,4 @@ pub(super) fn record_lines(masks: &Masks, lines: String) -> Result<String> {
 /// The response of `/records/tail`.
 pub(super) fn record_tail(masks: &Masks, json: String) -> Result<String> {
     if masks.is_empty() { Ok(json) } else { replace_items(&json, "records", |item| record(masks, item)) }
-}
-
-/// The state of an instance. It keeps all names, because a form must know which variables exist.
-pub(super) fn instance(masks: &Masks, json: String) -> Result<String> {
-    #[derive(Deserialize)]
-    struct Variable {
-        name: String,
-    }
-    if masks.is_empty() {
-        return Ok(json);
-    }
-    replace_items(&json, "variables", |item| match masks.of(&serde_json::from_str::<Variable>(item)?.name) {
-        Shown::Whole => Ok(item.to_owned()),
-        Shown::Masked | Shown::LeftOut => replace_member(item, "value", |_| Ok(MASKED_VALUE.to_owned())),
-    })
 }

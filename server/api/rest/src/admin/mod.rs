@@ -1,6 +1,5 @@
 //! Routes for operators, monitors and tests, outside Camunda's API. The broker adds its own, such as `/cluster`.
 
-mod called_instances;
 mod masking;
 pub(crate) mod probes;
 pub(crate) mod purge;

@@ -75,15 +75,15 @@ async fn metrics(State(state): AppState, Caller(principal): Caller) -> HttpRespo
     let mut text = String::new();
     (state.backends.metrics)(&mut text);
     let body = visibility::filter_metrics(&principal, text);
-    HttpResponse { status: 200, content_type: "text/plain; version=0.0.4; charset=utf-8", body }
+    HttpResponse::ok("text/plain; version=0.0.4; charset=utf-8", body)
 }
 
 async fn partitions(State(state): AppState) -> Json<BTreeMap<u32, PartitionStatus>> {
     let topology = &state.config.topology;
-    let node = topology.node();
+    let own = topology.broker_id();
     let brokers = topology.topology().brokers;
     let held =
-        brokers.into_iter().filter(|broker| broker.node_id == node).flat_map(|broker| broker.partitions);
+        brokers.into_iter().filter(|broker| broker.node_id == own).flat_map(|broker| broker.partitions);
     let replicas = held.map(|replica| {
         let (role, stream_processor_phase) = match replica.role {
             Role::Leader => ("LEADER", "PROCESSING"),

@@ -7,7 +7,7 @@ use serde::Serialize;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::Purge;
 use tidemill_dispatch::{RequestContext, call, query, topics};
-use tidemill_record::frame::QueryFrame;
+use tidemill_record::query::GetLastPurge;
 
 use crate::Routes;
 use crate::extract::{Context, QueryParams};
@@ -80,7 +80,5 @@ async fn purge(
 pub(crate) async fn last_change_id(state: &RestState, context: &RequestContext) -> ApiResult<i64> {
     let topics = if state.config.allows_purge { topics::all() } else { Vec::new() };
     let Some(default_topic) = topics.first() else { return Ok(0) };
-    let frame = QueryFrame { question: "purge", ..QueryFrame::default() };
-    let reply = query(&context.principal, default_topic.first(), frame).await?;
-    Ok(reply.json.parse().unwrap_or(0))
+    Ok(query(&context.principal, default_topic.first(), &GetLastPurge {}).await?.parse()?.unwrap_or(0))
 }

@@ -165,7 +165,7 @@ async fn records(State(state): AppState, Caller(principal): Caller, query: Query
             state.helpers.run(Work::Records, read).await?.map_err(bad_request)?.map_err(unreadable)?;
         if !lines.is_empty() || wait.is_zero() || deadline.is_elapsed() {
             let body = visibility::filter_record_lines(&principal, lines);
-            return Ok(HttpResponse { status: 200, content_type: "application/x-ndjson", body });
+            return Ok(HttpResponse::ok("application/x-ndjson", body));
         }
         // A waiting request holds no helper thread.
         tokio::select! {

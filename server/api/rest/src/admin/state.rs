@@ -1,20 +1,24 @@
 //! Queries of the partitions' current state. They need no history. Most accept `?topic=NAME`.
 
+use std::collections::HashSet;
+
 use axum::extract::{Path, State};
-use serde::Deserialize;
-use serde_json::value::RawValue;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::auth::declare::*;
-use tidemill_dispatch::error::{unknown_partition, unreadable};
-use tidemill_dispatch::{query, query_key, topics};
-use tidemill_record::frame::QueryFrame;
-use tidemill_record::partition_of_key;
+use tidemill_dispatch::error::unknown_partition;
+use tidemill_dispatch::{query, query_key, query_page, topics};
+use tidemill_record::masks::{MASKED_VALUE, Shown};
+use tidemill_record::query::response::{Incident, Instance, Wait, printed};
+use tidemill_record::query::{GetDigest, GetInputs, GetInstance, ListIncidents, ListTimers, Request};
+use tidemill_record::{json_size, json_with_key_texts, partition_of_key};
 
 use super::topics::check_partition;
-use super::{called_instances, masking};
 use crate::extract::{Caller, parse_number};
 use crate::state::AppState;
+use crate::visibility::HIDDEN_NAME;
 use crate::{HttpResponse, HttpResult, QueryParams, Routes};
 
 /// No further page of a partition is fetched after this many items.
@@ -50,10 +54,6 @@ pub(super) fn routes(routes: &mut Routes) {
     );
 }
 
-pub(super) fn frame(question: &str, from: i64) -> QueryFrame<'_> {
-    QueryFrame { question, key: -1, from, ..QueryFrame::default() }
-}
-
 async fn instance(
     State(state): AppState,
     Caller(principal): Caller,
@@ -64,80 +64,124 @@ async fn instance(
     if let Some(topic) = params.text("topic") {
         check_partition(&principal, topic, u32::try_from(partition_of_key(key)).unwrap_or(0))?;
     }
-    let response = query_key(&principal, "instance", key).await?;
-    let json = match principal.allowed_ids() {
-        _ if !response.found => None,
-        None => Some(response.json),
-        Some(ids) => called_instances::filter(&response.json, |id| ids.contains(id)).map_err(unreadable)?,
-    };
-    let json =
-        json.map(|json| masking::instance(&state.config.masks, json)).transpose().map_err(unreadable)?;
-    json.map(HttpResponse::raw_json)
-        .ok_or_else(|| HttpResponse::error(404, format_args!("no process instance has the key {key}")))
+    let not_found = || HttpResponse::error(404, format_args!("no process instance has the key {key}"));
+    let response = query_key(&principal, &GetInstance { key }).await?;
+    let (ids, masks) = (principal.allowed_ids(), &state.config.masks);
+    if ids.is_none() && masks.is_empty() {
+        return response.json.map(HttpResponse::raw_json).ok_or_else(not_found);
+    }
+    let is_visible = |id: &str| ids.as_ref().is_none_or(|ids| ids.contains(id));
+    let mut instance =
+        response.parse()?.filter(|it| is_visible(&it.bpmn_process_id)).ok_or_else(not_found)?;
+    if ids.is_some() {
+        hide_called_instances(&mut instance, is_visible);
+    }
+    // All names remain, because a form must know which variables exist.
+    for variable in instance.variables.iter_mut().filter(|it| masks.of(&it.name) != Shown::Whole) {
+        variable.value = printed(|out| out.push_str(MASKED_VALUE));
+    }
+    Ok(HttpResponse::raw_json(json_with_key_texts(&instance)))
+}
+
+/// Removes the called instances of processes that the caller may not read.
+fn hide_called_instances(instance: &mut Instance, is_visible: impl Fn(&str) -> bool) {
+    instance.elements.retain(|element| is_visible(&element.bpmn_process_id));
+    for wait in instance.elements.iter_mut().flat_map(|element| &mut element.waits_for) {
+        if let Wait::CalledProcessInstance { bpmn_process_id, .. } = wait
+            && !is_visible(bpmn_process_id)
+        {
+            *bpmn_process_id = HIDDEN_NAME.into();
+        }
+    }
+    let scopes: HashSet<i64> = instance.elements.iter().map(|it| it.element_instance_key).collect();
+    instance.variables.retain(|variable| scopes.contains(&variable.scope_key));
+    instance.incidents.retain(|incident| process_of(incident).is_some_and(|id| is_visible(&id)));
+}
+
+fn process_of(incident: &Incident) -> Option<String> {
+    let value: serde_json::Value = serde_json::from_str(incident.incident.get()).ok()?;
+    value["bpmnProcessId"].as_str().map(str::to_owned)
 }
 
 async fn inputs(Caller(principal): Caller, Path(key): Path<String>) -> HttpResult {
-    let key: i64 = parse_number("key", &key)?;
-    match query_key(&principal, "inputs", key).await? {
-        response if response.found => Ok(HttpResponse::raw_json(response.json)),
-        _ => Err(HttpResponse::error(404, format_args!("no job has the key {key}"))),
-    }
+    let job_key: i64 = parse_number("key", &key)?;
+    let json = query_key(&principal, &GetInputs { job_key }).await?.json;
+    json.map(HttpResponse::raw_json)
+        .ok_or_else(|| HttpResponse::error(404, format_args!("no job has the key {job_key}")))
 }
 
 async fn digest(Caller(principal): Caller, params: QueryParams) -> HttpResult {
     let number: u32 = params.number("partition")?.unwrap_or(1);
     let partition = PartitionId::new(number).ok_or_else(|| unknown_partition(number.into()))?;
-    Ok(HttpResponse::raw_json(query(&principal, partition, frame("digest", -1)).await?.json))
+    Ok(HttpResponse::raw_json(query(&principal, partition, &GetDigest {}).await?.json.unwrap_or_default()))
 }
 
 async fn incidents(Caller(principal): Caller, params: QueryParams) -> HttpResult {
-    list(&principal, "incidents", &params, PARTITION_ITEMS_MAX).await
+    let ids = principal.allowed_ids();
+    let is_visible =
+        |it: &Incident| ids.as_ref().is_none_or(|ids| process_of(it).is_some_and(|id| ids.contains(&id)));
+    list(&principal, &ListIncidents {}, &params, is_visible).await
 }
 
 async fn timers(Caller(principal): Caller, params: QueryParams) -> HttpResult {
-    list(&principal, "timers", &params, 0).await
+    list(&principal, &ListTimers {}, &params, |_| true).await
 }
 
-/// Concatenates the lists of all partitions. Each returns at least one page, and more until `item_count_min` is reached.
-async fn list(principal: &Principal, name: &str, params: &QueryParams, item_count_min: usize) -> HttpResult {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Process {
-        bpmn_process_id: String,
-    }
-    #[derive(Deserialize)]
-    struct Incident {
-        incident: Process,
-    }
-    let ids = principal.allowed_ids();
-    let is_visible = |item: &RawValue| {
-        ids.as_ref().is_none_or(|ids| {
-            serde_json::from_str::<Incident>(item.get())
-                .is_ok_and(|it| ids.contains(&it.incident.bpmn_process_id))
-        })
-    };
+/// Concatenates the lists of all partitions.
+async fn list<T: Serialize + DeserializeOwned, Q: Request<Response = Vec<T>>>(
+    principal: &Principal,
+    request: &Q,
+    params: &QueryParams,
+    is_visible: impl Fn(&T) -> bool,
+) -> HttpResult {
     let (mut all, mut bytes) = (Vec::new(), 0);
     for partition in topics::partitions(principal, params.text("topic"))? {
         let (mut from, mut count) = (Some(-1), 0);
         while let Some(start) = from {
-            let response = query(principal, partition, frame(name, start)).await?;
+            let response = query_page(principal, partition, request, start).await?;
             // A broker of release 0.1 does not know the query for timers.
-            let items: Vec<Box<RawValue>> = match name {
-                "timers" => response.parse()?.unwrap_or_default(),
-                _ => serde_json::from_str(&response.json).map_err(unreadable)?,
-            };
+            let items = response.parse()?.unwrap_or_default();
             count += items.len();
-            from = Some(response.next).filter(|next| *next >= 0 && count < item_count_min);
-            all.extend(
-                items.into_iter().filter(|item| is_visible(item)).inspect(|item| bytes += item.get().len()),
-            );
+            from = response.next.filter(|_| count < PARTITION_ITEMS_MAX);
+            all.extend(items.into_iter().filter(&is_visible).inspect(|item| bytes += json_size(item)));
         }
         if bytes > LIST_BYTES_MAX {
             let text = format!(
-                "the list of {name} is too large for one response; select a single topic with ?topic=NAME"
+                "the list of {} is too large for one response; select a single topic with ?topic=NAME",
+                Q::NAME
             );
             return Err(HttpResponse::error(500, text));
         }
     }
-    Ok(HttpResponse::json(&all))
+    Ok(HttpResponse::raw_json(json_with_key_texts(&all)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `order` has called `payroll`, which has called `order-check`.
+    const INSTANCE: &str = r#"{"bpmnProcessId": "order", "elements": [
+        {"elementInstanceKey": 1, "bpmnProcessId": "order",
+         "waitsFor": [{"type": "CALLED_PROCESS_INSTANCE", "bpmnProcessId": "payroll", "processInstanceKey": 2}]},
+        {"elementInstanceKey": 2, "bpmnProcessId": "payroll"},
+        {"elementInstanceKey": 3, "bpmnProcessId": "order-check", "waitsFor": [{"type": "OF_A_LATER_RELEASE"}]}],
+        "variables": [{"scopeKey": 1, "name": "a", "value": 0.12345678901234567890123},
+                      {"scopeKey": 2, "name": "b", "value": "payroll"}, {"scopeKey": 3, "name": "c", "value": "checked"}],
+        "incidents": [{"key": 4, "incident":{"bpmnProcessId":"payroll"}}, {"key": 5, "incident":{"bpmnProcessId":"order"}}]}"#;
+
+    #[test]
+    fn only_visible_processes_remain() {
+        let mut instance = serde_json::from_str(INSTANCE).unwrap();
+        hide_called_instances(&mut instance, |id| id.starts_with("order"));
+        let json = json_with_key_texts(&instance);
+        assert!(!json.contains("payroll"), "{json}");
+        for kept in [
+            "0.12345678901234567890123",
+            "checked",
+            r#"{"key":5,"keyText":"5","incident":{"bpmnProcessId":"order"}}"#,
+        ] {
+            assert!(json.contains(kept), "{kept}: {json}");
+        }
+    }
 }

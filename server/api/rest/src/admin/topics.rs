@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
 use serde_json::{Value, json};
 use tidemill_cluster::{DEFAULT_TOPIC, Policy, Topic};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
+use tidemill_dispatch::Reason;
 use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::{CopyClusterVariables, CreateTopic, DeleteTopic};
@@ -15,9 +15,10 @@ use tidemill_dispatch::{
     ApiError, CallOptions, ErrorCode, RequestContext, call, global_listeners, query, thread_local, topics,
 };
 
-use super::state::frame;
 use crate::extract::Caller;
 use crate::{HttpResponse, HttpResult, QueryParams, Routes};
+use tidemill_record::query::response::Contents;
+use tidemill_record::query::{CountContents, GetDigest};
 
 /// How long a creation waits for the new partitions to serve requests.
 const READY_TIMEOUT_MS: u64 = 15_000;
@@ -42,10 +43,8 @@ pub(super) fn check_partition(
     if let Some(found) = topics::named(principal, topic)?.partitions().find(|it| it.get() == partition) {
         return Ok(found);
     }
-    Err(HttpResponse::error(
-        404,
-        format_args!("topic '{topic}' has no partition {partition}; see `tidemill topic list`"),
-    ))
+    let text = format!("topic '{topic}' has no partition {partition}; see `tidemill topic list`");
+    Err(HttpResponse { reason: Some(Reason::WrongTopic), ..HttpResponse::error(404, text) })
 }
 
 fn describe(topic: &Topic) -> Value {
@@ -92,7 +91,7 @@ async fn create(Caller(principal): Caller, params: QueryParams) -> HttpResult {
     let topic = Topic::of_record(&event.value()?).ok_or_else(|| unreadable("it is not a topic"))?;
     let deadline_ms = thread_local::now_ms() + READY_TIMEOUT_MS;
     for partition in topic.partitions() {
-        while query(&context.principal, partition, frame("digest", -1)).await.is_err() {
+        while query(&context.principal, partition, &GetDigest {}).await.is_err() {
             if thread_local::now_ms() >= deadline_ms {
                 let text = format!(
                     "topic '{name}' was created, but its partition {partition} is not ready yet; see the broker's log"
@@ -167,14 +166,9 @@ async fn delete(Caller(principal): Caller, params: QueryParams) -> HttpResult {
 
 /// The numbers of running instances and of buffered messages.
 async fn count_contents(principal: &Principal, topic: &Topic) -> Result<(u64, u64), ApiError> {
-    #[derive(Deserialize)]
-    struct Contents {
-        instances: u64,
-        messages: u64,
-    }
     let mut total = (0, 0);
     for partition in topic.partitions() {
-        let contents: Option<Contents> = query(principal, partition, frame("contents", -1)).await?.parse()?;
+        let contents = query(principal, partition, &CountContents {}).await?.parse()?;
         let Contents { instances, messages } = contents.ok_or_else(|| unreadable("it is empty"))?;
         total = (total.0 + instances, total.1 + messages);
     }

@@ -4,16 +4,16 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 
-use serde::{Deserialize, Serialize, Serializer};
-use serde_json::value::RawValue;
+use serde_json::{Value, json};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::limits::NAME_BYTES_MAX;
 use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::tenant::Tenants;
-use tidemill_dispatch::{CallOptions, RequestContext, query, topics};
-use tidemill_record::frame::QueryFrame;
-use tidemill_record::{DEFAULT_TENANT, ListBuffer};
+use tidemill_dispatch::{CallOptions, RequestContext, query_page, topics};
+use tidemill_record::DEFAULT_TENANT;
+use tidemill_record::query::ListWebhooks;
+use tidemill_record::query::response::Webhook;
 
 use crate::extract::Caller;
 use crate::{HttpResponse, HttpResult, QueryParams, Routes};
@@ -27,49 +27,20 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.add_undocumented("GET /webhooks", Full(ProcessRead), list, "List the webhooks of a topic");
 }
 
-#[derive(Deserialize, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Webhook {
-    context: String,
-    process_definition_id: String,
-    #[serde(serialize_with = "as_text")]
-    process_definition_key: i64,
-    version: i32,
-    element_id: String,
-    trigger: String,
-    message_name: Option<String>,
-    properties: Box<RawValue>,
-    #[serde(skip_serializing)]
-    is_latest: bool,
-    /// The highest version of the process that was ever deployed.
-    #[serde(skip_serializing)]
-    highest_version: i32,
+fn is_catching(webhook: &Webhook) -> bool {
+    webhook.trigger == "CATCH"
 }
 
-impl Webhook {
-    fn is_catching(&self) -> bool {
-        self.trigger == "CATCH"
-    }
-
-    fn is_message_start(&self) -> bool {
-        self.trigger == "MESSAGE_START"
-    }
-
-    fn rank(&self) -> impl Ord + use<> {
-        Reverse((self.is_latest, self.process_definition_key))
-    }
+fn is_message_start(webhook: &Webhook) -> bool {
+    webhook.trigger == "MESSAGE_START"
 }
 
-fn as_text<S: Serializer>(key: &i64, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_str(key)
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Listing<'a> {
-    topic: &'a str,
-    tenant_id: &'a str,
-    webhooks: Vec<Webhook>,
+fn to_json(it: Webhook) -> Value {
+    json!({
+        "context": it.context, "processDefinitionId": it.process_definition_id,
+        "processDefinitionKey": it.process_definition_key.to_string(), "version": it.version, "elementId": it.element_id,
+        "trigger": it.trigger, "messageName": it.message_name, "properties": it.properties,
+    })
 }
 
 /// `?topic=NAME&context=CONTEXT`. Both are optional.
@@ -93,13 +64,13 @@ async fn list(Caller(principal): Caller, params: QueryParams) -> HttpResult {
         let found = list_partition(&request.principal, partition, context, &mut bytes).await?;
         if partition.get() == topic.first_partition {
             all = select(found);
-            if !context.is_empty() && is_complete(&all) && !all.iter().any(Webhook::is_message_start) {
+            if !context.is_empty() && is_complete(&all) && !all.iter().any(is_message_start) {
                 break;
             }
         } else {
             // A message that arrives before its start event is never correlated to it.
             let is_pending = |it: &Webhook| {
-                it.is_message_start()
+                is_message_start(it)
                     && !found.iter().any(|known| known.process_definition_key == it.process_definition_key)
             };
             if !context.is_empty() && all.iter().any(is_pending) {
@@ -108,13 +79,12 @@ async fn list(Caller(principal): Caller, params: QueryParams) -> HttpResult {
                     "the webhook's deployment has not reached all partitions yet",
                 ));
             }
-            all.extend(
-                found.into_iter().filter(Webhook::is_catching).map(|it| Webhook { is_latest: false, ..it }),
-            );
+            all.extend(found.into_iter().filter(is_catching).map(|it| Webhook { is_latest: false, ..it }));
         }
     }
     let tenant_id = if topic.tenant.is_empty() { DEFAULT_TENANT } else { &topic.tenant };
-    Ok(HttpResponse::json(&Listing { topic: &topic.name, tenant_id, webhooks: select(all) }))
+    let webhooks = Vec::from_iter(select(all).into_iter().map(to_json));
+    Ok(HttpResponse::json(&json!({"topic": topic.name, "tenantId": tenant_id, "webhooks": webhooks})))
 }
 
 async fn list_partition(
@@ -123,20 +93,16 @@ async fn list_partition(
     context: &str,
     bytes: &mut usize,
 ) -> Result<Vec<Webhook>, HttpResponse> {
-    let mut texts = ListBuffer::default();
-    texts.push(&context);
     let (mut all, mut from) = (Vec::new(), 0);
     for _ in 0..QUERIES_MAX {
-        let frame =
-            QueryFrame { question: "webhooks", texts: texts.as_list(), from, ..QueryFrame::default() };
-        let response = query(principal, partition, frame).await?;
-        let Some(page) = response.parse::<Vec<Webhook>>()? else {
+        let response = query_page(principal, partition, &ListWebhooks { context }, from).await?;
+        let Some(page) = response.parse()? else {
             return Err(HttpResponse::error(
                 503,
                 "webhooks are unavailable until all brokers run release 0.3",
             ));
         };
-        *bytes += response.json.len();
+        *bytes += response.json.map_or(0, |json| json.len());
         if *bytes > RESPONSE_BYTES_MAX {
             return Err(HttpResponse::error(
                 500,
@@ -144,19 +110,15 @@ async fn list_partition(
             ));
         }
         all.extend(page);
-        if response.next < 0 {
-            return Ok(all);
-        }
-        from = response.next;
+        let Some(next) = response.next else { return Ok(all) };
+        from = next;
     }
     Err(HttpResponse::error(503, "the partition is still indexing its webhooks; try again"))
 }
 
 /// Whether no older version can add to the selected webhooks of one address.
 fn is_complete(selected: &[Webhook]) -> bool {
-    selected
-        .first()
-        .is_some_and(|first| first.highest_version == 1 || !selected.iter().any(Webhook::is_catching))
+    selected.first().is_some_and(|first| first.highest_version == 1 || !selected.iter().any(is_catching))
 }
 
 /// Selects the webhooks that receive requests, ordered by context and then from the newest version to the oldest.
@@ -168,9 +130,9 @@ fn select(all: Vec<Webhook>) -> Vec<Webhook> {
     all.into_iter().for_each(|webhook| by_context.entry(webhook.context.clone()).or_default().push(webhook));
     let mut selected: Vec<Webhook> = Vec::new();
     for mut group in by_context.into_values() {
-        group.sort_by_key(Webhook::rank);
+        group.sort_by_key(|it| Reverse((it.is_latest, it.process_definition_key)));
         let (owner, newest) = (group[0].process_definition_id.clone(), group[0].process_definition_key);
-        let catches = group.iter().any(|it| it.process_definition_key == newest && it.is_catching());
+        let catches = group.iter().any(|it| it.process_definition_key == newest && is_catching(it));
         let (start, mut publishers) = (selected.len(), HashMap::new());
         for webhook in group {
             let key = webhook.process_definition_key;

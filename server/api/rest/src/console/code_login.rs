@@ -133,7 +133,7 @@ pub(super) async fn start(
     let pending = origin.and_then(|origin| PendingLogin::start(&start.page, origin));
     let pending = pending
         .ok_or_else(|| Problem::new(400, "Bad Request", "The page URL does not match the Origin header"))?;
-    let address = provider.address(&CodeSecret::from(&pending.secret), &pending.redirect());
+    let address = provider.authorization_url(&CodeSecret::from(&pending.secret), &pending.redirect());
     let address = address.map_err(|refusal| refused(&refusal))?;
     let cookie = CookieName::Login.set(&headers, &pending.cookie(), sessions.is_secure(&headers));
     Ok(([(SET_COOKIE, cookie)], Json(Address { address })).into_response())
@@ -181,7 +181,7 @@ async fn log_in(
     let provider = sessions.identity().code_logins().ok_or(Failure::Unavailable)?;
     let tokens = provider.redeem(&secret, &code, &pending.redirect()).await;
     let tokens = tokens
-        .map_err(|refusal| if refusal.is_passing() { Failure::Unavailable } else { Failure::Refused })?;
+        .map_err(|refusal| if refusal.is_transient() { Failure::Unavailable } else { Failure::Refused })?;
     Ok(sessions.start(sessions.provider_login(tokens, pending.page)).await)
 }
 
@@ -189,9 +189,9 @@ async fn log_in(
 pub(super) async fn end(identity: &Identity, login: ProviderLogin) -> Option<Address> {
     let provider = identity.code_logins()?;
     if let Some(refresh) = &login.refresh {
-        provider.end(refresh).await;
+        provider.revoke(refresh).await;
     }
-    provider.logout_address(&login.page).map(|address| Address { address })
+    provider.logout_url(&login.page).map(|address| Address { address })
 }
 
 #[cfg(test)]

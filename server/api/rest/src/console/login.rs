@@ -63,11 +63,11 @@ pub(super) async fn session(
     let (caller, method) =
         (principal.caller(), identity.map_or(LoginMethod::None, |identity| identity.method()));
     let permissions = match (&caller, method) {
-        (Some(caller), _) => caller.allowance.permissions(),
+        (Some(caller), _) => caller.permissions.permissions(),
         (None, LoginMethod::None) => Permissions::all(),
         (None, _) => Permissions::NONE,
     };
-    let is_limited = |it: &Permission| caller.is_some_and(|caller| caller.allowance.ids(*it).is_some());
+    let is_limited = |it: &Permission| caller.is_some_and(|caller| caller.permissions.ids(*it).is_some());
     let session = SessionResponse {
         login: method.name(),
         has_provider: identity.is_some_and(|identity| identity.code_logins().is_some()),
@@ -90,12 +90,12 @@ pub(super) async fn read<T: DeserializeOwned>(body: Body, expected: &str) -> Res
 
 /// The problem for a failed login.
 pub(crate) fn refused(refusal: &Refusal) -> Problem {
-    let (status, title) = match (refusal, refusal.kind()) {
-        (Refusal::TooManyGuesses { .. }, _) => (429, "Too Many Requests"),
-        (_, RefusalKind::Unavailable) => (503, "UNAVAILABLE"),
-        _ => (401, "Unauthorized"),
+    let (status, title, retry_seconds) = match (refusal, refusal.kind()) {
+        (Refusal::TooManyFailedLogins { wait_s }, _) => (429, "Too Many Requests", Some(*wait_s)),
+        (_, RefusalKind::Unavailable) => (503, "UNAVAILABLE", None),
+        _ => (401, "Unauthorized", None),
     };
-    Problem::new(status, title, refusal.to_string())
+    Problem { retry_seconds, ..Problem::new(status, title, refusal.to_string()) }
 }
 
 pub(super) async fn log_in(

@@ -157,7 +157,7 @@ impl Sessions {
         match self.identity.verify(&client.credentials(Some(&header))).await {
             // The provider may be down temporarily and refresh it later.
             Err(Refusal::ExpiredToken) if is_refreshable => Some(header),
-            Err(refusal) if !refusal.is_passing() => {
+            Err(refusal) if !refusal.is_transient() => {
                 session.discard().await;
                 None
             }
@@ -199,7 +199,7 @@ impl Sessions {
                 tokens.refresh = tokens.refresh.or(login.refresh);
                 self.provider_login(tokens, login.page)
             }
-            Err(refusal) if refusal.is_passing() => {
+            Err(refusal) if refusal.is_transient() => {
                 let refresh_at_ms = self.now_ms() + REFRESH_RETRY_MS;
                 Login::Provider(ProviderLogin { refresh_at_ms, is_leased: false, ..login })
             }

@@ -12,7 +12,7 @@ use tidemill_dispatch::commands::SetClock;
 use tidemill_dispatch::tenant::Tenants;
 use tidemill_dispatch::{RequestContext, call};
 use tidemill_dispatch::{query, thread_local, topics};
-use tidemill_record::frame::QueryFrame;
+use tidemill_record::query::{GetClock, IsWorkDue};
 use utoipa::ToSchema;
 
 use super::Done;
@@ -85,24 +85,13 @@ struct CurrentTime {
     instant: String,
 }
 
-/// How the engine's clock differs from the machine's.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Difference {
-    pinned: Option<i64>,
-    offset: i64,
-}
-
 async fn current_time(state: &RestState, context: &RequestContext) -> ApiResult<Json<CurrentTime>> {
     let machine_ms = thread_local::wall_ms();
     let mut epoch_milli = machine_ms;
     if state.config.is_clock_controlled {
         let partition = topics::choose(context, Tenants::None, 0)?.first();
-        let reply =
-            query(&context.principal, partition, QueryFrame { question: "clock", ..QueryFrame::default() })
-                .await?;
-        let difference: Difference = serde_json::from_str(&reply.json).unwrap_or_default();
-        epoch_milli = difference.pinned.unwrap_or(machine_ms.saturating_add(difference.offset));
+        let clock = query(&context.principal, partition, &GetClock {}).await?.parse()?.unwrap_or_default();
+        epoch_milli = clock.pinned.unwrap_or(machine_ms.saturating_add(clock.offset.unwrap_or(0)));
     }
     let instant = jiff::Timestamp::from_millisecond(epoch_milli)
         .map_err(|_| Problem::invalid(format!("The clock shows {epoch_milli} ms, which is no date")))?;
@@ -132,8 +121,7 @@ async fn change(
 
 async fn wait_for_timers(context: &RequestContext, time_ms: i64) -> ApiResult<()> {
     for partition in topics::choose(context, Tenants::None, 0)?.partitions() {
-        let frame = || QueryFrame { question: "due", key: time_ms, ..QueryFrame::default() };
-        while query(&context.principal, partition, frame()).await?.json == "true" {
+        while query(&context.principal, partition, &IsWorkDue { time_ms }).await?.parse()? == Some(true) {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }

@@ -13,9 +13,9 @@ use tidemill_dispatch::tenant::{Tenants, check_tenant};
 use tidemill_dispatch::variables::read_document;
 use tidemill_dispatch::{RequestContext, query, query_key, thread_local, topics};
 use tidemill_feel::{Environment, Evaluator, MessagePackMap, Property, Zone, budget};
-use tidemill_record::frame::QueryFrame;
 use tidemill_record::masks::{self, Masks};
-use tidemill_record::{ListBuffer, json_to_message_pack, message_pack_to_json};
+use tidemill_record::query::{GetCamundaContext, GetVariables};
+use tidemill_record::{json_to_message_pack, message_pack_to_json};
 use utoipa::ToSchema;
 
 use super::raw;
@@ -107,15 +107,14 @@ async fn evaluate(
 
 /// Merges the variables of an element or process instance with the client's, which take precedence.
 async fn merge_scope(principal: &Principal, masks: &Masks, scope_key: i64, given: &str) -> ApiResult<String> {
-    let reply = query_key(principal, "variables", scope_key).await?;
-    if !reply.found {
+    let Some(json) = query_key(principal, &GetVariables { key: scope_key }).await?.json else {
         let detail = format!(
             "Expected to evaluate the expression in scope '{scope_key}', but no such scope was found"
         );
         return Err(Problem::new(404, "NOT_FOUND", detail));
-    }
+    };
     let read = |text: &str| serde_json::from_str::<BTreeMap<String, Box<RawValue>>>(text);
-    let mut all = masks::document(masks, &reply.json)
+    let mut all = masks::document(masks, &json)
         .and_then(|json| read(&json))
         .map_err(|error| Problem::internal(format!("Failed to parse the variables of the scope: {error}")))?;
     if !given.is_empty() {
@@ -137,17 +136,12 @@ async fn camunda_context(
         Some(partition) if scope_key > 0 => partition,
         _ => topics::choose_own(context, Tenants::One(tenant_id), 0)?.first(),
     };
-    let mut texts = ListBuffer::default();
-    texts.push(&if expression.len() <= QUERIED_EXPRESSION_BYTES_MAX { expression } else { "" });
-    let frame =
-        QueryFrame { question: "camunda", key: scope_key, texts: texts.as_list(), ..QueryFrame::default() };
-    let reply = query(&context.principal, partition, frame).await?;
+    let expression = if expression.len() <= QUERIED_EXPRESSION_BYTES_MAX { expression } else { "" };
+    let response = query(&context.principal, partition, &GetCamundaContext { scope_key, expression }).await?;
     // A broker of an earlier release has no such context.
-    if !reply.found {
-        return Ok(None);
-    }
+    let Some(json) = response.json else { return Ok(None) };
     let mut packed = Vec::new();
-    json_to_message_pack(&reply.json, &mut packed)
+    json_to_message_pack(&json, &mut packed)
         .map_err(|error| Problem::internal(format!("Failed to parse the cluster variables: {error}")))?;
     Ok(Some(packed))
 }

@@ -66,7 +66,7 @@ async fn delete(
     let request = Request::parse("POST", &format!("{}/search", entity.name), "", body.as_bytes())?;
     let scope =
         Scope { partitions: searched_partitions(context, &[key])?, ..history_scope(context, &request)? };
-    let is_exported = scope.partitions.iter().any(|partition| history.is_exported(partition.get()));
+    let is_exported = scope.partitions.iter().any(|partition| history.is_exported(*partition));
     let Response::Page(found) =
         state.helpers.run(Work::Search, move || history.search(&request, &scope)).await??
     else {

@@ -15,9 +15,9 @@ use tidemill_dispatch::commands::{ChangeJobPolicy, PolicyChange};
 use tidemill_dispatch::error::excerpt;
 use tidemill_dispatch::tenant::Tenants;
 use tidemill_dispatch::{RequestContext, call, query, topics};
-use tidemill_record::frame::QueryFrame;
+use tidemill_record::DEFAULT_TENANT;
+use tidemill_record::query::{GetJobHolds, ListJobPolicies, response};
 use tidemill_record::value::JobPolicyValue;
-use tidemill_record::{DEFAULT_TENANT, ListBuffer};
 use tidemill_search::Page;
 use utoipa::ToSchema;
 
@@ -88,7 +88,7 @@ struct JobPolicy {
 }
 
 /// The jobs under a policy.
-#[derive(Clone, Copy, Default, Deserialize, Serialize, ToSchema)]
+#[derive(Clone, Copy, Serialize, ToSchema)]
 struct JobCounts {
     /// The activated jobs; null unless the policy has a `concurrency`.
     active: Option<i64>,
@@ -103,18 +103,8 @@ struct JobPolicyList {
     items: Vec<JobPolicy>,
 }
 
-/// A policy as a partition reports it.
-#[derive(Deserialize)]
-struct OnPartition {
-    r#type: String,
-    settings: BTreeMap<String, String>,
-    #[serde(flatten)]
-    jobs: JobCounts,
-}
-
-async fn read(context: &RequestContext, partition: PartitionId) -> ApiResult<Vec<OnPartition>> {
-    let frame = QueryFrame { question: "job-policies", ..QueryFrame::default() };
-    Ok(query(&context.principal, partition, frame).await?.parse()?.unwrap_or_default())
+async fn read(context: &RequestContext, partition: PartitionId) -> ApiResult<Vec<response::JobPolicy>> {
+    Ok(query(&context.principal, partition, &ListJobPolicies {}).await?.parse()?.unwrap_or_default())
 }
 
 fn topic_of(context: &RequestContext) -> ApiResult<Topic> {
@@ -131,25 +121,20 @@ async fn list(Context(context): Context) -> ApiResult<Json<JobPolicyList>> {
             break;
         };
         for other in others {
-            if let Some(OnPartition { jobs, .. }) =
-                policies.iter_mut().find(|policy| policy.r#type == other.r#type)
-            {
-                let active = jobs.active.zip(other.jobs.active).map(|(own, other)| own + other);
-                *jobs = JobCounts {
-                    active,
-                    held: jobs.held + other.jobs.held,
-                    ready: jobs.ready + other.jobs.ready,
-                };
+            if let Some(total) = policies.iter_mut().find(|policy| policy.r#type == other.r#type) {
+                total.active = total.active.zip(other.active).map(|(own, other)| own + other);
+                total.held += other.held;
+                total.ready += other.ready;
             }
         }
     }
     policies.sort_by(|one, other| one.r#type.cmp(&other.r#type));
-    let item = |OnPartition { r#type, settings, jobs }| JobPolicy {
+    let item = |response::JobPolicy { r#type, settings, active, held, ready }| JobPolicy {
         r#type,
         settings: JobPolicySettings::of_texts(
             settings.iter().map(|(name, text)| (name.as_str(), text.as_str())),
         ),
-        jobs: is_complete.then_some(jobs),
+        jobs: is_complete.then_some(JobCounts { active, held, ready }),
     };
     Ok(Json(JobPolicyList { items: policies.into_iter().map(item).collect() }))
 }
@@ -216,19 +201,23 @@ pub(super) async fn add_holds(context: &RequestContext, page: &mut Page) {
     if !topics::has_job_policies() {
         return;
     }
-    let (mut keys, mut places) = (BTreeMap::<PartitionId, ListBuffer>::new(), HashMap::new());
+    let (mut keys, mut places) = (BTreeMap::<PartitionId, Vec<i64>>::new(), HashMap::new());
     for (place, item) in page.items.iter().enumerate() {
         let Ok(Job { job_key, end_time: None }) = serde_json::from_str(item.get()) else { continue };
-        if let Some(partition) = job_key.parse().ok().and_then(|key| Key::from_raw(key).partition()) {
-            keys.entry(partition).or_default().push(&job_key);
-            places.insert(job_key.to_owned(), place);
+        let Ok(key) = job_key.parse() else { continue };
+        if let Some(partition) = Key::from_raw(key).partition() {
+            keys.entry(partition).or_default().push(key);
+            places.insert(key, place);
         }
     }
-    for (partition, keys) in keys {
-        let frame = QueryFrame { question: "job-holds", texts: keys.as_list(), ..QueryFrame::default() };
-        let response = query(&context.principal, partition, frame);
-        let Ok(response) = tokio::time::timeout(HOLDS_WAIT_MAX, response).await else { return };
-        let holds: Option<HashMap<String, String>> = response.ok().and_then(|it| it.parse().ok().flatten());
+    for (partition, job_keys) in keys {
+        let request = GetJobHolds { job_keys };
+        let Ok(response) =
+            tokio::time::timeout(HOLDS_WAIT_MAX, query(&context.principal, partition, &request)).await
+        else {
+            return;
+        };
+        let holds = response.ok().and_then(|it| it.parse().ok().flatten());
         for (place, hold) in
             holds.into_iter().flatten().filter_map(|(key, hold)| Some((*places.get(&key)?, hold)))
         {

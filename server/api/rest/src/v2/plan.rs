@@ -86,7 +86,7 @@ impl InstancePlan {
         let event = call(command, context).await?;
         let plan: PlanValue<'_> = event.value()?;
         let rejection = (plan.rejection_type != RejectionType::NullVal).then(|| {
-            let Problem { status, title, detail } =
+            let Problem { status, title, detail, .. } =
                 ApiError::new(plan.rejection_type.into(), plan.rejection_reason).into();
             PlanRejection { status, title, detail }
         });

@@ -5,8 +5,8 @@ use axum::response::{IntoResponse, Response};
 use http::header::{CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use serde::Serialize;
 use tidemill_dispatch::auth::declare::*;
-use tidemill_dispatch::{RequestContext, query, topics};
-use tidemill_record::frame::QueryFrame;
+use tidemill_dispatch::{RequestContext, query_page, topics};
+use tidemill_record::query::GetResource;
 use tidemill_record::value::{ResourceValue, Value};
 use utoipa::ToSchema;
 use utoipa::openapi::Type;
@@ -71,14 +71,13 @@ async fn read_part<T>(
     let partition = tidemill_core::ids::Key::from_raw(key).partition();
     let (partition, topic) =
         partition.zip(topics::of_key(&context.principal, key)).ok_or_else(|| not_found(key))?;
-    let frame = QueryFrame { question: "resource", key, from, ..QueryFrame::default() };
-    let response = query(&context.principal, partition, frame).await?;
-    let json: serde_json::Value = response.parse()?.ok_or_else(|| not_found(key))?;
+    let response = query_page(&context.principal, partition, &GetResource { key }, from).await?;
+    let json: serde_json::Value = response.parse_as()?.ok_or_else(|| not_found(key))?;
     let mut encoded = Vec::new();
     ResourceValue::put_json(&json, &mut encoded).map_err(Problem::internal)?;
     let value = ResourceValue::take(&encoded).map_err(|error| Problem::internal(error.to_string()))?;
     let tenant = if topic.tenant.is_empty() { value.tenant_id } else { &topic.tenant };
-    Ok((read(value, tenant)?, response.next))
+    Ok((read(value, tenant)?, response.next.unwrap_or(-1)))
 }
 
 async fn get(KeyOf(key): KeyOf, Context(context): Context) -> ApiResult<Json<ResourceResponse>> {

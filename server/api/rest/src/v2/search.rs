@@ -10,6 +10,7 @@ use http::header::CONTENT_TYPE;
 use serde::Serialize;
 use tidemill_cluster::{DEFAULT_TOPIC, Topic};
 use tidemill_core::ids::{Key, PartitionId};
+use tidemill_dispatch::Reason;
 use tidemill_dispatch::{RequestContext, topics};
 use tidemill_identity::Permission;
 use tidemill_record::task_pattern::TaskPattern;
@@ -107,7 +108,7 @@ pub(super) fn searched_partitions(context: &RequestContext, keys: &[i64]) -> Api
 
 /// The history, unless it is off.
 pub(super) fn history(state: &RestState) -> ApiResult<Arc<dyn Searcher>> {
-    state.backends.history.clone().ok_or_else(|| Problem::new(403, "FORBIDDEN", NO_HISTORY))
+    state.backends.history.clone().ok_or_else(|| Problem::disabled(Reason::HistoryDisabled, NO_HISTORY))
 }
 
 /// The part of the history that the caller's permission for the route covers.
@@ -152,9 +153,11 @@ async fn serve(
     let request = endpoint.request(path, uri.query().unwrap_or_default(), &body)?;
     let searcher = match endpoint.store {
         Store::History => history(&state)?,
-        Store::Audit => {
-            state.backends.audit.clone().ok_or_else(|| Problem::new(403, "FORBIDDEN", NO_AUDIT))?
-        }
+        Store::Audit => state
+            .backends
+            .audit
+            .clone()
+            .ok_or_else(|| Problem::disabled(Reason::AuthenticationDisabled, NO_AUDIT))?,
     };
     let principal = &context.principal;
     let scope = match endpoint.store {

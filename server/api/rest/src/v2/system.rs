@@ -77,7 +77,7 @@ impl From<Broker> for BrokerResponse {
             state: "active",
         });
         Self {
-            node_id: broker.node_id as i32,
+            node_id: broker.node_id.get() as i32,
             broker_id: broker.node_id.to_string(),
             partitions: partitions.collect(),
             host: broker.host,

@@ -10,6 +10,8 @@ use tidemill_dispatch::error::unreadable;
 use tidemill_dispatch::{RequestContext, query_key, topics};
 use tidemill_identity::Permission;
 use tidemill_identity::audit::Location;
+use tidemill_record::query::response::Instance;
+use tidemill_record::query::{GetInstance, GetLocation};
 use tidemill_search::{Request, Response};
 
 use super::search::look_up;
@@ -50,28 +52,6 @@ impl Task {
     }
 }
 
-/// The engine's state of an instance.
-#[derive(Deserialize)]
-struct Instance {
-    elements: Vec<Element>,
-    variables: Vec<Variable>,
-    incomplete: Vec<String>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Element {
-    element_instance_key: i64,
-    flow_scope_key: i64,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Variable {
-    scope_key: i64,
-    name: String,
-}
-
 /// The variables that exist in the scopes of a task, including those that the history leaves out.
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -95,7 +75,7 @@ pub(super) async fn variable_names(
         }
         Err(problem) => return Err(problem),
     };
-    let instance: Option<Instance> = query_key(&context.principal, "instance", instance).await?.parse()?;
+    let instance = query_key(&context.principal, &GetInstance { key: instance }).await?.parse()?;
     Ok(Json(instance.map(|instance| visible_names(instance, element)).unwrap_or_default()))
 }
 
@@ -103,11 +83,11 @@ pub(super) async fn variable_names(
 async fn readable_job(context: &RequestContext, key: i64) -> ApiResult<Option<Location>> {
     let principal = &context.principal;
     let is_reader =
-        principal.caller().is_none_or(|caller| caller.allowance.contains(Permission::ProcessRead));
+        principal.caller().is_none_or(|caller| caller.permissions.contains(Permission::ProcessRead));
     if !is_reader || topics::of_key(principal, key).is_none() {
         return Ok(None);
     }
-    let location: Option<Location> = query_key(principal, "place", key).await?.parse()?;
+    let location = query_key(principal, &GetLocation { key }).await?.parse()?;
     let is_readable = |id: &str| principal.readable_processes().is_none_or(|ids| ids.contains(id));
     Ok(location.filter(|it| it.job_key == key && is_readable(&it.process_definition_id)))
 }

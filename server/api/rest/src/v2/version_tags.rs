@@ -3,8 +3,7 @@
 use tidemill_core::limits::NAME_BYTES_MAX;
 use tidemill_dispatch::tenant::Tenants;
 use tidemill_dispatch::{RequestContext, query, topics};
-use tidemill_record::ListBuffer;
-use tidemill_record::frame::QueryFrame;
+use tidemill_record::query::FindTaggedProcess;
 
 use crate::key::Key;
 use crate::problem::{ApiResult, Problem};
@@ -30,14 +29,14 @@ pub(super) async fn definition_key(
     }
     // Every partition of a topic has all its definitions.
     let partition = topics::choose_own(context, Tenants::One(tenant), 0)?.first();
-    let mut texts = ListBuffer::default();
-    texts.push(&id);
-    texts.push(&tag);
-    let frame = QueryFrame { question: "tagged", texts: texts.as_list(), ..QueryFrame::default() };
-    query(&context.principal, partition, frame).await?.parse()?.map(Key).ok_or_else(|| {
-        let detail = format!(
-            "Expected to find process definition with ID '{id}' and version tag '{tag}', but none found"
-        );
-        Problem::new(404, "NOT_FOUND", detail)
-    })
+    query(&context.principal, partition, &FindTaggedProcess { process_id: id, tag })
+        .await?
+        .parse()?
+        .map(Key)
+        .ok_or_else(|| {
+            let detail = format!(
+                "Expected to find process definition with ID '{id}' and version tag '{tag}', but none found"
+            );
+            Problem::new(404, "NOT_FOUND", detail)
+        })
 }

@@ -8,6 +8,7 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::{RequestContext, query_key};
+use tidemill_record::query::GetElement;
 use tidemill_search::entity::WAIT_STATES;
 use tidemill_search::memory::{self, Collector};
 use tidemill_search::{self as search, Condition, Coverage, Page, Query, Request, Scope, Visibility};
@@ -65,7 +66,8 @@ async fn search_wait_states(
         let key =
             key.ok_or_else(|| Problem::internal("The history returned an element instance without a key"))?;
         // The element instance may have ended in the meantime.
-        let Some(current) = query_key(&context.principal, "element", key).await?.parse::<Value>()? else {
+        let Some(current) = query_key(&context.principal, &GetElement { key }).await?.parse_as::<Value>()?
+        else {
             continue;
         };
         let waits = current["waitsFor"].as_array().into_iter().flatten();

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use axum::Json;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::query_key;
+use tidemill_record::query::GetInstance;
+use tidemill_record::query::response::{Instance, Wait};
 use utoipa::ToSchema;
 
 use crate::Routes;
@@ -42,30 +44,6 @@ struct WaitingElement {
     waiting_count: u64,
 }
 
-/// An instance as a partition returns it.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Instance {
-    bpmn_process_id: String,
-    process_instance_key: i64,
-    elements: Vec<Element>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Element {
-    element_id: String,
-    bpmn_element_type: String,
-    process_instance_key: i64,
-    waits_for: Vec<Wait>,
-}
-
-#[derive(Deserialize)]
-struct Wait {
-    #[serde(rename = "type")]
-    kind: String,
-}
-
 impl From<Instance> for WaitStatesResponse {
     /// Elements of called instances are excluded.
     fn from(instance: Instance) -> Self {
@@ -74,9 +52,9 @@ impl From<Instance> for WaitStatesResponse {
             let is_own = element.process_instance_key == instance.process_instance_key;
             let is_scope = SCOPES.contains(&&*element.bpmn_element_type);
             let is_ad_hoc = element.bpmn_element_type == "AD_HOC_SUB_PROCESS";
-            let counts = |wait: &Wait| match &*wait.kind {
-                "JOB" | "AD_HOC_ACTIVATION" => true,
-                "PROCESSING" => false,
+            let counts = |wait: &Wait| match wait {
+                Wait::Job { .. } | Wait::AdHocActivation => true,
+                Wait::Processing => false,
                 _ => !is_ad_hoc,
             };
             if is_own && !is_scope && element.waits_for.iter().any(counts) {
@@ -93,7 +71,7 @@ impl From<Instance> for WaitStatesResponse {
 }
 
 async fn count(KeyOf(key): KeyOf, Caller(principal): Caller) -> ApiResult<Json<WaitStatesResponse>> {
-    let instance: Option<Instance> = query_key(&principal, "instance", key).await?.parse()?;
+    let instance = query_key(&principal, &GetInstance { key }).await?.parse()?;
     let instance =
         instance.filter(|it| principal.allowed_ids().is_none_or(|ids| ids.contains(&it.bpmn_process_id)));
     let instance = instance.ok_or_else(|| {
@@ -109,12 +87,13 @@ mod tests {
     #[test]
     fn own_waiting_elements_are_counted() {
         let instance = r#"{"bpmnProcessId": "order", "processInstanceKey": 5, "elements": [
-            {"elementId": "order", "bpmnElementType": "PROCESS", "processInstanceKey": 5, "waitsFor": [{"type": "TIMER"}]},
-            {"elementId": "ship", "bpmnElementType": "SERVICE_TASK", "processInstanceKey": 5, "waitsFor": [{"type": "JOB"}]},
-            {"elementId": "ship", "bpmnElementType": "SERVICE_TASK", "processInstanceKey": 5, "waitsFor": [{"type": "JOB"}]},
+            {"elementId": "order", "bpmnElementType": "PROCESS", "processInstanceKey": 5, "waitsFor": [{"type": "RESUMPTION"}]},
+            {"elementId": "ship", "bpmnElementType": "SERVICE_TASK", "processInstanceKey": 5, "waitsFor": [JOB]},
+            {"elementId": "ship", "bpmnElementType": "SERVICE_TASK", "processInstanceKey": 5, "waitsFor": [JOB]},
             {"elementId": "pay", "bpmnElementType": "SERVICE_TASK", "processInstanceKey": 5, "waitsFor": []},
-            {"elementId": "ask", "bpmnElementType": "USER_TASK", "processInstanceKey": 9, "waitsFor": [{"type": "JOB"}]}]}"#;
-        let instance: Instance = serde_json::from_str(instance).expect("an instance");
+            {"elementId": "ask", "bpmnElementType": "USER_TASK", "processInstanceKey": 9, "waitsFor": [JOB]}]}"#;
+        let job = r#"{"type": "JOB", "jobType": "t", "jobKind": "", "state": "", "retries": 3, "jobKey": 7}"#;
+        let instance: Instance = serde_json::from_str(&instance.replace("JOB", job)).expect("an instance");
         let expected = WaitingElement { element_id: "ship".into(), waiting_count: 2 };
         assert_eq!(WaitStatesResponse::from(instance).items, [expected]);
     }

@@ -1,11 +1,12 @@
 //! The coordinator of one failover, as a state machine without I/O. In each round it probes the lost zone, queries the
-//! surviving replicas, and derives its orders from their latest reports. Brokers count from 0.
+//! surviving replicas, and derives its orders from their latest reports.
 //!
 //! Timeouts count rounds, which are 100 ms apart, so a pause of this process is not mistaken for the silence of a zone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_cluster::{ClusterRow, ClusterView, ReplicaPlacement};
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_net::limits::BACK_OFF_NS_MAX;
 use tidemill_partition::{FailoverVerdict, ReplicaReport, judge_failover};
 
@@ -26,9 +27,9 @@ pub(crate) struct Coordinator {
     handle: FailoverHandle,
     round: u32,
     /// The brokers that have responded to a probe.
-    responding: BTreeSet<u32>,
+    responding: BTreeSet<BrokerId>,
     /// The latest report by partition and broker, and the round of its query.
-    reports: BTreeMap<(u32, u32), (u32, ReplicaReport)>,
+    reports: BTreeMap<(PartitionId, BrokerId), (u32, ReplicaReport)>,
 }
 
 impl Coordinator {
@@ -46,14 +47,14 @@ impl Coordinator {
 
     pub(super) fn on_response(
         &mut self,
-        broker: u32,
+        broker: BrokerId,
         partition: u32,
         round: u32,
         report: Option<ReplicaReport>,
     ) {
         if partition == 0 {
             self.responding.insert(broker);
-        } else if let Some(report) = report {
+        } else if let (Some(partition), Some(report)) = (PartitionId::new(partition), report) {
             self.reports.insert((partition, broker), (round.min(self.round), report));
         }
     }
@@ -62,7 +63,7 @@ impl Coordinator {
     pub(super) fn round(
         &mut self,
         view: &ClusterView,
-        queries: &mut Vec<(u32, u32, Message)>,
+        queries: &mut Vec<(BrokerId, Option<PartitionId>, Message)>,
     ) -> Option<ClusterRow> {
         self.round += 1;
         self.reports.retain(|_, (round, _)| self.round - *round <= SILENT_ROUND_COUNT);
@@ -84,7 +85,7 @@ impl Coordinator {
         &self,
         view: &ClusterView,
         status: &mut FailoverStatus,
-        queries: &mut Vec<(u32, u32, Message)>,
+        queries: &mut Vec<(BrokerId, Option<PartitionId>, Message)>,
     ) -> Result<Option<ClusterRow>, String> {
         let (placement, zone) = (view.catalog().placement(), status.request.lost_zone.clone());
         let row = view.plan_failover(&placement, &zone).map_err(|error| error.to_string())?;
@@ -92,7 +93,7 @@ impl Coordinator {
         if let Some(broker) = self.responding.first() {
             return Err(format!("the zone '{zone}' is not lost: broker {broker} is responding"));
         }
-        let verdicts: BTreeMap<u32, FailoverVerdict> = (view.map().factors())
+        let verdicts: BTreeMap<PartitionId, FailoverVerdict> = (view.map().factors())
             .map(|(id, factor)| {
                 (id, judge_failover(&placement.members(id, factor), &lost, &self.reports_of(id)))
             })
@@ -111,7 +112,7 @@ impl Coordinator {
             self.note_progress(&verdicts, row.is_some(), status)?;
         }
         let id = QueryId { coordinator: self.id, round: self.round };
-        queries.extend(lost.iter().map(|broker| (*broker, 0, Message::Query { id, order: None })));
+        queries.extend(lost.iter().map(|broker| (*broker, None, Message::Query { id, order: None })));
         for (partition, verdict) in verdicts {
             let order = match verdict {
                 FailoverVerdict::FailOver(order) if is_accepted => Some(order),
@@ -120,31 +121,36 @@ impl Coordinator {
             let holders =
                 self.holders(view, &placement, partition).into_iter().filter(|it| !lost.contains(it));
             queries.extend(
-                holders.map(|broker| (broker, partition, Message::Query { id, order: order.clone() })),
+                holders.map(|broker| (broker, Some(partition), Message::Query { id, order: order.clone() })),
             );
         }
         Ok(row.filter(|_| status.phase == FailoverPhase::Recording))
     }
 
-    fn reports_of(&self, partition: u32) -> Vec<(u32, &ReplicaReport)> {
-        let reports = self.reports.range((partition, 0)..=(partition, u32::MAX));
+    fn reports_of(&self, partition: PartitionId) -> Vec<(BrokerId, &ReplicaReport)> {
+        let reports = self.reports.range((partition, BrokerId::FIRST)..=(partition, BrokerId(u32::MAX)));
         reports.map(|((_, broker), (_, report))| (*broker, report)).collect()
     }
 
     /// The brokers that may have a replica. The logs can be ahead of this broker's copy of the catalog.
-    fn holders(&self, view: &ClusterView, placement: &ReplicaPlacement, partition: u32) -> BTreeSet<u32> {
+    fn holders(
+        &self,
+        view: &ClusterView,
+        placement: &ReplicaPlacement,
+        partition: PartitionId,
+    ) -> BTreeSet<BrokerId> {
         let mut holders = BTreeSet::from_iter(placement.members(partition, view.map().factor(partition)));
         holders.extend(placement.former(partition));
         holders.extend(self.reports_of(partition).iter().flat_map(|(_, it)| it.voter_sets.iter().flatten()));
-        holders.retain(|broker| *broker < tidemill_cluster::BROKER_COUNT_MAX);
+        holders.retain(|broker| broker.get() < tidemill_cluster::BROKER_COUNT_MAX);
         holders
     }
 
     /// Other survivors may reach the zone although this broker does not.
     fn check_leaders(
         &self,
-        verdicts: &BTreeMap<u32, FailoverVerdict>,
-        lost: &[u32],
+        verdicts: &BTreeMap<PartitionId, FailoverVerdict>,
+        lost: &[BrokerId],
         zone: &str,
     ) -> Result<(), String> {
         for ((partition, broker), (_, report)) in &self.reports {
@@ -161,7 +167,7 @@ impl Coordinator {
 
     fn note_progress(
         &self,
-        verdicts: &BTreeMap<u32, FailoverVerdict>,
+        verdicts: &BTreeMap<PartitionId, FailoverVerdict>,
         is_in_catalog: bool,
         status: &mut FailoverStatus,
     ) -> Result<(), String> {
@@ -199,9 +205,12 @@ impl Coordinator {
 }
 
 /// The plan for all partitions, or the reason to refuse the request.
-fn plan(verdicts: &BTreeMap<u32, FailoverVerdict>, skip_unsafe: bool) -> Result<Vec<PartitionPlan>, String> {
-    let plan_one = |(&partition, verdict): (&u32, &FailoverVerdict)| {
-        let can_skip = i64::from(partition) != CATALOG_PARTITION;
+fn plan(
+    verdicts: &BTreeMap<PartitionId, FailoverVerdict>,
+    skip_unsafe: bool,
+) -> Result<Vec<PartitionPlan>, String> {
+    let plan_one = |(&partition, verdict): (&PartitionId, &FailoverVerdict)| {
+        let can_skip = partition != CATALOG_PARTITION;
         let (action, survivors, reason) = match verdict.clone() {
             FailoverVerdict::HasQuorum(survivors) => (PartitionAction::Continue, survivors, None),
             FailoverVerdict::FailOver(order) => (PartitionAction::FailOver, order.survivors, None),

@@ -8,6 +8,7 @@ mod status;
 
 use serde::{Deserialize, Serialize};
 use tidemill_cluster::peer_frames::PeerFrameKind;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::shard::Context;
 use tidemill_partition::{FailoverOrder, ReplicaReport};
 
@@ -56,7 +57,7 @@ impl BrokerShard {
             self.moves.failovers.iter_mut().filter_map(|it| it.round(&self.view, &mut queries)).collect();
         self.moves.failovers.retain(Coordinator::is_running);
         for (broker, partition, query) in queries {
-            self.send_failover_message(context, broker + 1, partition, &query);
+            self.send_failover_message(context, broker, partition.map_or(0, PartitionId::get), &query);
         }
         for row in rows {
             self.submit_change(context, &row);
@@ -64,29 +65,38 @@ impl BrokerShard {
     }
 
     /// Lost messages are repeated in the next round.
-    fn send_failover_message(&mut self, context: &Context<'_>, node: u32, partition: u32, message: &Message) {
+    fn send_failover_message(
+        &mut self,
+        context: &Context<'_>,
+        broker: BrokerId,
+        partition: u32,
+        message: &Message,
+    ) {
         let body = serde_json::to_vec(message).expect("it contains only numbers and lists");
-        let (kind, shard) = (PeerFrameKind::Failover.number(), self.view.map().shard_of(partition));
+        let (kind, shard) = (
+            PeerFrameKind::Failover.number(),
+            PartitionId::new(partition).map_or(0, |id| self.view.map().shard_of(id)),
+        );
         let Some(remote) = self.outbound.remote() else { return };
-        if node != self.view.node() {
-            let _ = remote.hub.send(node, partition, kind, &[&body]);
+        if broker != self.view.broker_id() {
+            let _ = remote.hub.send(broker.node(), partition, kind, &[&body]);
         } else if shard == usize::from(remote.hub.settings().shard) {
-            self.on_failover_message(context, node, partition, &body);
+            self.on_failover_message(context, broker, partition, &body);
         } else {
-            self.outbound.pass_to_shard(shard, [node, partition, u32::from(kind)], &body);
+            self.outbound.pass_to_shard(shard, (broker, partition, PeerFrameKind::Failover), &body);
         }
     }
 
     pub(super) fn on_failover_message(
         &mut self,
         context: &Context<'_>,
-        from: u32,
+        from: BrokerId,
         partition: u32,
         body: &[u8],
     ) {
         match serde_json::from_slice(body) {
             Ok(Message::Query { id, order }) => {
-                let replica = self.partitions.iter_mut().find(|replica| replica.id() == partition);
+                let replica = self.partitions.iter_mut().find(|replica| replica.id().get() == partition);
                 let report = replica.map(|replica| {
                     if let Some(order) = &order {
                         replica.fail_over(order);
@@ -94,19 +104,19 @@ impl BrokerShard {
                     replica.report()
                 });
                 // A broker with an empty disk cannot learn of its partitions while the catalog has no leader.
-                let report =
-                    report.or_else(|| (!self.view.map().is_held(partition)).then(ReplicaReport::default));
+                let is_held = || PartitionId::new(partition).is_some_and(|id| self.view.map().is_held(id));
+                let report = report.or_else(|| (!is_held()).then(ReplicaReport::default));
                 let response = Message::Response { id, partition, report };
-                self.send_failover_message(context, from, CATALOG_PARTITION as u32, &response);
+                self.send_failover_message(context, from, CATALOG_PARTITION.get(), &response);
             }
             Ok(Message::Response { id, partition, report }) => {
                 if let Some(coordinator) =
                     self.moves.failovers.iter_mut().find(|it| it.id() == id.coordinator)
                 {
-                    coordinator.on_response(from - 1, partition, id.round, report);
+                    coordinator.on_response(from, partition, id.round, report);
                 }
             }
-            Err(error) => tracing::warn!(broker = from - 1, "cannot decode a failover message: {error}"),
+            Err(error) => tracing::warn!(broker = from.get(), "cannot decode a failover message: {error}"),
         }
     }
 }

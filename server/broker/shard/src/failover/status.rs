@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::ids::{BrokerId, PartitionId};
 
 /// An operator's request to continue without a zone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,11 +52,11 @@ pub enum PartitionAction {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct PartitionPlan {
     /// The partition.
-    pub partition: u32,
+    pub partition: PartitionId,
     /// What happens to it.
     pub action: PartitionAction,
     /// The brokers with intact replicas.
-    pub survivors: Vec<u32>,
+    pub survivors: Vec<BrokerId>,
     /// Why it is skipped.
     pub reason: Option<String>,
 }
@@ -72,7 +73,7 @@ pub struct FailoverStatus {
     /// The plan. Empty until the request is accepted.
     pub partitions: Vec<PartitionPlan>,
     /// The partitions that do not accept commands yet, except for skipped ones.
-    pub pending: Vec<u32>,
+    pub pending: Vec<PartitionId>,
     /// Why the failover has failed or is not making progress.
     pub reason: Option<String>,
 }

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 
 use tidemill_cluster::bootstrap::{BootstrapRecord, Claim, storable};
 use tidemill_cluster::{ClusterView, Metadata, Problem, Release, Topic, joined};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_partition::{ConsensusSettings, EmptyReplica};
 use tidemill_raft::NodeId;
@@ -27,7 +28,7 @@ pub struct Bootstrap {
     /// The directory was created by a restore.
     pub restored: bool,
     /// The partitions that have files.
-    pub existing: BTreeSet<u32>,
+    pub existing: BTreeSet<PartitionId>,
     /// Whether the broker has a peer port.
     pub has_peers: bool,
     /// The cluster ID that follows from the cluster's name.
@@ -37,69 +38,70 @@ pub struct Bootstrap {
 }
 
 impl Bootstrap {
-    fn if_empty(&self, view: &ClusterView, partition: u32) -> EmptyReplica {
+    fn if_empty(&self, view: &ClusterView, partition: PartitionId) -> EmptyReplica {
         let catalog = view.catalog();
-        let is_initial = partition <= view.map().distribution().partition_count();
+        let is_initial = partition.get() <= view.map().distribution().partition_count();
         let is_claimed = |claim: Claim| match claim.first_partition {
             1 => is_initial,
-            first => catalog.topics().iter().any(|it| it.first_partition == first && it.contains(partition)),
+            first => {
+                catalog.topics().iter().any(|it| it.first_partition == first && it.contains(partition.get()))
+            }
         };
         let has_claims = match catalog.is_confirmed() {
             true => catalog.has_metadata(),
             false => view.level().get() >= Level::RELEASE_0_4,
         };
         match self.record.claim {
-            Some(claim) if claim.is_granted && is_claimed(claim) => EmptyReplica::Founds,
+            Some(claim) if claim.is_granted && is_claimed(claim) => EmptyReplica::Bootstraps,
             _ if has_claims || (self.joined && is_initial) => EmptyReplica::Joins,
-            _ => EmptyReplica::Asks,
+            _ => EmptyReplica::QueriesPeers,
         }
     }
 
     /// Whether this broker had the only replica of a partition, on a disk that is gone.
-    pub(super) fn is_lost(&self, view: &ClusterView, partition: u32) -> bool {
+    pub(super) fn is_lost(&self, view: &ClusterView, partition: PartitionId) -> bool {
         let map = view.map();
         !self.existing.contains(&partition)
             && self.if_empty(view, partition) == EmptyReplica::Joins
-            && map.members(partition) == [view.node() - 1]
+            && map.members(partition) == [view.broker_id()]
             && map.placement().former(partition).is_empty()
     }
 
     /// Whether a replica may be opened.
-    pub(super) fn may_open(&self, view: &ClusterView, partition: u32) -> bool {
+    pub(super) fn may_open(&self, view: &ClusterView, partition: PartitionId) -> bool {
         self.record.candidate.is_none()
             && !self.is_lost(view, partition)
-            && (self.if_empty(view, partition) != EmptyReplica::Asks || self.may_ask(view, partition))
+            && (self.if_empty(view, partition) != EmptyReplica::QueriesPeers || self.may_ask(view, partition))
     }
 
     /// A sole initial member has no other replica to query. With an empty directory, it therefore waits until it has
     /// stored the changes of the cluster, or until gossip shows a majority of the initial brokers and no change.
-    fn may_ask(&self, view: &ClusterView, partition: u32) -> bool {
+    fn may_ask(&self, view: &ClusterView, partition: PartitionId) -> bool {
         let (map, initial) = (view.map(), view.map().distribution());
         let is_sole_founder =
-            !self.joined && initial.replication_factor() == 1 && partition <= initial.partition_count();
+            !self.joined && initial.replication_factor() == 1 && partition.get() <= initial.partition_count();
         if !self.existing.is_empty() || !is_sole_founder || map.placement_change() > 0 {
             return true;
         }
         let peers = view.peers();
-        let known_count = 1 + peers.iter().filter(|it| it.member.node <= initial.broker_count()).count();
+        let known_count = 1 + peers.iter().filter(|it| it.broker.get() < initial.broker_count()).count();
         2 * known_count > initial.broker_count() as usize
             && view.catalog().change() == 0
             && !peers.iter().any(|peer| Release::of(&peer.member).has_changes)
     }
 
     /// The initial and current members of a replica. The caller sets the random seed and the timeouts.
-    pub fn consensus(&self, view: &ClusterView, partition: u32) -> ConsensusSettings {
-        let node = |broker: u32| NodeId::new(u64::from(broker) + 1);
+    pub fn consensus(&self, view: &ClusterView, partition: PartitionId) -> ConsensusSettings {
         let map = view.map();
-        let founders: Vec<NodeId> = map.founders(partition).into_iter().map(node).collect();
-        let members: Vec<NodeId> = map.members(partition).into_iter().map(node).collect();
+        let founders: Vec<NodeId> = map.founders(partition).into_iter().map(NodeId::of).collect();
+        let members: Vec<NodeId> = map.members(partition).into_iter().map(NodeId::of).collect();
         let settings = ConsensusSettings {
             if_empty: self.if_empty(view, partition),
-            ..ConsensusSettings::new(node(view.node() - 1), &founders, 0)
+            ..ConsensusSettings::new(NodeId::of(view.broker_id()), &founders, 0)
         };
         // Only the initial partitions are opened without the catalog. A broker that has joined is still an initial
         // member of later ones.
-        let may_have_moved = self.joined && partition <= map.distribution().partition_count();
+        let may_have_moved = self.joined && partition.get() <= map.distribution().partition_count();
         let has_moved = may_have_moved || map.placement().has_moved(partition);
         if has_moved { settings.moved_to(&members) } else { settings }
     }
@@ -133,10 +135,11 @@ impl Reconciler {
         metadata: &Metadata,
         environment: &mut impl Environment,
     ) -> Result<bool, String> {
-        let (first_partition, broker) = (range.first_partition, self.view.node() - 1);
+        let (first_partition, broker) = (range.first_partition, self.view.broker_id());
         let invitation = claims_entry(first_partition);
-        let is_founder = |it: u32| self.placement.founders(it, range.replication_factor).contains(&broker);
-        if range.is_deleted() || metadata.get(&invitation).is_none() || !range.range().any(is_founder) {
+        let is_founder =
+            |it: PartitionId| self.placement.founders(it, range.replication_factor).contains(&broker);
+        if range.is_deleted() || metadata.get(&invitation).is_none() || !range.ids().any(is_founder) {
             return Ok(true);
         }
         let name = format!("{invitation}/{broker}");
@@ -158,7 +161,7 @@ impl Reconciler {
         Ok(false)
     }
 
-    pub(super) fn report_lost(&self, lost: &[u32]) {
+    pub(super) fn report_lost(&self, lost: &[PartitionId]) {
         let message = (!lost.is_empty()).then(|| {
             format!(
                 "this broker had the only replica of these partitions, and their files are missing: {}; bring back its \

@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
 
 use tidemill_cluster::Topic;
+use tidemill_core::ids::PartitionId;
 
 use super::{Environment, Reconciler};
 use crate::ShardOrder;
 
-fn deleted_partitions(topics: &[Topic]) -> impl Iterator<Item = u32> {
-    topics.iter().filter(|topic| topic.is_deleted()).flat_map(Topic::range)
+fn deleted_partitions(topics: &[Topic]) -> impl Iterator<Item = PartitionId> {
+    topics.iter().filter(|topic| topic.is_deleted()).flat_map(Topic::ids)
 }
 
 /// Deleted partitions that this process has never opened. An earlier one may have left their files behind.
-pub(super) fn interrupted(topics: &[Topic]) -> BTreeMap<u32, Receiver<()>> {
+pub(super) fn interrupted(topics: &[Topic]) -> BTreeMap<PartitionId, Receiver<()>> {
     deleted_partitions(topics).map(|partition| (partition, channel().1)).collect()
 }
 
@@ -37,7 +38,7 @@ impl Reconciler {
             environment.detach(*partition);
             if let Err(reason) = environment.delete_files(*partition) {
                 tracing::error!(
-                    partition,
+                    partition = partition.get(),
                     "cannot remove the files of a deleted topic until the next start: {reason}"
                 );
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS, Candidacy, Decision};
 use tidemill_cluster::{ClusterView, Problem, Release, joined};
+use tidemill_core::ids::BrokerId;
 use tidemill_core::level::Level;
 
 use super::registration::NOT_UPGRADED_TAG;
@@ -16,8 +17,8 @@ const CONFLICT_BROKER_COUNT: usize = 2;
 /// A cluster that has run for this long may have data that matters, and never stops for other brokers.
 const CONFLICT_NS_MAX: u64 = 300_000_000_000;
 
-/// Brokers (from 0) of other clusters, each with its cluster ID and the time of its last connection attempt.
-pub(super) type ForeignBrokers = BTreeMap<u32, (u64, u64)>;
+/// Brokers of other clusters, each with its cluster ID and the time of its last connection attempt.
+pub(super) type ForeignBrokers = BTreeMap<BrokerId, (u64, u64)>;
 
 /// The cluster that a candidate has bootstrapped or joined.
 #[derive(Clone, Debug)]
@@ -47,7 +48,7 @@ pub(super) fn start_candidacy(view: &ClusterView, bootstrap: &Bootstrap) -> Opti
     let joining = "it was started with --join, and no broker of a running cluster has responded; check --contact-points";
     let refusal = if bootstrap.joined { Some(joining.to_owned()) } else { bootstrap.refusal.clone() };
     let candidacy =
-        Candidacy::new(view.node() - 1, *view.map().distribution(), bootstrap.default_id, refusal);
+        Candidacy::new(view.broker_id(), *view.map().distribution(), bootstrap.default_id, refusal);
     view.announce(candidacy.announcement(candidate));
     Some(candidacy)
 }
@@ -56,8 +57,8 @@ impl Reconciler {
     pub(super) fn step_candidacy(&mut self, environment: &mut impl Environment) -> Result<Progress, String> {
         let (view, elapsed_ns) = (self.view.clone(), self.elapsed_ns(environment));
         let candidacy = self.candidacy.as_mut().expect("the broker is a candidate");
-        for (node, cluster_id) in view.discovery().take_seen() {
-            candidacy.note_cluster(node - 1, cluster_id);
+        for (broker, cluster_id) in view.discovery().take_seen() {
+            candidacy.note_cluster(broker, cluster_id);
         }
         let candidate = self.bootstrap.record.candidate.as_ref().expect("the directory is a candidate");
         let membership = match candidacy.decide(candidate, &view.announcements(), elapsed_ns) {
@@ -122,7 +123,7 @@ impl Reconciler {
         let is_foreign = |id: u64| id != view.cluster_id() && id != self.bootstrap.default_id;
         let seen = view.discovery().take_seen().into_iter().filter(|(_, id)| is_foreign(*id));
         let id_of = |id: u64| if id == NOT_UPGRADED_TAG { self.bootstrap.default_id } else { id };
-        self.foreign.extend(seen.map(|(node, id)| (node - 1, (id_of(id), now_ns))));
+        self.foreign.extend(seen.map(|(broker, id)| (broker, (id_of(id), now_ns))));
         self.foreign.retain(|_, (_, seen_ns)| now_ns - *seen_ns < FOREIGN_NS_MAX);
         // A broker with different initial settings is indistinguishable from one with a different tag.
         let hint = match view.cluster_id() == self.bootstrap.default_id {
@@ -139,7 +140,9 @@ impl Reconciler {
         });
         view.problems().set(Problem::ForeignBrokers, message);
 
-        let added = || self.foreign.range(view.map().distribution().broker_count()..).map(|(_, (id, _))| *id);
+        let added = || {
+            self.foreign.range(BrokerId(view.map().distribution().broker_count())..).map(|(_, (id, _))| *id)
+        };
         let conflict =
             added().find(|id| added().filter(|other| other == id).count() >= CONFLICT_BROKER_COUNT);
         let is_new = self.bootstrapped_ns.is_some_and(|ns| now_ns - ns < CONFLICT_NS_MAX);

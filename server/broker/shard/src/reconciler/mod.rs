@@ -20,7 +20,7 @@ use std::time::Duration;
 use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS, Candidacy};
 use tidemill_cluster::{ClusterView, PartitionMap, ReplicaPlacement, SHARD_PARTITION_COUNT_MAX, Topic};
 use tidemill_core::exit::Fatal;
-use tidemill_core::ids::Term;
+use tidemill_core::ids::{BrokerId, PartitionId, Term};
 use tidemill_core::level::Level;
 use tidemill_engine::EngineConfig;
 use tidemill_journal::JournalHandle;
@@ -58,11 +58,11 @@ pub trait Environment {
     /// Sends an order to a shard and wakes it.
     fn send(&mut self, shard: usize, order: ShardOrder) -> Result<(), String>;
     /// Connects sinks and record readers to the log of a replica that has been opened.
-    fn attach(&mut self, partition: u32, journal: JournalHandle);
+    fn attach(&mut self, partition: PartitionId, journal: JournalHandle);
     /// Disconnects sinks and record readers from a replica that is about to be retired.
-    fn detach(&mut self, partition: u32);
+    fn detach(&mut self, partition: PartitionId);
     /// Removes the files of a partition whose topic was deleted, if there are any.
-    fn delete_files(&mut self, partition: u32) -> Result<(), String>;
+    fn delete_files(&mut self, partition: PartitionId) -> Result<(), String>;
     /// The disk space that the journals of the current replicas need, in bytes.
     fn reserved_bytes(&self) -> u64;
 }
@@ -70,7 +70,7 @@ pub trait Environment {
 /// The settings of a replica that follow from the catalog.
 pub struct ReplicaSpec {
     /// The partition.
-    pub partition: u32,
+    pub partition: PartitionId,
     /// The shard that owns the replica.
     pub shard: usize,
     /// Distinguishes the replica's I/O tokens from the others of its shard.
@@ -115,32 +115,32 @@ pub struct Reconciler {
     /// The number of stored topics that have been published to the gateway.
     published_count: usize,
     /// Replicas that are open, or that the broker loads as part of its startup.
-    open: BTreeSet<u32>,
-    opening: BTreeMap<u32, Receiver<Result<OpenedLog, Fatal>>>,
+    open: BTreeSet<PartitionId>,
+    opening: BTreeMap<PartitionId, Receiver<Result<OpenedLog, Fatal>>>,
     /// Deleted partitions that may still have files. The channel is disconnected when the shard has closed the replica.
-    deleting: BTreeMap<u32, Receiver<()>>,
+    deleting: BTreeMap<PartitionId, Receiver<()>>,
     /// The partitions that each shard has opened since startup, indexed by [`ReplicaSpec::tenant`].
-    tenants: Vec<Vec<u32>>,
+    tenants: Vec<Vec<PartitionId>>,
     /// Whether the set of replicas has changed since the shards and gossip were notified.
     has_changed_replicas: bool,
 }
 
 /// The engine settings of a partition that follow from the catalog.
-pub fn engine_config(view: &ClusterView, partition: u32) -> EngineConfig {
+pub fn engine_config(view: &ClusterView, partition: PartitionId) -> EngineConfig {
     let Topic { first_partition: first, partition_count: count, .. } = view.initial_range(partition);
     // The catalog can arrive before gossip reports the new leader of partition 1.
     let has_recovery = view.catalog().metadata().get(tidemill_record::value::RECOVERY_ENTRY).is_some();
     let (level, is_restored) = (view.level().clone(), has_recovery || is_recovered(view) == Some(true));
-    EngineConfig { level, is_restored, ..EngineConfig::in_topic(partition, first, count) }
+    EngineConfig { level, is_restored, ..EngineConfig::in_topic(partition.get(), first, count) }
 }
 
 /// Whether partition 1 was ever restored or forced; `None` while it has had no known leader.
 pub fn is_recovered(view: &ClusterView) -> Option<bool> {
-    view.leaders().leader(1).map(|(_, term)| generation_of(Term::new(term)) > 0)
+    view.leaders().leader(PartitionId::FIRST).map(|(_, term)| generation_of(Term::new(term)) > 0)
 }
 
 /// The partitions whose files a broker deletes at startup.
-pub fn obsolete_partitions(map: &PartitionMap) -> Vec<u32> {
+pub fn obsolete_partitions(map: &PartitionMap) -> Vec<PartitionId> {
     map.partitions().filter(|it| map.placement().has_moved(*it) && !map.is_held(*it)).collect()
 }
 
@@ -149,7 +149,8 @@ impl Reconciler {
     /// replicas that the caller must open as part of its startup; those without files before the first step.
     pub fn start(view: Arc<ClusterView>, bootstrap: Bootstrap) -> (Self, Vec<ReplicaSpec>) {
         let map = view.map();
-        let tenants: Vec<Vec<u32>> = (0..map.shard_count()).map(|shard| map.held_by_shard(shard)).collect();
+        let tenants: Vec<Vec<PartitionId>> =
+            (0..map.shard_count()).map(|shard| map.held_by_shard(shard)).collect();
         let open = tenants.iter().flatten().copied().filter(|it| bootstrap.may_open(&view, *it)).collect();
         view.topic_directory().set_complete(!bootstrap.has_peers);
         let mut reconciler = Self {
@@ -267,10 +268,10 @@ impl Reconciler {
 
     /// Releases up to 0.3 do not send a catalog that is empty.
     fn has_leader_without_broadcasts(&self) -> bool {
-        let is_old = |node: u32| {
-            self.view.is_reachable_broker(node) && self.view.known_level(node) < Level::RELEASE_0_4
+        let is_old = |broker: BrokerId| {
+            self.view.is_reachable_broker(broker) && self.view.known_level(broker) < Level::RELEASE_0_4
         };
-        self.view.leads_elsewhere(1).is_some_and(is_old)
+        self.view.leads_elsewhere(PartitionId::FIRST).is_some_and(is_old)
     }
 
     fn store_placement(
@@ -289,14 +290,15 @@ impl Reconciler {
             );
         }
         environment.save_placement(&placement)?;
-        let is_member = |it: &ReplicaPlacement| it.brokers().contains(&(view.node() - 1));
+        let is_member = |it: &ReplicaPlacement| it.brokers().contains(&view.broker_id());
         if is_member(&self.placement) != is_member(&placement) {
             tracing::info!(is_member = is_member(&placement), "this broker's cluster membership changed");
         }
         let map = view.map();
         map.set_placement(placement.clone());
         view.topic_directory().set_broker_count(placement.brokers().len() as u32);
-        view.topic_directory().set_replication_factors(|it| placement.layout().factor(it, map.factor(it)));
+        let initial = |first| PartitionId::new(first).map_or(0, |first| map.factor(first));
+        view.topic_directory().set_replication_factors(|it| placement.layout().factor(it, initial(it)));
         self.placement = placement;
         // The notification also wakes the shards, which pass the new members to their replicas.
         self.has_changed_replicas = true;
@@ -308,7 +310,8 @@ impl Reconciler {
     fn adjust_replicas(&mut self, environment: &mut impl Environment) -> Result<bool, String> {
         let view = self.view.clone();
         let map = view.map();
-        let (wanted, unwanted): (Vec<u32>, Vec<u32>) = map.partitions().partition(|it| map.should_hold(*it));
+        let (wanted, unwanted): (Vec<PartitionId>, Vec<PartitionId>) =
+            map.partitions().partition(|it| map.should_hold(*it));
         for partition in unwanted {
             map.hold(partition, false);
             if self.open.remove(&partition) {
@@ -335,11 +338,16 @@ impl Reconciler {
         Ok(wanted.len() == self.open.len() + lost.len())
     }
 
-    fn start_opening(&mut self, partition: u32, environment: &mut impl Environment) -> Result<(), String> {
+    fn start_opening(
+        &mut self,
+        partition: PartitionId,
+        environment: &mut impl Environment,
+    ) -> Result<(), String> {
         let shard = self.view.map().shard_of(partition);
         let tenants = &mut self.tenants[shard];
         if !tenants.contains(&partition) {
-            let is_free = |id: &&mut u32| !self.view.map().contains(**id) && !self.deleting.contains_key(id);
+            let is_free =
+                |id: &&mut PartitionId| !self.view.map().contains(**id) && !self.deleting.contains_key(id);
             if tenants.len() < SHARD_PARTITION_COUNT_MAX as usize {
                 tenants.push(partition);
             } else if let Some(oldest) = tenants.iter_mut().filter(is_free).min() {
@@ -358,7 +366,7 @@ impl Reconciler {
         Ok(())
     }
 
-    fn spec(&self, partition: u32) -> ReplicaSpec {
+    fn spec(&self, partition: PartitionId) -> ReplicaSpec {
         let shard = self.view.map().shard_of(partition);
         let tenant = self.tenants[shard].iter().position(|other| *other == partition);
         ReplicaSpec {
@@ -405,7 +413,7 @@ impl Reconciler {
     fn publish_topics(&mut self, count: usize) {
         let map = self.view.map();
         for topic in &self.topics[..count] {
-            let shards = topic.partitions().map(|partition| map.shard_of(partition.get()) as u16).collect();
+            let shards = topic.partitions().map(|partition| map.shard_of(partition) as u16).collect();
             let replication_factor =
                 self.placement.layout().factor(topic.first_partition, topic.replication_factor);
             self.view.topic_directory().put(Topic { shards, replication_factor, ..topic.clone() });

@@ -2,6 +2,7 @@
 
 use tidemill_cluster::bootstrap::{BootstrapRecord, storable};
 use tidemill_cluster::{LINEAGE_ENTRY, Lineage, METADATA_RESEND_INTERVAL, Metadata, Problem, Release};
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
 
 use super::{Environment, Reconciler};
@@ -21,7 +22,8 @@ impl Reconciler {
         let now_ns = environment.now_ns();
         if now_ns >= self.next_put_ns {
             self.next_put_ns = now_ns + METADATA_RESEND_INTERVAL.as_nanos() as u64;
-            environment.send(self.view.map().shard_of(1), ShardOrder::PutMetadata(command))?;
+            environment
+                .send(self.view.map().shard_of(PartitionId::FIRST), ShardOrder::PutMetadata(command))?;
         }
         Ok(())
     }
@@ -104,10 +106,10 @@ impl Reconciler {
             return false;
         }
         let peers = view.peers();
-        let is_upgraded = |broker: u32| {
-            let peer = peers.iter().find(|peer| peer.member.node == broker + 1);
+        let is_upgraded = |broker: BrokerId| {
+            let peer = peers.iter().find(|peer| peer.broker == broker);
             let level = peer.map(|peer| Release::of(&peer.member).agreed);
-            level.or((broker + 1 == view.node()).then(|| view.level().get())) >= Some(Level::RELEASE_0_4)
+            level.or((broker == view.broker_id()).then(|| view.level().get())) >= Some(Level::RELEASE_0_4)
         };
         self.placement.brokers_in_use(view.map().factors()).into_iter().all(is_upgraded)
     }

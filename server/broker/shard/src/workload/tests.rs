@@ -40,13 +40,13 @@ fn waiting_jobs_are_counted_by_type_over_several_samples() {
         samples += 1;
     }
     assert_eq!(samples, 3, "each sample is bounded");
-    jobs.publish(1, &registry, 5 * second);
+    jobs.publish(PartitionId::FIRST, &registry, 5 * second);
     assert_eq!(gauge(&registry, WAITING, "pay"), 3);
     assert_eq!(gauge(&registry, WAITING, "ship"), 2 * JOBS_PER_SAMPLE_MAX as i64);
 
     // A minute later, the oldest job of one type is still waiting, and the other type has no jobs.
     assert_eq!(jobs.count(&state_with(&[("pay", 4)]), own), Ok(true));
-    jobs.publish(1, &registry, 65 * second);
+    jobs.publish(PartitionId::FIRST, &registry, 65 * second);
     assert_eq!((gauge(&registry, WAITING, "pay"), gauge(&registry, WAITING_SECONDS, "pay")), (4, 60));
     assert_eq!((gauge(&registry, WAITING, "ship"), gauge(&registry, WAITING_SECONDS, "ship")), (0, 0));
 }

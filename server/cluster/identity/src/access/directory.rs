@@ -12,14 +12,14 @@ use crate::limits::{ACCESS_ENTRY_COUNT_MAX, IDENTITY_NAME_CHARS_MAX};
 use crate::password::PasswordHash;
 use crate::role::{BuiltInRole, CLERK, ROLES, built_in, is_reserved};
 use crate::tenants::DEFAULT_TENANT;
-use crate::{Allowance, Caller, CallerKind, TenantScope};
+use crate::{Caller, CallerKind, EffectivePermissions, TenantScope};
 
 /// All users, groups, roles, tenants and claim rules, with their resolved permissions.
 #[derive(Debug, Default)]
 pub struct Directory {
     file: Document,
     users: HashMap<String, User>,
-    roles: BTreeMap<String, Allowance>,
+    roles: BTreeMap<String, EffectivePermissions>,
 }
 
 #[derive(Debug)]
@@ -101,7 +101,7 @@ impl Directory {
             if is_reserved(name) {
                 return Err(format!("'{name}' is a built-in role; choose another name"));
             }
-            let all = role.permissions.iter().map(|permission| Allowance::parse(permission));
+            let all = role.permissions.iter().map(|permission| EffectivePermissions::parse(permission));
             let all = all.reduce(|one, other| Ok(one?.union(&other?))).transpose();
             let allowance = all.map_err(|error| format!("role '{name}': {error}"))?;
             this.roles.insert(name.clone(), allowance.unwrap_or_default());
@@ -127,7 +127,7 @@ impl Directory {
         let password = entry.password.as_deref().map(PasswordHash::parse).transpose()?;
         let own = Grants::new(&entry.roles, &entry.tenants);
         let caller = self.caller(name, CallerKind::User, entry.groups.clone(), vec![own]);
-        caller.allowance.check()?;
+        caller.permissions.check()?;
         Ok(User { password, caller: Arc::new(caller) })
     }
 
@@ -137,13 +137,13 @@ impl Directory {
     }
 
     fn check_roles(&self, roles: &[String]) -> Result<(), String> {
-        let unknown = roles.iter().find(|role| self.allowance_of(role).is_none());
+        let unknown = roles.iter().find(|role| self.role_permissions(role).is_none());
         unknown.map_or(Ok(()), |role| Err(format!("role '{role}' does not exist")))
     }
 
     /// The permissions of a custom or built-in role.
-    pub fn allowance_of(&self, role: &str) -> Option<Allowance> {
-        self.roles.get(role).cloned().or_else(|| built_in(role).map(BuiltInRole::allowance))
+    pub fn role_permissions(&self, role: &str) -> Option<EffectivePermissions> {
+        self.roles.get(role).cloned().or_else(|| built_in(role).map(BuiltInRole::effective_permissions))
     }
 
     /// The built-in roles that no custom role replaces.
@@ -161,7 +161,7 @@ impl Directory {
     }
 
     /// The custom roles.
-    pub fn own_roles(&self) -> impl Iterator<Item = (&str, &Allowance)> {
+    pub fn custom_roles(&self) -> impl Iterator<Item = (&str, &EffectivePermissions)> {
         self.roles.iter().map(|(name, allowance)| (name.as_str(), allowance))
     }
 
@@ -244,13 +244,13 @@ impl Directory {
             groups.iter().any(|group| self.file.removed.groups.contains(group)).then_some(Grants::NO_TENANT),
         );
         let roles: BTreeSet<&String> = all.iter().flat_map(|grants| grants.roles).collect();
-        let allowed = roles.iter().filter_map(|role| self.allowance_of(role));
+        let allowed = roles.iter().filter_map(|role| self.role_permissions(role));
         let allowance = allowed.reduce(|one, other| one.union(&other)).unwrap_or_default().with_included();
         let tenants = all.iter().filter_map(|grants| grants.tenants).map(TenantScope::of);
         Caller {
             name: name.to_owned(),
             kind,
-            allowance,
+            permissions: allowance,
             tenants: tenants.reduce(TenantScope::union).unwrap_or_default(),
             roles: roles.into_iter().cloned().collect(),
             groups,
@@ -305,10 +305,10 @@ mod tests {
         let directory = read(FILE).unwrap();
         let ann = directory.named("ann").unwrap();
         assert_eq!(ann.roles, ["auditor", "operator"]);
-        assert!(ann.allowance.contains(Permission::ProcessDeploy));
+        assert!(ann.permissions.contains(Permission::ProcessDeploy));
         assert!(ann.may_act_for("acme") && !ann.may_act_for("<default>"), "only the group's tenants apply");
         let bob = directory.named("bob").unwrap();
-        assert_eq!(bob.allowance.permissions(), Permissions::of(&[Permission::SystemRead]));
+        assert_eq!(bob.permissions.permissions(), Permissions::of(&[Permission::SystemRead]));
         assert!(directory.named("eve").is_none());
     }
 
@@ -321,7 +321,7 @@ mod tests {
         };
         let unmatched = caller("eve", &["others"], json!({"realm": {"departments": "sales"}}));
         assert_eq!(
-            (unmatched.allowance.permissions(), unmatched.tenants),
+            (unmatched.permissions.permissions(), unmatched.tenants),
             (Permissions::NONE, TenantScope::default())
         );
         let clerk = caller("eve", &["clerks"], json!({}));

@@ -227,7 +227,7 @@ impl AccessFile {
     ///
     /// # Errors
     /// There is no such entry, or the list is not an array.
-    pub fn give(&mut self, entry: Entry<'_>, list: List, id: &str) -> Result<bool, AccessError> {
+    pub fn assign(&mut self, entry: Entry<'_>, list: List, id: &str) -> Result<bool, AccessError> {
         // A user who can already work in the default tenant keeps it. A new user gets only the assigned tenants.
         let keeps_default =
             list == List::Tenants && self.has_default_tenant(entry)? && self.has_roles(entry)?;
@@ -243,7 +243,7 @@ impl AccessFile {
     ///
     /// # Errors
     /// As for [`Self::give`]. A single tenant also cannot be removed from `*`.
-    pub fn take(&mut self, entry: Entry<'_>, list: List, id: &str) -> Result<bool, AccessError> {
+    pub fn unassign(&mut self, entry: Entry<'_>, list: List, id: &str) -> Result<bool, AccessError> {
         let has_default = list == List::Tenants && self.has_default_tenant(entry)?;
         let ids = self.list(entry, list, has_default)?;
         let count = ids.len();

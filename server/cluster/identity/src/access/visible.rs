@@ -12,7 +12,7 @@ impl Directory {
     /// That includes callers with `system:change`, because they can assign any tenant to themselves.
     pub fn visible_to(&self, caller: &Caller) -> Option<Self> {
         let has_all = self.tenants().iter().all(|tenant| caller.may_act_for(tenant));
-        if has_all || caller.allowance.contains(Permission::SystemChange) {
+        if has_all || caller.permissions.contains(Permission::SystemChange) {
             return None;
         }
         let file = self.file();

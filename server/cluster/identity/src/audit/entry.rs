@@ -1,27 +1,11 @@
 //! The stored form of a change: its actor, operation, target, tenant and outcome.
 
-use serde::Deserialize;
+pub use tidemill_record::query::response::Location;
 
 use super::operation::{ActorType, BatchType, Category, EntityType, OperationType, Outcome};
 use super::{AuditKind, Change};
 use crate::CallerKind;
 use crate::limits::{AUDIT_NAME_CHARS_MAX, AUDIT_REQUEST_CHARS_MAX};
-
-/// The context of an entity, as its partition reports it before the change. Unset fields are 0 or empty.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub struct Location {
-    /// The id of the process.
-    pub process_definition_id: String,
-    /// The key of the process definition.
-    pub process_definition_key: i64,
-    /// The process instance.
-    pub process_instance_key: i64,
-    /// The element instance.
-    pub element_instance_key: i64,
-    /// The job.
-    pub job_key: i64,
-}
 
 /// The audit entry of a successful or failed change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,7 +106,7 @@ fn parameters(template: &str, request: &str) -> Vec<String> {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::{Allowance, Caller, TenantScope};
+    use crate::{Caller, EffectivePermissions, TenantScope};
 
     pub fn caller() -> Caller {
         Caller {
@@ -130,7 +114,7 @@ pub(super) mod tests {
             kind: CallerKind::User,
             roles: Vec::new(),
             groups: Vec::new(),
-            allowance: Allowance::default(),
+            permissions: EffectivePermissions::default(),
             tenants: TenantScope::default(),
         }
     }

@@ -71,7 +71,7 @@ pub fn is_logged(permission: Permission) -> bool {
     if permission.is_read() {
         return false;
     }
-    if permission.is_everyday() {
+    if permission.is_routine() {
         tracing::enabled!(target: "tidemill_audit", tracing::Level::DEBUG)
     } else {
         tracing::enabled!(target: "tidemill_audit", tracing::Level::INFO)
@@ -82,7 +82,7 @@ pub fn is_logged(permission: Permission) -> bool {
 pub fn record(change: &Change<'_>, writer: Option<&dyn AuditWriter>) {
     let Change { caller: Caller { name: who, kind, .. }, request, key, outcome, .. } = change;
     let what = change.name.map_or_else(|| (*request).to_owned(), |name| format!("{request} {name}"));
-    if change.permission.is_some_and(Permission::is_everyday) {
+    if change.permission.is_some_and(Permission::is_routine) {
         tracing::debug!(target: "tidemill_audit", %who, ?kind, what, key, outcome, "change");
     } else {
         tracing::info!(target: "tidemill_audit", %who, ?kind, what, key, outcome, "change");

@@ -63,7 +63,7 @@ pub struct CodeLogins(pub(crate) Arc<Provider>);
 
 impl CodeLogins {
     /// The URL at which a browser logs in before it returns to `redirect`.
-    pub fn address(&self, secret: &CodeSecret, redirect: &str) -> Result<String, Refusal> {
+    pub fn authorization_url(&self, secret: &CodeSecret, redirect: &str) -> Result<String, Refusal> {
         let (settings, nonce) = (&self.0.settings, secret.derive("nonce"));
         let challenge = PkceCodeChallenge::from_code_verifier_sha256(&secret.verifier());
         // Some providers require an audience, and the others ignore it.
@@ -124,7 +124,7 @@ impl CodeLogins {
     }
 
     /// Revokes a refresh token. A failure is only logged, because the token also expires.
-    pub async fn end(&self, refresh: &str) {
+    pub async fn revoke(&self, refresh: &str) {
         let token = refresh.to_owned();
         if let Err(error) = self.request(move |client| client.revoke(&token)).await {
             self.report(&error);
@@ -133,7 +133,7 @@ impl CodeLogins {
 
     /// The URL at which a browser logs out before it returns to `page`. It has no ID token hint, so the provider asks
     /// the user to confirm.
-    pub fn logout_address(&self, page: &str) -> Option<String> {
+    pub fn logout_url(&self, page: &str) -> Option<String> {
         let query = [("client_id", &*self.0.settings.console.id), ("post_logout_redirect_uri", page)];
         Url::parse_with_params(&self.0.endpoints()?.end_session_endpoint?, query).ok().map(String::from)
     }

@@ -2,8 +2,8 @@
 
 use std::pin::Pin;
 
-use serde::Deserialize;
 use thiserror::Error;
+pub use tidemill_record::query::response::Session as StoredSession;
 
 /// The result of a request to the store. Every request has a timeout.
 pub type StoreFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>> + Send + 'a>>;
@@ -26,7 +26,6 @@ pub enum StoreError {
 }
 
 /// Some rows of the directory, in the order in which they were written.
-#[derive(Deserialize)]
 pub struct Page {
     /// The current revision of the directory.
     pub revision: i64,
@@ -35,7 +34,6 @@ pub struct Page {
     /// Names and contents.
     pub rows: Vec<(String, String)>,
     /// The revision at which the next page starts.
-    #[serde(skip)]
     pub next: Option<i64>,
 }
 
@@ -50,15 +48,6 @@ pub struct Write {
     pub digest: String,
     /// Names and contents. An empty content deletes the row.
     pub rows: Vec<(String, String)>,
-}
-
-/// A console session.
-#[derive(Clone, Deserialize)]
-pub struct StoredSession {
-    /// The number of times that it was stored.
-    pub revision: i64,
-    /// The encrypted session.
-    pub content: String,
 }
 
 /// A linearizable store with compare-and-swap.

@@ -1,17 +1,13 @@
 //! The settings of the webhook connector.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 
 use tidemill_core::address::Address;
 use tidemill_identity::EndpointTlsFiles;
 use url::Url;
 
-use crate::limits::{
-    WEBHOOK_BODY_BYTES_DEFAULT, WEBHOOK_BODY_BYTES_MAX, WEBHOOK_RATE_DEFAULT, WEBHOOK_RATE_MAX,
-};
+use crate::limits::{WEBHOOK_BODY_BYTES_MAX, WEBHOOK_RATE_MAX};
 use crate::settings::{Settings, in_range};
-
-const DEFAULT_PORT: u16 = 8086;
 
 /// The validated settings.
 #[derive(Clone, Debug)]
@@ -29,10 +25,6 @@ pub struct WebhookConfig {
 }
 
 impl WebhookConfig {
-    /// The default listening address.
-    pub const DEFAULT_ADDRESS: SocketAddr =
-        SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), DEFAULT_PORT);
-
     /// `http` or `https`.
     pub fn scheme(&self) -> &'static str {
         if self.tls.is_some() { "https" } else { "http" }
@@ -40,8 +32,8 @@ impl WebhookConfig {
 }
 
 impl Settings {
-    pub(crate) fn resolve_webhook(self) -> Result<WebhookConfig, String> {
-        let tls = match (self.webhook_tls_cert, self.webhook_tls_key) {
+    pub(crate) fn resolve_webhook(&self) -> Result<WebhookConfig, String> {
+        let tls = match (self.webhook_tls_cert.clone(), self.webhook_tls_key.clone()) {
             (Some(certificate), Some(key)) => Some(EndpointTlsFiles { certificate, key, clients: None }),
             (None, None) => None,
             _ => return Err("webhook-tls-cert and webhook-tls-key must be set together".to_owned()),
@@ -53,24 +45,14 @@ impl Settings {
                 "webhook-url is '{text}', but has to be a URL such as https://hooks.example.com"
             ));
         }
-        let address = self
-            .webhook_addr
-            .map(|text| {
-                let address: Address = text.parse().map_err(|error| format!("'{text}': {error}"))?;
-                address.resolve().map_err(|error| error.to_string())
-            })
-            .transpose();
-        let address = address.map_err(|error| format!("webhook-addr: {error}"))?;
-        let body_bytes = self.webhook_body_bytes.map_or(WEBHOOK_BODY_BYTES_DEFAULT, |size| size.0 as usize);
+        let text = self.webhook_addr();
+        let address: Address = text.parse().map_err(|error| format!("webhook-addr: '{text}': {error}"))?;
+        let body_bytes = self.webhook_body_bytes().0 as usize;
         Ok(WebhookConfig {
-            address: address.unwrap_or(WebhookConfig::DEFAULT_ADDRESS),
-            public_url: self.webhook_url.map(|url| url.trim_end_matches('/').to_owned()),
+            address: address.resolve().map_err(|error| format!("webhook-addr: {error}"))?,
+            public_url: self.webhook_url.as_ref().map(|url| url.trim_end_matches('/').to_owned()),
             body_bytes: in_range("webhook-body-bytes", body_bytes, WEBHOOK_BODY_BYTES_MAX)?,
-            rate: in_range(
-                "webhook-rate",
-                self.webhook_rate.unwrap_or(WEBHOOK_RATE_DEFAULT),
-                WEBHOOK_RATE_MAX,
-            )?,
+            rate: in_range("webhook-rate", self.webhook_rate(), WEBHOOK_RATE_MAX)?,
             tls,
         })
     }

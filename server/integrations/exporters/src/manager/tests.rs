@@ -3,7 +3,7 @@
 use serde_json::json;
 use tidemill_cluster::peer_frames::PeerFrameKind;
 use tidemill_cluster::peer_rpc::PeerRpcPort;
-use tidemill_cluster::{BrokerId, CatalogContents, Distribution, Metadata, PartitionMap, Peer};
+use tidemill_cluster::{CatalogContents, Distribution, Metadata, PartitionMap, Peer};
 use tidemill_core::metrics::Registry;
 use tidemill_net::gossip::{Member, MemberState};
 use tidemill_record::value::{MetadataValue, Value as _};
@@ -13,8 +13,8 @@ use crate::state::decode;
 
 /// A broker of three that has finished the upgrade. Its commands for the metadata store are committed at once.
 fn start(broker: u32, directory: PathBuf) -> (Arc<Exporters>, PeerRpcPort) {
-    let map = PartitionMap::new(Distribution::new(3, 1, 3).unwrap(), broker, 1);
-    let (view, clock) = (Arc::new(ClusterView::new(broker + 1, String::new(), map)), Clock::system());
+    let map = PartitionMap::new(Distribution::new(3, 1, 3).unwrap(), BrokerId(broker), 1);
+    let (view, clock) = (Arc::new(ClusterView::new(String::new(), map)), Clock::system());
     view.level().raise(Level::RELEASE_0_4);
     view.catalog().confirm(true);
     let shared = Arc::clone(&view);
@@ -60,9 +60,13 @@ fn a_broker_with_a_new_disk_does_not_drop_the_sinks_of_release_0_3() {
         shard_count: 1,
         version: String::new(),
     };
-    view.set_peers(vec![Peer { member, status: None, addresses: Vec::new() }]);
-    view.set_role(1, tidemill_net::gossip::RoleKind::Follower, tidemill_cluster::Condition::Healthy);
-    view.leaders().note(1, 2, 1);
+    view.set_peers(vec![Peer { broker: BrokerId(1), member, status: None, addresses: Vec::new() }]);
+    view.set_role(
+        PartitionId::FIRST,
+        tidemill_net::gossip::RoleKind::Follower,
+        tidemill_cluster::Condition::Healthy,
+    );
+    view.leaders().note(PartitionId::FIRST, BrokerId(1), 1);
     let add = |is_connected: bool| {
         std::thread::scope(|scope| {
             let added = scope.spawn(|| new.add("new", definition.clone()));

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::Value;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::size::{ByteCount, Size};
 use tidemill_sinks::Failure;
 
@@ -132,7 +133,7 @@ fn list(directory: &Path) -> io::Result<Vec<String>> {
 }
 
 impl Appender {
-    fn open(settings: &Files, partition: u32, stream_id: i64) -> io::Result<Self> {
+    fn open(settings: &Files, partition: PartitionId, stream_id: i64) -> io::Result<Self> {
         let directory = settings.path.join(partition.to_string());
         fs::create_dir_all(&directory)?;
         [settings.path.clone(), settings.path.join("..")]

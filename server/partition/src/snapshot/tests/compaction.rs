@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use tidemill_core::io::sim::{SimDisk, SimRandom, SimTime};
 
-use super::life::{Node, Recording, Setup};
+use super::node::{Node, Recording, Setup};
 
 /// The size of the segments that recovery does not need.
 fn spare_bytes(node: &Node<'_>) -> u64 {

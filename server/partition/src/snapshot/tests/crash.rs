@@ -3,7 +3,7 @@
 
 use tidemill_core::io::sim::{SimDisk, SimRandom};
 
-use super::life::{Node, Recording, Setup};
+use super::node::{Node, Recording, Setup};
 
 #[derive(Debug, Default)]
 struct Counts {
@@ -48,7 +48,7 @@ fn crash_once(seed: u64, crash_at: u64, input: &Recording, counts: &mut Counts) 
     assert!(newest >= verified, "seed {seed}, crash at {crash_at}: verified at {verified}, found {newest}");
     assert!(
         !disk.paths().iter().any(|path| path.extension().is_some_and(|end| end == "tmp")
-            && path.starts_with(super::life::directory())),
+            && path.starts_with(super::node::directory())),
         "temporary files are deleted"
     );
     counts.loaded += u64::from(newest > 0);
@@ -56,7 +56,7 @@ fn crash_once(seed: u64, crash_at: u64, input: &Recording, counts: &mut Counts) 
     assert!(node.run_until(&mut random, input.len()), "seed {seed}: the second run has no crash");
     counts.compacted += node.snapshots.status().compacted_segment_count;
     node.check();
-    let files = disk.paths().iter().filter(|path| path.starts_with(super::life::directory())).count();
+    let files = disk.paths().iter().filter(|path| path.starts_with(super::node::directory())).count();
     assert!(files <= 2, "at most two are kept");
     true
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use tidemill_core::exit::ExitCode;
 use tidemill_core::io::sim::{Fault, SimDisk, SimRandom};
 
-use super::life::{IDENTITY, Node, Recording, Setup, directory};
+use super::node::{IDENTITY, Node, Recording, Setup, directory};
 use crate::snapshot::LoadAhead;
 use crate::snapshot::read::{load, verify};
 
@@ -41,7 +41,7 @@ fn a_restart_replays_only_the_log_after_the_newest_snapshot() {
         assert_eq!(node.replayed, input.len() - newest);
         assert_eq!(
             node.snapshots.store().newest().expect("loaded").configuration,
-            super::life::configuration()
+            super::node::configuration()
         );
         assert!(node.snapshots.covered().expect("two are kept").index < newest);
         node.check();
@@ -255,7 +255,7 @@ fn mutated_files_fail_to_load_or_load_correctly() {
         }
         let target = SimDisk::new(1);
         let files = target.files();
-        let cold = crate::ColdFileSettings::for_readers(&path, usize::MAX);
+        let cold = crate::SpillSettings::for_readers(&path, usize::MAX);
         let options = tidemill_core::io::OpenOptions { write: true, create: true, ..Default::default() };
         let file = files.open(&path, options).expect("an empty disk");
         files.write_at(&file, 0, &bytes).expect("the disk has space");

@@ -5,11 +5,11 @@ use std::path::Path;
 use tidemill_core::io::sim::{SimDisk, SimRandom};
 use tidemill_core::io::{Files, OpenOptions};
 
-use super::life::{IDENTITY, Node, Recording, Setup, directory};
+use super::node::{IDENTITY, Node, Recording, Setup, directory};
 use crate::snapshot::export::Export;
 use crate::snapshot::open_up_to;
 use crate::snapshot::read::verify;
-use crate::spill::{BlockingSpill, ColdFileSettings, SpillFiles};
+use crate::spill::{BlockingSpill, SpillFiles, SpillSettings};
 
 #[test]
 fn an_export_is_a_full_snapshot_in_whatever_order_it_is_read() {
@@ -18,7 +18,7 @@ fn an_export_is_a_full_snapshot_in_whatever_order_it_is_read() {
     (setup.settings.log_bytes, setup.settings.slice_bytes) = (u64::MAX, 2_000);
     let mut node = Node::open(&disk, &setup, &input).unwrap();
     assert!(node.run_until(&mut random, input.len()));
-    let settings = ColdFileSettings { hot_bytes_max: 0, ..setup.settings.cold_file() };
+    let settings = SpillSettings { hot_bytes_max: 0, ..setup.settings.spill_settings() };
     let mut spill = BlockingSpill::new(&disk, &settings, SpillFiles::default());
     spill.shrink(node.engine.spilling());
     node.spill_files = spill.into_files();

@@ -4,7 +4,7 @@ mod compaction;
 mod crash;
 mod damage;
 mod export;
-mod life;
+mod node;
 mod transfer;
 #[path = "../../../../../workflow/engine/tests/common/mod.rs"]
 mod workload;

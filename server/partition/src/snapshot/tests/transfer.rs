@@ -2,7 +2,7 @@
 
 use tidemill_core::io::sim::{SimDisk, SimRandom};
 
-use super::life::{Node, Recording, Setup};
+use super::node::{Node, Recording, Setup};
 use crate::snapshot::{ChunkResult, IncomingId, SnapshotMeta};
 
 const CHUNK_BYTES: usize = 3000;

@@ -7,6 +7,8 @@
 //!  └────────────────┴────────────┴──────────┘
 //! ```
 
+use tidemill_core::ids::BrokerId;
+
 const NUMBER_BITS: u32 = 11;
 const BROKER_BITS: u32 = 10;
 
@@ -16,15 +18,15 @@ const _: () =
 /// Gives keys, each one higher than those before it, whatever the clock does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Keys {
-    broker: u32,
+    broker: BrokerId,
     last_ms: i64,
     last_number: i64,
 }
 
 impl Keys {
     /// Behind the highest key that was given before; 0 for none.
-    pub fn behind(key: i64, broker: u32) -> Self {
-        assert!(key >= 0 && broker < 1 << BROKER_BITS, "keys and brokers count from 0");
+    pub fn behind(key: i64, broker: BrokerId) -> Self {
+        assert!(key >= 0 && broker.get() < 1 << BROKER_BITS, "keys and brokers count from 0");
         let last_ms = key >> (NUMBER_BITS + BROKER_BITS);
         let number_max = (1 << NUMBER_BITS) - 1;
         // Within a millisecond, keys of another broker may be lower.
@@ -41,13 +43,13 @@ impl Keys {
             (false, true) => (self.last_ms + 1, 0),
             (false, false) => (self.last_ms, self.last_number + 1),
         };
-        (self.last_ms << BROKER_BITS | i64::from(self.broker)) << NUMBER_BITS | self.last_number
+        (self.last_ms << BROKER_BITS | i64::from(self.broker.get())) << NUMBER_BITS | self.last_number
     }
 }
 
-/// The broker, from 0, that has the entry with this key.
-pub fn broker_of(key: i64) -> u32 {
-    (key >> NUMBER_BITS & ((1 << BROKER_BITS) - 1)) as u32
+/// The broker that has the entry with this key.
+pub fn broker_of(key: i64) -> BrokerId {
+    BrokerId((key >> NUMBER_BITS & ((1 << BROKER_BITS) - 1)) as u32)
 }
 
 #[cfg(test)]
@@ -56,14 +58,14 @@ mod tests {
 
     #[test]
     fn keys_grow_also_when_the_clock_is_set_back_and_after_a_start() {
-        let mut keys = Keys::behind(0, 1023);
+        let mut keys = Keys::behind(0, BrokerId(1023));
         let mut last = 0;
         for time_ms in [5, 5, 4, 9].into_iter().chain([9; 5_000]) {
             let key = keys.next(time_ms);
-            assert!(key > last && broker_of(key) == 1023, "{key} behind {last}");
+            assert!(key > last && broker_of(key) == BrokerId(1023), "{key} behind {last}");
             last = key;
         }
-        assert_eq!(Keys::behind(last, 1023), keys);
-        assert!(Keys::behind(last, 7).next(1) > last, "another broker has got its file");
+        assert_eq!(Keys::behind(last, BrokerId(1023)), keys);
+        assert!(Keys::behind(last, BrokerId(7)).next(1) > last, "another broker has got its file");
     }
 }

@@ -9,6 +9,8 @@
 
 mod keys;
 mod replica;
+mod replication;
+mod search;
 mod writer;
 
 use std::path::{Path, PathBuf};
@@ -17,20 +19,22 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::JoinHandle;
 
-use tidemill_cluster::BrokerId;
 use tidemill_core::background;
+use tidemill_core::ids::BrokerId;
 use tidemill_core::time::Clock;
 use tidemill_identity::audit::{AuditWriter, Entry};
 use tidemill_search::limits::SEARCH_WAIT_MAX;
-use tidemill_search::scatter::{AuditCursor, AuditEntries, LocalAuditLog};
 use tidemill_search::{Found, Query, SearchError};
 
+use crate::database;
 use crate::gate::Gate;
 use crate::limits::AUDIT_WAITING_MAX;
 use crate::query::{Limits, Reader, find_in_file};
-use crate::{database, replication};
 
 pub use keys::broker_of;
+pub use replication::AuditReplication;
+use replication::{AuditCursor, AuditEntries};
+pub use search::AuditSearch;
 use writer::{File, Order, Writer};
 
 /// The name of the file in its folder.
@@ -49,11 +53,11 @@ pub struct AuditLog {
 }
 
 impl AuditLog {
-    /// Starts what writes the log of a broker (from 0) into a folder.
+    /// Starts what writes the log of a broker into a folder.
     ///
     /// # Errors
     /// The system gives no thread.
-    pub fn start(folder: &Path, broker: u32, clock: Clock) -> std::io::Result<Self> {
+    pub fn start(folder: &Path, broker: BrokerId, clock: Clock) -> std::io::Result<Self> {
         let (path, gate, lost) = (folder.join(FILE), Arc::new(Gate::default()), Arc::default());
         let (orders, taken) = sync_channel(AUDIT_WAITING_MAX);
         let writer = Writer::new(path.clone(), broker, Arc::clone(&gate), Arc::clone(&lost));
@@ -91,7 +95,7 @@ impl AuditLog {
     pub fn export(&self) -> std::io::Result<std::fs::File> {
         self.flush();
         let source = database::open_existing(&self.path).map_err(std::io::Error::other)?;
-        replication::temporary_copy(&source, &self.path.with_extension("tmp"))
+        crate::replication::temporary_copy(&source, &self.path.with_extension("tmp"))
     }
 }
 
@@ -113,8 +117,12 @@ impl AuditWriter for AuditLog {
     }
 }
 
-impl LocalAuditLog for AuditLog {
-    fn find(&self, query: &Query) -> Result<Found, SearchError> {
+impl AuditLog {
+    /// Searches the entries of this broker.
+    ///
+    /// # Errors
+    /// The search timed out, or the file is corrupt.
+    pub fn find(&self, query: &Query) -> Result<Found, SearchError> {
         if !self.flush() {
             tracing::debug!("searching the audit log before its latest entries are written");
         }
@@ -129,19 +137,18 @@ impl LocalAuditLog for AuditLog {
         }
     }
 
+    /// The next entries for a peer; `None` after a failure.
     fn entries_after(&self, cursor: AuditCursor) -> Option<AuditEntries> {
         self.run(move |file| replica::entries_after(&file.connection, cursor))
     }
 
+    /// How far the entries of a peer have been merged.
     fn cursor(&self, peer: BrokerId) -> AuditCursor {
-        self.run(move |file| replica::cursor(&file.connection, peer.0.into())).unwrap_or_default()
+        self.run(move |file| replica::cursor(&file.connection, peer.get().into())).unwrap_or_default()
     }
 
+    /// Stores the entries of a peer durably, with their cursor. Returns `false` after a failure.
     fn merge(&self, peer: BrokerId, entries: AuditEntries) -> bool {
-        entries.rows.is_empty() || self.run(move |file| file.merge(peer.0, &entries)).is_some()
-    }
-
-    fn broker_of(&self, key: i64) -> BrokerId {
-        BrokerId(broker_of(key))
+        entries.rows.is_empty() || self.run(move |file| file.merge(peer, &entries)).is_some()
     }
 }

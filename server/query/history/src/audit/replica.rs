@@ -5,10 +5,10 @@
 //! | `arrival` | the keys of all entries, numbered in the order in which they arrived here |
 //! | `peer` | for each other broker, how far its arrivals have been merged. Broker -1 has the id of this file |
 
+use super::{AuditCursor, AuditEntries};
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OptionalExtension, params_from_iter};
 use tidemill_search::Value;
-use tidemill_search::scatter::{AuditCursor, AuditEntries};
 
 use crate::row::Row;
 use crate::tables::Change;

@@ -6,9 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
+use super::AuditEntries;
 use rusqlite::Connection;
+use tidemill_core::ids::BrokerId;
 use tidemill_identity::audit::Entry;
-use tidemill_search::scatter::AuditEntries;
 
 use super::keys::Keys;
 use super::replica;
@@ -41,7 +42,7 @@ pub enum Order {
 /// The one that writes.
 pub struct Writer {
     path: PathBuf,
-    broker: u32,
+    broker: BrokerId,
     gate: Arc<Gate>,
     lost: Arc<AtomicU64>,
     file: Option<File>,
@@ -57,7 +58,7 @@ pub struct File {
 }
 
 impl Writer {
-    pub fn new(path: PathBuf, broker: u32, gate: Arc<Gate>, lost: Arc<AtomicU64>) -> Self {
+    pub fn new(path: PathBuf, broker: BrokerId, gate: Arc<Gate>, lost: Arc<AtomicU64>) -> Self {
         Self { path, broker, gate, lost, file: None, waiting: Vec::new(), is_failing: false }
     }
 
@@ -151,7 +152,7 @@ impl Writer {
 }
 
 impl File {
-    fn open(path: &std::path::Path, broker: u32) -> rusqlite::Result<Self> {
+    fn open(path: &std::path::Path, broker: BrokerId) -> rusqlite::Result<Self> {
         let connection = open(path)?;
         let form: i64 = connection.query_row("PRAGMA user_version", [], |row| row.get(0))?;
         if form > FORM {
@@ -189,9 +190,9 @@ impl File {
     }
 
     /// Adds the entries of a peer, all or none.
-    pub fn merge(&mut self, broker: u32, entries: &AuditEntries) -> rusqlite::Result<()> {
+    pub fn merge(&mut self, broker: BrokerId, entries: &AuditEntries) -> rusqlite::Result<()> {
         let writing = self.connection.transaction()?;
-        let count = self.count + replica::merge(&writing, broker.into(), entries)?;
+        let count = self.count + replica::merge(&writing, broker.get().into(), entries)?;
         let gone = if count > AUDIT_ENTRIES_MAX { remove_oldest(&writing, count)? } else { 0 };
         writing.commit()?;
         self.count = count - gone;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use rusqlite::{Connection, OptionalExtension};
+use tidemill_core::ids::PartitionId;
 use tidemill_sinks::Failure;
 
 use crate::History;
@@ -65,7 +66,7 @@ impl History {
     ///
     /// # Errors
     /// The history is not open, it is being copied from another replica, or the disk failed.
-    pub fn ended(&self, partition: u32) -> Result<EndedReader, Failure> {
+    pub fn ended(&self, partition: PartitionId) -> Result<EndedReader, Failure> {
         let not_ready = || Failure("waiting for the history of the partition to become available".to_owned());
         let (_, gate) = self.only(&[partition]).gates().pop().ok_or_else(not_ready)?;
         let (files, catalog) = (self.settings.files(partition), gate.read().clone());

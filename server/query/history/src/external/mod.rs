@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 pub use ended::{EndedReader, ProcessInfo, Retained};
 pub use rusqlite::types::ValueRef;
+use tidemill_core::ids::PartitionId;
 use tidemill_search::SearchError;
 
 pub use crate::archive::{Bounds, Chunk, DAY_MS, POSITION, Selection, Values, column_number};
@@ -21,14 +22,14 @@ pub use crate::tables::{TABLES, table_number};
 pub trait ExternalStore: Send + Sync {
     /// The position before which all finished instances have been exported; `None` if the partition is not exported.
     /// Later instances do not expire because of their age.
-    fn exported_position(&self, partition: u32) -> Option<i64>;
+    fn exported_position(&self, partition: PartitionId) -> Option<i64>;
 
     /// The name of the store that searches of a partition should read. This does no I/O.
-    fn store_of(&self, partition: u32) -> Option<String>;
+    fn store_of(&self, partition: PartitionId) -> Option<String>;
 
     /// Describes what the store has of each partition; `None` if it has nothing of that log. There is an error if the store
     /// cannot be read, or has not yet executed the erasures up to the position that is given with the partition.
-    fn inventories(&self, partitions: &[(u32, i64)]) -> Vec<Result<Option<Inventory>, SearchError>>;
+    fn inventories(&self, partitions: &[(PartitionId, i64)]) -> Vec<Result<Option<Inventory>, SearchError>>;
 
     /// Reads a few thousand rows at once, in any order. Each group of days gets an equal share.
     ///
@@ -87,7 +88,7 @@ pub struct Scan<'a> {
 #[derive(Debug)]
 pub struct ScannedPartition {
     /// The partition.
-    pub partition: u32,
+    pub partition: PartitionId,
     /// Only instances that finished before this position are returned.
     pub before_position: i64,
     /// The keys of instances that must not be returned, because the history still has them.
@@ -97,7 +98,7 @@ pub struct ScannedPartition {
 }
 
 /// For each partition that has rows: one chunk for the scanned table, and one for each related table.
-pub type ScannedRows = BTreeMap<u32, Vec<Chunk>>;
+pub type ScannedRows = BTreeMap<PartitionId, Vec<Chunk>>;
 
 /// A part of the result of a [`Scan`].
 #[derive(Debug)]

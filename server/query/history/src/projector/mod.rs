@@ -15,6 +15,7 @@ mod variables;
 
 pub use definitions::ParsedModel;
 use thiserror::Error;
+use tidemill_core::ids::PartitionId;
 use tidemill_record::value::{HistoryDeletionValue, Value};
 use tidemill_record::{
     HistoryDeletionIntent, KEY_PARTITION_SHIFT, Malformed, RawRecord, RecordHeader, RecordType, RecordView,
@@ -45,7 +46,7 @@ type Projected = Result<(), ProjectError>;
 
 /// Projects the events of one partition.
 pub struct Projector {
-    partition: u32,
+    partition: PartitionId,
     masks: Masks,
     mode: Mode,
     /// The budget of [`Mode::Sampled`].
@@ -60,7 +61,7 @@ pub struct Projector {
 
 impl Projector {
     /// A projector that has seen nothing.
-    pub fn new(partition: u32, settings: &Settings) -> Self {
+    pub fn new(partition: PartitionId, settings: &Settings) -> Self {
         let (masks, mode, budget) = (settings.masks.clone(), settings.mode, Budget::new(settings.share()));
         Self { partition, masks, mode, budget, draft: Draft::default(), pending_bytes: 0, key_max: 0 }
     }
@@ -95,7 +96,7 @@ impl Projector {
             Err(ProjectError::Database(error)) => return Err(error),
             Err(ProjectError::Malformed(error)) => {
                 tracing::warn!(
-                    partition = self.partition,
+                    partition = self.partition.get(),
                     position = header.position,
                     "the history skipped a malformed record: {error}"
                 );

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
+use tidemill_core::ids::PartitionId;
 use tidemill_search::{SearchError, Value};
 
 use super::reader::Reader;
@@ -29,7 +30,7 @@ const DAYS_IN_FIRST_QUERY: usize = 4;
 pub struct Expired {
     store: Arc<dyn ExternalStore>,
     store_name: String,
-    partition: u32,
+    partition: PartitionId,
     /// The instances that finished before this position are read from the store.
     boundary: i64,
     /// The store must have executed the erasures up to this position.
@@ -42,7 +43,7 @@ pub struct Expired {
 }
 
 /// The name of a store, the stores of the broker, and a partition.
-pub type External = (String, Arc<dyn ExternalStore>, u32);
+pub type External = (String, Arc<dyn ExternalStore>, PartitionId);
 
 /// Retention moves its mark before it removes the segments, so both must be considered.
 fn boundary(catalog: &Catalog) -> i64 {
@@ -222,7 +223,7 @@ impl<'v> Remote<'v> {
 
 impl View {
     /// The partition, if the search has missed expired instances. That also happens if retention has run in the meantime.
-    fn incomplete_partition(&self) -> Option<u32> {
+    fn incomplete_partition(&self) -> Option<PartitionId> {
         let expired = self.expired.as_ref()?;
         let has_moved = boundary(&self.gate.read()) > expired.boundary;
         (expired.has_failed.get() || (has_moved && expired.is_enabled.get())).then_some(expired.partition)
@@ -318,12 +319,12 @@ impl Sources {
     }
 
     /// The partitions whose expired instances were needed, but could not be read.
-    pub fn incomplete(&self) -> Vec<u32> {
+    pub fn incomplete(&self) -> Vec<PartitionId> {
         self.0.iter().filter_map(View::incomplete_partition).collect()
     }
 
     /// The time from which a partition is complete together with its external store; `None` if no store extends it.
-    pub fn extended_since_ms(&self, partition: u32) -> Option<i64> {
+    pub fn extended_since_ms(&self, partition: PartitionId) -> Option<i64> {
         let view =
             self.0.iter().find(|view| view.expired.as_ref().is_some_and(|it| it.partition == partition))?;
         let since_ms = self.external_since_ms(view)?;

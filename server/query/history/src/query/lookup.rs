@@ -4,7 +4,6 @@ use std::collections::{HashMap, HashSet};
 
 use rusqlite::types::Value as SqlValue;
 use serde_json::{Value as Json, json};
-use tidemill_core::ids::PartitionId;
 use tidemill_search::entity::*;
 use tidemill_search::{Entity, Lookup, Query, Response, SearchError, Test, Value, Visibility};
 
@@ -86,8 +85,7 @@ impl Sources {
         match result {
             result if incomplete.is_empty() => result,
             Ok(Response::Page(mut page)) if is_local => {
-                page.page.coverage.incomplete_partitions =
-                    incomplete.into_iter().filter_map(PartitionId::new).collect();
+                page.page.coverage.incomplete_partitions = incomplete;
                 Ok(Response::Page(page))
             }
             _ => Err(external_failure()),

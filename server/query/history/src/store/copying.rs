@@ -54,11 +54,11 @@ impl Store {
         let is_expected = !better.is_empty() || (is_unknown && self.gate.is_copying.load(Ordering::Acquire));
         for (_, mut replica) in better {
             self.gate.is_copying.store(true, Ordering::Release);
-            tracing::info!(partition = self.partition, "copying the history from {replica}");
+            tracing::info!(partition = self.partition.get(), "copying the history from {replica}");
             match replication::download(&self.files, &mut *replica, self.archive.segments()) {
                 Ok(()) => return true,
                 Err(error) => tracing::warn!(
-                    partition = self.partition,
+                    partition = self.partition.get(),
                     "cannot copy the history from {replica}: {error}"
                 ),
             }

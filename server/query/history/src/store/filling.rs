@@ -10,7 +10,7 @@
 use std::collections::HashSet;
 
 use tidemill_record::{RecordView, ValueType};
-use tidemill_sinks::{Failure, Present};
+use tidemill_sinks::{BackfillSource, Failure};
 
 use super::{Durability, Store, definitions};
 use crate::counts::Counts;
@@ -20,7 +20,7 @@ use crate::tables::*;
 
 impl Store {
     /// Takes the state as of the last delivered entry.
-    pub(super) fn fill(&mut self, state: &mut dyn Present) -> Result<(), Failure> {
+    pub(super) fn fill(&mut self, state: &mut dyn BackfillSource) -> Result<(), Failure> {
         self.write(Durability::Synced).map_err(|error| self.failed(&error))?;
         let Some(unsure) = self.marks.unsure_key else { return Ok(()) };
         let known = self.forget_unsure(unsure).map_err(|error| self.failed(&error))?;
@@ -44,7 +44,7 @@ impl Store {
         }
         self.end_gap(&deployed).map_err(|error| self.failed(&error))?;
         tracing::info!(
-            partition = self.partition,
+            partition = self.partition.get(),
             instances = count,
             "finished backfilling the history with all running instances"
         );

@@ -3,7 +3,7 @@
 use rusqlite::{Connection, params};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use tidemill_sinks::Place;
+use tidemill_sinks::SinkPosition;
 
 use crate::database::corruption;
 
@@ -84,8 +84,8 @@ impl Marks {
     }
 
     /// The position in the log up to which the rows are complete.
-    pub fn place(&self) -> Place {
-        Place {
+    pub fn place(&self) -> SinkPosition {
+        SinkPosition {
             index: self.index as u64,
             next_position: self.next_position.max(1),
             chain: self.chain.map(|it| it as u64),
@@ -93,7 +93,7 @@ impl Marks {
     }
 
     /// See [`Self::place`].
-    pub fn set_place(&mut self, place: Place) {
+    pub fn set_place(&mut self, place: SinkPosition) {
         (self.index, self.next_position, self.chain) =
             (place.index as i64, place.next_position, place.chain.map(|it| it as i64));
     }

@@ -45,11 +45,11 @@ impl Store {
     pub(super) fn migrate_archive(&mut self) -> rusqlite::Result<()> {
         let is_repeated = !self.archive.segments().is_empty();
         for path in self.files.day_files().map_err(io_error)? {
-            tracing::info!(partition = self.partition, file = %path.display(), "migrating the history of release 0.2");
+            tracing::info!(partition = self.partition.get(), file = %path.display(), "migrating the history of release 0.2");
             if database::is_intact(&path)? {
                 self.migrate_day(&path, is_repeated)?;
             } else {
-                tracing::error!(partition = self.partition, file = %path.display(), "quarantining a corrupt history file");
+                tracing::error!(partition = self.partition.get(), file = %path.display(), "quarantining a corrupt history file");
                 database::quarantine(&path).map_err(io_error)?;
             }
         }

@@ -30,10 +30,11 @@ use std::sync::{Arc, LazyLock};
 
 use rusqlite::Connection;
 use tidemill_core::background::Backoff;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_record::value::{ClockValue, Value};
 use tidemill_record::{ClockIntent, HistoryDeletionIntent, RecordView, ValueType};
-use tidemill_sinks::{Batch, Failure, Gap, Place, Present, Sink};
+use tidemill_sinks::{BackfillSource, Batch, Failure, Gap, Sink, SinkPosition};
 
 use crate::archive::Archive;
 use crate::counts::Counts;
@@ -77,7 +78,7 @@ enum Durability {
 
 /// The writer of a partition's history. After an error it must be dropped and opened again.
 pub struct Store {
-    partition: u32,
+    partition: PartitionId,
     history: History,
     files: Files,
     gate: Arc<Gate>,
@@ -89,9 +90,9 @@ pub struct Store {
     marks: Marks,
     recent_log: RecentLog,
     /// The position of the last write.
-    visible: Place,
+    visible: SinkPosition,
     /// The position of the last synced write.
-    durable: Place,
+    durable: SinkPosition,
     /// The counters from this time on are replaced, because the log is read again.
     recount_from_ms: Option<i64>,
     /// The day on which old counters were last summed up.
@@ -109,14 +110,14 @@ pub struct Store {
 
 impl Store {
     /// Opens the history of a partition. Corrupt files are quarantined, and their content is read from the log again.
-    pub(crate) fn open(partition: u32, history: History, gate: Arc<Gate>) -> Result<Self, Failure> {
+    pub(crate) fn open(partition: PartitionId, history: History, gate: Arc<Gate>) -> Result<Self, Failure> {
         let files = history.settings.files(partition);
         files.create().and_then(|()| replication::finish_copy(&files, &gate)).map_err(Failure::of)?;
         let checked =
             if gate.take_suspicion() { corruption::quarantine(&files, &gate, false) } else { Ok(()) };
         match checked.and_then(|()| Self::try_open(partition, &history, &gate)) {
             Err(error) if database::is_corruption(&error) => {
-                tracing::error!(partition, "the history is corrupt: {error}");
+                tracing::error!(partition = partition.get(), "the history is corrupt: {error}");
                 corruption::quarantine(&files, &gate, true).map_err(Failure::of)?;
                 Self::try_open(partition, &history, &gate)
             }
@@ -125,7 +126,7 @@ impl Store {
         .map_err(|error| Failure(format!("cannot open the history: {error}")))
     }
 
-    fn try_open(partition: u32, history: &History, gate: &Arc<Gate>) -> rusqlite::Result<Self> {
+    fn try_open(partition: PartitionId, history: &History, gate: &Arc<Gate>) -> rusqlite::Result<Self> {
         let files = history.settings.files(partition);
         let running = database::open(&files.running())?;
         Marks::create(&running)?;
@@ -325,7 +326,7 @@ impl Store {
                 && let Err(error) = self.archive.build_rollup(&self.definitions)
             {
                 tracing::warn!(
-                    partition = self.partition,
+                    partition = self.partition.get(),
                     "cannot build a rollup, so analytics will be slower: {error}"
                 );
             }
@@ -397,11 +398,11 @@ impl Store {
 }
 
 impl Sink for Store {
-    fn acknowledged(&self) -> Place {
+    fn acknowledged(&self) -> SinkPosition {
         self.visible
     }
 
-    fn persisted(&self) -> Place {
+    fn persisted(&self) -> SinkPosition {
         self.durable
     }
 
@@ -429,7 +430,7 @@ impl Sink for Store {
         self.visible != self.durable || self.is_eviction_due() || self.needs_rollups()
     }
 
-    fn skip(&mut self, gap: Gap, next: Place) -> Result<(), Failure> {
+    fn skip(&mut self, gap: Gap, next: SinkPosition) -> Result<(), Failure> {
         if gap.record_count() > 0 {
             let marks = &mut self.marks;
             (marks.gap_end, marks.known_since, marks.unsure_key) =
@@ -457,7 +458,7 @@ impl Sink for Store {
         if self.is_erasure_due()
             && let Err(error) = self.erase()
         {
-            tracing::warn!(partition = self.partition, "{}", self.failed(&error));
+            tracing::warn!(partition = self.partition.get(), "{}", self.failed(&error));
             return true;
         }
         // Opening checks the files.
@@ -470,11 +471,11 @@ impl Sink for Store {
         }
     }
 
-    fn lacks_state(&self) -> bool {
+    fn needs_backfill(&self) -> bool {
         self.marks.unsure_key.is_some()
     }
 
-    fn take_state(&mut self, state: &mut dyn Present) -> Result<(), Failure> {
+    fn backfill(&mut self, state: &mut dyn BackfillSource) -> Result<(), Failure> {
         self.fill(state)
     }
 }

@@ -6,8 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use tidemill_cluster::BrokerId;
-use tidemill_core::ids::{Key, PartitionId};
+use tidemill_core::ids::{BrokerId, Key, PartitionId};
 
 use super::PeerClient;
 use super::messages::{HistoryRequest, HistoryResponse, numbers, partition_ids};
@@ -30,7 +29,7 @@ pub trait LocalHistory: Send + Sync + 'static {
     fn copying(&self) -> Vec<PartitionId>;
 
     /// See [`Searcher::is_exported`].
-    fn is_exported(&self, _partition: u32) -> bool {
+    fn is_exported(&self, _partition: PartitionId) -> bool {
         false
     }
 
@@ -61,20 +60,20 @@ pub struct HistorySearch<H> {
 /// Chooses the broker for each partition during one search.
 struct Replicas<'a> {
     peers: &'a PeerClient,
-    leaders: BTreeMap<u32, (u32, u64)>,
+    leaders: BTreeMap<PartitionId, (BrokerId, u64)>,
     local: Vec<PartitionId>,
     failed: Vec<(PartitionId, BrokerId)>,
 }
 
 impl Replicas<'_> {
     fn leader(&self, partition: PartitionId) -> Option<BrokerId> {
-        self.leaders.get(&partition.get()).map(|(node, _)| BrokerId::of_node(*node))
+        self.leaders.get(&partition).map(|(leader, _)| *leader)
     }
 
     /// The leader, else this broker, else any other replica.
     fn choose(&self, partition: PartitionId) -> Option<BrokerId> {
         let own = self.peers.view.broker_id();
-        let members = self.peers.view.map().members(partition.get()).into_iter().map(BrokerId);
+        let members = self.peers.view.map().members(partition);
         self.leader(partition).into_iter().chain([own]).chain(members).find(|broker| {
             let is_available = if *broker == own {
                 self.local.contains(&partition)
@@ -108,7 +107,7 @@ impl<H: LocalHistory> HistorySearch<H> {
     fn replicas(&self) -> Replicas<'_> {
         let (mut local, copying) = (self.local.partitions(), self.local.copying());
         local.retain(|partition| {
-            !copying.contains(partition) || self.peers.view.map().members(partition.get()).len() == 1
+            !copying.contains(partition) || self.peers.view.map().members(*partition).len() == 1
         });
         Replicas { peers: &self.peers, leaders: self.peers.view.live_leaders(), local, failed: Vec::new() }
     }
@@ -145,7 +144,7 @@ impl<H: LocalHistory> HistorySearch<H> {
         let (mut replicas, deadline_ns) = (self.replicas(), self.peers.deadline_ns());
         let partition = request.key.and_then(|key| Key::from_raw(key).partition());
         let partition =
-            partition.filter(|it| scope.partitions.contains(it) && self.peers.view.map().contains(it.get()));
+            partition.filter(|it| scope.partitions.contains(it) && self.peers.view.map().contains(*it));
         while let Some((partition, broker)) = partition.and_then(|it| Some((it, replicas.choose(it)?))) {
             if broker == self.peers.view.broker_id() {
                 return self.local.lookup(lookup, &Scope { partitions: vec![partition], ..scope.clone() });
@@ -268,7 +267,7 @@ impl<H: LocalHistory> HistorySearch<H> {
 }
 
 impl<H: LocalHistory> Searcher for HistorySearch<H> {
-    fn is_exported(&self, partition: u32) -> bool {
+    fn is_exported(&self, partition: PartitionId) -> bool {
         self.local.is_exported(partition)
     }
 

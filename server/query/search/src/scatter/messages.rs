@@ -146,22 +146,6 @@ impl HistoryResponse {
     }
 }
 
-/// A search in a peer's audit log.
-#[derive(Serialize, Deserialize)]
-pub(super) struct AuditRequest {
-    pub(super) method: String,
-    pub(super) path: String,
-    pub(super) body: String,
-    pub(super) tenants: Option<Vec<String>>,
-    /// Release 0.2 neither sends nor reads this.
-    pub(super) processes: Option<Vec<String>>,
-}
-
-impl PeerRequest for AuditRequest {
-    const SERVICE: ServiceId = ServiceId::Audit;
-    type Response = Part;
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,7 +1,5 @@
 //! Scatter-gather: sends a search to the brokers that have its data, and merges their parts.
 
-mod audit;
-mod audit_replication;
 mod draining;
 mod history;
 mod messages;
@@ -10,13 +8,12 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use tidemill_cluster::ClusterView;
 use tidemill_cluster::peer_rpc::{CallError, PeerRequest, PeerRpc};
-use tidemill_cluster::{BrokerId, ClusterView};
+use tidemill_core::ids::BrokerId;
 use tidemill_core::time::Clock;
 
 use crate::limits::{SEARCH_TIME_MAX, SEARCH_WAIT_MAX};
-pub use audit::{AuditSearch, LocalAuditLog};
-pub use audit_replication::{AuditCursor, AuditEntries, AuditReplication};
 pub use history::{HistorySearch, LocalHistory};
 
 /// The time in which a peer catches up with its log, searches and sends its part.
@@ -27,10 +24,12 @@ const BACKOFF_NS: u64 = 10_000_000_000;
 
 /// Sends searches to other brokers.
 pub struct PeerClient {
-    view: Arc<ClusterView>,
-    clock: Clock,
+    /// The cluster.
+    pub view: Arc<ClusterView>,
+    /// The clock of deadlines.
+    pub clock: Clock,
     /// `None` for a standalone broker.
-    rpc: Option<Arc<PeerRpc>>,
+    pub rpc: Option<Arc<PeerRpc>>,
     /// The end of each peer's backoff, on the monotonic clock.
     backoff: Mutex<HashMap<BrokerId, u64>>,
 }
@@ -42,18 +41,18 @@ impl PeerClient {
     }
 
     /// The deadline for requests that are sent now, on the monotonic clock.
-    fn deadline_ns(&self) -> u64 {
+    pub fn deadline_ns(&self) -> u64 {
         self.clock.monotonic_ns() + PEER_TIMEOUT.as_nanos() as u64
     }
 
     fn is_available(&self, broker: BrokerId) -> bool {
         let backoff = self.backoff.lock().unwrap_or_else(PoisonError::into_inner);
         let is_skipped = backoff.get(&broker).is_some_and(|end_ns| self.clock.monotonic_ns() < *end_ns);
-        self.rpc.is_some() && !is_skipped && self.view.is_reachable_broker(broker.node())
+        self.rpc.is_some() && !is_skipped && self.view.is_reachable_broker(broker)
     }
 
     /// Sends a request now. The returned function waits for its response, and returns `None` if there is none.
-    fn send<R: PeerRequest>(
+    pub fn send<R: PeerRequest>(
         &self,
         broker: BrokerId,
         request: &R,

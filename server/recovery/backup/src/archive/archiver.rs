@@ -14,13 +14,16 @@ use std::time::Duration;
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::cut::CLOCK_DIFFERENCE_MS_MAX;
 use tidemill_core::background::Backoff;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::{Gauge, Registry};
 use tidemill_core::time::Clock;
 use tidemill_journal::JournalHandle;
-use tidemill_sinks::{Duty, Failure, JournalSink, OnLag, OpenSink, Place, Setup, Sink, place_after};
+use tidemill_sinks::{
+    Duty, Failure, JournalSink, OnLag, OpenSink, Setup, Sink, SinkPosition, position_after,
+};
 
 use crate::limits::ARCHIVE_LOG_BYTES_MAX;
-use crate::{BackupError, LogStream, Mark, Progress, Store, Stored, load_marks, save_marks};
+use crate::{BackupError, LogStream, Mark, Progress, Store, StoreContents, load_marks, save_marks};
 
 /// The length of a round. If a cluster is destroyed, this much of its log may be lost.
 pub const ARCHIVE_INTERVAL: Duration = Duration::from_secs(5);
@@ -81,7 +84,7 @@ struct Archiver {
     clock: Clock,
     round_ms: u64,
     lag: Gauge,
-    partitions: Mutex<BTreeMap<u32, Partition>>,
+    partitions: Mutex<BTreeMap<PartitionId, Partition>>,
     /// It is locked during requests, so only one upload is in memory at a time.
     session: Mutex<Session>,
 }
@@ -89,7 +92,7 @@ struct Archiver {
 struct Partition {
     journal: JournalHandle,
     /// The log up to here is in the store, or is not needed.
-    place: Place,
+    place: SinkPosition,
     /// The last round that it has finished.
     round: u64,
     mark: Option<Mark>,
@@ -115,7 +118,7 @@ struct Session {
 
 struct Listing {
     store: Arc<Store>,
-    stored: Stored,
+    stored: StoreContents,
     round: u64,
     /// The end of each log before the listing. A backup that the listing does not show cuts the log after it.
     ends: BTreeMap<u32, u64>,
@@ -175,19 +178,19 @@ impl Archiver {
     /// Lists the store, and advances the position of each partition that another broker leads.
     fn list(&self, store: Arc<Store>, round: u64) -> Result<Listing, BackupError> {
         let ends: BTreeMap<u32, u64> =
-            lock(&self.partitions).iter().map(|(id, it)| (*id, it.journal.readable_index())).collect();
-        let stored = Stored::read(&store, self.view.cluster_id())?;
+            lock(&self.partitions).iter().map(|(id, it)| (id.get(), it.journal.readable_index())).collect();
+        let stored = StoreContents::read(&store, self.view.cluster_id())?;
         for (id, it) in lock(&self.partitions).iter_mut().filter(|(_, it)| it.covered_ms.is_none()) {
             let last =
-                if stored.has_base() || stored.is_creating { stored.last_index(*id) } else { u64::MAX };
-            it.place = place_after(&it.journal, last.min(ends.get(id).copied().unwrap_or(0)));
+                if stored.has_base() || stored.is_creating { stored.last_index(id.get()) } else { u64::MAX };
+            it.place = position_after(&it.journal, last.min(ends.get(&id.get()).copied().unwrap_or(0)));
         }
         Ok(Listing { store, stored, round, ends })
     }
 
     /// On a replica that does not lead: uploads its log if the archive lacks entries from before the last change of the
     /// leader. Otherwise it only keeps its position up to date.
-    fn stand_by(&self, session: &mut Session, partition: u32) -> Result<(), Failure> {
+    fn stand_by(&self, session: &mut Session, partition: PartitionId) -> Result<(), Failure> {
         let round = self.round();
         let due =
             lock(&self.partitions).get(&partition).and_then(|it| Some((it.handover?, it.journal.clone())));
@@ -195,7 +198,7 @@ impl Archiver {
             return self.with_listing(session, (round, 0), |_, _| Ok(()));
         };
         self.with_listing(session, (round, round), |_, listing| {
-            let stream = LogStream::resume(&journal, partition, &listing.stored, false);
+            let stream = LogStream::resume(&journal, partition.get(), &listing.stored, false);
             if let Some(mut stream) = stream.filter(|stream| stream.sent_index() < index) {
                 match stream.send(&listing.store, journal.readable_index(), &Progress::default()) {
                     // Another replica may be able to read its journal.
@@ -216,7 +219,7 @@ impl Archiver {
         let marks: Vec<Mark> = led.filter_map(|(_, it)| it.mark).collect();
         drop(partitions);
         if round > session.marked_round && !marks.is_empty() {
-            let broker = self.view.node() - 1;
+            let broker = self.view.broker_id();
             let earlier = if session.marks.is_none() {
                 load_marks(store, self.view.cluster_id(), broker)?
             } else {
@@ -235,10 +238,10 @@ impl Archiver {
 struct Opener(Arc<Archiver>);
 
 impl OpenSink for Opener {
-    fn attach(&self, partition: u32, journal: &JournalHandle) {
+    fn attach(&self, partition: PartitionId, journal: &JournalHandle) {
         let state = Partition {
             journal: journal.clone(),
-            place: Place::START,
+            place: SinkPosition::START,
             round: 0,
             mark: None,
             covered_ms: None,
@@ -248,7 +251,7 @@ impl OpenSink for Opener {
         lock(&self.0.partitions).insert(partition, state);
     }
 
-    fn duty(&self, partition: u32) -> Duty {
+    fn duty(&self, partition: PartitionId) -> Duty {
         let (archiver, term, now_ms) = (&*self.0, self.0.view.own_term(partition), self.0.clock.wall().ms());
         let leader_term = archiver.view.leaders().leader(partition).map_or(0, |(_, term)| term);
         let (place, covered_ms) = lock(&archiver.partitions).get_mut(&partition).map_or((None, None), |it| {
@@ -272,7 +275,7 @@ impl OpenSink for Opener {
         if let Some(term) = term {
             return Duty::Run { term };
         }
-        archiver.gaps.clear(partition);
+        archiver.gaps.clear(partition.get());
         if let Ok(mut session) = archiver.session.try_lock() {
             // A failure is logged, and the log stays retained.
             let _ = archiver.stand_by(&mut session, partition);
@@ -284,7 +287,7 @@ impl OpenSink for Opener {
         true
     }
 
-    fn open(&self, partition: u32) -> Result<Box<dyn Sink>, Failure> {
+    fn open(&self, partition: PartitionId) -> Result<Box<dyn Sink>, Failure> {
         let archiver = Arc::clone(&self.0);
         let local = lock(&archiver.partitions).get(&partition).map(|it| (it.journal.clone(), it.place));
         let ((journal, place), term) = local
@@ -307,9 +310,9 @@ impl OpenSink for Opener {
         Ok(Box::new(upload))
     }
 
-    fn close(&self, partition: u32) {
+    fn close(&self, partition: PartitionId) {
         lock(&self.0.partitions).remove(&partition);
-        self.0.gaps.clear(partition);
+        self.0.gaps.clear(partition.get());
         self.0.report_lag();
     }
 
@@ -319,7 +322,7 @@ impl OpenSink for Opener {
         ))
     }
 
-    fn remove(&self, _partition: u32) -> Result<(), Failure> {
+    fn remove(&self, _partition: PartitionId) -> Result<(), Failure> {
         self.check_removal()
     }
 }
@@ -327,10 +330,10 @@ impl OpenSink for Opener {
 /// The sink on one partition, during one term.
 struct Upload {
     archiver: Arc<Archiver>,
-    partition: u32,
+    partition: PartitionId,
     term: u64,
     journal: JournalHandle,
-    place: Place,
+    place: SinkPosition,
     /// `None` until the store has a backup or a piece that the journal continues.
     stream: Option<LogStream>,
     /// Why the last round archived nothing.
@@ -350,7 +353,7 @@ impl Upload {
         let (stored, partition) = (&listing.stored, self.partition);
         let is_corrupt = std::mem::take(&mut self.is_corrupt);
         let stream = self.stream.take().filter(|_| stored.has_base());
-        let stream = stream.or_else(|| LogStream::resume(&self.journal, partition, stored, is_corrupt));
+        let stream = stream.or_else(|| LogStream::resume(&self.journal, partition.get(), stored, is_corrupt));
         let (has_gap, lacks_base) =
             (stream.is_none() && stored.has_base(), !stored.has_base() && !stored.is_creating);
         self.gap_round = has_gap.then(|| self.gap_round.unwrap_or(self.round));
@@ -358,9 +361,9 @@ impl Upload {
         let may_close =
             has_replicas && self.gap_round.is_some_and(|round| self.round < round + GAP_ROUND_COUNT);
         if !has_gap || may_close {
-            self.archiver.gaps.clear(partition);
-        } else if self.archiver.gaps.confirm(partition, self.archiver.clock.wall().ms()) {
-            tracing::warn!(partition, "{GAP}");
+            self.archiver.gaps.clear(partition.get());
+        } else if self.archiver.gaps.confirm(partition.get(), self.archiver.clock.wall().ms()) {
+            tracing::warn!(partition = partition.get(), "{GAP}");
         }
         session.has_reported_no_base &= lacks_base;
         if lacks_base && !session.has_reported_no_base && self.archiver.report_lag() >= NO_BASE_WARNING_MS {
@@ -370,13 +373,14 @@ impl Upload {
         self.blocked = None;
         let Some(mut stream) = stream else {
             if !stored.is_creating && !may_close {
-                self.place = place_after(&self.journal, listing.ends.get(&partition).copied().unwrap_or(0));
+                self.place =
+                    position_after(&self.journal, listing.ends.get(&partition.get()).copied().unwrap_or(0));
                 self.blocked = Some(if has_gap { GAP } else { NO_BASE }.to_owned());
             }
             return Ok(());
         };
         let sent = stream.send(&listing.store, end, &Progress::default());
-        self.place = place_after(&self.journal, stream.sent_index());
+        self.place = position_after(&self.journal, stream.sent_index());
         // An unreadable journal must not delay the other partitions.
         if let Err(error @ BackupError::Local(_)) = sent {
             tracing::warn!("cannot archive the log to the backup store: {error}; retrying");
@@ -389,7 +393,7 @@ impl Upload {
 }
 
 impl JournalSink for Upload {
-    fn position(&self) -> Place {
+    fn position(&self) -> SinkPosition {
         self.place
     }
 
@@ -420,7 +424,8 @@ impl JournalSink for Upload {
                 if let Some((index, (covered_ms, _))) =
                     self.stream.as_ref().map(LogStream::sent_index).zip(reached)
                 {
-                    it.mark = Some(Mark { partition: self.partition, term: self.term, index, covered_ms });
+                    it.mark =
+                        Some(Mark { partition: self.partition.get(), term: self.term, index, covered_ms });
                     it.covered_ms = Some(covered_ms);
                 }
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::ids::BrokerId;
 use tidemill_journal::{Identity, chain_start};
 use tidemill_objects::Listed;
 
@@ -33,11 +34,16 @@ pub struct Mark {
     pub covered_ms: i64,
 }
 
-/// Writes the progress marks of a broker, whose ID counts from 0.
+/// Writes the progress marks of a broker.
 ///
 /// # Errors
 /// The store fails.
-pub fn save_marks(store: &Store, cluster_id: u64, broker: u32, marks: &[Mark]) -> Result<(), BackupError> {
+pub fn save_marks(
+    store: &Store,
+    cluster_id: u64,
+    broker: BrokerId,
+    marks: &[Mark],
+) -> Result<(), BackupError> {
     write(store, &marks_object(cluster_id, broker), &marks)
 }
 
@@ -45,14 +51,14 @@ pub fn save_marks(store: &Store, cluster_id: u64, broker: u32, marks: &[Mark]) -
 ///
 /// # Errors
 /// The store fails.
-pub fn load_marks(store: &Store, cluster_id: u64, broker: u32) -> Result<Vec<Mark>, BackupError> {
+pub fn load_marks(store: &Store, cluster_id: u64, broker: BrokerId) -> Result<Vec<Mark>, BackupError> {
     Ok(BackupError::of_object(read(store, &marks_object(cluster_id, broker)))?
         .ok()
         .flatten()
         .unwrap_or_default())
 }
 
-fn marks_object(cluster_id: u64, broker: u32) -> String {
+fn marks_object(cluster_id: u64, broker: BrokerId) -> String {
     format!("{}/reached-{broker}", log_directory(cluster_id))
 }
 

@@ -11,13 +11,13 @@ use super::topic_change::TopicChange;
 use crate::content::{StoredEntry, put_entry};
 use crate::limits::{BASE_COUNT_MAX, LOG_PIECE_BYTES_MAX};
 use crate::manifest::Complete;
-use crate::moment::CATALOG_PARTITION;
 use crate::overview::{complete_backups, is_creating};
+use crate::restore_point::CATALOG_PARTITION;
 use crate::{BackupError, BackupId, Progress, Store};
 
 /// A cluster's backups and archived log, as read from the store.
 #[derive(Debug)]
-pub struct Stored {
+pub struct StoreContents {
     cluster_id: u64,
     /// The most recent backups, newest first. The log after each of them is needed.
     bases: Vec<(BackupId, Complete)>,
@@ -28,7 +28,7 @@ pub struct Stored {
     archive: Archive,
 }
 
-impl Stored {
+impl StoreContents {
     /// Reads the cluster's complete backups and lists its archived log.
     ///
     /// # Errors
@@ -130,7 +130,7 @@ impl LogStream {
     pub fn resume(
         journal: &JournalHandle,
         partition: u32,
-        stored: &Stored,
+        stored: &StoreContents,
         is_corrupt: bool,
     ) -> Option<Self> {
         let identity = Identity { cluster: stored.cluster_id, partition };

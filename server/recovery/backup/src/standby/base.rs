@@ -9,7 +9,7 @@ use super::RecoveryPoint;
 use crate::archive::{Coverage, TopicChange, latest_covered_ms};
 use crate::content::of_hex;
 use crate::manifest::LEGACY_CUT_MS;
-use crate::{BackupId, Begun, Mark};
+use crate::{BackupId, BackupMetadata, Mark};
 
 /// A log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,16 +58,16 @@ pub(super) struct Base {
 }
 
 impl Base {
-    pub(super) fn new(begun: &Begun, backup_bytes: u64) -> Self {
-        let ends = begun.cuts.iter().map(|cut| {
+    pub(super) fn new(metadata: &BackupMetadata, backup_bytes: u64) -> Self {
+        let ends = metadata.cuts.iter().map(|cut| {
             let entry = EntryId { index: cut.index, term: cut.term, chain: cut.chain };
             (cut.partition, LogEnd { entry, covered_ms: 0, deleted_ms: None })
         });
         Self {
-            id: begun.id,
-            cluster_id: begun.cluster_id,
-            began_ms: begun.began_ms,
-            backup_covered_ms: begun.covered_ms.unwrap_or(begun.began_ms - LEGACY_CUT_MS),
+            id: metadata.id,
+            cluster_id: metadata.cluster_id,
+            began_ms: metadata.began_ms,
+            backup_covered_ms: metadata.covered_ms.unwrap_or(metadata.began_ms - LEGACY_CUT_MS),
             backup_bytes,
             log_bytes: 0,
             ends: ends.collect(),

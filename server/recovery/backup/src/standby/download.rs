@@ -5,7 +5,7 @@ use super::base::Base;
 use super::mirror::local;
 use crate::content::{check_chunk, check_formats, manifest_of};
 use crate::manifest::{Chunk, Complete, write};
-use crate::{BackupError, BackupId, Moment, Store};
+use crate::{BackupError, BackupId, RestorePoint, Store};
 
 /// The uncompressed size of the chunks that one step downloads.
 const STEP_BYTES_MAX: u64 = 64 << 20;
@@ -24,19 +24,19 @@ fn fetch(source: &Store, name: &str) -> Result<Vec<u8>, BackupError> {
 impl Download {
     /// Copies the manifests. They protect the backup's chunks from garbage collection.
     pub(super) fn start(source: &Store, mirror: &Mirror, id: BackupId) -> Result<Self, BackupError> {
-        let Moment { begun, complete, .. } = Moment::of_backup(source, id)?;
+        let RestorePoint { metadata, complete, .. } = RestorePoint::of_backup(source, id)?;
         mirror.change(Store::prepare)?;
         let mut remaining = Vec::new();
-        for name in begun.cuts.iter().map(|cut| id.partition(cut.partition)).chain([id.object("begun")]) {
+        for name in metadata.cuts.iter().map(|cut| id.partition(cut.partition)).chain([id.object("begun")]) {
             let packed = fetch(source, &name)?;
             mirror.change(|store| store.overwrite(&name, packed))?;
         }
-        for cut in &begun.cuts {
+        for cut in &metadata.cuts {
             let manifest = manifest_of(mirror.store(), id, &complete, cut.partition)?;
             check_formats(&id.partition(cut.partition), &manifest)?;
             remaining.extend(manifest.chunks().cloned());
         }
-        Ok(Self { base: Base::new(&begun, complete.bytes), complete, remaining })
+        Ok(Self { base: Base::new(&metadata, complete.bytes), complete, remaining })
     }
 
     pub(super) fn pending_bytes(&self) -> u64 {

@@ -10,7 +10,7 @@ use super::mirror::local;
 use crate::archive::{Piece, TopicChange, decode, list_pieces_after};
 use crate::content::StoredEntry;
 use crate::key::hex;
-use crate::moment::{CATALOG_PARTITION, is_catalog_event};
+use crate::restore_point::{CATALOG_PARTITION, is_catalog_event};
 use crate::{BackupError, Store};
 
 /// The pieces that one update copies per partition and backup, so that all partitions advance together.

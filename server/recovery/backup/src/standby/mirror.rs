@@ -13,14 +13,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::ids::BrokerId;
 use tidemill_core::io::{RealFiles, replace_file};
 
 use super::base::{Base, best};
 use super::{Phase, Promotion, RecoveryPoint, Status};
 use crate::archive::Archive;
 use crate::manifest::{read, write};
-use crate::moment::LogReplay;
-use crate::{BackupError, Key, Location, Moment, Store, save_marks, time_text};
+use crate::restore_point::LogReplay;
+use crate::{BackupError, Key, Location, RestorePoint, Store, save_marks, time_text};
 
 const STORE: &str = "store";
 const STATE: &str = "mirror";
@@ -156,7 +157,7 @@ impl Mirror {
         assert!(time_ms(&before) <= time_ms(state), "the recovery point never decreases");
         if let Some(base) = best(&state.bases) {
             // For `tidemill backup` commands, and for other standby brokers, that read this store.
-            self.change(|store| save_marks(store, base.cluster_id, 0, &base.marks()))?;
+            self.change(|store| save_marks(store, base.cluster_id, BrokerId::FIRST, &base.marks()))?;
         }
         self.change(|store| write(store, STATE, state).map(|()| lock(&self.state).clone_from(state)))
     }
@@ -175,7 +176,7 @@ impl Mirror {
     }
 
     /// The status of the broker that owns this mirror.
-    pub fn status(&self, node_id: u32, now_ms: i64) -> Status {
+    pub fn status(&self, node_id: BrokerId, now_ms: i64) -> Status {
         // In this order, the state is at least as new as the report claims.
         let report = self.report().clone();
         let (promotion, state) = (self.promotion(), self.state());
@@ -208,7 +209,7 @@ impl Mirror {
     ///
     /// # Errors
     /// The mirror does not have that point, or is corrupt.
-    pub fn moment(&self, point: RecoveryPoint) -> Result<Moment, BackupError> {
+    pub fn restore_point(&self, point: RecoveryPoint) -> Result<RestorePoint, BackupError> {
         let has_point = |base: &Base| base.point_until(point.time_ms) == point;
         let base = self.state().bases.into_iter().find(has_point).ok_or_else(|| {
             let (backup, time) = (point.backup, time_text(point.time_ms));
@@ -216,15 +217,15 @@ impl Mirror {
                 "the mirror does not have backup {backup} with its log up to {time}"
             ))
         })?;
-        let mut moment = Moment::of_backup(&self.store, base.id)?;
+        let mut restore_point = RestorePoint::of_backup(&self.store, base.id)?;
         if point.has_log() {
             let catalog = base.catalog_until(point.time_ms);
             let catalog =
                 catalog.ok_or_else(|| BackupError::corrupt(STATE, "a catalog entry is malformed"))?;
             let archive = Archive::read(&self.store, base.cluster_id)?.with_marks(base.marks());
-            moment.log = Some(LogReplay { time_ms: point.time_ms, archive, catalog: Some(catalog) });
+            restore_point.log = Some(LogReplay { time_ms: point.time_ms, archive, catalog: Some(catalog) });
         }
-        Ok(moment)
+        Ok(restore_point)
     }
 
     /// Durably accepts a promotion and stops all changes. The same promotion can be accepted again.

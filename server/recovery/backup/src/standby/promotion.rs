@@ -7,6 +7,7 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::ids::BrokerId;
 
 use super::updater::STALLED_MS;
 use super::{PRIMARY_SILENCE_MS, Phase, RecoveryPoint, Status, common_point};
@@ -20,7 +21,7 @@ pub struct Layout {
     /// Its name.
     pub cluster_name: String,
     /// The node IDs of its brokers, in order.
-    pub brokers: Vec<u32>,
+    pub brokers: Vec<BrokerId>,
     /// The initial replication factor of the default topic.
     pub replication_factor: u32,
     /// The number of partitions of all topics.
@@ -140,7 +141,7 @@ impl Plan {
             }
         }
         let promotion = chosen.expect("a recovery point comes from a member");
-        let mut given: Vec<u32> = statuses.iter().map(|status| status.node_id).collect();
+        let mut given: Vec<BrokerId> = statuses.iter().map(|status| status.node_id).collect();
         given.sort_unstable();
         if given != promotion.layout.brokers {
             return Err(M::refusal(format!(

@@ -1,9 +1,10 @@
 //! The state that a standby broker reports. All times are epoch milliseconds.
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::ids::BrokerId;
 
 use super::Promotion;
-use crate::{BackupId, Wanted};
+use crate::{BackupId, RestoreTarget};
 
 /// A primary counts as stopped when its archive has not advanced for this long. A running one advances it every five
 /// seconds, even when it is idle.
@@ -28,11 +29,11 @@ impl RecoveryPoint {
     }
 
     /// The same state as the target of a restore.
-    pub fn wanted(&self) -> Wanted {
+    pub fn wanted(&self) -> RestoreTarget {
         if self.has_log() {
-            Wanted::Time(self.time_ms, Some(self.backup))
+            RestoreTarget::Time(self.time_ms, Some(self.backup))
         } else {
-            Wanted::Backup(self.backup)
+            RestoreTarget::Backup(self.backup)
         }
     }
 
@@ -63,7 +64,7 @@ pub enum Phase {
 #[serde(rename_all = "camelCase", default)]
 pub struct Status {
     /// The broker's node ID.
-    pub node_id: u32,
+    pub node_id: BrokerId,
     /// Its stage.
     pub phase: Phase,
     /// Its clock.
@@ -89,7 +90,7 @@ pub struct Status {
     /// The bytes of chunks and log that were downloaded since the process started.
     pub downloaded_bytes: u64,
     /// The node IDs of all brokers that a promotion needs; empty until the broker has checked a recovery point.
-    pub required_brokers: Vec<u32>,
+    pub required_brokers: Vec<BrokerId>,
     /// Conditions that need an operator.
     pub problems: Vec<String>,
     /// The promotion that the broker has accepted.

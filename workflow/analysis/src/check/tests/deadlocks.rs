@@ -11,8 +11,8 @@ use std::fmt::Write;
 use serde_json::{Value, json};
 use tidemill_feel::Zone;
 use tidemill_model::{Element, ElementIndex, ElementType, EventType, Process, read_bpmn};
-use tidemill_record::frame::QueryFrame;
 use tidemill_record::json_reader::put_json_value;
+use tidemill_record::query::GetInstance;
 use tidemill_record::value::JobValue;
 use tidemill_record::{Intent, JobIntent, RecordView, ValueType};
 
@@ -204,12 +204,8 @@ impl<'p> Run<'p> {
 
     /// The joins at which tokens wait.
     fn joins(&self) -> Vec<String> {
-        let result = self.sandbox.engine().query(&QueryFrame {
-            question: "instance",
-            key: self.instance_key,
-            ..Default::default()
-        });
-        let instance: Value = serde_json::from_str(&result.unwrap().json).unwrap_or_default();
+        let json = self.sandbox.engine().query_json(&GetInstance { key: self.instance_key });
+        let instance: Value = serde_json::from_str(&json.unwrap_or_default()).unwrap_or_default();
         let waits = instance["elements"][0]["waitsFor"].as_array().into_iter().flatten();
         waits
             .filter(|wait| wait["type"] == "JOIN")

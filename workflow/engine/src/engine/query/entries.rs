@@ -1,58 +1,51 @@
-//! A JSON list of limited size.
+//! A list in a response, whose length and size are limited.
 
-/// Appends entries to a JSON list until their number or the size of the answer reaches a limit.
-pub struct Entries<'o> {
-    out: &'o mut String,
-    count: usize,
+use tidemill_record::{Serialize, json_size};
+
+use crate::limits::{ANSWER_BYTES_MAX, LISTED_MAX};
+
+/// Collects items until their number or the size of their JSON array reaches a limit.
+pub struct Entries<T> {
+    pub items: Vec<T>,
+    pub is_complete: bool,
     count_max: usize,
-    /// The maximal size of the complete answer, bytes.
-    bytes_max: usize,
-    is_truncated: bool,
+    pub remaining_bytes: usize,
 }
 
-impl<'o> Entries<'o> {
-    /// Begins a list at the end of `out`.
-    pub fn open(out: &'o mut String, count_max: usize, bytes_max: usize) -> Self {
-        out.push('[');
-        Self { out, count: 0, count_max, bytes_max, is_truncated: false }
-    }
-
-    /// Appends the entry that `write` writes. If it exceeds a limit, the list ends without it and the result is false.
-    pub fn add(&mut self, write: impl FnOnce(&mut String)) -> bool {
-        let start = self.out.len();
-        self.is_truncated |= self.count == self.count_max;
-        if self.is_truncated {
-            return false;
+impl<T: Serialize> Entries<T> {
+    pub fn new(count_max: usize, bytes_max: usize) -> Self {
+        Self {
+            items: Vec::new(),
+            is_complete: true,
+            count_max,
+            remaining_bytes: bytes_max.saturating_sub("[".len()),
         }
-        if self.count > 0 {
-            self.out.push(',');
+    }
+
+    /// Appends an item. If it exceeds a limit, the list ends without it and the result is false.
+    pub fn add(&mut self, item: T) -> bool {
+        let bytes = json_size(&item) + ",".len();
+        self.is_complete &= self.items.len() < self.count_max && bytes <= self.remaining_bytes;
+        if self.is_complete {
+            self.remaining_bytes -= bytes;
+            self.items.push(item);
         }
-        write(self.out);
-        if self.out.len() > self.bytes_max {
-            self.out.truncate(start);
-            self.is_truncated = true;
-            return false;
-        }
-        self.count += 1;
-        true
+        self.is_complete
     }
 
-    /// The number of entries.
-    pub fn count(&self) -> usize {
-        self.count
+    /// Appends items until one exceeds a limit.
+    pub fn with(mut self, items: impl IntoIterator<Item = T>) -> Self {
+        items.into_iter().all(|item| self.add(item));
+        self
     }
+}
 
-    /// The maximal size of the next entry, bytes.
-    pub fn remaining_bytes(&self) -> usize {
-        self.bytes_max.saturating_sub(self.out.len())
-    }
-
-    /// Ends the list. Returns whether it has all entries that were added.
-    pub fn finish(self) -> bool {
-        assert!(self.count <= self.count_max, "a list is bounded");
-        self.out.push(']');
-        !self.is_truncated
-    }
+/// Takes the items that fit into one response. Also returns the position of the first one that does not.
+pub fn page<T: Serialize>(items: impl IntoIterator<Item = (i64, T)>) -> (Vec<T>, Option<i64>) {
+    let mut entries = Entries::new(LISTED_MAX, ANSWER_BYTES_MAX);
+    let next = items.into_iter().find_map(|(position, item)| (!entries.add(item)).then_some(position));
+    assert!(next.is_none() || !entries.items.is_empty(), "any single item fits into a response");
+    (entries.items, next)
 }
 
 #[cfg(test)]
@@ -60,18 +53,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_ends_at_the_first_limit_and_is_valid_json() {
-        let check = |count_max, bytes_max, expected: &str, is_whole| {
-            let mut out = String::from("x");
-            let mut entries = Entries::open(&mut out, count_max, bytes_max);
-            for number in 1..=3 {
-                entries.add(|out| out.push_str(&number.to_string().repeat(number)));
-            }
-            assert_eq!((entries.finish(), out.as_str()), (is_whole, expected), "{count_max} {bytes_max}");
+    fn a_list_ends_at_the_first_limit() {
+        let check = |count_max, bytes_max, expected: &[i32], is_complete| {
+            let entries = Entries::new(count_max, bytes_max).with([1, 22, 333, 4]);
+            assert_eq!(
+                (entries.is_complete, &entries.items[..]),
+                (is_complete, expected),
+                "{count_max} {bytes_max}"
+            );
         };
-        check(3, 100, "x[1,22,333]", true);
-        check(2, 100, "x[1,22]", false);
-        check(3, 6, "x[1,22]", false);
-        check(3, 2, "x[]", false);
+        check(4, "[1,22,333,4]".len(), &[1, 22, 333, 4], true);
+        check(2, 100, &[1, 22], false);
+        check(4, "[1,22,333]".len() - 1, &[1, 22], false);
+        check(4, 2, &[], false);
     }
 }

@@ -1,25 +1,24 @@
 //! Query of a process instance: its element instances, those of called processes, variables and incidents.
 
-use std::fmt::Write;
 use std::sync::Arc;
 
 use tidemill_model::ElementIndex;
+use tidemill_record::query::response::{Element, Instance, Job, Variable, printed};
 use tidemill_record::value::Value;
-use tidemill_record::{KeyForm, PackedValue, escape_json, message_pack_to_json, put_key};
+use tidemill_record::{KeyForm, json_size};
 
-use super::QueryResult;
 use super::entries::Entries;
-use super::incidents::put_incident;
+use super::to_json;
 use crate::definition::{Definition, Definitions};
 use crate::engine::Engine;
 use crate::engine::in_flight::InFlight;
 use crate::limits::{ANSWER_BYTES_MAX, ELEMENTS_SEARCHED_MAX, LISTED_MAX, VARIABLES_LISTED_MAX};
-use crate::state::{ElementRow, JobRow, NumberRow, VariableRow};
+use crate::state::{ElementRow, NumberRow};
 
-/// The parts of an answer for elements and for incidents. Variables get the rest.
+/// The shares of a response for elements and for incidents. Variables get the rest.
 const ELEMENTS_BYTES_MAX: usize = ANSWER_BYTES_MAX / 2;
 const INCIDENTS_BYTES_MAX: usize = ANSWER_BYTES_MAX / 4;
-/// The part of an answer for the text after the variables, and for a variable that is too large.
+/// Reserved for the text after the variables, and for a variable that is too large.
 const END_BYTES: usize = 256;
 
 /// An element instance: its key and its row.
@@ -29,7 +28,7 @@ pub(super) struct ElementEntry {
     pub(super) row: ElementRow,
 }
 
-/// The definitions for one answer. Definitions that are not cached are compiled for this answer only, so that queries
+/// The definitions for one response. Those that are not cached are compiled for this response only, so that queries
 /// of old instances do not fill the cache.
 pub(super) struct DefinitionLookup<'e> {
     engine: &'e Engine,
@@ -51,69 +50,52 @@ impl DefinitionLookup<'_> {
 }
 
 impl Engine {
-    pub(super) fn query_instance(&self, key: i64) -> QueryResult {
-        let Some(asked) = self.state.element(key) else { return QueryResult::not_found() };
-        let instance_key = asked.process_instance_key;
-        let root =
-            self.state.element(instance_key).expect("the process instance of an element instance exists");
+    pub(super) fn query_instance(&self, key: i64) -> Option<Instance> {
+        let key = self.state.element(key)?.process_instance_key;
+        let row = self.state.element(key).expect("the process instance of an element instance exists");
         let mut definitions = DefinitionLookup { engine: self, compiled: Definitions::default() };
-        let definition = definitions.of(&root);
-        let is_banned = self.state.banned.contains(&instance_key);
-        let state =
-            if self.state.is_suspended(instance_key) { "SUSPENDED" } else { root.element_state().name() };
-        let state = if is_banned { "SET_ASIDE" } else { state };
+        let definition = definitions.of(&row);
+        let state = if self.state.is_suspended(key) { "SUSPENDED" } else { row.element_state().name() };
+        let state = if self.state.banned.contains(&key) { "SET_ASIDE" } else { state };
 
-        let mut json = String::from("{");
-        put_key("processInstanceKey", instance_key, &mut json);
-        json.push_str(",\"bpmnProcessId\":");
-        escape_json(&definition.process.id, &mut json);
-        put(&mut json, format_args!(",\"version\":{}", definition.version));
-        put_key("processDefinitionKey", definition.key, &mut json);
-        put(&mut json, format_args!(",\"state\":\"{state}\",\"elements\":"));
-        let descendants = self.descendants(ElementEntry { key: instance_key, row: root });
-        let in_flight = InFlight::new(self, None);
-        let mut elements = Entries::open(&mut json, LISTED_MAX, ELEMENTS_BYTES_MAX);
-        let _ = descendants
-            .iter()
-            .all(|entry| elements.add(|out| self.put_element(&mut definitions, &in_flight, entry, out)));
-        let (listed, has_all_elements) = (elements.count(), elements.finish());
-
-        let mut incidents = String::new();
-        let has_all_incidents = self.put_incidents_of(&descendants, &mut incidents);
-        json.push_str(",\"variables\":");
-        let scopes = descendants[..listed].iter().map(|entry| entry.key);
-        let bytes_max = ANSWER_BYTES_MAX - incidents.len() - END_BYTES;
-        let has_all_variables = self.put_variables(scopes, bytes_max, &mut json);
-        put(&mut json, format_args!(",\"incidents\":{incidents}"));
-
-        let lists = [
-            ("elements", has_all_elements),
-            ("variables", has_all_variables),
-            ("incidents", has_all_incidents),
-        ];
-        let incomplete = lists.iter().filter(|(_, has_all)| !has_all).map(|(name, _)| *name);
-        put(&mut json, format_args!(",\"incomplete\":{:?}}}", incomplete.collect::<Vec<_>>()));
-        assert!(json.len() <= ANSWER_BYTES_MAX, "an answer is no larger than a message");
-        QueryResult::complete(json)
-    }
-
-    pub(super) fn query_element(&self, key: i64) -> QueryResult {
-        let Some(row) = self.state.element(key) else { return QueryResult::not_found() };
-        let mut definitions = DefinitionLookup { engine: self, compiled: Definitions::default() };
-        let mut json = String::new();
-        self.put_element(&mut definitions, &InFlight::new(self, None), &ElementEntry { key, row }, &mut json);
-        QueryResult::complete(json)
-    }
-
-    /// Writes the incidents of these element instances in the order of their keys. Returns false if the list is
-    /// truncated.
-    fn put_incidents_of(&self, descendants: &[ElementEntry], out: &mut String) -> bool {
-        let of = |entry: &ElementEntry| self.incidents_of(entry.key, entry.row.job_key);
-        let mut keys: Vec<i64> = descendants.iter().flat_map(of).collect();
+        let (descendants, in_flight) =
+            (self.descendants(ElementEntry { key, row }), InFlight::new(self, None));
+        let elements =
+            descendants.iter().map(|entry| self.listed_element(&mut definitions, &in_flight, entry));
+        let elements = Entries::new(LISTED_MAX, ELEMENTS_BYTES_MAX).with(elements);
+        let mut keys: Vec<i64> =
+            descendants.iter().flat_map(|it| self.incidents_of(it.key, it.row.job_key)).collect();
         keys.sort_unstable();
-        let mut entries = Entries::open(out, LISTED_MAX, INCIDENTS_BYTES_MAX);
-        let _ = keys.iter().all(|key| entries.add(|out| put_incident(*key, &self.incident(*key), out)));
-        entries.finish()
+        let incidents = Entries::new(LISTED_MAX, INCIDENTS_BYTES_MAX)
+            .with(keys.iter().map(|key| self.listed_incident(*key)));
+        let mut instance = Instance {
+            process_instance_key: key,
+            bpmn_process_id: definition.process.id.to_string(),
+            version: definition.version.into(),
+            process_definition_key: definition.key,
+            state: state.into(),
+            elements: elements.items,
+            incidents: incidents.items,
+            ..Instance::default()
+        };
+
+        let variables =
+            self.listed_variables(&instance.elements, ANSWER_BYTES_MAX - json_size(&instance) - END_BYTES);
+        instance.variables = variables.items;
+        let lists = [
+            ("elements", elements.is_complete),
+            ("variables", variables.is_complete),
+            ("incidents", incidents.is_complete),
+        ];
+        instance.incomplete =
+            lists.iter().filter(|(_, is_complete)| !is_complete).map(|(name, _)| name.to_string()).collect();
+        Some(instance)
+    }
+
+    pub(super) fn query_element(&self, key: i64) -> Option<Element> {
+        let entry = ElementEntry { key, row: self.state.element(key)? };
+        let mut definitions = DefinitionLookup { engine: self, compiled: Definitions::default() };
+        Some(self.listed_element(&mut definitions, &InFlight::new(self, None), &entry))
     }
 
     /// An element instance and its descendants. Scopes come before their children.
@@ -137,88 +119,68 @@ impl Engine {
         })
     }
 
-    fn put_element(
+    fn listed_element(
         &self,
         definitions: &mut DefinitionLookup<'_>,
         in_flight: &InFlight,
         entry: &ElementEntry,
-        out: &mut String,
-    ) {
+    ) -> Element {
         let row = &entry.row;
         let definition = definitions.of(row);
-        let index = ElementIndex(row.element_index as u32);
-        let value = definition.value(index, row.process_instance_key, row.flow_scope_key);
-        out.push('{');
-        put_key("elementInstanceKey", entry.key, out);
-        put_key("flowScopeKey", row.flow_scope_key, out);
-        out.push_str(",\"elementId\":");
-        escape_json(value.element_id, out);
-        let (kind, state) = (value.bpmn_element_type.name(), row.element_state().name());
-        put(out, format_args!(",\"bpmnElementType\":\"{kind}\",\"state\":\"{state}\",\"bpmnProcessId\":"));
-        escape_json(value.bpmn_process_id, out);
-        put_key("processInstanceKey", row.process_instance_key, out);
-        if let Some(job) = self.state.job(row.job_key) {
-            put_job(row.job_key, &job, out);
+        let value = definition.value(
+            ElementIndex(row.element_index as u32),
+            row.process_instance_key,
+            row.flow_scope_key,
+        );
+        let task = self
+            .state
+            .user_task_of
+            .row(&entry.key)
+            .and_then(|NumberRow { number }| self.state.user_task(number));
+        Element {
+            element_instance_key: entry.key,
+            flow_scope_key: row.flow_scope_key,
+            element_id: value.element_id.into(),
+            bpmn_element_type: value.bpmn_element_type.name().into(),
+            state: row.element_state().name().into(),
+            bpmn_process_id: value.bpmn_process_id.into(),
+            process_instance_key: row.process_instance_key,
+            job: self.state.job(row.job_key).map(|it| Job {
+                key: row.job_key,
+                state: it.job_state().name().into(),
+                r#type: it.job.job_type.into(),
+                retries: it.job.retries,
+                worker: it.job.worker.into(),
+                deadline: it.job.deadline,
+            }),
+            user_task: task.map(|task| printed(|out| task.print_keys(KeyForm::NumbersAndTexts, out))),
+            waits_for: self.waits(definitions, in_flight, entry),
         }
-        let task: Option<NumberRow> = self.state.user_task_of.row(&entry.key);
-        if let Some(task) = task.and_then(|row| self.state.user_task(row.number)) {
-            out.push_str(",\"userTask\":");
-            task.print_keys(KeyForm::NumbersAndTexts, out);
-        }
-        out.push_str(",\"waitsFor\":");
-        self.put_waits(definitions, in_flight, entry, out);
-        out.push('}');
     }
 
-    /// Writes the variables of these scopes. Returns false if the list is truncated. A variable that exceeds the answer
-    /// is listed without its value.
-    fn put_variables(&self, scopes: impl Iterator<Item = i64>, bytes_max: usize, out: &mut String) -> bool {
-        let mut entries = Entries::open(out, VARIABLES_LISTED_MAX, bytes_max);
-        let mut value = String::new();
-        for (scope, row) in
+    /// A variable that does not fit into the response is listed without its value.
+    fn listed_variables(&self, scopes: &[Element], bytes_max: usize) -> Entries<Variable> {
+        let mut entries = Entries::new(VARIABLES_LISTED_MAX, bytes_max);
+        let scopes = scopes.iter().map(|scope| scope.element_instance_key);
+        for (scope_key, row) in
             scopes.flat_map(|scope| self.state.local_variables(scope).map(move |row| (scope, row)))
         {
-            value.clear();
-            let current = self.state.value_of(scope, &row);
-            let row = VariableRow { value: PackedValue(&current), ..row };
+            let packed = self.state.value_of(scope_key, &row);
             // The JSON text of a value has at least a quarter of its MessagePack size. Larger values are not converted.
-            let may_fit = row.value.0.len() / 4 < entries.remaining_bytes();
-            if may_fit {
-                message_pack_to_json(row.value.0, &mut value);
-            }
-            let is_truncated =
-                !may_fit || value.len() + row.name.len() + END_BYTES > entries.remaining_bytes();
-            let value = if is_truncated { "null" } else { &value };
-            if !entries.add(|out| put_variable(scope, &row, value, is_truncated, out)) {
+            let value = (packed.len() / 4 < entries.remaining_bytes).then(|| to_json(&packed));
+            let value =
+                value.filter(|json| json.get().len() + row.name.len() + END_BYTES <= entries.remaining_bytes);
+            let (is_truncated, value_bytes) = (value.is_none(), value.is_none().then_some(packed.len()));
+            if !entries.add(Variable {
+                scope_key,
+                name: row.name.into(),
+                value: value.unwrap_or_default(),
+                is_truncated,
+                value_bytes,
+            }) {
                 break;
             }
         }
-        entries.finish()
+        entries
     }
-}
-
-fn put_variable(scope: i64, row: &VariableRow<'_>, value: &str, is_truncated: bool, out: &mut String) {
-    out.push('{');
-    put_key("scopeKey", scope, out);
-    out.push_str(",\"name\":");
-    escape_json(row.name, out);
-    put(out, format_args!(",\"value\":{value}"));
-    if is_truncated {
-        put(out, format_args!(",\"isTruncated\":true,\"valueBytes\":{}", row.value.0.len()));
-    }
-    out.push('}');
-}
-
-fn put_job(key: i64, row: &JobRow<'_>, out: &mut String) {
-    out.push_str(",\"job\":{");
-    put_key("key", key, out);
-    put(out, format_args!(",\"state\":\"{}\",\"type\":", row.job_state().name()));
-    escape_json(row.job.job_type, out);
-    put(out, format_args!(",\"retries\":{},\"worker\":", row.job.retries));
-    escape_json(row.job.worker, out);
-    put(out, format_args!(",\"deadline\":{}}}", row.job.deadline));
-}
-
-pub(super) fn put(out: &mut String, arguments: std::fmt::Arguments<'_>) {
-    out.write_fmt(arguments).expect("writing to a String cannot fail");
 }

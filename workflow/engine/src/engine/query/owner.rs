@@ -1,30 +1,17 @@
 //! Queries of what a key belongs to: for clients that may see only some processes or decisions, and for the audit log.
 
-use tidemill_record::escape_json;
+use tidemill_record::query::response::{Location, Owner};
 use tidemill_record::value::IncidentValue;
 
-use super::QueryResult;
 use crate::engine::Engine;
 
 impl Engine {
-    /// Returns the id of the process or decision of a definition, an instance, an element instance, a job, an incident or
-    /// a user task.
-    pub(super) fn query_owner(&self, key: i64) -> QueryResult {
-        let Some((kind, id)) = self.process_of(key).map(|id| ("processId", id)).or_else(|| {
-            let decision = self.state.decision(key)?;
-            Some(("decisionId", decision.decision_id))
-        }) else {
-            return QueryResult::not_found();
-        };
-        let mut json = format!("{{\"{kind}\":");
-        escape_json(id, &mut json);
-        json.push('}');
-        QueryResult::complete(json)
+    pub(super) fn query_owner(&self, key: i64) -> Option<Owner> {
+        let process = self.process_of(key).map(|id| Owner::ProcessId(id.into()));
+        process.or_else(|| Some(Owner::DecisionId(self.state.decision(key)?.decision_id.into())))
     }
 
-    /// Returns where an instance, an element instance, a job, an incident or a user task is. Of a
-    /// key that it has not it says 0.
-    pub(super) fn query_place(&self, key: i64) -> QueryResult {
+    pub(super) fn query_location(&self, key: i64) -> Option<Location> {
         let incident: Option<IncidentValue<'_>> = self.state.incidents.row(&key);
         let (element_key, job_key) = match (self.state.job(key), self.state.user_task(key), incident) {
             (Some(row), ..) => (row.job.element_instance_key, key),
@@ -32,22 +19,14 @@ impl Engine {
             (.., Some(incident)) => (incident.element_instance_key, incident.job_key.max(0)),
             _ => (key, 0),
         };
-        let Some(element) = self.state.element(element_key) else { return QueryResult::not_found() };
-        let Some(process) = self.state.process(element.process_definition_key) else {
-            return QueryResult::not_found();
-        };
-        let mut json = String::from("{\"processDefinitionId\":");
-        escape_json(process.bpmn_process_id, &mut json);
-        for (name, key) in [
-            ("processDefinitionKey", element.process_definition_key),
-            ("processInstanceKey", element.process_instance_key),
-            ("elementInstanceKey", element_key),
-            ("jobKey", job_key),
-        ] {
-            json.push_str(&format!(",\"{name}\":{key}"));
-        }
-        json.push('}');
-        QueryResult::complete(json)
+        let element = self.state.element(element_key)?;
+        Some(Location {
+            process_definition_id: self.state.process(element.process_definition_key)?.bpmn_process_id.into(),
+            process_definition_key: element.process_definition_key,
+            process_instance_key: element.process_instance_key,
+            element_instance_key: element_key,
+            job_key,
+        })
     }
 
     fn process_of(&self, key: i64) -> Option<&str> {

@@ -1,198 +1,146 @@
 //! The wait states of an element instance: the reasons why it does not continue.
 
-use std::fmt::Write;
-
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_model::{ElementIndex, ElementType};
+use tidemill_record::query::response::{Activation, Backoff, Wait};
 use tidemill_record::value::{DeadEndValue, Value};
-use tidemill_record::{JobListenerEventType, StuckReason, escape_json, put_key};
+use tidemill_record::{Intent, JobListenerEventType, StuckReason, ValueType};
 
-use super::entries::Entries;
-use super::instance::{DefinitionLookup, ElementEntry, put};
+use super::instance::{DefinitionLookup, ElementEntry};
 use crate::engine::Engine;
 use crate::engine::dead_ends::handlers;
 use crate::engine::in_flight::{InFlight, has_deferral};
 use crate::limits::WAITS_LISTED_MAX;
 use crate::state::{JobState, NumberRow, ProcessMessageSubscriptionRow, SubscriptionState};
 
-/// The names of wait states in answers.
-const INCIDENT: &str = "INCIDENT";
-const JOB: &str = "JOB";
-const USER_TASK: &str = "USER_TASK";
-const CALLED_INSTANCE: &str = "CALLED_PROCESS_INSTANCE";
-const MESSAGE: &str = "MESSAGE";
-const TIMER: &str = "TIMER";
-const SIGNAL: &str = "SIGNAL";
-const CONDITION: &str = "CONDITION";
-const JOIN: &str = "JOIN";
-const AD_HOC_ACTIVATION: &str = "AD_HOC_ACTIVATION";
-const COMPENSATION: &str = "COMPENSATION";
-const RESUMPTION: &str = "RESUMPTION";
-const PROCESSING: &str = "PROCESSING";
-const STUCK: &str = "STUCK";
-
 impl Engine {
-    /// Writes the list of wait states. Events are listed with the id of their own element, for example of a boundary
-    /// event.
-    pub(super) fn put_waits(
+    pub(super) fn waits(
         &self,
         definitions: &mut DefinitionLookup<'_>,
         in_flight: &InFlight,
         entry: &ElementEntry,
-        out: &mut String,
-    ) {
-        let mut waits = Entries::open(out, WAITS_LISTED_MAX, usize::MAX);
+    ) -> Vec<Wait> {
         let (state, ElementEntry { key, row }) = (&self.state, *entry);
-        if let Some(mark) = state.dead_end(key).filter(|_| key == row.process_instance_key) {
-            waits.add(|out| put_stuck(&mark, out));
-        }
-        if state.is_suspended(key) {
-            waits.add(|out| put_wait(RESUMPTION, &[], out));
-        }
-        self.add_incidents(entry, &mut waits);
-        self.add_job(entry, &mut waits);
-        self.add_user_task(entry, &mut waits);
-        let definition = definitions.of(&entry.row);
-        let element = definition.element(ElementIndex(entry.row.element_index as u32));
-        if element.element_type == ElementType::CallActivity {
-            for child in self.children(entry.key).filter(|child| child.row.flow_scope_key < 0) {
-                let called = definitions.of(&child.row);
-                waits.add(|out| {
-                    begin_wait(CALLED_INSTANCE, &[("bpmnProcessId", &called.process.id)], out);
-                    put_key("processInstanceKey", child.key, out);
-                    put(out, format_args!(",\"isStuck\":{}}}", state.dead_end(child.key).is_some()));
-                });
+        let mut waits =
+            Vec::from_iter(state.dead_end(key).filter(|_| key == row.process_instance_key).map(stuck));
+        waits.extend(state.is_suspended(key).then_some(Wait::Resumption));
+        waits.extend(self.incidents_of(key, row.job_key).map(|incident_key| {
+            let it = self.incident(incident_key);
+            Wait::Incident {
+                error_type: it.error_type.name().into(),
+                error_message: it.error_message.into(),
+                incident_key,
             }
+        }));
+        waits.extend(self.job_wait(row.job_key));
+        waits.extend(self.user_task_wait(key));
+        let definition = definitions.of(&row);
+        let element = definition.element(ElementIndex(row.element_index as u32));
+        if element.element_type == ElementType::CallActivity {
+            waits.extend(self.children(key).filter(|child| child.row.flow_scope_key < 0).map(|child| {
+                Wait::CalledProcessInstance {
+                    bpmn_process_id: definitions.of(&child.row).process.id.to_string(),
+                    process_instance_key: child.key,
+                    is_stuck: state.dead_end(child.key).is_some(),
+                }
+            }));
         }
         let is_idle = i64::from(row.child_count) == state.dead_end_count(key) && row.job_key < 0;
-        if is_idle && state.accepts_activations(key, &row, element) {
-            waits.add(|out| put_wait(AD_HOC_ACTIVATION, &[], out));
-        }
-        if handlers(state, key, &row, element).next().is_some() {
-            waits.add(|out| put_wait(COMPENSATION, &[], out));
-        }
-        self.add_messages(entry, &mut waits);
-        self.add_timers(entry, &mut waits);
-        for key in self.state.signal_subscriptions_of(entry.key) {
-            let signal = self.state.signal_subscription(key).expect("an indexed subscription exists");
-            let texts = [("elementId", signal.catch_event_id), ("signalName", signal.signal_name)];
-            waits.add(|out| put_wait(SIGNAL, &texts, out));
-        }
-        for (_, subscription) in self.state.conditions_of(entry.key) {
-            let texts = [("elementId", subscription.catch_event_id), ("condition", subscription.condition)];
-            waits.add(|out| {
-                begin_wait(CONDITION, &texts, out);
-                out.push_str(",\"variableEvents\":");
-                tidemill_record::Field::print(&subscription.variable_events, out);
-                out.push('}');
-            });
-        }
-        for (gateway, flow) in self.state.waiting_flows(entry.key) {
-            let id = |index| &*definition.element(index).id;
-            waits.add(|out| put_wait(JOIN, &[("elementId", id(gateway)), ("sequenceFlowId", id(flow))], out));
-        }
+        waits.extend(
+            (is_idle && state.accepts_activations(key, &row, element)).then_some(Wait::AdHocActivation),
+        );
+        waits.extend(handlers(state, key, &row, element).next().map(|_| Wait::Compensation));
+        let id = |index| definition.element(index).id.to_string();
+        let joins = state
+            .waiting_flows(key)
+            .map(|(gateway, flow)| Wait::Join { element_id: id(gateway), sequence_flow_id: id(flow) });
+        waits.extend(self.event_waits(key).chain(joins).take(WAITS_LISTED_MAX.saturating_sub(waits.len())));
         let is_in_flight = || {
             in_flight.has_leftover(self, key)
                 || in_flight.has_outer_termination(self, &row)
                 || !state.is_suspended(row.process_instance_key) && has_deferral(state, key, &row)
         };
-        if is_idle && waits.count() == 0 && is_in_flight() {
-            waits.add(|out| put_wait(PROCESSING, &[], out));
-        }
-        waits.finish();
+        waits.extend((is_idle && waits.is_empty() && is_in_flight()).then_some(Wait::Processing));
+        waits
     }
 
-    fn add_incidents(&self, entry: &ElementEntry, waits: &mut Entries<'_>) {
-        for key in self.incidents_of(entry.key, entry.row.job_key) {
-            let incident = self.incident(key);
-            let texts = [("errorType", incident.error_type.name()), ("errorMessage", incident.error_message)];
-            waits.add(|out| {
-                begin_wait(INCIDENT, &texts, out);
-                put_key("incidentKey", key, out);
-                out.push('}');
-            });
-        }
+    fn job_wait(&self, job_key: i64) -> Option<Wait> {
+        let row = self.state.job(job_key)?;
+        let (job, state, event) = (&row.job, row.job_state(), row.job.job_listener_event_type);
+        let is_backing_off = state == JobState::Failed && job.retries > 0 && job.recurring_time > 0;
+        Some(Wait::Job {
+            job_type: job.job_type.into(),
+            job_kind: job.job_kind.name().into(),
+            state: state.name().into(),
+            retries: job.retries,
+            listener_event_type: (event != JobListenerEventType::Unspecified).then(|| event.name().into()),
+            activation: (state == JobState::Activated).then(|| Activation {
+                worker: job.worker.into(),
+                deadline: job.deadline,
+                deadline_text: time_text(job.deadline),
+            }),
+            backoff: is_backing_off.then(|| Backoff {
+                recurring_time: job.recurring_time,
+                recurring_time_text: time_text(job.recurring_time),
+            }),
+            waits_for: self.hold_of(job_key).map(Into::into),
+            job_key,
+        })
     }
 
-    /// The worker and the deadline are listed only for activated jobs.
-    fn add_job(&self, entry: &ElementEntry, waits: &mut Entries<'_>) {
-        let Some(row) = self.state.job(entry.row.job_key) else { return };
-        let (job, state) = (&row.job, row.job_state());
-        waits.add(|out| {
-            let kind = job.job_kind.name();
-            begin_wait(JOB, &[("jobType", job.job_type), ("jobKind", kind), ("state", state.name())], out);
-            put(out, format_args!(",\"retries\":{}", job.retries));
-            if job.job_listener_event_type != JobListenerEventType::Unspecified {
-                put(out, format_args!(",\"listenerEventType\":\"{}\"", job.job_listener_event_type.name()));
+    fn user_task_wait(&self, key: i64) -> Option<Wait> {
+        let NumberRow { number: user_task_key } = self.state.user_task_of.row(&key)?;
+        let task = self.state.user_task(user_task_key)?;
+        Some(Wait::UserTask {
+            assignee: task.assignee.into(),
+            state: self
+                .state
+                .task_transition(key)
+                .map(|it| Intent::from(it.started_by()).name(ValueType::UserTask).into()),
+            candidate_groups: task.candidate_groups.iter().map(Into::into).collect(),
+            candidate_users: task.candidate_users.iter().map(Into::into).collect(),
+            user_task_key,
+        })
+    }
+
+    /// The messages, timers, signals and conditions that an element instance has subscribed to.
+    fn event_waits(&self, key: i64) -> impl Iterator<Item = Wait> {
+        let state = &self.state;
+        let rows =
+            state.process_subscriptions.range_from((key, 0)).take_while(move |((owner, _), _)| *owner == key);
+        let rows = rows
+            .map(|(_, bytes)| ProcessMessageSubscriptionRow::take(bytes).expect("rows contain valid values"));
+        let messages = rows.filter(|row| row.state != SubscriptionState::Deleting as i32).map(|row| {
+            let it = row.decoded();
+            Wait::Message {
+                element_id: it.element_id.into(),
+                message_name: it.message_name.into(),
+                correlation_key: it.correlation_key.into(),
             }
-            if state == JobState::Activated {
-                out.push_str(",\"worker\":");
-                escape_json(job.worker, out);
-                put_time("deadline", job.deadline, out);
-            } else if state == JobState::Failed && job.retries > 0 && job.recurring_time > 0 {
-                put_time("recurringTime", job.recurring_time, out);
-            }
-            if let Some(hold) = self.hold_of(entry.row.job_key) {
-                put(out, format_args!(",\"waitsFor\":\"{hold}\""));
-            }
-            put_key("jobKey", entry.row.job_key, out);
-            out.push('}');
         });
-    }
-
-    fn add_user_task(&self, entry: &ElementEntry, waits: &mut Entries<'_>) {
-        let Some(NumberRow { number }) = self.state.user_task_of.row(&entry.key) else { return };
-        let Some(task) = self.state.user_task(number) else { return };
-        waits.add(|out| {
-            begin_wait(USER_TASK, &[("assignee", task.assignee)], out);
-            if let Some(transition) = self.state.task_transition(entry.key) {
-                let state = tidemill_record::Intent::from(transition.started_by())
-                    .name(tidemill_record::ValueType::UserTask);
-                put(out, format_args!(",\"state\":\"{state}\""));
-            }
-            for (name, people) in
-                [("candidateGroups", task.candidate_groups), ("candidateUsers", task.candidate_users)]
-            {
-                put(out, format_args!(",\"{name}\":"));
-                tidemill_record::Field::print(&people, out);
-            }
-            put_key("userTaskKey", number, out);
-            out.push('}');
-        });
-    }
-
-    fn add_messages(&self, entry: &ElementEntry, waits: &mut Entries<'_>) {
-        let rows = self.state.process_subscriptions.range_from((entry.key, 0));
-        for (_, bytes) in rows.take_while(|((instance, _), _)| *instance == entry.key) {
-            let row = ProcessMessageSubscriptionRow::take(bytes).expect("rows contain valid values");
-            if row.state == SubscriptionState::Deleting as i32 {
-                continue;
-            }
-            let value = row.decoded();
-            let texts = [
-                ("elementId", value.element_id),
-                ("messageName", value.message_name),
-                ("correlationKey", value.correlation_key),
-            ];
-            waits.add(|out| put_wait(MESSAGE, &texts, out));
-        }
-    }
-
-    fn add_timers(&self, entry: &ElementEntry, waits: &mut Entries<'_>) {
-        let keys = self.state.element_timers.range_from((entry.key, i64::MIN));
-        for (_, key) in keys.take_while(|(owner, _)| *owner == entry.key) {
-            let timer = self.state.timer(key).expect("an indexed timer exists");
-            waits.add(|out| {
-                begin_wait(TIMER, &[("elementId", timer.target_element_id)], out);
-                put_time("dueDate", timer.due_date, out);
-                put(out, format_args!(",\"repetitions\":{}}}", timer.repetitions));
+        let timers =
+            state.element_timers.range_from((key, i64::MIN)).take_while(move |(owner, _)| *owner == key);
+        let timers =
+            timers.map(|(_, key)| state.timer(key).expect("an indexed timer exists")).map(|it| Wait::Timer {
+                element_id: it.target_element_id.into(),
+                due_date: it.due_date,
+                due_date_text: time_text(it.due_date),
+                repetitions: it.repetitions,
             });
-        }
+        let signals = state.signal_subscriptions_of(key).into_iter().map(|key| {
+            let it = state.signal_subscription(key).expect("an indexed subscription exists");
+            Wait::Signal { element_id: it.catch_event_id.into(), signal_name: it.signal_name.into() }
+        });
+        let conditions = state.conditions_of(key).map(|(_, it)| Wait::Condition {
+            element_id: it.catch_event_id.into(),
+            condition: it.condition.into(),
+            variable_events: it.variable_events.iter().map(Into::into).collect(),
+        });
+        messages.chain(timers).chain(signals).chain(conditions)
     }
 }
 
-/// Writes why nothing can wake a process instance.
-fn put_stuck(mark: &DeadEndValue<'_>, out: &mut String) {
+fn stuck(mark: DeadEndValue<'_>) -> Wait {
     let (id, called) = (mark.element_id, mark.called_process_instance_key);
     let message = match mark.reason {
         StuckReason::Join => format!("The gateway '{id}' waits for a token that can no longer arrive."),
@@ -205,32 +153,15 @@ fn put_stuck(mark: &DeadEndValue<'_>, out: &mut String) {
         StuckReason::Banned => "The process instance was banned after an internal error.".to_owned(),
         StuckReason::IdleElement => format!("The element '{id}' is active, but nothing can complete it."),
     };
-    begin_wait(STUCK, &[("reason", mark.reason.name()), ("message", &message), ("elementId", id)], out);
-    put_key("elementInstanceKey", mark.element_instance_key, out);
-    if called >= 0 {
-        put_key("calledProcessInstanceKey", called, out);
-    }
-    out.push('}');
-}
-
-/// Writes the beginning of the object of a wait state. The caller has to end it.
-fn begin_wait(kind: &str, texts: &[(&str, &str)], out: &mut String) {
-    put(out, format_args!("{{\"type\":\"{kind}\""));
-    for (name, text) in texts {
-        put(out, format_args!(",\"{name}\":"));
-        escape_json(text, out);
+    Wait::Stuck {
+        reason: mark.reason.name().into(),
+        message,
+        element_id: id.into(),
+        element_instance_key: mark.element_instance_key,
+        called_process_instance_key: (called >= 0).then_some(called),
     }
 }
 
-fn put_wait(kind: &str, texts: &[(&str, &str)], out: &mut String) {
-    begin_wait(kind, texts, out);
-    out.push('}');
-}
-
-/// Writes a time as epoch ms and as text.
-fn put_time(name: &str, at_ms: i64, out: &mut String) {
-    write!(out, ",\"{name}\":{at_ms}").expect("writing to a String cannot fail");
-    if let Some(time) = LocalDateTime::from_epoch_nanos(i128::from(at_ms) * 1_000_000) {
-        put(out, format_args!(",\"{name}Text\":\"{time}Z\""));
-    }
+fn time_text(epoch_ms: i64) -> Option<String> {
+    LocalDateTime::from_epoch_nanos(i128::from(epoch_ms) * 1_000_000).map(|time| format!("{time}Z"))
 }

@@ -10,16 +10,19 @@ use super::super::case::Case;
 use super::super::graph::Graph;
 use super::run::{Action, Checked};
 use super::{Disturbance, Runs, check};
+use crate::common::harness::Cause;
 
 #[derive(Default)]
 struct Replayed {
     /// Whether the records are converted to JSON and back.
     is_exported: bool,
+    has_partitions: bool,
 }
 
 impl Disturbance for Replayed {
     fn prepare<'g>(&mut self, graph: &'g Graph, case: &Case) -> Result<Runs<'g>, String> {
         self.is_exported = case.steps.len().is_multiple_of(4);
+        self.has_partitions = case.partition_count > 1;
         // The size of a batch affects the order of concurrent steps, and a replay uses the default.
         let mut runs = Runs::without_definitions(
             graph,
@@ -59,9 +62,13 @@ impl Disturbance for Replayed {
                 take(&record);
             }
         }
+        // A command from another partition can arrive in the middle of a chain of steps that exceeds one batch, and change the
+        // order of those that race. A replay cannot reproduce that, but must not blame the models for it.
+        let log = &runs.undisturbed.home().log;
+        let may_race = self.has_partitions && log.iter().any(|entry| matches!(entry.cause, Cause::Pending));
         for recording in recorder.finish() {
             let verdict = replay.run(&recording, &mut |_, _| None);
-            if verdict.outcome != Outcome::Same {
+            if verdict.outcome != Outcome::Same && !(may_race && verdict.outcome == Outcome::NotDecidable) {
                 return Err(format!("{verdict:?}"));
             }
             runs.disturbance_count += 1 + runs.comparison_count;

@@ -6,6 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tidemill_dispatch::Reason;
 use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::commands::{
     AddBatchItems, BatchChange, BatchPace, ChangeBatchOperation, CreateBatchOperation, JobChanges,
@@ -297,13 +298,14 @@ fn actor(principal: &Principal) -> (&'static str, String) {
 /// Refuses filters that select everything by omission, for example because a script's variable was empty.
 fn check_criteria(filters: &[Condition; 2]) -> ApiResult<()> {
     let mut checks = Checks::default();
-    if filters.iter().all(Condition::is_empty) {
+    let is_empty = filters.iter().all(Condition::is_empty);
+    if is_empty {
         checks.fail("At least one of filter criteria is required".to_owned());
     }
     if filters.iter().any(Condition::has_empty_alternative) {
         checks.fail("Each alternative of $or requires at least one criterion".to_owned());
     }
-    checks.finish()
+    checks.finish().map_err(|problem| Problem { reason: is_empty.then_some(Reason::EmptyFilter), ..problem })
 }
 
 /// An operation that is being created.

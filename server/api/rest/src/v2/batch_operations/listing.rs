@@ -2,15 +2,14 @@
 
 use std::collections::VecDeque;
 
-use serde::Deserialize;
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value as Json, json};
 use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::auth::Principal;
-use tidemill_dispatch::{RequestContext, query, topics};
+use tidemill_dispatch::{RequestContext, query_page, topics};
 use tidemill_identity::audit::{ActorType, BatchType};
-use tidemill_record::frame::QueryFrame;
-use tidemill_record::{ListBuffer, partition_of_key};
+use tidemill_record::partition_of_key;
+use tidemill_record::query::ListBatchItems;
 use tidemill_search::limits::SEARCH_COUNT_MAX;
 use tidemill_search::memory::{self, Collector};
 use tidemill_search::schema::{choice, date, key, text};
@@ -157,18 +156,6 @@ struct Segment {
     next_index: i64,
 }
 
-/// An item as a partition returns it.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Item {
-    index: i64,
-    item_key: i64,
-    process_instance_key: i64,
-    state: String,
-    processed_ms: i64,
-    error_message: String,
-}
-
 /// Reads the items that match a query, one page of a partition at a time.
 #[derive(Clone)]
 struct Scan<'a> {
@@ -176,7 +163,8 @@ struct Scan<'a> {
     query: &'a Query,
     segments: VecDeque<Segment>,
     /// The state and key by which partitions filter; empty for any.
-    pushed_down: [String; 2],
+    state: String,
+    item_key: Option<i64>,
 }
 
 impl<'a> Scan<'a> {
@@ -214,14 +202,13 @@ impl<'a> Scan<'a> {
             .map_or("", |(_, name)| name);
         // A canceled item is one that was still active when its operation ended.
         let state = if state == "CANCELED" { "ACTIVE" } else { state };
-        let key = required("itemKey")
-            .or(required("processInstanceKey"))
-            .map_or(String::new(), |key| key.to_string());
+        let item_key = required("itemKey").or(required("processInstanceKey"));
         Ok(Self {
             principal: &context.principal,
             query,
             segments: segments.collect(),
-            pushed_down: [state.to_owned(), key],
+            state: state.to_owned(),
+            item_key,
         })
     }
 
@@ -240,18 +227,10 @@ impl<'a> Scan<'a> {
     /// The next matches, possibly none; `None` at the end.
     async fn next(&mut self) -> ApiResult<Option<Vec<(Position, Json)>>> {
         let Some(segment) = self.segments.pop_front() else { return Ok(None) };
-        let mut texts = ListBuffer::default();
-        self.pushed_down.iter().for_each(|text| texts.push(&text.as_str()));
-        let (key, from) = (segment.operation, segment.next_index);
-        let frame = QueryFrame {
-            question: "batch-items",
-            key,
-            from,
-            texts: texts.as_list(),
-            ..QueryFrame::default()
-        };
-        let response = query(self.principal, segment.partition, frame).await?;
-        let items = response.parse::<Vec<Item>>()?.unwrap_or_default().into_iter().map(|item| {
+        let key = segment.operation;
+        let request = ListBatchItems { key, state: &self.state, item_key: self.item_key };
+        let response = query_page(self.principal, segment.partition, &request, segment.next_index).await?;
+        let items = response.parse()?.unwrap_or_default().into_iter().map(|item| {
             let json = json!({
                 "operationType": segment.operation_type,
                 "batchOperationKey": key.to_string(),
@@ -265,8 +244,8 @@ impl<'a> Scan<'a> {
             (Position(key, segment.partition.get(), item.index), json)
         });
         let items = items.filter(|(_, item)| memory::holds(&self.query.filter, item)).collect();
-        if response.found && response.next >= 0 {
-            self.segments.push_front(Segment { next_index: response.next, ..segment });
+        if let Some(next_index) = response.next {
+            self.segments.push_front(Segment { next_index, ..segment });
         }
         Ok(Some(items))
     }

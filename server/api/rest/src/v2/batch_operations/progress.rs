@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::commands::BatchPace;
-use tidemill_dispatch::{query, topics};
-use tidemill_record::frame::QueryFrame;
+use tidemill_dispatch::{query, query_page, topics};
 use tidemill_record::partition_of_key;
+use tidemill_record::query::{GetBatch, ListBatches};
 use utoipa::ToSchema;
 
 use super::{Pace, WATCH_SECONDS_DEFAULT};
@@ -84,9 +84,8 @@ impl Progress {
             .filter(|topic| i64::from(topic.first_partition) == partition_of_key(key));
         let mut parts = Vec::new();
         for partition in topic.iter().flat_map(|topic| topic.partitions()) {
-            let frame = QueryFrame { question: "batch", key, ..QueryFrame::default() };
             // A partition may have removed it already.
-            let part: Option<Part> = query(principal, partition, frame).await?.parse()?;
+            let part: Option<Part> = query(principal, partition, &GetBatch { key }).await?.parse_as()?;
             parts.extend(part.map(|part| Part { partition: partition.get(), ..part }));
         }
         Some(Self { parts }).filter(Self::is_retained).ok_or_else(|| not_found(key))
@@ -96,23 +95,15 @@ impl Progress {
     pub(super) async fn all(principal: &Principal, partitions: &[PartitionId]) -> ApiResult<Vec<Self>> {
         let mut all = std::collections::BTreeMap::new();
         for partition in partitions {
-            let mut from = i64::MIN;
-            loop {
-                let reply = query(
-                    principal,
-                    *partition,
-                    QueryFrame { question: "batches", from, ..QueryFrame::default() },
-                )
-                .await?;
-                for part in reply.parse::<Vec<Part>>()?.unwrap_or_default() {
+            let mut next = Some(-1);
+            while let Some(from) = next {
+                let reply = query_page(principal, *partition, &ListBatches {}, from).await?;
+                for part in reply.parse_as::<Vec<Part>>()?.unwrap_or_default() {
                     let key = part.operation.batch_operation_key;
                     let progress = all.entry(key).or_insert_with(|| Self { parts: Vec::new() });
                     progress.parts.push(Part { partition: partition.get(), ..part });
                 }
-                if reply.next < 0 {
-                    break;
-                }
-                from = reply.next;
+                next = reply.next;
             }
         }
         Ok(all.into_values().filter(Self::is_retained).collect())

@@ -14,11 +14,9 @@ use tidemill_dispatch::error::foreign_tenant;
 use tidemill_dispatch::tenant::{Tenants, check_tenant};
 use tidemill_dispatch::variables::{document_text, value_text};
 use tidemill_dispatch::{RequestContext, call, query, topics};
-use tidemill_record::frame::QueryFrame;
+use tidemill_record::query::ListClusterVariables;
 use tidemill_record::value::ClusterVariableValue;
-use tidemill_record::{
-    ClusterVariableIntent as Intent, ClusterVariableScope as Scope, DEFAULT_TENANT, ListBuffer,
-};
+use tidemill_record::{ClusterVariableIntent as Intent, ClusterVariableScope as Scope, DEFAULT_TENANT};
 use utoipa::ToSchema;
 
 use super::{Done, raw};
@@ -109,21 +107,12 @@ async fn read(
     scope: Scope,
     name: &str,
 ) -> ApiResult<Vec<ClusterVariable>> {
-    #[derive(Deserialize)]
-    struct Stored {
-        name: String,
-        value: Box<RawValue>,
-        metadata: Box<RawValue>,
-    }
-    let mut texts = ListBuffer::default();
-    [scope.name(), name].iter().for_each(|text| texts.push(text));
-    let frame = QueryFrame { question: "cluster-variables", texts: texts.as_list(), ..QueryFrame::default() };
-    let stored: Vec<Stored> =
-        query(&context.principal, topic.first(), frame).await?.parse()?.unwrap_or_default();
-    let variable = |it: Stored| {
-        ClusterVariable::new(it.name, scope, &topic.tenant, it.value.get().to_owned(), it.metadata)
-    };
-    Ok(stored.into_iter().map(variable).collect())
+    let stored =
+        query(&context.principal, topic.first(), &ListClusterVariables { scope, name }).await?.parse()?;
+    let stored = stored.into_iter().flatten();
+    Ok(stored
+        .map(|it| ClusterVariable::new(it.name, scope, &topic.tenant, it.value.get().to_owned(), it.metadata))
+        .collect())
 }
 
 /// A topic from which the caller can read the global variables. Every topic has them.

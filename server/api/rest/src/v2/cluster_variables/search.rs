@@ -49,7 +49,8 @@ pub(super) async fn search_cluster_variables(
         }
         Err(_) => (Query::parse(&CLUSTER_VARIABLES, &body)?, None),
     };
-    let metadata = MetadataFilter::parse(metadata.unwrap_or_default())?;
+    let metadata = metadata.unwrap_or_default();
+    MetadataFilter::parse(&metadata)?;
     let partitions = searched_partitions(&context, &[])?;
     let mut variables = read(&context, &any_topic(&context)?, Scope::Global, "").await?;
     for topic in
@@ -57,13 +58,16 @@ pub(super) async fn search_cluster_variables(
     {
         variables.extend(read(&context, topic, Scope::Tenant, "").await?);
     }
-    Ok(state.helpers.run(Work::Search, move || page(&query, &metadata, variables, truncates)).await?.into())
+    let search = move || {
+        MetadataFilter::parse(&metadata).map(|metadata| page(&query, &metadata, variables, truncates))
+    };
+    Ok(state.helpers.run(Work::Search, search).await??.into())
 }
 
 /// Filters test the whole value.
 fn page(
     query: &Query,
-    metadata: &MetadataFilter,
+    metadata: &MetadataFilter<'_>,
     mut variables: Vec<ClusterVariable>,
     truncates: bool,
 ) -> Page {

@@ -149,7 +149,7 @@ pub(super) async fn get_task_document(
 ) -> ApiResult<Download> {
     // `process:read` includes `task:read`, but has never given access to documents.
     if let Some((caller, directory)) = context.principal.caller().zip(context.principal.directory()) {
-        let mut roles = caller.roles.iter().filter_map(|role| directory.allowance_of(role));
+        let mut roles = caller.roles.iter().filter_map(|role| directory.role_permissions(role));
         if !roles.any(|role| role.contains(Permission::TaskRead) || role.contains(Permission::DocumentRead)) {
             return Err(Problem::new(
                 403,

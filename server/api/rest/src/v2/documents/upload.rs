@@ -260,7 +260,7 @@ pub(super) async fn create_documents(
     for (file_name, outcome) in outcomes.await? {
         match outcome.map_err(Problem::from).and_then(DocumentReference::of) {
             Ok(reference) => response.created_documents.push(reference),
-            Err(Problem { status, title, detail }) => {
+            Err(Problem { status, title, detail, .. }) => {
                 response.failed_documents.push(DocumentCreationFailure { file_name, status, title, detail });
             }
         }

@@ -73,7 +73,7 @@ async fn change_password(
         return Err(Problem::new(409, "INVALID_STATE", "Passwords are managed by the identity provider"));
     }
     let proof = identity.prove_password(name, &request.current_password, client.address).await;
-    let proof = proof.map_err(|refusal| match refusal.is_passing() {
+    let proof = proof.map_err(|refusal| match refusal.is_transient() {
         true => refused(&refusal),
         // 401 would mean that the request's own credentials are invalid.
         false => Problem::new(403, "FORBIDDEN", "The current password is incorrect"),
@@ -119,7 +119,7 @@ async fn add(users: Users, Body(request): Body<NewUser>) -> ApiResult<Json<Value
     let added = users.change(move |file| {
         file.add(&name, &user)?;
         password.iter().try_for_each(|password| file.set_password(&name, password))?;
-        groups.iter().try_for_each(|group| file.give(Entry::User(&name), List::Groups, group).map(drop))
+        groups.iter().try_for_each(|group| file.assign(Entry::User(&name), List::Groups, group).map(drop))
     });
     added.await.map(|()| Json(response))
 }

@@ -6,7 +6,7 @@ use ring::digest::{SHA256, digest};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tidemill_identity::access::Directory;
-use tidemill_identity::{AccessError, AccessFile, Allowance, Permission};
+use tidemill_identity::{AccessError, AccessFile, EffectivePermissions, Permission};
 use tidemill_record::task_pattern::{Relation, TaskPattern};
 
 use tidemill_dispatch::auth::Principal;
@@ -141,7 +141,7 @@ impl Authorization {
     }
 }
 
-fn of_role(role: &str, allowance: &Allowance) -> Vec<Authorization> {
+fn of_role(role: &str, allowance: &EffectivePermissions) -> Vec<Authorization> {
     let mut all: Vec<Authorization> = Vec::new();
     for (permission, resource_type, _) in known().filter(|(permission, ..)| allowance.contains(*permission)) {
         let limits = allowance.ids(permission);
@@ -173,10 +173,11 @@ fn of_role(role: &str, allowance: &Allowance) -> Vec<Authorization> {
 }
 
 fn all(directory: &Directory, principal: &Principal) -> Vec<Authorization> {
-    let built_in = directory.built_in_roles().flat_map(|role| of_role(role.name, &role.allowance()));
-    let all = built_in.chain(directory.own_roles().flat_map(|(name, allowance)| of_role(name, allowance)));
+    let built_in =
+        directory.built_in_roles().flat_map(|role| of_role(role.name, &role.effective_permissions()));
+    let all = built_in.chain(directory.custom_roles().flat_map(|(name, allowance)| of_role(name, allowance)));
     // Other roles name processes that a limited caller may not know of.
-    let caller = principal.caller().filter(|caller| !caller.allowance.contains(Permission::SystemChange));
+    let caller = principal.caller().filter(|caller| !caller.permissions.contains(Permission::SystemChange));
     let Some((caller, ids)) = caller.zip(principal.readable_processes()) else { return all.collect() };
     all.filter(|it| it.resource_id == ALL || ids.contains(&it.resource_id) || caller.roles.contains(&it.role))
         .collect()

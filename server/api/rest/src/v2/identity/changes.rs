@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::extract::FromRequestParts;
 use http::request::Parts;
 use serde_json::{Map, Value};
+use tidemill_dispatch::Reason;
 use tidemill_dispatch::auth::Principal;
 use tidemill_identity::access::{Directory, Entry, List};
 use tidemill_identity::replication::StoreError;
@@ -73,7 +74,7 @@ impl Users {
         self.state.config.identity.as_ref().ok_or_else(|| {
             let detail =
                 "This broker has no users because authentication is disabled; start it with --auth and --users-file";
-            Problem::new(403, "FORBIDDEN", detail)
+            Problem::disabled(Reason::AuthenticationDisabled, detail)
         })
     }
 
@@ -201,8 +202,8 @@ impl Users {
             }
             // In Camunda, only tenant assignments may be repeated.
             let is_changed = match is_given {
-                true => file.give(entry, list, &owner)? || list == List::Tenants,
-                false => file.take(entry, list, &owner)?,
+                true => file.assign(entry, list, &owner)? || list == List::Tenants,
+                false => file.unassign(entry, list, &owner)?,
             };
             if is_changed {
                 return Ok(());

@@ -5,7 +5,7 @@ use axum::extract::Path;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tidemill_dispatch::auth::declare::*;
-use tidemill_identity::{AccessError, Allowance, Permission};
+use tidemill_identity::{AccessError, EffectivePermissions, Permission};
 
 use super::changes::Users;
 use crate::Routes;
@@ -58,7 +58,8 @@ async fn change(
     }
     // A misspelled removal must not look as if it had revoked something.
     for permission in add.iter().chain(&remove) {
-        Allowance::parse(permission).map_err(|error| Problem::invalid(format!("{error:.1000}")))?;
+        EffectivePermissions::parse(permission)
+            .map_err(|error| Problem::invalid(format!("{error:.1000}")))?;
     }
     let changed = users.change(move |file| {
         let mut permissions = file.permissions(&role)?;

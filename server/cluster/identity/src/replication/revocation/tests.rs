@@ -64,7 +64,7 @@ fn model(all: &Document, [name, group, team]: [&str; 3]) -> (Vec<Vec<String>>, B
 }
 
 fn rights(caller: &Caller) -> (BTreeSet<String>, BTreeSet<String>) {
-    let permissions = caller.allowance.permissions().iter().filter(|it| it.parent().is_none());
+    let permissions = caller.permissions.permissions().iter().filter(|it| it.parent().is_none());
     (caller.tenant_ids().unwrap().into_iter().collect(), permissions.map(|it| it.to_string()).collect())
 }
 
@@ -75,7 +75,7 @@ fn random_removal(random: &mut Random) -> impl Fn(&mut AccessFile) -> Result<(),
         [Entry::User(name), Entry::Group(name), Entry::Rule(name), Entry::Role(name), Entry::Tenant(name)];
     move |file| match entries.get(kind) {
         Some(entry) => file.delete(*entry),
-        None => match file.take(
+        None => match file.unassign(
             entries[kind - entries.len()],
             [List::Groups, List::Roles, List::Tenants][list],
             id,

@@ -18,6 +18,7 @@ use kafka_protocol::messages::{
     BrokerId, CreateTopicsRequest, MetadataRequest, MetadataResponse, ProduceRequest, TopicName,
 };
 use kafka_protocol::records::{self, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType};
+use tidemill_core::ids::PartitionId;
 use tidemill_record::ValueType;
 use tidemill_sinks::Failure;
 
@@ -80,7 +81,7 @@ type Pending<'a> = BTreeMap<String, Vec<Document<'a>>>;
 /// Writes the records of one partition.
 pub struct Producer {
     settings: Arc<Settings>,
-    partition: u32,
+    partition: PartitionId,
     routes: BTreeMap<String, Route>,
     connections: BTreeMap<Address, Connection>,
     /// When the routes and connections were last discarded, on the monotonic clock.
@@ -195,7 +196,7 @@ pub fn test(settings: &Settings, value_types: &[ValueType]) -> Result<String, St
 
 impl Producer {
     /// It connects when it has the first records.
-    pub fn new(settings: Arc<Settings>, partition: u32) -> Self {
+    pub fn new(settings: Arc<Settings>, partition: PartitionId) -> Self {
         let reset_ns = settings.connector.clock.monotonic_ns();
         Self {
             settings,
@@ -251,8 +252,9 @@ impl Producer {
                 missing.push(name);
                 continue;
             };
-            let index =
-                (self.partition as usize).checked_rem(topic.partitions.len()).unwrap_or_default() as i32;
+            let index = (self.partition.get() as usize)
+                .checked_rem(topic.partitions.len())
+                .unwrap_or_default() as i32;
             let partition = topic.partitions.iter().find(|partition| partition.partition_index == index);
             let leader = partition.and_then(|partition| broker_address(&metadata, partition.leader_id));
             let leader = leader

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::Value;
+use tidemill_core::ids::PartitionId;
 use tidemill_record::ValueType;
 use tidemill_sinks::Failure;
 
@@ -100,7 +101,7 @@ pub struct BulkWriter {
     pub templates: Option<Arc<Templates>>,
     /// The types that the sink exports.
     pub value_types: Vec<ValueType>,
-    pub partition: u32,
+    pub partition: PartitionId,
 }
 
 impl BulkWriter {

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::Value;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::size::{ByteCount, Size};
 use tidemill_record::ValueType;
 use tidemill_sinks::Failure;
@@ -211,7 +212,7 @@ impl Target for SearchCluster {
 
 impl SearchCluster {
     /// Restricts the filter to the default types, unless it names some.
-    fn writer(&self, partition: u32, filter: &mut Filter) -> Result<BulkWriter, Failure> {
+    fn writer(&self, partition: PartitionId, filter: &mut Filter) -> Result<BulkWriter, Failure> {
         let defaults = mappings::value_types().filter(|value_type| !EXCLUDED_BY_DEFAULT.contains(value_type));
         Ok(BulkWriter {
             api: Api::connect(&self.endpoint, &self.credentials)?,

@@ -16,8 +16,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::Deserialize;
 use serde_json::Value;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::size::{ByteCount, Size};
-use tidemill_sinks::{Batch, Failure, Place};
+use tidemill_sinks::{Batch, Failure, SinkPosition};
 
 use self::sender::{Compression, Receiver};
 use self::spans::Spans;
@@ -52,7 +53,7 @@ struct Options {
 
 /// The trackers of exporters that have failed, by partition, each with the stream ID and the term in which it is valid.
 /// Without them, every outage of the receiver would lose the start times of all running elements.
-type SavedTrackers = BTreeMap<u32, ((i64, u64), Tracker)>;
+type SavedTrackers = BTreeMap<PartitionId, ((i64, u64), Tracker)>;
 
 #[derive(Clone)]
 struct Otlp {
@@ -184,7 +185,7 @@ impl Exporter for TraceExporter {
         Ok(())
     }
 
-    fn flush(&mut self, _place: Place) -> Result<Value, Failure> {
+    fn flush(&mut self, _place: SinkPosition) -> Result<Value, Failure> {
         self.send_buffered().and_then(|()| self.pipeline.wait()).inspect_err(|_| self.save_tracker())?;
         self.tracker.commit();
         Ok(Value::Null)

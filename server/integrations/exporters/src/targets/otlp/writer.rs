@@ -5,6 +5,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
+use tidemill_core::ids::PartitionId;
 use tidemill_record::print::print_record;
 use tidemill_sinks::Failure;
 
@@ -26,7 +27,7 @@ pub struct Request {
 pub struct SpanWriter {
     pub sender: Sender,
     pub spans: Arc<Spans>,
-    pub partition: u32,
+    pub partition: PartitionId,
     /// The setting `batch-bytes`.
     pub bytes_max: usize,
     pub dead_letters: DeadLetters,
@@ -71,7 +72,7 @@ impl SpanWriter {
 
     fn reject(&self, ended: &Ended, reason: String) -> Result<(), Failure> {
         let mut json = String::new();
-        print_record(self.partition, &ended.record(), &mut json).map_err(Failure::of)?;
+        print_record(self.partition.get(), &ended.record(), &mut json).map_err(Failure::of)?;
         let request = Some(STANDARD.encode(self.spans.request(std::slice::from_ref(ended))));
         self.dead_letters.keep(&DeadLetter {
             reason,

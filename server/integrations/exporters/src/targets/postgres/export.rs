@@ -19,7 +19,7 @@ use tidemill_record::{
     BpmnElementType, DEFAULT_TENANT, HistoryDeletionIntent, HistoryDeletionType, Malformed,
     ProcessInstanceIntent, RawRecord, RecordView, ValueType,
 };
-use tidemill_sinks::{Batch, Failure, Place, SinkState, oldest_place, read_batch};
+use tidemill_sinks::{Batch, Failure, SinkPosition, SinkState, oldest_position, read_batch};
 
 use super::Postgres;
 use super::connection::Error;
@@ -91,7 +91,7 @@ impl Exporter for Export {
         session.take(batch)
     }
 
-    fn flush(&mut self, _place: Place) -> Result<Value, Failure> {
+    fn flush(&mut self, _place: SinkPosition) -> Result<Value, Failure> {
         let session = self.session.as_mut().expect("records are delivered before a flush");
         session.flush()?;
         let mut state = serde_json::to_value(session.origin).map_err(Failure::of)?;
@@ -102,7 +102,7 @@ impl Exporter for Export {
 
 /// Checks that a stored position belongs to this log, and not to another cluster or to the time before a restore.
 fn is_on_log(stored: &Position, journal: &JournalHandle, stream_id: i64) -> bool {
-    let Place { index, chain, .. } = stored.place;
+    let SinkPosition { index, chain, .. } = stored.place;
     let mut reader = journal.reader();
     let entry =
         reader.seek_index(index.max(1)).ok().and_then(|()| Some(reader.next().ok()??.header.checksum));
@@ -120,7 +120,7 @@ struct Session {
     store: Store,
     origin: Origin,
     /// The end of the last batch that was taken.
-    place: Place,
+    place: SinkPosition,
     /// The position of the next record to take. It is ahead of `place` directly after a gap.
     next_record: i64,
     /// The value for the next commit. See [`Position::complete_since_ms`].
@@ -191,7 +191,7 @@ impl Session {
                 self.take(&batch)?;
                 continue;
             }
-            let (oldest, first) = (oldest_place(&self.journal), self.next_record);
+            let (oldest, first) = (oldest_position(&self.journal), self.next_record);
             if (first + 1..position).contains(&oldest.next_position) {
                 (self.place, self.next_record) = (oldest, oldest.next_position);
             } else {

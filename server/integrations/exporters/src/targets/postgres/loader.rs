@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::iter::once;
 
 use serde_json::{Map, Value};
+use tidemill_core::ids::PartitionId;
 use tidemill_history::external::{
     Bounds, Chunk, DAY_MS, EndedReader, POSITION, ProcessInfo, TABLES, ValueRef, column_number,
 };
@@ -34,7 +35,7 @@ pub fn day_of(time_ms: i64) -> i64 {
 /// Loads the rows of one transaction.
 pub struct Loader<'a> {
     reader: &'a EndedReader,
-    partition: u32,
+    partition: PartitionId,
     tenant: &'a str,
     /// The day of each instance.
     days: HashMap<i64, i64>,
@@ -48,7 +49,7 @@ impl<'a> Loader<'a> {
     /// `ended` has the key and the end time of each instance whose rows will be loaded.
     pub fn new(
         reader: &'a EndedReader,
-        partition: u32,
+        partition: PartitionId,
         tenant: &'a str,
         ended: impl Iterator<Item = (i64, i64)>,
     ) -> Self {
@@ -116,7 +117,7 @@ impl<'a> Loader<'a> {
         let tenant = ValueRef::from(self.tenant);
         for (row, day) in days.iter().enumerate() {
             out.extend_from_slice(&field_count.to_be_bytes());
-            put_field(&[&self.partition.to_be_bytes()], out);
+            put_field(&[&self.partition.get().to_be_bytes()], out);
             put_field(&[&chunk.integers(POSITION)[row].to_be_bytes()], out);
             put_field(&[&((day - EPOCH_MS / DAY_MS) as i32).to_be_bytes()], out);
             let mut verbatim = Map::new();

@@ -10,6 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use serde_json::{Map, Value};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
 use tidemill_history::external::{Chunk, Day, Inventory, Sample, Scan, ScanPage, TABLES, ValueRef};
 use tidemill_search::SearchError;
@@ -104,7 +105,10 @@ impl Reader {
     }
 }
 
-fn read_exported(connection: &Connection, partitions: &[u32]) -> Result<HashMap<u32, Exported>, Error> {
+fn read_exported(
+    connection: &Connection,
+    partitions: &[PartitionId],
+) -> Result<HashMap<PartitionId, Exported>, Error> {
     let wanted = array(partitions.iter().copied().map(i64::from));
     let queries = [
         format!("SELECT retained_since_ms FROM schema_info WHERE version = {VERSION}"),
@@ -113,7 +117,7 @@ fn read_exported(connection: &Connection, partitions: &[u32]) -> Result<HashMap<
             "SELECT {DAY_NUMBER}, bounds, partition_id FROM days WHERE partition_id = ANY({wanted}) ORDER BY day"
         ),
     ];
-    let (mut retained_since_ms, mut exported) = (None::<i64>, HashMap::<u32, Exported>::new());
+    let (mut retained_since_ms, mut exported) = (None::<i64>, HashMap::<PartitionId, Exported>::new());
     connection.pipeline(&[queries.map(|sql| (sql, &[][..])).into()], false, &mut |index, row| {
         match index {
             0 => retained_since_ms = Some(row.try_get(0)?),
@@ -141,19 +145,20 @@ fn read_exported(connection: &Connection, partitions: &[u32]) -> Result<HashMap<
 }
 
 /// All queries have it as their last column.
-fn partition_of(row: &Row) -> Result<u32, Error> {
-    Ok(row.try_get::<_, i32>(row.len() - 1)?.unsigned_abs())
+fn partition_of(row: &Row) -> Result<PartitionId, Error> {
+    let number = row.try_get::<_, i32>(row.len() - 1)?.unsigned_abs();
+    Ok(PartitionId::try_from(number).map_err(|error| Failure(error.to_owned()))?)
 }
 
 /// The rows of one page or sample.
 struct Rows<'a> {
     scan: &'a Scan<'a>,
     /// For each partition: a chunk for the scanned table, and one for each related table.
-    chunks: BTreeMap<u32, Vec<Chunk>>,
+    chunks: BTreeMap<PartitionId, Vec<Chunk>>,
     /// For each group of days: the number of rows of the scanned table, and their instances.
     groups: Vec<(usize, BTreeSet<i64>)>,
     /// The partition of the last row of the scanned table.
-    last_partition: Option<u32>,
+    last_partition: Option<PartitionId>,
     bytes: usize,
     bytes_max: usize,
 }
@@ -216,7 +221,7 @@ impl<'a> Rows<'a> {
 }
 
 impl HistoryReader for Reader {
-    fn exported(&self, partitions: &[u32]) -> Result<HashMap<u32, Exported>, SearchError> {
+    fn exported(&self, partitions: &[PartitionId]) -> Result<HashMap<PartitionId, Exported>, SearchError> {
         let start_ns = self.clock.monotonic_ns();
         let read = self.start(|connection| read_exported(connection, partitions));
         let (connection, exported) =

@@ -6,8 +6,9 @@
 
 use std::fmt::Write;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_history::external::{Bounds, DAY_MS, TABLES};
-use tidemill_sinks::{Failure, Place};
+use tidemill_sinks::{Failure, SinkPosition};
 use tokio_postgres::Row;
 
 use super::connection::{Connection, Error, Server};
@@ -26,14 +27,14 @@ pub struct Position {
     /// All instances that finished before this position have been exported. `None` if an operator has requested a resync.
     pub next_position: Option<i64>,
     /// The erasures in the log have been executed up to this place.
-    pub place: Place,
+    pub place: SinkPosition,
     /// Instances that started at this time or later are complete; 0 if all are.
     pub complete_since_ms: i64,
 }
 
 impl Position {
     /// The query for the rows of partitions.
-    pub fn query(partitions: &[u32]) -> String {
+    pub fn query(partitions: &[PartitionId]) -> String {
         format!(
             "SELECT stream_id, term, next_position, log_index, log_position, log_checksum, complete_since_ms, partition_id
              FROM positions WHERE partition_id = ANY({})",
@@ -43,7 +44,7 @@ impl Position {
 
     /// Reads a result of [`Self::query`].
     pub fn read(row: &Row) -> Result<Self, Error> {
-        let place = Place {
+        let place = SinkPosition {
             index: row.try_get::<_, i64>(3)? as u64,
             next_position: row.try_get(4)?,
             chain: row.try_get::<_, Option<i64>>(5)?.map(|checksum| checksum as u64),
@@ -58,11 +59,11 @@ impl Position {
         })
     }
 
-    fn upsert(&self, partition: u32) -> String {
+    fn upsert(&self, partition: PartitionId) -> String {
         let Self {
             stream_id,
             term,
-            place: Place { index, next_position: log_position, chain },
+            place: SinkPosition { index, next_position: log_position, chain },
             complete_since_ms,
             ..
         } = self;
@@ -110,7 +111,7 @@ pub fn read_bounds(row: &Row, column: usize) -> Result<Vec<Bounds>, Error> {
 pub struct Store {
     pub connection: Connection,
     schema: String,
-    partition: u32,
+    partition: PartitionId,
     /// The position as of the last commit.
     pub position: Position,
     /// The stored bounds of the days that were last written. Their tables exist.
@@ -121,7 +122,7 @@ impl Store {
     /// Connects and creates the tables. `claim` gets the stored position, and returns the one that replaces it.
     pub fn open(
         server: &Server,
-        partition: u32,
+        partition: PartitionId,
         claim: impl FnOnce(Option<Position>) -> Result<Position, Failure>,
     ) -> Result<Self, Error> {
         let connection = server.connect(REQUEST_TIMEOUT)?;

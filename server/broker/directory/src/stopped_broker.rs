@@ -1,0 +1,98 @@
+//! Offline access to a broker's replicas, for a forced recovery after other brokers were permanently lost.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use tidemill_core::ids::{BrokerId, PartitionId};
+use tidemill_core::io::{BackendChoice, Files, open_io};
+use tidemill_journal::Identity;
+use tidemill_raft::{Configuration, MemberSet, NodeId};
+
+use crate::{DataDirectory, DirectorySettings};
+use tidemill_cluster::PartitionMap;
+use tidemill_partition::{BrokerSurvey, ReplicaSurvey, StoppedReplica};
+
+/// A stopped broker. It cannot start while this value holds the lock of its data directory.
+pub struct StoppedBroker {
+    directory: Arc<DataDirectory>,
+    map: PartitionMap,
+    files: Arc<dyn Files>,
+}
+
+impl StoppedBroker {
+    /// Opens and locks the data directory.
+    ///
+    /// # Errors
+    /// The broker is running, or `path` is not a data directory.
+    pub fn open(path: &Path) -> Result<Self, String> {
+        if crate::stored_identity(path).is_none() {
+            return Err(format!("{} is not a Tidemill data directory", path.display()));
+        }
+        let directory = DataDirectory::open(path, &DirectorySettings::default(), 1, 0)
+            .map_err(|error| error.to_string())?;
+        Self::of(Arc::new(directory))
+    }
+
+    /// Uses a data directory that is already open.
+    pub fn of(directory: Arc<DataDirectory>) -> Result<Self, String> {
+        let (io, _) = open_io(BackendChoice::Portable, 1).map_err(|error| error.to_string())?;
+        Ok(Self { map: directory.map(), directory, files: io.files() })
+    }
+
+    /// The broker's node ID, from 0.
+    pub fn broker(&self) -> BrokerId {
+        self.directory.identity().node_id
+    }
+
+    /// All partitions that this broker knows, each with its desired members.
+    pub fn partitions(&self) -> Vec<(PartitionId, Vec<BrokerId>)> {
+        self.map.partitions().map(|partition| (partition, self.map.members(partition))).collect()
+    }
+
+    /// Reports the state of each local replica.
+    ///
+    /// # Errors
+    /// The disk cannot be read.
+    pub fn survey(&self) -> Result<BrokerSurvey, String> {
+        let (broker, cluster_id) = (self.broker(), self.directory.identity().cluster_id);
+        let held = self.directory.hosted();
+        let survey = held.into_iter().map(|partition| self.with_replica(partition, |it| it.survey()));
+        Ok(BrokerSurvey { broker, cluster_id, replicas: survey.collect::<Result<_, _>>()? })
+    }
+
+    /// Forces a replica to continue as the only voter of its group from its next start on.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn order_force(&self, survey: &ReplicaSurvey) -> Result<(), String> {
+        self.with_replica(PartitionId::of(survey.partition), |replica| replica.order_force(survey))
+    }
+
+    /// Marks a restored replica, so that its group continues from the restored data at the next start.
+    pub fn order_restored(&self, partition: PartitionId) -> Result<(), String> {
+        self.with_replica(partition, |replica| {
+            replica.order_restored(self.broker(), &self.map.members(partition))
+        })
+    }
+
+    /// Marks an empty replica, so that it rejoins its group as it would after a disk loss.
+    pub fn order_rejoin(&self, partition: PartitionId) -> Result<(), String> {
+        self.with_replica(partition, |replica| replica.order_rejoin())
+    }
+
+    /// The broker's data directory.
+    pub fn directory(&self) -> &DataDirectory {
+        &self.directory
+    }
+
+    fn with_replica<T>(&self, partition: PartitionId, action: impl FnOnce(&StoppedReplica<'_>) -> T) -> T {
+        let founders: Vec<u64> =
+            self.map.founders(partition).iter().map(|it| NodeId::of(*it).get()).collect();
+        action(&StoppedReplica {
+            files: Arc::clone(&self.files),
+            directory: &self.directory.partition_path(partition),
+            identity: Identity { cluster: self.directory.identity().cluster_id, partition: partition.get() },
+            founders: Configuration::of_voters(MemberSet::of(&founders).expect("a bounded number of voters")),
+        })
+    }
+}

@@ -1,1 +1,0 @@
-import{a,b,c}from"./part-chunk-6MLIIUZO.js";import"./part-chunk-JVNJWURZ.js";import"./part-chunk-QQH5ZTOC.js";import"./part-chunk-GAFYJ6IW.js";import"./part-chunk-EKSGQAZJ.js";export{c as Cluster,b as Moment,a as leaderless};

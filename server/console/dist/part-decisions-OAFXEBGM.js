@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-ZIZV3LGJ.js";import"./part-chunk-ULDRT3WV.js";import"./part-chunk-EJU2XF2F.js";import"./part-chunk-3EQROBSR.js";import"./part-chunk-JVNJWURZ.js";import"./part-chunk-QQH5ZTOC.js";import"./part-chunk-GAFYJ6IW.js";import"./part-chunk-EKSGQAZJ.js";export{b as Decisions,a as Evaluations};

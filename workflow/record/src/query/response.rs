@@ -1,0 +1,240 @@
+//! The responses to queries. Brokers of other releases and the clients of `/query` read them, so fields can only be added, and
+//! an added field needs a default.
+
+#![allow(missing_docs, reason = "fields that their names do not explain have a comment")]
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+/// A variable's value or a printed record value. It is not parsed, so numbers keep their digits and any depth is allowed.
+pub type Json = Box<RawValue>;
+
+/// Collects the JSON that a function prints.
+///
+/// # Panics
+/// If it is not valid.
+pub fn printed(print: impl FnOnce(&mut String)) -> Json {
+    let mut json = String::new();
+    print(&mut json);
+    RawValue::from_string(json).expect("values are printed as valid JSON")
+}
+
+macro_rules! responses {
+    ($($(#[$attribute:meta])* $name:ident { $($(#[$field_attribute:meta])* $field:ident: $type:ty),* $(,)? })*) => {$(
+        #[derive(Clone, Debug, Default, Deserialize, Serialize)]
+        #[serde(rename_all = "camelCase")]
+        $(#[$attribute])*
+        pub struct $name { $($(#[$field_attribute])* pub $field: $type),* }
+    )*};
+}
+
+responses! {
+    /// A process instance, with the element instances, variables and incidents of the instances that it has called.
+    #[serde(default)]
+    Instance {
+        process_instance_key: i64,
+        bpmn_process_id: String,
+        version: i64,
+        process_definition_key: i64,
+        state: String,
+        /// Scopes come before their children.
+        elements: Vec<Element>,
+        variables: Vec<Variable>,
+        incidents: Vec<Incident>,
+        /// The names of the lists that exceeded their limit.
+        incomplete: Vec<String>,
+    }
+    #[serde(default)]
+    Element {
+        element_instance_key: i64,
+        flow_scope_key: i64,
+        element_id: String,
+        bpmn_element_type: String,
+        state: String,
+        bpmn_process_id: String,
+        process_instance_key: i64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        job: Option<Job>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        user_task: Option<Json>,
+        waits_for: Vec<Wait>,
+    }
+    Job { key: i64, state: String, r#type: String, retries: i32, worker: String, deadline: i64 }
+    Variable {
+        scope_key: i64,
+        name: String,
+        /// Null if the value does not fit into the response.
+        value: Json,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_truncated: bool,
+        /// The size of a truncated value.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        value_bytes: Option<usize>,
+    }
+    Incident { key: i64, incident: Json }
+    Timer { key: i64, timer: Json }
+    InputMapping { target: String, source: String }
+    /// A key is 0 if there is no such entity.
+    #[derive(PartialEq, Eq)]
+    #[serde(default)]
+    Location {
+        process_definition_id: String,
+        process_definition_key: i64,
+        process_instance_key: i64,
+        element_instance_key: i64,
+        job_key: i64,
+    }
+    AwaitedInstance { is_running: bool, process_instance_key: i64 }
+    Running { has_instances: bool }
+    Awaited { is_awaited: bool }
+    Known { is_known: bool }
+    Receivers { is_taken: bool, has_others: bool }
+    Webhook {
+        process_definition_id: String,
+        process_definition_key: i64,
+        version: i64,
+        is_latest: bool,
+        /// The highest version of the process that was ever deployed.
+        highest_version: i64,
+        trigger: String,
+        element_id: String,
+        context: String,
+        message_name: Option<String>,
+        properties: BTreeMap<String, String>,
+    }
+    Batch { state: String, operation: Json, lifecycle: Json, progress: Json }
+    BatchItem { index: i64, item_key: i64, process_instance_key: i64, state: String, processed_ms: i64, error_message: String }
+    ClusterVariable { name: String, value: Json, metadata: Json }
+    /// A configured listener replaces a stored one with the same ID.
+    GlobalListeners { configured: Json, stored: Json }
+    JobPolicy {
+        r#type: String,
+        settings: BTreeMap<String, String>,
+        /// The activated jobs, if the policy limits the concurrency.
+        active: Option<i64>,
+        /// The jobs that wait for a limit or for the end of a pause.
+        held: i64,
+        /// The jobs that wait for a worker.
+        ready: i64,
+    }
+    /// The current revision and digest of the directory, and the names and contents of rows in the order of their writes.
+    IdentityRows { revision: i64, digest: String, rows: Vec<(String, String)> }
+    /// An encrypted session, and the number of times that it was stored.
+    Session { revision: i64, content: String }
+    Digest { digest: String }
+    /// The numbers of running instances and buffered messages.
+    Contents { instances: u64, messages: u64 }
+    /// Both are in milliseconds.
+    Clock {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pinned: Option<i64>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        offset: Option<i64>,
+    }
+}
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Owner {
+    ProcessId(String),
+    DecisionId(String),
+}
+
+/// A reason why an element instance does not continue. An `element_id` is that of the event or gateway.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(tag = "type", rename_all = "SCREAMING_SNAKE_CASE", rename_all_fields = "camelCase")]
+pub enum Wait {
+    Incident {
+        error_type: String,
+        error_message: String,
+        incident_key: i64,
+    },
+    Job {
+        job_type: String,
+        job_kind: String,
+        state: String,
+        retries: i32,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        listener_event_type: Option<String>,
+        #[serde(flatten)]
+        activation: Option<Activation>,
+        #[serde(flatten)]
+        backoff: Option<Backoff>,
+        /// Why a job policy holds the job.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        waits_for: Option<String>,
+        job_key: i64,
+    },
+    UserTask {
+        assignee: String,
+        /// The transition whose listeners are running.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        state: Option<String>,
+        candidate_groups: Vec<String>,
+        candidate_users: Vec<String>,
+        user_task_key: i64,
+    },
+    CalledProcessInstance {
+        bpmn_process_id: String,
+        process_instance_key: i64,
+        #[serde(default)]
+        is_stuck: bool,
+    },
+    Message {
+        element_id: String,
+        message_name: String,
+        correlation_key: String,
+    },
+    Timer {
+        element_id: String,
+        due_date: i64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        due_date_text: Option<String>,
+        repetitions: i32,
+    },
+    Signal {
+        element_id: String,
+        signal_name: String,
+    },
+    Condition {
+        element_id: String,
+        condition: String,
+        variable_events: Vec<String>,
+    },
+    Join {
+        element_id: String,
+        sequence_flow_id: String,
+    },
+    AdHocActivation,
+    Compensation,
+    Resumption,
+    Processing,
+    /// Nothing can wake the process instance.
+    Stuck {
+        reason: String,
+        message: String,
+        element_id: String,
+        element_instance_key: i64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        called_process_instance_key: Option<i64>,
+    },
+    /// A type of a later release.
+    #[serde(other)]
+    Unknown,
+}
+
+responses! {
+    Activation {
+        worker: String,
+        deadline: i64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        deadline_text: Option<String>,
+    }
+    Backoff {
+        recurring_time: i64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        recurring_time_text: Option<String>,
+    }
+}
