@@ -87,13 +87,23 @@ impl CliError {
 
     /// Whether the broker has named this reason.
     pub fn has_reason(&self, expected: Reason) -> bool {
-        match self {
+        let (reason, message) = match self {
             Self::Refused { status, .. } => {
-                status.metadata().get(REASON_HEADER).is_some_and(|it| it == expected.name())
+                (status.metadata().get(REASON_HEADER).and_then(|it| it.to_str().ok()), status.message())
             }
-            Self::Answered { reason, .. } => reason.as_deref() == Some(expected.name()),
-            _ => false,
-        }
+            Self::Answered { reason, text, .. } => (reason.as_deref(), text.as_str()),
+            _ => return false,
+        };
+        // Brokers up to release 0.3 name no reasons. These are parts of their messages.
+        let released_text = match expected {
+            Reason::UnknownPartition => "either it does not exist, or the gateway is not yet aware of it",
+            Reason::InstanceNotRunning => "no process instance has",
+            Reason::WrongTopic => "topic",
+            Reason::EmptyFilter => "filter criteria",
+            Reason::HistoryDisabled => "--history",
+            Reason::AuthenticationDisabled => "--auth",
+        };
+        reason.map_or_else(|| message.contains(released_text), |reason| reason == expected.name())
     }
 
     /// Whether the requested key does not exist. If it may belong to another topic, the broker's message is more helpful.

@@ -37,7 +37,7 @@ fn section(title: &str, heads: &[&str], rows: &[Vec<String>]) {
 pub fn running(connection: &Connection, key: i64) -> Result<Option<Value>, CliError> {
     match connection.get_json(&format!("/query/instance/{key}?{}", connection.topic_query())) {
         Ok(instance) => Ok(Some(instance)),
-        Err(error) if error.is_missing_key() => Ok(None),
+        Err(error) if error.has_reason(tidemill_dispatch::Reason::InstanceNotRunning) => Ok(None),
         Err(error) => Err(error.for_key("process instance", key)),
     }
 }

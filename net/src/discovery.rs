@@ -30,7 +30,7 @@ struct State {
     adopted: Option<u64>,
     /// 0 for none.
     tag: u64,
-    /// The cluster ID of each refused broker (from 1).
+    /// The cluster ID of each refused broker.
     seen: BTreeMap<BrokerId, u64>,
 }
 
@@ -44,7 +44,7 @@ impl Discovery {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The brokers (from 1) of other clusters that were in contact since the last call, each with its cluster ID.
+    /// The brokers of other clusters that were in contact since the last call, each with its cluster ID.
     pub fn take_seen(&self) -> BTreeMap<BrokerId, u64> {
         std::mem::take(&mut self.state().seen)
     }

@@ -67,16 +67,6 @@ impl RequestId {
         Self(id)
     }
 
-    /// The replica on this broker.
-    pub const fn of(broker: BrokerId) -> Self {
-        Self(broker.get() as u64 + 1)
-    }
-
-    /// The replica's broker; `None` for [`NodeId::NONE`] and for IDs that no broker has.
-    pub fn broker(self) -> Option<BrokerId> {
-        u32::try_from(self.0.checked_sub(1)?).ok().map(BrokerId)
-    }
-
     /// Returns the raw ID.
     pub const fn get(self) -> u64 {
         self.0

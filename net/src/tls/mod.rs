@@ -109,7 +109,7 @@ impl PeerTls {
         Ok(Self { client: Arc::new(client), server: Arc::new(server), own: Arc::new(own) })
     }
 
-    /// Checks that other brokers will accept this certificate from broker `node` (from 1): it has the broker's name, is
+    /// Checks that other brokers will accept this certificate from `broker`: it has the broker's name, is
     /// valid for both ends of a connection, and has not expired.
     ///
     /// # Errors

@@ -58,7 +58,7 @@ impl OwnCertificate {
         }
     }
 
-    /// Checks the certificate of broker `node` (from 1) against the requirements of its peers.
+    /// Checks the certificate of `broker` against the requirements of its peers.
     pub(super) fn check(&self, broker: BrokerId, now: UnixTime) -> Result<Accepted, TlsError> {
         let refused = |message: String| TlsError::Refused { path: self.path.clone(), message };
         let mut is_believed_here = true;

@@ -73,6 +73,8 @@ pub const REASON_HEADER: &str = "tidemill-reason";
 pub enum Reason {
     /// A key refers to a partition that does not exist.
     UnknownPartition,
+    /// No running process instance has the key.
+    InstanceNotRunning,
     /// The requested topic does not exist, or the key belongs to another one.
     WrongTopic,
     /// A batch operation has no filter.
@@ -88,6 +90,7 @@ impl Reason {
     pub fn name(self) -> &'static str {
         match self {
             Self::UnknownPartition => "UNKNOWN_PARTITION",
+            Self::InstanceNotRunning => "INSTANCE_NOT_RUNNING",
             Self::WrongTopic => "WRONG_TOPIC",
             Self::EmptyFilter => "EMPTY_FILTER",
             Self::HistoryDisabled => "HISTORY_DISABLED",

@@ -64,7 +64,10 @@ async fn instance(
     if let Some(topic) = params.text("topic") {
         check_partition(&principal, topic, u32::try_from(partition_of_key(key)).unwrap_or(0))?;
     }
-    let not_found = || HttpResponse::error(404, format_args!("no process instance has the key {key}"));
+    let not_found = || HttpResponse {
+        reason: Some(tidemill_dispatch::Reason::InstanceNotRunning),
+        ..HttpResponse::error(404, format_args!("no process instance has the key {key}"))
+    };
     let response = query_key(&principal, &GetInstance { key }).await?;
     let (ids, masks) = (principal.allowed_ids(), &state.config.masks);
     if ids.is_none() && masks.is_empty() {

@@ -77,6 +77,10 @@ async fn count(KeyOf(key): KeyOf, Caller(principal): Caller) -> ApiResult<Json<W
     let instance = instance.ok_or_else(|| {
         Problem::new(404, "NOT_FOUND", format!("No running process instance with key '{key}' was found"))
     })?;
+    // A leader of release 0.1 reports no wait states.
+    if instance.elements.iter().any(|element| element.process_instance_key == 0) {
+        return Err(tidemill_dispatch::error::upgrade_unfinished().into());
+    }
     Ok(Json(instance.into()))
 }
 
