@@ -20,8 +20,8 @@ pub mod io;
 pub mod metrics;
 pub mod platform;
 pub mod ring;
-#[cfg(not(loom))]
 pub mod settings;
+#[cfg(not(loom))]
 pub mod shard;
 pub mod signal;
 pub mod size;
