@@ -44,6 +44,7 @@ struct Line<'l, V> {
     hit: Option<&'l RawValue>,
     partition_id: Option<u32>,
     position: Option<i64>,
+    source_record_position: Option<i64>,
     key: Option<i64>,
     timestamp: Option<i64>,
     record_type: Option<&'l str>,
@@ -224,7 +225,7 @@ impl<V> Line<'_, V> {
         let header = RecordHeader {
             position: required(self.position, "position")?,
             key: required(self.key, "key")?,
-            source_position: -1,
+            source_position: self.source_record_position.unwrap_or(-1),
             timestamp: required(self.timestamp.filter(|it| (0..1 << 47).contains(it)), "timestamp")?,
             operation_reference: -1,
             value_type,

@@ -94,6 +94,8 @@ pub struct Recorder {
     /// The name of the latest signal.
     signal: String,
     now_ms: i64,
+    /// The position of the command that has caused the last event.
+    source_position: i64,
 }
 
 impl Recorder {
@@ -133,11 +135,14 @@ impl Recorder {
     /// # Errors
     /// The record is corrupt.
     pub fn push(&mut self, record: &RecordView<'_>) -> Observed {
-        let RecordHeader { key, value_type, intent, record_type, timestamp, .. } = record.header;
+        let RecordHeader { key, value_type, intent, record_type, timestamp, source_position, .. } =
+            record.header;
         if record_type != RecordType::Event || !is_needed(value_type, intent) {
             return Ok(());
         }
         self.now_ms = timestamp;
+        let is_follow_up = std::mem::replace(&mut self.source_position, source_position) == source_position
+            && source_position > 0;
         let body = record.body;
         match value_type {
             ValueType::ProcessInstance => self.element(key, intent, &Value::take(body)?),
@@ -146,7 +151,7 @@ impl Recorder {
             ValueType::UserTask => self.task(key, intent, &Value::take(body)?),
             ValueType::ProcessMessageSubscription => self.subscription(key, intent, &Value::take(body)?),
             ValueType::Timer => self.timer(key, intent, &Value::take(body)?),
-            ValueType::Incident => self.incident(key, intent, &Value::take(body)?),
+            ValueType::Incident => self.incident(key, intent, &Value::take(body)?, is_follow_up),
             ValueType::VariableDocument => self.document(intent, &Value::take(body)?),
             ValueType::ProcessEvent => self.trigger(&Value::take(body)?),
             ValueType::AdHocSubProcessInstruction => self.instruction(&Value::take(body)?),
@@ -533,7 +538,7 @@ impl Recorder {
         }
     }
 
-    fn incident(&mut self, key: i64, intent: Intent, value: &IncidentValue<'_>) {
+    fn incident(&mut self, key: i64, intent: Intent, value: &IncidentValue<'_>, is_follow_up: bool) {
         use ErrorType::{
             CalledDecisionError, CalledElementError, FormNotFound, ResourceNotFound, UnhandledErrorEvent,
         };
@@ -553,7 +558,13 @@ impl Recorder {
         } else if intent == IncidentIntent::Resolved.into() {
             let request =
                 || Request::new(ValueType::Incident, IncidentIntent::Resolve, &IncidentValue::default());
+            let cause = recording.cause;
             self.input(element_key, (Target::Incident, key), None, request);
+            // The engine resolves the incidents of an element that ends. The next steps still follow from the earlier input.
+            self.find(element_key)
+                .filter(|_| is_follow_up)
+                .into_iter()
+                .for_each(|(recording, _)| recording.cause = cause);
         }
     }
 
