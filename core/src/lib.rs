@@ -9,7 +9,7 @@
 //! - [`platform`]: everything that is specific to Linux, and its replacement on other systems.
 //! - [`metrics`] and [`exit`]: the metrics registry and the exit codes of the process.
 //!
-//! It depends only on `tidemill-base`, whose modules, such as [`limits`] and [`level`], it re-exports.
+//! It re-exports the modules of `tidemill-base`, such as [`limits`] and [`level`].
 
 pub mod address;
 pub mod background;

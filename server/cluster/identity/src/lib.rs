@@ -1,7 +1,7 @@
 //! Identifies callers and determines their permissions.
 //!
 //! [`Identity`] verifies credentials and returns a [`Caller`], which is then checked against the [`Requirement`] of an
-//! operation. `tidemill-auth` applies these checks to API requests. This crate does not depend on the gateway: it takes
+//! operation. `tidemill-dispatch` applies these checks to API requests. This crate does not depend on the gateway: it takes
 //! headers, addresses and paths, and it returns a caller or a [`Refusal`].
 //!
 //! ```text

@@ -237,7 +237,7 @@ pub trait OpenSink: Send + Sync {
     }
 }
 
-/// What happens when a sink's lag exceeds its log retention limit.
+/// The policy for a sink whose lag exceeds its log retention limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnLag {
     /// The log is compacted, and the sink records the gap.

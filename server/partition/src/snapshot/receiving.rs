@@ -170,7 +170,7 @@ impl Snapshots {
         true
     }
 
-    /// Whether so many bytes are buffered that no more chunks should be requested.
+    /// Whether the buffer has reached its limit, so that no more chunks should be requested.
     pub fn is_backlogged(&self) -> bool {
         self.receiving.as_ref().is_some_and(|receiving| receiving.waiting.len() > BACKLOG_BYTES)
     }

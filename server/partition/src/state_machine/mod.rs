@@ -263,7 +263,7 @@ impl StateMachine {
         }
     }
 
-    /// Rolls the tables back to the commit index. The clients of later entries are told that the outcome is unknown,
+    /// Rolls the tables back to the commit index. The commands of later entries fail with an unknown outcome,
     /// because these entries stay in the log and may still be committed.
     pub(crate) fn lose_leadership(&mut self, committed: u64) {
         let (pending, engine) = (&mut self.pending, &mut self.engine);

@@ -1,5 +1,5 @@
 //! Reports whether the cluster is recoverable. Every broker reads that from the backup store itself, so the result is
-//! what a restore would find, whichever broker has written it or failed to.
+//! the state that a restore would find, regardless of which broker wrote it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

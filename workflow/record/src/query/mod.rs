@@ -127,7 +127,7 @@ queries! {
 
     /// The digest of all tables.
     "digest": GetDigest {} -> Digest;
-    /// What the deletion of the partition would destroy.
+    /// The numbers of running instances and buffered messages, which deleting the partition would destroy.
     "contents": CountContents {} -> Contents;
     /// How the engine's clock differs from the machine's.
     "clock": GetClock {} -> Clock;
