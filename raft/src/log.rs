@@ -163,11 +163,6 @@ impl Log {
         self.runs.back().map_or(self.base.term, |run| run.term)
     }
 
-    /// The chain value of the last entry.
-    pub fn last_chain(&self) -> Chain {
-        self.ring.back().map_or(self.base.chain, |slot| slot.chain)
-    }
-
     /// The highest index known to be committed.
     pub fn commit(&self) -> Index {
         self.commit
@@ -312,7 +307,10 @@ mod tests {
         assert_eq!(log.chain(Index::new(13)), Some(Chain::new(1013)));
         assert_eq!(log.chain(Index::new(10)), Some(Chain::new(1010)));
         log.truncate(Index::new(13));
-        assert_eq!((log.last_term(), log.last_chain(), log.epoch), (Term::new(3), Chain::new(1013), 1));
+        assert_eq!(
+            (log.last_term(), log.chain(log.last()), log.epoch),
+            (Term::new(3), Some(Chain::new(1013)), 1)
+        );
         log.truncate(Index::new(11));
         assert_eq!((log.last_term(), term(&log, 12)), (Term::new(1), None));
     }
@@ -360,6 +358,6 @@ mod tests {
         assert_eq!(log.term(Index::new(13)), Some(Term::new(3)));
         assert_eq!(log.term(Index::new(14)), Some(Term::new(3)));
         log.compact(EntryId { index: Index::new(15), term: Term::new(6), chain: Chain::new(1015) });
-        assert_eq!((log.last_term(), log.last_chain()), (Term::new(6), Chain::new(1015)));
+        assert_eq!((log.last_term(), log.chain(log.last())), (Term::new(6), Some(Chain::new(1015))));
     }
 }

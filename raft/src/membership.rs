@@ -40,17 +40,17 @@ impl Raft {
     }
 
     fn configuration_changed(&mut self) {
-        if self.role != Role::Leader {
-            return;
+        let is_voter = self.configuration.is_voter(self.id);
+        // A candidate steps down too, or the remaining voters could still elect it.
+        if !is_voter && self.role != Role::Follower && self.options.step_down_on_removal {
+            self.become_follower(self.hard_state.term, NodeId::NONE);
         }
-        if !self.configuration.is_voter(self.id) {
-            if self.options.step_down_on_removal {
-                self.become_follower(self.hard_state.term, NodeId::NONE);
-            }
+        if !is_voter || self.role != Role::Leader {
             return;
         }
         // The quorum may be smaller now, and new members need to be probed.
         if self.maybe_commit() {
+            self.release_early_reads();
             self.broadcast_append();
             if self.transfer_awaits_commit {
                 self.maybe_finish_transfer();

@@ -52,7 +52,7 @@ pub struct Options {
     pub check_quorum: bool,
     /// How reads are confirmed.
     pub read_mode: ReadMode,
-    /// Whether a leader steps down as soon as it is no longer a voter.
+    /// Whether a leader or a candidate steps down as soon as it is no longer a voter.
     pub step_down_on_removal: bool,
     /// The election priority: 0 for the preferred leader, 1 for the next choice, and so on.
     pub rank: u32,

@@ -149,7 +149,12 @@ impl Raft {
     fn append_own(&mut self, entry: &EntryMeta) {
         assert!(self.role == Role::Leader, "only a leader appends");
         assert!(entry.term == self.hard_state.term, "the entry must be in the leader's term");
-        assert!(entry.chain_before == self.log.last_chain(), "the entry must chain to the last one");
+        // The last entry is not cached after a long truncation.
+        let last_chain = self.log.chain(self.log.last());
+        assert!(
+            last_chain.is_none_or(|chain| chain == entry.chain_before),
+            "the entry must chain to the last one"
+        );
         self.log.push(entry);
         self.uncommitted_bytes += u64::from(entry.length);
         if !self.options.batch_proposals {

@@ -76,6 +76,11 @@ impl Raft {
             return false;
         }
         let member = &mut self.progress[at];
+        if self.role == Role::Leader && member.matched >= self.log.base().index {
+            // A delayed acknowledgment arrived while the driver prepared the snapshot.
+            member.snapshot_requested = false;
+            return false;
+        }
         member.become_snapshot(last_included.index);
         member.stream = Some(Stream {
             last_included,

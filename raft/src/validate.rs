@@ -99,8 +99,7 @@ impl Raft {
     fn validate_progress(&self, member: &Progress) -> Result<(), Violation> {
         let (role, log) = (self.role, &self.log);
         let (is_leader, is_snapshot) = (role == Role::Leader, member.state == ProgressState::Snapshot);
-        // While the driver prepares a snapshot, a delayed acknowledgment can move `matched` beyond it.
-        ensure!(member.matched < member.next || is_snapshot, member);
+        ensure!(member.matched < member.next, member);
         ensure!(member.stream.is_some() == is_snapshot, member);
         let snapshot_index = member.stream.map_or(Index::ZERO, |stream| stream.last_included.index);
         ensure!(member.pending_snapshot == snapshot_index, member);

@@ -4,8 +4,8 @@ use tidemill_core::ids::{Index, Term};
 use tidemill_raft::message::{AppendReply, Body, Losses, Message};
 use tidemill_raft::{
     Alarm, Boot, Chain, Change, Configuration, ConfigurationChange, EntryId, EntryKind, EntryMeta, HardState,
-    Log, MemberSet, NodeId, Options, PendingEntry, ProposeError, Raft, Role, SuspectTail, Transition,
-    next_generation,
+    Log, MemberSet, NodeId, Options, PendingEntry, ProposeError, Raft, RequestId, Role, SuspectTail,
+    Transition, next_generation,
 };
 
 fn entry(index: u64, term: u64) -> EntryMeta {
@@ -418,4 +418,53 @@ fn congestion_postpones_an_election_for_a_limited_time() {
     let extension =
         tidemill_raft::limits::CONGESTED_TIMEOUT_COUNT_MAX * Options::new(NodeId::new(1)).election_ticks;
     assert_eq!(ticks_until_election(2), Some(ticks_until_election(3).unwrap() + extension));
+}
+
+fn remove(raft: &mut Raft, id: u64) {
+    let change = ConfigurationChange::new(Transition::Auto, &[Change::Remove(NodeId::new(id))]).unwrap();
+    raft.apply_change(&change).unwrap();
+}
+
+#[test]
+fn a_candidate_that_applies_its_own_removal_is_not_elected() {
+    let mut raft = replica(&[1, 2, 3], &[1], in_term(1), None);
+    raft.campaign();
+    durable(&mut raft);
+    remove(&mut raft, 1);
+    for voter in [2, 3] {
+        raft.step(&message(voter, 2, Body::VoteReply { pre: false, rejected: false }), &[]);
+    }
+    assert_eq!(raft.leadership().role, Role::Follower);
+}
+
+#[test]
+fn a_commit_by_a_smaller_quorum_releases_the_reads_that_waited_for_it() {
+    let mut raft = leader();
+    raft.read(RequestId::new(7));
+    remove(&mut raft, 2);
+    assert!(raft.output().reads.is_empty(), "nothing is committed in this term");
+    remove(&mut raft, 3);
+    let indexes: Vec<_> = raft.output().reads.iter().map(|read| read.index).collect();
+    assert_eq!(indexes, [Some(Index::new(1))]);
+}
+
+#[test]
+fn a_requested_snapshot_is_not_sent_to_a_follower_that_has_caught_up() {
+    let mut raft = leader();
+    let follower = NodeId::new(3);
+    acknowledge(&mut raft, 3, 1, 1);
+    for index in 2..=3 {
+        raft.propose(&entry(index, 1)).unwrap();
+    }
+    durable(&mut raft);
+    acknowledge(&mut raft, 2, 1, 3);
+    raft.applied(Index::new(3));
+    let base = EntryId { index: Index::new(3), term: Term::new(1), chain: entry(3, 1).chain };
+    raft.compacted(base);
+    // After a failed send, the leader probes from the last acknowledged entry, which it has compacted.
+    raft.unreachable(follower);
+    raft.propose(&entry(4, 1)).unwrap();
+    assert!(raft.progress()[2].snapshot_requested);
+    acknowledge(&mut raft, 3, 1, 3);
+    assert!(!raft.send_snapshot(follower, base, 1));
 }

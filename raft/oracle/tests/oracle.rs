@@ -168,8 +168,8 @@ impl Ours {
     fn append(&mut self, id: u64) {
         let (raft, journal) = &mut self.nodes[id as usize - 1];
         let (index, term) = (raft.log().last().next(), raft.hard_state().term);
-        let chain = Chain::new(rng::mix(raft.log().last_chain().get() ^ index.get() << 32 ^ term.get()));
-        let chain_before = raft.log().last_chain();
+        let chain_before = raft.log().chain(raft.log().last()).unwrap();
+        let chain = Chain::new(rng::mix(chain_before.get() ^ index.get() << 32 ^ term.get()));
         let meta = EntryMeta { index, term, chain_before, chain, length: 1, kind: EntryKind::Normal };
         journal.push(meta);
         raft.propose(&meta).unwrap();

@@ -228,7 +228,8 @@ impl Node {
         let chain = Chain::new(index.get() << 32 | term.get() << 8 | text.len() as u64);
         let kind = if change.is_some() { EntryKind::Configuration } else { EntryKind::Normal };
         let length = text.len() as u32;
-        let meta = EntryMeta { index, term, chain_before: log.last_chain(), chain, length, kind };
+        let meta =
+            EntryMeta { index, term, chain_before: log.chain(log.last()).unwrap(), chain, length, kind };
         self.journal.insert(index.get(), Entry { meta, text: text.to_owned(), change });
         self.boundaries.push(index);
         match change {

@@ -258,8 +258,13 @@ impl Node {
     pub fn append(&mut self, payload: u64, change: Option<ConfigurationChange>) {
         let raft = self.raft.as_mut().expect("the node is running");
         let log = raft.log();
-        let entry =
-            Entry::sealed(log.last().next(), raft.hard_state().term, log.last_chain(), payload, change);
+        let entry = Entry::sealed(
+            log.last().next(),
+            raft.hard_state().term,
+            log.chain(log.last()).unwrap(),
+            payload,
+            change,
+        );
         self.journal.push(entry);
         match &change {
             Some(change) => raft.propose_change(&entry.meta, change),
