@@ -200,11 +200,12 @@ def cluster():
             third.broker.start()
             three.wait_for_leaders()
             contents = [os.urandom(size) for size in (0, 10, 3 << 20)]
-            references = [first.upload(content) for content in contents]
+            # These IDs fall into different groups. A backup sends a group again if one of its documents has changed.
+            references = [first.upload(content, f"?documentId={len(content)}") for content in contents]
             second.broker.run("backup", "create")
             same(third.delete(references[1]), 204)
             contents[1] = b"later"
-            deleted, references[1] = references[1], first.upload(contents[1])
+            deleted, references[1] = references[1], first.upload(contents[1], "?documentId=later")
             backup = second.broker.json("backup", "create")
             expect(backup["sentBytes"] < 3 << 20 < backup["bytes"], f"the second backup is not incremental: {backup}")
             first.broker.kill()

@@ -123,6 +123,13 @@ CORRECTIONS = [
         'for it in broker.records()\n'
         '            if it["position"] >= min(position + 3, Directory(directory / "now").read()[0]["position"])))',
     ),
+    Correction(
+        "random IDs can put the large document into a group that changes, which a backup then sends again",
+        "tests/broker/documents.py",
+        "references = [first.upload(content) for content in contents]",
+        'references = [first.upload(content, f"?documentId={len(content)}") for content in contents]',
+    ),
+    Correction("so can this one", "tests/broker/documents.py", "upload(contents[1])", 'upload(contents[1], "?documentId=later")'),
 ]
 
 # Scenarios whose outcome was corrected; see tests/records/corrected/README.md. Their current versions are used.
