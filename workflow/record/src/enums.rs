@@ -1,7 +1,7 @@
 //! The enumerations in record headers and values. Their numbers are part of the encoding, their names are what
 //! exporters print.
 
-use crate::{Field, Input, Malformed, Out};
+use crate::{Field, Input, Malformed, Out, ValueType};
 
 macro_rules! named_enum {
     ($(#[$doc:meta])* $name:ident { $($(#[$mark:meta])? $variant:ident = $number:literal $text:literal),+ $(,)? }) => {
@@ -28,8 +28,15 @@ macro_rules! named_enum {
             }
         }
 
+        enum_field!($name, concat!("the name of a ", stringify!($name)));
+    };
+}
+
+/// Implements [`Field`] for an enumeration that is encoded by number and shown in JSON by name.
+macro_rules! enum_field {
+    ($name:ident, $expected:expr) => {
         impl<'a> Field<'a> for $name {
-            const EXPECTED: &'static str = concat!("the name of a ", stringify!($name));
+            const EXPECTED: &'static str = $expected;
 
             fn put<O: Out>(&self, out: &mut O) {
                 out.put(&[*self as u8]);
@@ -256,26 +263,4 @@ named_enum! {
     }
 }
 
-/// Value types are encoded by number and shown in JSON by name.
-impl<'a> Field<'a> for crate::ValueType {
-    const EXPECTED: &'static str = "the name of a value type";
-
-    fn put<O: Out>(&self, out: &mut O) {
-        out.put(&[*self as u8]);
-    }
-
-    fn take(input: &mut Input<'a>) -> Result<Self, Malformed> {
-        let number = input.take(1)?[0];
-        Self::from_number(number).ok_or(input.malformed(Self::EXPECTED))
-    }
-
-    fn print(&self, out: &mut String) {
-        out.push('"');
-        out.push_str(self.name());
-        out.push('"');
-    }
-
-    fn put_json(json: &serde_json::Value, out: &mut Vec<u8>) -> bool {
-        json.as_str().and_then(Self::from_name).map(|value_type| out.push(value_type as u8)).is_some()
-    }
-}
+enum_field!(ValueType, "the name of a value type");
