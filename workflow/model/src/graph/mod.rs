@@ -26,6 +26,34 @@ pub use predecessors::Predecessors;
 pub use process::Process;
 pub use task_headers::TaskHeaders;
 
+/// Declares an enumeration of types with their names in records. `Display` writes the name.
+macro_rules! named_types {
+    ($(#[$doc:meta])* $type:ident { $($(#[$mark:meta])? $variant:ident = $name:literal,)+ }) => {
+        $(#[$doc])*
+        #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+        #[repr(u8)]
+        #[allow(missing_docs, reason = "the names are the documentation")]
+        pub enum $type { $($(#[$mark])? $variant),+ }
+
+        impl $type {
+            /// All types, in the order of their declaration.
+            pub const ALL: &[Self] = &[$(Self::$variant),+];
+
+            /// The name in records, such as `SERVICE_TASK` or `TIMER`.
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$variant => $name),+ }
+            }
+        }
+
+        impl std::fmt::Display for $type {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str(self.name())
+            }
+        }
+    };
+}
+use named_types;
+
 /// The index of an element in [`Process::elements`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ElementIndex(pub u32);
