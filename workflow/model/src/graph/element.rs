@@ -5,7 +5,7 @@ use crate::PropertyText;
 use std::sync::Arc;
 
 /// A BPMN element. Relations are indices into the process.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Element {
     /// The index of this element.
     pub index: ElementIndex,
@@ -155,59 +155,7 @@ impl Element {
             scope < index || index == ElementIndex::PROCESS,
             "a scope has a lower index than its content"
         );
-        Self {
-            index,
-            id: id.into(),
-            name: None,
-            element_type,
-            event_type: EventType::Unspecified,
-            scope,
-            depth: 0,
-            children: Box::default(),
-            incoming: Box::default(),
-            outgoing: Box::default(),
-            incoming_count: 0,
-            start_event: None,
-            start_events: Box::default(),
-            boundary_events: Box::default(),
-            event_sub_processes: Box::default(),
-            inclusive_joins: Box::default(),
-            attached_to: None,
-            subscriptions: Box::default(),
-            catchers: Box::default(),
-            flow: None,
-            default_flow: None,
-            interrupting: true,
-            behind_event_based_gateway: false,
-            is_for_compensation: false,
-            compensation_handler: None,
-            inputs: Box::default(),
-            outputs: Box::default(),
-            task_definition: None,
-            task_headers: TaskHeaders::default(),
-            timer: None,
-            message: None,
-            signal: None,
-            error: None,
-            escalation: None,
-            link: None,
-            link_target: None,
-            compensation: None,
-            conditional: None,
-            multi_instance: None,
-            called_element: None,
-            called_decision: None,
-            script: None,
-            user_task: None,
-            start_listeners: Box::default(),
-            end_listeners: Box::default(),
-            cancel_listeners: Box::default(),
-            job_priority: None,
-            publish_message: None,
-            ad_hoc: None,
-            linked_resources: Box::default(),
-            properties: Box::default(),
-        }
+        Self { index, id: id.into(), element_type, scope, interrupting: true, ..Self::default() }
     }
 
     /// Whether the element waits for a timer, message, signal or condition.

@@ -55,7 +55,7 @@ macro_rules! named_types {
 use named_types;
 
 /// The index of an element in [`Process::elements`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ElementIndex(pub u32);
 
 impl ElementIndex {
