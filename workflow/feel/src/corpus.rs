@@ -19,7 +19,9 @@ pub const NOW_MS: i64 = 1_700_000_000_000;
 
 /// The answer to one line, as one line of JSON. The result of an invalid line is an error.
 pub fn answer_line(line: &str) -> String {
-    let Some(parsed) = json::read(line) else { return answer("", &Value::Null, Err("not JSON".into()), &[]) };
+    let Some(parsed) = Value::from_json(line) else {
+        return answer("", &Value::Null, Err("not JSON".into()), &[]);
+    };
     let case = match &parsed {
         Value::Context(context) => context.clone(),
         text => {

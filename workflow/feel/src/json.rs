@@ -7,20 +7,17 @@ use crate::temporal::{JavaText, LocalDateTime, LocalTime, Temporal};
 use crate::value::{Entries, Inner, TEMPORAL_TEXT_COST, Text, Value};
 use std::fmt::Write;
 
-/// Parses the first JSON value of a text. Returns `None` for a syntax error or too deep nesting.
-pub(crate) fn read<'a>(text: &str) -> Option<Value<'a>> {
-    Reader { rest: text }.value(0)
-}
-
 impl<'a> Value<'a> {
     /// Parses the first JSON value of a text. Returns `None` for a syntax error or too deep nesting.
     pub fn from_json(text: &str) -> Option<Value<'a>> {
-        read(text)
+        Reader { rest: text }.value(0)
     }
 
-    /// Formats the value as JSON, like `to json`.
+    /// Formats the value as JSON, like `to json`. Temporal values are ISO 8601 strings.
     pub fn to_json(&self) -> String {
-        write(self)
+        let mut out = String::new();
+        write_value(&mut out, self, 0);
+        out
     }
 }
 
@@ -183,13 +180,6 @@ fn unicode<'t>(rest: &'t str, text: &mut String) -> Option<&'t str> {
     }
     text.push_str(&String::from_utf16_lossy(&[first]));
     Some(rest)
-}
-
-/// Formats the value as JSON. Temporal values are ISO 8601 strings.
-pub(crate) fn write(value: &Value<'_>) -> String {
-    let mut out = String::new();
-    write_value(&mut out, value, 0);
-    out
 }
 
 fn write_value(out: &mut String, value: &Value<'_>, depth: u32) {

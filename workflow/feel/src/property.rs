@@ -41,11 +41,6 @@ impl Property {
         }
     }
 
-    /// Whether the property is static.
-    pub fn is_static(&self) -> bool {
-        matches!(self, Property::Static(_))
-    }
-
     /// The text of a static property.
     pub fn as_static_str(&self) -> Option<&str> {
         match self {

@@ -197,7 +197,7 @@ fn properties() {
         let property = Property::parse(text).expect("it parses");
         let mut evaluator = Evaluator::new();
         let value = property.evaluate(&mut evaluator, &NoVariables, &Environment::default());
-        (property.is_static(), value.map(|value| value.kind()).expect("it evaluates"))
+        (property.as_static_str().is_some(), value.map(|value| value.kind()).expect("it evaluates"))
     };
     for (text, expected) in [
         ("=1 + 1", (false, ResultType::Number)),

@@ -31,7 +31,7 @@ pub mod violation;
 pub mod webhook;
 pub mod xml;
 
-pub use bpmn::{Definitions, duplicate_process_ids, read_bpmn, read_deployed_bpmn};
+pub use bpmn::{Definitions, read_bpmn, read_deployed_bpmn};
 pub use dmn::{DecisionRequirements, read_deployed_dmn, read_dmn, read_dmn_without_logic};
 pub use graph::{Element, ElementIndex, ElementType, EventType, Process};
 pub use property_text::PropertyText;

@@ -16,7 +16,6 @@ mod dead_end;
 mod decision_created;
 mod decision_deleted;
 mod decision_requirements_created;
-mod deployment;
 mod distribution;
 mod element;
 mod element_activated;
@@ -283,9 +282,8 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
             ProcessIntent::Deleted => Some(process_deleted::apply_deleted),
             ProcessIntent::Created => None,
         },
-        (ValueType::Deployment, 2) if intent == DeploymentIntent::Created.into() => {
-            Some(deployment::apply_created)
-        }
+        // The events of the deployed resources store them.
+        (ValueType::Deployment, 2) if intent == DeploymentIntent::Created.into() => Some(none),
         (ValueType::Decision, 2) if intent == DecisionIntent::Created.into() => Some(decision_created::apply),
         (ValueType::Decision, 1) if intent == DecisionIntent::Deleted.into() => Some(decision_deleted::apply),
         (ValueType::DecisionRequirements, 1) => match DecisionRequirementsIntent::from_intent(intent)? {

@@ -3,7 +3,6 @@
 use super::{BuiltinError, BuiltinResult, Cost, Table, fail, fixed};
 use crate::decimal::Decimal;
 use crate::eval::Interpreter;
-use crate::json;
 use crate::limits::STRING_BYTES_MAX;
 use crate::value::Value;
 
@@ -87,7 +86,7 @@ fn parse<'a>(from: &str, grouping: Option<&str>, decimal: Option<&str>) -> Built
 fn from_json<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> BuiltinResult<'a> {
     match arguments {
         [Value::Null] => Ok(Value::Null),
-        [Value::String(text)] => match json::read(text) {
+        [Value::String(text)] => match Value::from_json(text) {
             Some(value) => Ok(value),
             None => fail(format!("Failed to parse JSON from '{}'", &**text)),
         },
@@ -97,7 +96,7 @@ fn from_json<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> Builti
 
 fn to_json<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> BuiltinResult<'a> {
     match arguments {
-        [value] => limited(json::write(value)),
+        [value] => limited(value.to_json()),
         _ => Err(BuiltinError::IllegalArguments),
     }
 }

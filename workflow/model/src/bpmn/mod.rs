@@ -14,7 +14,6 @@ pub(crate) use straight_through::LOOP;
 use crate::Process;
 use crate::violation::Violation;
 use crate::xml::{self, Document, PartialDocument, XmlError};
-use std::collections::HashMap;
 use std::sync::Arc;
 
 /// The content of a BPMN resource.
@@ -75,21 +74,4 @@ pub fn read_deployed_bpmn(resource_name: &str, bytes: &[u8]) -> Result<Definitio
     let document = xml::parse(bytes).map_err(|error| vec![Violation::resource(error.to_string())])?;
     let processes = build::processes(&Model::new(&document))?;
     Ok(Definitions { resource_name: resource_name.into(), processes, warnings: Vec::new() })
-}
-
-/// Finds executable processes with the same id in one deployment. Returns a message for each duplicate.
-pub fn duplicate_process_ids(resources: &[&Definitions]) -> Vec<String> {
-    let mut seen: HashMap<&str, &str> = HashMap::new();
-    let mut messages = Vec::new();
-    for resource in resources {
-        for process in resource.executable_processes() {
-            if let Some(first) = seen.insert(&process.id, &resource.resource_name) {
-                messages.push(format!(
-                    "Duplicated process id in resources '{first}' and '{}'",
-                    resource.resource_name
-                ));
-            }
-        }
-    }
-    messages
 }
