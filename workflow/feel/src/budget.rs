@@ -14,7 +14,6 @@
 
 use crate::limits::{EVALUATION_BYTES_MAX, EVALUATION_STEPS_MAX, VALUE_DEPTH_MAX};
 use std::cell::Cell;
-use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 /// The units of work in one step, which is the cost of visiting a node of an expression.
@@ -24,36 +23,23 @@ const WORK_MAX: i64 = EVALUATION_STEPS_MAX as i64 * STEP as i64;
 const UNLIMITED: i64 = i64::MAX;
 
 /// The limit that was exceeded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Exceeded {
     /// [`EVALUATION_STEPS_MAX`], by one evaluation.
+    #[error("The evaluation takes more than {EVALUATION_STEPS_MAX} steps")]
     Steps,
     /// [`EVALUATION_STEPS_MAX`], by the evaluations of a command together.
+    #[error(
+        "The evaluation takes more than {EVALUATION_STEPS_MAX} steps, counting the other expressions of the same command"
+    )]
     CommandSteps,
     /// [`EVALUATION_BYTES_MAX`].
+    #[error("The evaluation needs more than {} MiB of memory", EVALUATION_BYTES_MAX >> 20)]
     Memory,
     /// [`VALUE_DEPTH_MAX`].
+    #[error("A value is nested deeper than {VALUE_DEPTH_MAX} levels")]
     Nesting,
 }
-
-impl fmt::Display for Exceeded {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Exceeded::Steps => write!(f, "The evaluation takes more than {EVALUATION_STEPS_MAX} steps"),
-            Exceeded::CommandSteps => write!(
-                f,
-                "The evaluation takes more than {EVALUATION_STEPS_MAX} steps, \
-                 counting the other expressions of the same command"
-            ),
-            Exceeded::Memory => {
-                write!(f, "The evaluation needs more than {} MiB of memory", EVALUATION_BYTES_MAX >> 20)
-            }
-            Exceeded::Nesting => write!(f, "A value is nested deeper than {VALUE_DEPTH_MAX} levels"),
-        }
-    }
-}
-
-impl std::error::Error for Exceeded {}
 
 /// The payload with which work unwinds when it exceeds the limit of [`preempt_after`]. It passes through [`limited`].
 #[derive(Clone, Copy, Debug)]

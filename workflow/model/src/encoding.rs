@@ -2,7 +2,6 @@
 //! the encoding in an XML declaration. Everything else is UTF-8; code pages are never guessed.
 
 use std::borrow::Cow;
-use std::fmt;
 
 use encoding_rs::{Encoding, REPLACEMENT, X_USER_DEFINED};
 
@@ -23,21 +22,14 @@ const ALIASES: [(&str, &str); 10] = [
 const DECLARATION_BYTES_MAX: usize = 256;
 
 /// A resource that cannot be decoded.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message} (line {line})")]
 pub struct EncodingError {
     /// The line of the first invalid byte, from 1.
     pub line: u32,
     /// The cause, and how to correct it.
     pub message: String,
 }
-
-impl fmt::Display for EncodingError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} (line {})", self.message, self.line)
-    }
-}
-
-impl std::error::Error for EncodingError {}
 
 /// Decodes a resource.
 ///

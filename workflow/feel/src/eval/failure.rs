@@ -2,12 +2,12 @@
 
 use super::EvalError;
 use crate::budget::{self, Exceeded};
-use std::fmt;
 
 /// The error of a failed evaluation. `Display` returns the incident message without warnings.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
     /// An unsatisfied `assert`.
+    #[error("Assertion failure on evaluate the expression '{expression}': {cause}")]
     Assertion {
         /// The text of the expression.
         expression: String,
@@ -15,6 +15,7 @@ pub enum Failure {
         cause: String,
     },
     /// Any other error.
+    #[error("failed to evaluate expression '{expression}': {cause}")]
     Evaluation {
         /// The text of the expression.
         expression: String,
@@ -42,18 +43,3 @@ impl Failure {
         }
     }
 }
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Failure::Assertion { expression, cause } => {
-                write!(f, "Assertion failure on evaluate the expression '{expression}': {cause}")
-            }
-            Failure::Evaluation { expression, cause } => {
-                write!(f, "failed to evaluate expression '{expression}': {cause}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for Failure {}

@@ -1,11 +1,10 @@
 //! XML errors, with the messages of Zeebe's XML parser.
 
-use std::fmt;
-
 use quick_xml::errors::{Error, IllFormedError, SyntaxError};
 
 /// A syntax error or a violation of the schema.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{}Error: URI=null Line={line}: {message}", if *.is_fatal { "Fatal " } else { "" })]
 pub struct XmlError {
     /// The line of the error, from 1.
     pub line: u32,
@@ -14,15 +13,6 @@ pub struct XmlError {
     /// Whether this is a syntax error, and no violation of the schema.
     pub is_fatal: bool,
 }
-
-impl fmt::Display for XmlError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let fatal = if self.is_fatal { "Fatal " } else { "" };
-        write!(f, "{fatal}Error: URI=null Line={}: {}", self.line, self.message)
-    }
-}
-
-impl std::error::Error for XmlError {}
 
 /// The text ends within an element or a tag.
 pub(super) const UNFINISHED: &str = "XML document structures must start and end within the same entity.";

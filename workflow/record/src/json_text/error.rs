@@ -1,13 +1,12 @@
 //! Errors of JSON texts and their positions.
 
-use std::fmt;
-
 use crate::message_pack::DEPTH_MAX;
 
 /// Why a JSON text cannot be converted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JsonError {
     /// A syntax error. Line and column count from 1, columns in bytes.
+    #[error("not JSON at line {line} column {column}")]
     Malformed {
         /// The line.
         line: usize,
@@ -15,22 +14,12 @@ pub enum JsonError {
         column: usize,
     },
     /// An integer of more than 64 bits.
+    #[error("an integer does not fit in 64 bits")]
     IntegerTooLarge,
     /// Arrays and objects are nested deeper than [`DEPTH_MAX`].
+    #[error("more than {DEPTH_MAX} levels of nesting")]
     TooDeep,
 }
-
-impl fmt::Display for JsonError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Malformed { line, column } => write!(f, "not JSON at line {line} column {column}"),
-            Self::IntegerTooLarge => f.write_str("an integer does not fit in 64 bits"),
-            Self::TooDeep => write!(f, "more than {DEPTH_MAX} levels of nesting"),
-        }
-    }
-}
-
-impl std::error::Error for JsonError {}
 
 /// The error of the parser, with an offset instead of line and column.
 pub(super) enum ParseError {
