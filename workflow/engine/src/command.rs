@@ -23,6 +23,11 @@ pub struct Command<'a> {
 }
 
 impl<'a> Command<'a> {
+    /// A command that the engine issues itself. It has no key and no client.
+    pub(crate) fn internal(value_type: ValueType, intent: impl Into<Intent>, value: &'a [u8]) -> Self {
+        Self { value_type, intent: intent.into(), key: -1, operation_reference: -1, request_id: -1, value }
+    }
+
     /// Creates a command from a record that another partition sent ([`crate::SendFrame`]).
     pub fn from_record(record: &RecordView<'a>) -> Self {
         Self {

@@ -17,8 +17,8 @@ use tidemill_record::frame::{AnswerFrame, FrameKind};
 use tidemill_record::value::{CommandDistributionValue, Value};
 use tidemill_record::{
     BatchOperationCreationIntent, BatchOperationLifecycleIntent, ClockIntent, DeploymentIntent,
-    HistoryDeletionIntent, Intent, ProcessInstanceIntent, RejectionType, ResourceDeletionIntent,
-    SignalIntent, ValueType,
+    HistoryDeletionIntent, Intent, ProcessInstanceIntent, RecordHeader, RejectionType,
+    ResourceDeletionIntent, SignalIntent, ValueType,
 };
 
 use crate::answer::{rejected_for_client, value_for_client};
@@ -48,6 +48,18 @@ pub struct CommandHeader {
     pub key: i64,
     /// Id of the client's request; -1 for none.
     pub request_id: i64,
+}
+
+impl CommandHeader {
+    /// The header of a written command.
+    pub fn of(record: &RecordHeader, request_id: i64) -> Self {
+        Self { value_type: record.value_type, intent: record.intent, key: record.key, request_id }
+    }
+
+    /// The header for work that the engine begins itself. It has no key and no client.
+    pub fn internal(value_type: ValueType, intent: impl Into<Intent>) -> Self {
+        Self { value_type, intent: intent.into(), key: -1, request_id: -1 }
+    }
 }
 
 /// A follow-up command that is written but not processed yet.

@@ -176,16 +176,9 @@ impl<'b, 'm> Log<'b, 'm> {
     fn header(&self, key: i64, value_type: ValueType, intent: Intent) -> RecordHeader {
         RecordHeader {
             position: self.next_position,
-            key,
             source_position: self.source_position,
-            timestamp: self.timestamp,
             operation_reference: self.operation_reference,
-            value_type,
-            intent,
-            record_type: RecordType::Event,
-            rejection_type: RejectionType::NullVal,
-            record_version: 1,
-            flags: 0,
+            ..RecordHeader::event(key, value_type, intent, self.timestamp)
         }
     }
 

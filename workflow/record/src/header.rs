@@ -54,6 +54,24 @@ pub struct RecordView<'a> {
 }
 
 impl RecordHeader {
+    /// The header of an event of record version 1, without a position, a source, an operation reference or flags.
+    #[inline]
+    pub fn event(key: i64, value_type: ValueType, intent: Intent, timestamp: i64) -> Self {
+        Self {
+            position: -1,
+            key,
+            source_position: -1,
+            timestamp,
+            operation_reference: -1,
+            value_type,
+            intent,
+            record_type: RecordType::Event,
+            rejection_type: RejectionType::NullVal,
+            record_version: 1,
+            flags: 0,
+        }
+    }
+
     #[inline]
     fn put<O: Out>(&self, out: &mut O, reason_length: u32) {
         let mut bytes = [0u8; HEADER_BYTES];

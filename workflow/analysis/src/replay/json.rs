@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 use tidemill_record::json_reader::put_json_value;
 use tidemill_record::value::{ProcessInstanceValue, Value as _, VariableValue};
 use tidemill_record::{
-    BpmnElementType, Intent, PackedValue, RecordHeader, RecordType, RecordView, RejectionType, ValueType,
+    BpmnElementType, Intent, PackedValue, RecordHeader, RecordType, RecordView, ValueType,
     json_to_message_pack,
 };
 
@@ -222,22 +222,15 @@ impl<V> Line<'_, V> {
         body: &'b [u8],
     ) -> Result<(u32, RecordView<'b>), String> {
         let version = self.broker_version.unwrap_or_default().split('.').flat_map(str::parse::<u32>);
+        let position = required(self.position, "position")?;
+        let key = required(self.key, "key")?;
+        let timestamp = required(self.timestamp.filter(|it| (0..1 << 47).contains(it)), "timestamp")?;
+        let may_omit_results = value_type == ValueType::Job && version.ge([8, 10]);
         let header = RecordHeader {
-            position: required(self.position, "position")?,
-            key: required(self.key, "key")?,
+            position,
             source_position: self.source_record_position.unwrap_or(-1),
-            timestamp: required(self.timestamp.filter(|it| (0..1 << 47).contains(it)), "timestamp")?,
-            operation_reference: -1,
-            value_type,
-            intent,
-            record_type: RecordType::Event,
-            rejection_type: RejectionType::NullVal,
-            record_version: 1,
-            flags: if value_type == ValueType::Job && version.ge([8, 10]) {
-                FLAG_MAY_OMIT_RESULTS
-            } else {
-                0
-            },
+            flags: if may_omit_results { FLAG_MAY_OMIT_RESULTS } else { 0 },
+            ..RecordHeader::event(key, value_type, intent, timestamp)
         };
         Ok((required(self.partition_id, "partitionId")?, RecordView { header, rejection_reason: "", body }))
     }

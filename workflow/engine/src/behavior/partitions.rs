@@ -85,17 +85,8 @@ pub fn put_command<'a>(
     value: &impl Value<'a>,
 ) {
     let header = RecordHeader {
-        position: -1,
-        key,
-        source_position: -1,
-        timestamp,
-        operation_reference: -1,
-        value_type,
-        intent,
         record_type: RecordType::Command,
-        rejection_type: RejectionType::NullVal,
-        record_version: 1,
-        flags: 0,
+        ..RecordHeader::event(key, value_type, intent, timestamp)
     };
     put_record(out, &header, "", |out| value.put(out));
 }

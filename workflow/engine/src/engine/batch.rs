@@ -312,13 +312,7 @@ impl Engine {
         record: &RecordView<'_>,
         request_id: i64,
     ) -> Context<'e, 'b, 'm> {
-        let header = CommandHeader {
-            value_type: record.header.value_type,
-            intent: record.header.intent,
-            key: record.header.key,
-            request_id,
-        };
-        self.context_for(log, effects, header)
+        self.context_for(log, effects, CommandHeader::of(&record.header, request_id))
     }
 
     /// The context of processing a command with this header.

@@ -189,14 +189,7 @@ impl Engine {
         let value = BatchOperationLifecycleValue { canary_items, reason, ..row.lifecycle };
         let mut bytes = Vec::new();
         value.put(&mut bytes);
-        let command = Command {
-            value_type: ValueType::BatchOperationLifecycleManagement,
-            intent: intent.into(),
-            key: -1,
-            operation_reference: -1,
-            request_id: -1,
-            value: &bytes,
-        };
+        let command = Command::internal(ValueType::BatchOperationLifecycleManagement, intent, &bytes);
         self.run_client_command(&command, log, effects);
     }
 
@@ -378,12 +371,7 @@ fn is_due_at_pinned_time((due_ms, step): &(i64, Step)) -> bool {
 }
 
 fn execution_header() -> CommandHeader {
-    CommandHeader {
-        value_type: ValueType::BatchOperationExecution,
-        intent: Execution::Executed.into(),
-        key: -1,
-        request_id: -1,
-    }
+    CommandHeader::internal(ValueType::BatchOperationExecution, Execution::Executed)
 }
 
 /// The beginning of a message, at most 250 bytes.

@@ -170,11 +170,8 @@ impl Engine {
             if !has_room || at_ms.is_none_or(|at_ms| at_ms.max(self.upkeep_at_ms) > now_ms) {
                 continue;
             }
-            let (mut at, command) = (
-                log.end(),
-                Command { value_type, intent, key: -1, operation_reference: -1, request_id: -1, value: &[] },
-            );
-            self.run_client_command(&command, log, effects);
+            let mut at = log.end();
+            self.run_client_command(&Command::internal(value_type, intent, &[]), log, effects);
             self.upkeep_at_ms = 0;
             while at < log.end() {
                 let written = log.written_at(at);
@@ -196,9 +193,7 @@ impl Engine {
     /// Runs one step of a growth. If it fails, it is retried after a pause.
     fn continue_growth(&mut self, log: &mut Log<'_, '_>, effects: &mut Effects) {
         let before = self.state.growth.get(&0).map(<[u8]>::to_vec);
-        let (value_type, intent) = (ValueType::TopicGrowth, GrowthIntent::Continue.into());
-        let command =
-            Command { value_type, intent, key: -1, operation_reference: -1, request_id: -1, value: &[] };
+        let command = Command::internal(ValueType::TopicGrowth, GrowthIntent::Continue, &[]);
         self.run_client_command(&command, log, effects);
         let has_failed = self.state.growth.get(&0) == before.as_deref();
         self.growth_at_ms =
@@ -296,14 +291,7 @@ impl Engine {
         }
         let mut value = self.buffers.take();
         MessageBatchValue { message_keys: keys.as_list() }.put(&mut value);
-        let command = Command {
-            value_type: ValueType::MessageBatch,
-            intent: MessageBatchIntent::Expire.into(),
-            key: -1,
-            operation_reference: -1,
-            request_id: -1,
-            value: &value,
-        };
+        let command = Command::internal(ValueType::MessageBatch, MessageBatchIntent::Expire, &value);
         self.run_client_command(&command, log, effects);
         self.buffers.give(value);
     }

@@ -144,8 +144,7 @@ impl Engine {
     ) {
         // With the leftover command as its source, a replay would take the event as the result of that command.
         (log.source_position, log.operation_reference) = (-1, -1);
-        let (value_type, intent) = (ValueType::Incident, IncidentIntent::Created.into());
-        let header = CommandHeader { value_type, intent, key: -1, request_id: -1 };
+        let header = CommandHeader::internal(ValueType::Incident, IncidentIntent::Created);
         let mut context = self.context_for(log, effects, header);
         let definition =
             context.definition(row.process_definition_key).expect("the definition of an instance exists");

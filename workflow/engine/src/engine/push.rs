@@ -52,12 +52,7 @@ impl Engine {
         let Some(job_type) = self.streams.type_to_push().map(str::to_owned) else {
             return self.end_entry(&log);
         };
-        let header = CommandHeader {
-            value_type: ValueType::JobBatch,
-            intent: JobBatchIntent::Activate.into(),
-            key: -1,
-            request_id: -1,
-        };
+        let header = CommandHeader::internal(ValueType::JobBatch, JobBatchIntent::Activate);
         let mut context = self.context_for(&mut log, effects, header);
         push_waiting(&mut context, &job_type);
         let processed = self.end_entry(&log);

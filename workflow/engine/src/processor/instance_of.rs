@@ -12,14 +12,7 @@ use crate::state::State;
 
 /// The process instance of a command, if there is one.
 pub fn instance_of(state: &State, record: &RecordView<'_>) -> Option<i64> {
-    let header = &record.header;
-    let header = CommandHeader {
-        value_type: header.value_type,
-        intent: header.intent,
-        key: header.key,
-        request_id: -1,
-    };
-    instance_of_parts(state, &header, record.body)
+    instance_of_parts(state, &CommandHeader::of(&record.header, -1), record.body)
 }
 
 /// The process instance of a command with this header and value.

@@ -11,8 +11,8 @@ use tidemill_record::value::{
 use tidemill_record::{
     BusinessIdIntent, DecisionIntent, DecisionRequirementsIntent, FormIntent, IncidentIntent, Intent,
     JobIntent, MessageStartEventSubscriptionIntent, PackedValue, ProcessInstanceCreationIntent,
-    ProcessInstanceIntent, ProcessIntent, ProcessMessageSubscriptionIntent, RecordHeader, RecordType,
-    RecordView, RejectionType, UserTaskIntent, ValueType, VariableIntent, put_record,
+    ProcessInstanceIntent, ProcessIntent, ProcessMessageSubscriptionIntent, RecordHeader, RecordView,
+    UserTaskIntent, ValueType, VariableIntent, put_record,
 };
 
 use super::instance::ElementEntry;
@@ -48,16 +48,8 @@ impl Events<'_, '_> {
     ) {
         let header = RecordHeader {
             position: 0,
-            key,
-            source_position: -1,
-            timestamp: self.time_ms,
-            operation_reference: -1,
-            value_type,
-            intent,
-            record_type: RecordType::Event,
-            rejection_type: RejectionType::NullVal,
             record_version,
-            flags: 0,
+            ..RecordHeader::event(key, value_type, intent, self.time_ms)
         };
         self.record.clear();
         put_record(self.record, &header, "", value);
