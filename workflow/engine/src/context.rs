@@ -297,7 +297,12 @@ impl Context<'_, '_, '_> {
         Err(Rejected::Written)
     }
 
-    fn answer_rejection(&mut self, (rejection_type, message): (RejectionType, &str), value: &[u8]) {
+    fn answer_rejection(&mut self, rejection: (RejectionType, &str), value: &[u8]) {
+        self.answer_command(rejection, rejected_for_client(value));
+    }
+
+    /// Answers with the header of the current command, if it has a client.
+    fn answer_command(&mut self, (rejection_type, message): (RejectionType, &str), value: &[u8]) {
         if self.header.request_id < 0 {
             return;
         }
@@ -309,7 +314,7 @@ impl Context<'_, '_, '_> {
             value_type: self.header.value_type,
             intent: i32::from(self.header.intent.0),
             key: self.header.key,
-            value: rejected_for_client(value),
+            value,
         };
         self.effects.frame(FrameKind::Answer, &frame);
     }
@@ -321,19 +326,7 @@ impl Context<'_, '_, '_> {
 
     /// Answers the current command with its own value, before its effects take place.
     pub fn answer_with_command(&mut self, value: &[u8]) {
-        if self.header.request_id < 0 {
-            return;
-        }
-        let frame = AnswerFrame {
-            request_id: self.header.request_id,
-            partition_id: self.config.partition_id as i32,
-            value_type: self.header.value_type,
-            intent: i32::from(self.header.intent.0),
-            key: self.header.key,
-            value,
-            ..AnswerFrame::default()
-        };
-        self.effects.frame(FrameKind::Answer, &frame);
+        self.answer_command((RejectionType::NullVal, ""), value);
     }
 
     /// Lets the client wait until the command has reached all partitions, and stores the answer.
