@@ -10,6 +10,11 @@ use crate::context::Context;
 use crate::growth;
 use crate::log::WrittenRecord;
 
+/// Whether a command with this key was distributed by another partition. Otherwise it comes from a client of this one.
+pub fn is_received(context: &Context<'_, '_, '_>, key: i64) -> bool {
+    key >= 0 && partition_of_key(key) != i64::from(context.config.partition_id)
+}
+
 /// Sends a command to the other partitions of the topic. The client gets `answer` when all of them have acknowledged
 /// it, or at once if there is only one partition.
 pub fn command<'a>(

@@ -19,12 +19,6 @@ use crate::limits::{
 };
 use crate::state::{BatchState, State};
 
-/// Whether a command comes from a client of this partition. Otherwise another partition has distributed it.
-fn is_origin(context: &Context<'_, '_, '_>) -> bool {
-    let key = context.header.key;
-    key < 0 || partition_of_key(key) == i64::from(context.config.partition_id)
-}
-
 fn not_found(context: &mut Context<'_, '_, '_>, doing: &str, key: i64, body: &[u8]) -> Outcome {
     let reason = format!(
         "Expected to {doing} a batch operation with key '{key}', but no such batch operation was found"
@@ -36,7 +30,7 @@ fn not_found(context: &mut Context<'_, '_, '_>, doing: &str, key: i64, body: &[u
 pub fn create(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: BatchOperationCreationValue<'_> = decode(context, body)?;
     let (value_type, intent) = (ValueType::BatchOperationCreation, BatchOperationCreationIntent::Created);
-    if !is_origin(context) {
+    if distribute::is_received(context, context.header.key) {
         let key = context.header.key;
         partitions::check(context, partition_of_key(key), body)?;
         distribute::acknowledge(context, key);
@@ -163,8 +157,8 @@ pub fn change(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         Some(Lifecycle::Resume) => ("resume", Lifecycle::Resumed, BatchState::Active),
         _ => ("cancel", Lifecycle::Canceled, BatchState::Canceled),
     };
-    let is_origin = is_origin(context);
-    if !is_origin {
+    let is_received = distribute::is_received(context, context.header.key);
+    if is_received {
         let key = context.header.key;
         partitions::check(context, partition_of_key(key), body)?;
         distribute::acknowledge(context, key);
@@ -176,7 +170,7 @@ pub fn change(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return not_found(context, doing, key, body);
     };
     let value_type = ValueType::BatchOperationLifecycleManagement;
-    if !is_origin {
+    if is_received {
         // Two partitions may have changed it at the same time. All partitions decide alike which change holds.
         if (value.revision, to as i32) <= (revision, state as i32) {
             let reason =

@@ -2,7 +2,7 @@
 //! machine's again.
 
 use tidemill_record::value::ClockValue;
-use tidemill_record::{ClockIntent, RejectionType, ValueType, partition_of_key};
+use tidemill_record::{ClockIntent, RejectionType, ValueType};
 
 use super::decode;
 use crate::behavior::distribute;
@@ -29,7 +29,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return context.reject(RejectionType::InvalidArgument, &reason, body);
     }
     let intent = if is_pin { ClockIntent::Pinned } else { ClockIntent::Resetted };
-    if key < 0 || partition_of_key(key) == i64::from(context.config.partition_id) {
+    if !distribute::is_received(context, key) {
         let key = context.next_key();
         let written = context.event(key, ValueType::Clock, intent, &value);
         distribute::command(context, key, (ValueType::Clock, command), &value, written);

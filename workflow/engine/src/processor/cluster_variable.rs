@@ -10,7 +10,6 @@ use std::ops::Range;
 use tidemill_record::value::{ClusterVariableValue, Value};
 use tidemill_record::{
     ClusterVariableIntent, ClusterVariableScope as Scope, Intent, ListBuffer, RejectionType, ValueType,
-    partition_of_key,
 };
 
 use super::cluster_change::CATALOG_PARTITION;
@@ -34,14 +33,10 @@ pub fn processor(intent: Intent) -> Option<Processor> {
     }
 }
 
-fn is_distributed(context: &Context<'_, '_, '_>) -> bool {
-    context.header.key >= 0 && partition_of_key(context.header.key) != i64::from(context.config.partition_id)
-}
-
 fn change(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let variable: ClusterVariableValue<'_> = decode(context, body)?;
-    let is_deletion = CommandKind::of(context).is_deletion;
-    if is_distributed(context) {
+    let is_deletion = context.header.intent == ClusterVariableIntent::Delete.into();
+    if distribute::is_received(context, context.header.key) {
         let key = context.header.key;
         distribute::acknowledge(context, key);
         if context.state.has_cluster_variable_change(&variable, key) {
@@ -53,7 +48,12 @@ fn change(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return Ok(());
     }
     if let Err((rejection, but)) = check(context, &variable) {
-        let (verb, scope) = (CommandKind::of(context).verb, variable.scope.name());
+        let verb = match ClusterVariableIntent::from_intent(context.header.intent) {
+            Some(ClusterVariableIntent::Create) => "create",
+            Some(ClusterVariableIntent::Delete) => "delete",
+            _ => "update",
+        };
+        let scope = variable.scope.name();
         let reason = format!(
             "Expected to {verb} cluster variable '{}' in the scope {scope}, but {but}",
             variable.name
@@ -71,27 +71,6 @@ fn change(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         distribute::command(context, key, kind, &variable, written);
     }
     Ok(())
-}
-
-/// The effect of the current command on a variable.
-struct CommandKind {
-    verb: &'static str,
-    is_creation: bool,
-    is_deletion: bool,
-}
-
-impl CommandKind {
-    fn of(context: &Context<'_, '_, '_>) -> Self {
-        match ClusterVariableIntent::from_intent(context.header.intent) {
-            Some(ClusterVariableIntent::Create) => {
-                Self { verb: "create", is_creation: true, is_deletion: false }
-            }
-            Some(ClusterVariableIntent::Delete) => {
-                Self { verb: "delete", is_creation: false, is_deletion: true }
-            }
-            _ => Self { verb: "update", is_creation: false, is_deletion: false },
-        }
-    }
 }
 
 /// Writes the event that fits the state of this partition, which may have missed earlier changes.
@@ -113,7 +92,8 @@ fn check(
     context: &Context<'_, '_, '_>,
     variable: &ClusterVariableValue<'_>,
 ) -> Result<(), (RejectionType, String)> {
-    let (kind, state) = (CommandKind::of(context), &*context.state);
+    let (intent, state) = (context.header.intent, &*context.state);
+    let is_creation = intent == ClusterVariableIntent::Create.into();
     let source =
         if variable.scope == Scope::Global { CATALOG_PARTITION } else { context.config.first_partition };
     if context.config.partition_id != source {
@@ -129,7 +109,7 @@ fn check(
         ));
     }
     let existing = state.cluster_variable(variable.scope, variable.name);
-    match (existing.is_some(), kind.is_creation) {
+    match (existing.is_some(), is_creation) {
         (true, true) => return Err((RejectionType::AlreadyExists, "it already exists".to_owned())),
         (false, false) => return Err((RejectionType::NotFound, "it does not exist".to_owned())),
         _ => {}
@@ -138,14 +118,14 @@ fn check(
         let but = format!("{SETTING_DISTRIBUTIONS_MAX} earlier commands have not reached all partitions yet");
         return Err((RejectionType::InvalidState, but));
     }
-    if kind.is_deletion {
+    if intent == ClusterVariableIntent::Delete.into() {
         return Ok(());
     }
     let sizes = state.cluster_variables_of(variable.scope).map(|row| row.json_bytes);
     let (count, bytes) = sizes.fold((0, 0), |(count, bytes), size| (count + 1, bytes + size));
     let bytes =
         (bytes - existing.map_or(0, |row| row.json_bytes)) as usize + ClusterVariableRow::size_of(variable);
-    let but = if kind.is_creation && count >= CLUSTER_VARIABLES_MAX {
+    let but = if is_creation && count >= CLUSTER_VARIABLES_MAX {
         format!("the scope already has the maximum of {CLUSTER_VARIABLES_MAX} variables")
     } else if bytes > CLUSTER_VARIABLE_BYTES_MAX {
         format!(
@@ -167,7 +147,7 @@ pub fn store_copy(context: &mut Context<'_, '_, '_>, variable: &ClusterVariableV
 /// Processes COPY. The client gets its response when all partitions of the topic have the global variables.
 fn copy(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: ClusterVariableValue<'_> = decode(context, body)?;
-    if is_distributed(context) {
+    if distribute::is_received(context, context.header.key) {
         let key = context.header.key;
         for variable in value.copies.iter().filter_map(|bytes| ClusterVariableValue::take(bytes).ok()) {
             store_copy(context, &variable);

@@ -12,7 +12,7 @@ use tidemill_base::level::Level;
 use tidemill_record::value::{GlobalListenerBatchValue, GlobalListenerValue, Value};
 use tidemill_record::{
     GlobalListenerBatchIntent as BatchIntent, GlobalListenerIntent as Intent, ListBuffer, RejectionType,
-    ValueType, partition_of_key,
+    ValueType,
 };
 
 use super::cluster_change::CATALOG_PARTITION;
@@ -141,7 +141,7 @@ pub(super) fn copy_to(
 pub fn configure(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let batch: GlobalListenerBatchValue<'_> = decode(context, body)?;
     let key = context.header.key;
-    let is_distributed = key >= 0 && partition_of_key(key) != i64::from(context.config.partition_id);
+    let is_distributed = distribute::is_received(context, key);
     if is_distributed {
         distribute::acknowledge(context, key);
     }

@@ -4,7 +4,7 @@
 //! One command triggers a limited number of subscriptions. A follow-up command continues with the rest.
 
 use tidemill_record::value::{SignalSubscriptionValue, SignalValue, Value};
-use tidemill_record::{RejectionType, SignalIntent, ValueType, partition_of_key};
+use tidemill_record::{RejectionType, SignalIntent, ValueType};
 
 use super::decode;
 use crate::behavior::{distribute, events, start_events};
@@ -23,7 +23,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         let reason = "Expected to broadcast a signal with variables, but they are no document";
         return context.reject(RejectionType::InvalidArgument, reason, body);
     }
-    if is_distributed(context, key) {
+    if distribute::is_received(context, key) {
         distribute::acknowledge(context, key);
         if context.state.received_signals.contains(&key) {
             let reason =
@@ -41,13 +41,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     Ok(())
 }
 
-fn is_distributed(context: &Context<'_, '_, '_>, key: i64) -> bool {
-    key >= 0 && partition_of_key(key) != i64::from(context.config.partition_id)
-}
-
 /// Triggers the subscriptions that are older than the broadcast `signal_key`.
 fn trigger_subscriptions(context: &mut Context<'_, '_, '_>, signal: &SignalValue<'_>, signal_key: i64) {
-    let end_key = if is_distributed(context, signal_key) { i64::MAX } else { signal_key };
+    let end_key = if distribute::is_received(context, signal_key) { i64::MAX } else { signal_key };
     let mut last_subscription_key = signal.last_subscription_key;
     for count in 0.. {
         let next = context.state.next_signal_subscription(signal.signal_name, last_subscription_key);
@@ -82,7 +78,7 @@ fn trigger(
         .find(subscription.catch_event_id)
         .expect("the process contains the event of the subscription");
     if instance_key < 0 {
-        if !is_distributed(context, signal_key) {
+        if !distribute::is_received(context, signal_key) {
             let key = context.next_key();
             start_events::start(context, &definition, event.index, key, signal.variables.0);
         }
