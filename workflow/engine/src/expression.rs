@@ -236,11 +236,7 @@ pub fn timer(
     kind: TimerKind,
     scope_key: i64,
 ) -> Result<TimerSource, Failure> {
-    let expected: &[ResultType] = match kind {
-        TimerKind::Date => &[ResultType::DateTime, ResultType::String],
-        TimerKind::Duration => &[ResultType::Duration, ResultType::Period, ResultType::String],
-        TimerKind::Cycle => &[ResultType::String],
-    };
+    let expected = kind.result_types();
     let zone = context.config.zone;
     evaluate(context, property, scope_key, expected, |value| {
         if let Value::String(text) = value {

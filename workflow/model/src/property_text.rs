@@ -5,9 +5,7 @@ use crate::limits::STATIC_BUSINESS_ID_CHARS_MAX;
 use std::fmt;
 use std::sync::Arc;
 use tidemill_feel::budget;
-use tidemill_feel::{
-    Environment, Evaluator, NoVariables, Property, ResultType, unexpected_type_message, with_warnings,
-};
+use tidemill_feel::{Environment, Evaluator, NoVariables, Property, unexpected_type_message, with_warnings};
 
 /// A property as written in the model, and its parsed form. Clones are cheap.
 #[derive(Clone)]
@@ -124,11 +122,7 @@ impl PropertyText {
         if let Some(text) = value.as_str() {
             return crate::timer::parse(kind, text).map(|_| ());
         }
-        let expected: &[ResultType] = match kind {
-            TimerKind::Date => &[ResultType::DateTime, ResultType::String],
-            TimerKind::Duration => &[ResultType::Duration, ResultType::Period, ResultType::String],
-            TimerKind::Cycle => &[ResultType::String],
-        };
+        let expected = kind.result_types();
         let found = value.kind();
         if expected.contains(&found) {
             return Ok(());

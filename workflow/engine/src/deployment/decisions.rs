@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use tidemill_model::DecisionRequirements;
+use tidemill_model::graph::java_hash;
 use tidemill_record::value::{DecisionRequirementsMetadata, DecisionValue, DeploymentResource};
 
 use super::plan::Metadata;
@@ -146,12 +147,6 @@ fn record_order(graph: &DecisionRequirements) -> Vec<usize> {
         (hash & (bucket_count - 1), hash as i32)
     });
     order
-}
-
-/// The hash of a string in Java's hash tables.
-fn java_hash(text: &str) -> u32 {
-    let hash = text.encode_utf16().fold(0u32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
-    hash ^ (hash >> 16)
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 
 use crate::PropertyText;
 use std::sync::Arc;
+use tidemill_feel::ResultType;
 
 /// An input or output mapping.
 #[derive(Debug, Clone)]
@@ -42,6 +43,17 @@ pub enum TimerKind {
     Duration,
     /// `timeCycle`: a repeating interval or a cron expression
     Cycle,
+}
+
+impl TimerKind {
+    /// The types that the expression of such a timer may have.
+    pub fn result_types(self) -> &'static [ResultType] {
+        match self {
+            Self::Date => &[ResultType::DateTime, ResultType::String],
+            Self::Duration => &[ResultType::Duration, ResultType::Period, ResultType::String],
+            Self::Cycle => &[ResultType::String],
+        }
+    }
 }
 
 /// A message reference.

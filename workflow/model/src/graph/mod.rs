@@ -24,7 +24,7 @@ pub use element_type::ElementType;
 pub use event_type::EventType;
 pub use predecessors::Predecessors;
 pub use process::Process;
-pub use task_headers::TaskHeaders;
+pub use task_headers::{TaskHeaders, java_hash};
 
 /// Declares an enumeration of types with their names in records. `Display` writes the name.
 macro_rules! named_types {

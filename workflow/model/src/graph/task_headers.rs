@@ -52,13 +52,13 @@ fn sort_by_bucket<K: AsRef<str>, V>(headers: &mut [(K, V)]) {
     while headers.len() * 4 > buckets * 3 {
         buckets *= 2;
     }
-    headers.sort_by_cached_key(|(key, _)| {
-        let hash = key
-            .as_ref()
-            .encode_utf16()
-            .fold(0u32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
-        (hash ^ hash >> 16) as usize & (buckets - 1)
-    });
+    headers.sort_by_cached_key(|(key, _)| java_hash(key.as_ref()) as usize & (buckets - 1));
+}
+
+/// The hash of a string in Java's hash tables.
+pub fn java_hash(text: &str) -> u32 {
+    let hash = text.encode_utf16().fold(0u32, |hash, unit| hash.wrapping_mul(31).wrapping_add(unit.into()));
+    hash ^ (hash >> 16)
 }
 
 #[cfg(test)]
