@@ -37,6 +37,17 @@ pub fn check_lease(context: &mut Context<'_, '_, '_>, to: &str, token: &str, bod
     context.reject(RejectionType::InvalidState, &reason, body)
 }
 
+/// Rejects a worker's report of a failure or an error if the job is missing, already has one, or is leased to another worker.
+pub fn check_can_fail(context: &mut Context<'_, '_, '_>, to: &str, token: &str, body: &[u8]) -> Outcome {
+    let job_state = state_or_reject(context, to, body)?;
+    if matches!(job_state, JobState::Failed | JobState::ErrorThrown) {
+        let (key, state) = (context.header.key, job_state.name());
+        let reason = format!("Expected to {to} job with key '{key}', but it is in state '{state}'");
+        return context.reject(RejectionType::InvalidState, &reason, body);
+    }
+    check_lease(context, to, token, body)
+}
+
 /// Like [`state_or_reject`] for an update. It needs no lease token, but one that it has must be the current one.
 pub fn state_for_update(
     context: &mut Context<'_, '_, '_>,

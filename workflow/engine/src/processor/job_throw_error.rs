@@ -14,19 +14,11 @@ use crate::context::{Context, Outcome};
 use crate::definition::Definition;
 use crate::failure::Failure;
 use crate::instance::Instance;
-use crate::state::JobState;
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: JobValue<'_> = decode(context, body)?;
     let key = context.header.key;
-    let job_state = job::state_or_reject(context, "throw an error for", body)?;
-    if matches!(job_state, JobState::Failed | JobState::ErrorThrown) {
-        let state = job_state.name();
-        let reason =
-            format!("Expected to throw an error for job with key '{key}', but it is in state '{state}'");
-        return context.reject(RejectionType::InvalidState, &reason, body);
-    }
-    job::check_lease(context, "throw an error for", value.lease_token, body)?;
+    job::check_can_fail(context, "throw an error for", value.lease_token, body)?;
     let row = context.state.job(key).expect("the guard checked that the job exists");
     if matches!(row.job.job_kind, JobKind::ExecutionListener | JobKind::TaskListener) {
         let kind = row.job.job_kind.name();
