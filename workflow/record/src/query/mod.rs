@@ -23,6 +23,9 @@ pub trait Request {
     /// The result, or one page of it.
     type Response: Serialize + DeserializeOwned;
 
+    /// The key in the frame; -1 if the query has none.
+    fn key(&self) -> i64;
+
     /// Encodes the query as a [`QueryFrame`]. `from` is the position of a page; -1 for the first.
     fn encode(&self, from: i64) -> Vec<u8>;
 }
@@ -40,10 +43,15 @@ macro_rules! queries {
                 const NAME: &'static str = $name;
                 type Response = $response;
 
+                fn key(&self) -> i64 {
+                    let arguments: &[&dyn Argument<'_>] = &[$(&self.$field),*];
+                    arguments.iter().find_map(|argument| argument.key()).unwrap_or(-1)
+                }
+
                 fn encode(&self, from: i64) -> Vec<u8> {
                     let arguments: &[&dyn Argument<'_>] = &[$(&self.$field),*];
-                    let (mut key, mut texts) = (-1, ListBuffer::default());
-                    arguments.iter().for_each(|argument| argument.put(&mut key, &mut texts));
+                    let (key, mut texts) = (self.key(), ListBuffer::default());
+                    arguments.iter().for_each(|argument| argument.put(&mut texts));
                     encoded(&QueryFrame { question: $name, key, from, texts: texts.as_list(), ..QueryFrame::default() })
                 }
             }
@@ -155,21 +163,37 @@ impl EventKind {
 
 /// The representation of an argument in a frame.
 trait Argument<'a> {
-    fn put(&self, key: &mut i64, texts: &mut ListBuffer);
+    fn key(&self) -> Option<i64> {
+        None
+    }
+    fn put(&self, texts: &mut ListBuffer);
     fn take(key: i64, texts: &mut dyn Iterator<Item = &'a str>) -> Option<Self>
     where
         Self: Sized;
 }
 
+impl<'a> Argument<'a> for i64 {
+    fn key(&self) -> Option<i64> {
+        Some(*self)
+    }
+
+    fn put(&self, _texts: &mut ListBuffer) {}
+
+    fn take(key: i64, _texts: &mut dyn Iterator<Item = &'a str>) -> Option<Self> {
+        Some(key)
+    }
+}
+
+/// Implements [`Argument`] for the types that are sent as texts.
 macro_rules! arguments {
-    ($($type:ty: |$value:ident, $key:pat, $texts:pat_param| $put:expr, $take:expr;)*) => {$(
+    ($($type:ty: |$value:ident, $texts:pat_param| $put:expr, $take:expr;)*) => {$(
         impl<'a> Argument<'a> for $type {
-            fn put(&self, $key: &mut i64, $texts: &mut ListBuffer) {
+            fn put(&self, $texts: &mut ListBuffer) {
                 let $value = self;
                 $put
             }
 
-            fn take($key: i64, $texts: &mut dyn Iterator<Item = &'a str>) -> Option<Self> {
+            fn take(_key: i64, $texts: &mut dyn Iterator<Item = &'a str>) -> Option<Self> {
                 $take
             }
         }
@@ -177,16 +201,15 @@ macro_rules! arguments {
 }
 
 arguments! {
-    i64: |value, key, _| *key = *value, Some(key);
-    &'a str: |value, _, texts| texts.push(value), Some(texts.next().unwrap_or_default());
-    Vec<&'a str>: |value, _, texts| value.iter().for_each(|text| texts.push(text)), Some(texts.collect());
-    Vec<i64>: |value, _, texts| value.iter().for_each(|key| texts.push(&&*key.to_string())),
+    &'a str: |value, texts| texts.push(value), Some(texts.next().unwrap_or_default());
+    Vec<&'a str>: |value, texts| value.iter().for_each(|text| texts.push(text)), Some(texts.collect());
+    Vec<i64>: |value, texts| value.iter().for_each(|key| texts.push(&&*key.to_string())),
         texts.map(|key| key.parse().ok()).collect();
-    Option<i64>: |value, _, texts| texts.push(&&*value.map_or(String::new(), |key| key.to_string())),
+    Option<i64>: |value, texts| texts.push(&&*value.map_or(String::new(), |key| key.to_string())),
         Some(texts.next().and_then(|key| key.parse().ok()));
-    EventKind: |value, _, texts| texts.push(&value.name()),
+    EventKind: |value, texts| texts.push(&value.name()),
         texts.next().map(|name| if name == "signal" { Self::Signal } else { Self::Message });
-    ClusterVariableScope: |value, _, texts| texts.push(&value.name()), Self::from_name(texts.next()?);
+    ClusterVariableScope: |value, texts| texts.push(&value.name()), Self::from_name(texts.next()?);
 }
 
 #[cfg(test)]
@@ -201,7 +224,7 @@ mod tests {
             let bytes = request.encode(5);
             let frame = QueryFrame::take(&bytes).unwrap();
             assert_eq!((frame.question, frame.key, &frame.texts.iter().collect::<Vec<_>>()[..]), expected);
-            assert_eq!(frame.from, 5);
+            assert_eq!((frame.from, request.key()), (5, frame.key));
             assert!(format!("{:?}", Query::decode(&frame)).contains(&format!("{request:?}")));
         }
         check(&ListTimers {}, ("timers", -1, &[]));
