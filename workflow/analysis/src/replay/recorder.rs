@@ -200,12 +200,14 @@ impl Recorder {
         self.find(element_key).into_iter().for_each(|(recording, _)| recording.note(flaw));
     }
 
-    /// Adds an input for the target with this key.
+    /// Adds an input for the target with this key. It becomes the cause of the next steps, unless it has an echo or
+    /// `keeps_cause` is set.
     fn input(
         &mut self,
         element_key: i64,
         target: (Target, i64),
         echo: Option<Place>,
+        keeps_cause: bool,
         request: impl FnOnce() -> Request,
     ) {
         if self.is_replay {
@@ -219,7 +221,9 @@ impl Recorder {
         opened.has_input = true;
         let (place, request, time_ms, step_count) =
             (opened.place, request(), recording.end_ms, recording.step_count());
-        recording.cause = if echo.is_none() { Some(recording.inputs.len()) } else { recording.cause };
+        if echo.is_none() && !keeps_cause {
+            recording.cause = Some(recording.inputs.len());
+        }
         recording.input_bytes += size_of::<Input>() + request.value.len();
         recording.inputs.push(Input { time_ms, place, echo, request, cluster_variables, step_count });
     }
@@ -360,7 +364,7 @@ impl Recorder {
                         &ProcessInstanceValue::default(),
                     )
                 };
-                self.input(key, (Target::Element, key), None, request);
+                self.input(key, (Target::Element, key), None, false, request);
             }
             (Some(ProcessInstanceIntent::Suspended), Some((recording, _))) => recording.note(Flaw::Suspended),
             (_, Some((recording, owner))) if is_end => {
@@ -457,7 +461,7 @@ impl Recorder {
             _ if variables.is_empty() => return,
             _ => return self.update(element_key, VariableDocumentUpdateSemantic::Local, variables),
         };
-        self.input(element_key, (Target::Job, header.key), None, || {
+        self.input(element_key, (Target::Job, header.key), None, false, || {
             Request::new(ValueType::Job, intent, &command)
         });
     }
@@ -489,7 +493,7 @@ impl Recorder {
             tenant_id: DEFAULT_TENANT,
             ..*value
         };
-        self.input(value.element_instance_key, (Target::Task, key), None, || {
+        self.input(value.element_instance_key, (Target::Task, key), None, false, || {
             Request::new(ValueType::UserTask, intent, &command)
         });
     }
@@ -511,7 +515,7 @@ impl Recorder {
                     &command,
                 )
             };
-            self.input(element_key, (Target::Message, key), is_local.then_some(echo), request);
+            self.input(element_key, (Target::Message, key), is_local.then_some(echo), false, request);
         } else if let Some((recording, owner)) = self.find(element_key)
             && !recording.by_key.contains_key(&(Target::Message, key))
         {
@@ -527,7 +531,7 @@ impl Recorder {
             }
             (Some(TimerIntent::Triggered), Some(_)) => {
                 let request = || Request::new(ValueType::Timer, TimerIntent::Trigger, &TimerValue::default());
-                self.input(value.element_instance_key, (Target::Timer, key), None, request);
+                self.input(value.element_instance_key, (Target::Timer, key), None, false, request);
             }
             (Some(TimerIntent::Triggered), None) if value.element_instance_key < 0 => {
                 self.set_start(value.process_instance_key, || {
@@ -558,13 +562,10 @@ impl Recorder {
         } else if intent == IncidentIntent::Resolved.into() {
             let request =
                 || Request::new(ValueType::Incident, IncidentIntent::Resolve, &IncidentValue::default());
-            let cause = recording.cause;
-            self.input(element_key, (Target::Incident, key), None, request);
             // The engine resolves the incidents of an element that ends. The next steps still follow from the earlier input.
-            self.find(element_key)
-                .filter(|_| is_follow_up)
-                .into_iter()
-                .for_each(|(recording, _)| recording.cause = cause);
+            self.input(element_key, (Target::Incident, key), None, is_follow_up, request);
+            // The lookup notes the flaw if this input has made the recording too large.
+            self.find(element_key);
         }
     }
 
@@ -583,7 +584,7 @@ impl Recorder {
     ) {
         let value = VariableDocumentValue { update_semantics, variables, ..Default::default() };
         let request = || Request::new(ValueType::VariableDocument, VariableDocumentIntent::Update, &value);
-        self.input(scope_key, (Target::Element, scope_key), None, request);
+        self.input(scope_key, (Target::Element, scope_key), None, false, request);
     }
 
     /// Handles a signal, or the result of a job whose own record omits it.
@@ -611,7 +612,7 @@ impl Recorder {
         let Some((recording, owner)) = self.find(scope_key) else { return };
         if let Some(request) = request {
             let echo = recording.open(Target::Signal, scope_key, owner, target_element_id).place;
-            self.input(scope_key, (Target::Element, scope_key), Some(echo), || request);
+            self.input(scope_key, (Target::Element, scope_key), Some(echo), false, || request);
         } else if !variables.is_empty() && recording.flaw == Some(Flaw::NoResults) {
             recording.add_result(owner, variables);
         }
@@ -629,7 +630,7 @@ impl Recorder {
                 &command,
             )
         };
-        self.input(key, (Target::Element, key), Some(echo), request);
+        self.input(key, (Target::Element, key), Some(echo), false, request);
     }
 
     fn cluster_variable(&mut self, intent: Intent, stored: &ClusterVariableValue<'_>) {
