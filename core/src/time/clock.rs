@@ -1,8 +1,8 @@
 //! The clock. No other module asks the operating system for the time.
 //!
 //! *Monotonic* nanoseconds since the creation of the clock are for deadlines, timeouts and latencies. *Wall*
-//! milliseconds are the engine's time. Operators may change the wall clock, and in test mode a [`ClockControl`] stops,
-//! sets and shifts it. In the simulator both come from a [`SimulatedTime`].
+//! milliseconds are the engine's time. Operators may change the wall clock. In the simulator both come from a
+//! [`SimulatedTime`].
 //!
 //! All clones of a clock show the same time.
 
@@ -11,28 +11,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-/// The value of `pinned_ms` for a running clock. No wall clock shows this time.
-const RUNNING: i64 = i64::MIN;
-
 /// A clock.
 #[derive(Debug, Clone)]
 pub struct Clock {
     source: Source,
-    adjustment: Arc<Adjustment>,
 }
 
 #[derive(Debug, Clone)]
 enum Source {
     System { born: Instant },
     Simulated(Arc<Simulated>),
-}
-
-#[derive(Debug)]
-struct Adjustment {
-    /// The time of a stopped clock, or `RUNNING`.
-    pinned_ms: AtomicI64,
-    /// Added to the source's wall time while the clock runs.
-    offset_ms: AtomicI64,
 }
 
 #[derive(Debug, Default)]
@@ -50,12 +38,6 @@ pub struct Now {
     pub monotonic_ns: u64,
 }
 
-/// Changes the wall time in test mode. Wake the shards after each change.
-#[derive(Debug, Clone)]
-pub struct ClockControl {
-    clock: Clock,
-}
-
 /// Advances a simulated clock.
 #[derive(Debug, Clone)]
 pub struct SimulatedTime {
@@ -65,26 +47,21 @@ pub struct SimulatedTime {
 impl Clock {
     /// The machine's clock.
     pub fn system() -> Self {
-        Self::over(Source::System { born: Instant::now() })
+        Self { source: Source::System { born: Instant::now() } }
     }
 
     /// A simulated clock that starts at `wall` and 0 ns.
     pub fn simulated(wall: Timestamp) -> (Self, SimulatedTime) {
         let time =
             Arc::new(Simulated { monotonic_ns: AtomicU64::new(0), wall_ms: AtomicI64::new(wall.ms()) });
-        (Self::over(Source::Simulated(time.clone())), SimulatedTime { time })
-    }
-
-    fn over(source: Source) -> Self {
-        let adjustment = Adjustment { pinned_ms: AtomicI64::new(RUNNING), offset_ms: AtomicI64::new(0) };
-        Self { source, adjustment: Arc::new(adjustment) }
+        (Self { source: Source::Simulated(time.clone()) }, SimulatedTime { time })
     }
 
     /// Wall time.
     pub fn wall(&self) -> Timestamp {
-        match self.adjustment.pinned_ms.load(Ordering::Acquire) {
-            RUNNING => self.source_wall().plus_ms(self.adjustment.offset_ms.load(Ordering::Relaxed)),
-            pinned => Timestamp(pinned),
+        match &self.source {
+            Source::System { .. } => Timestamp(epoch_ms(SystemTime::now())),
+            Source::Simulated(time) => Timestamp(time.wall_ms.load(Ordering::Acquire)),
         }
     }
 
@@ -103,30 +80,14 @@ impl Clock {
         Now { wall: self.wall(), monotonic_ns: self.monotonic_ns() }
     }
 
-    /// The monotonic time at which the wall clock will show `due`, if the wall clock is not set meanwhile. `u64::MAX`
-    /// when the clock is stopped before `due`.
+    /// The monotonic time at which the wall clock will show `due`, if the wall clock is not set meanwhile.
     pub fn monotonic_ns_at(&self, due: Timestamp) -> u64 {
         let now = self.now();
         if due <= now.wall {
             return now.monotonic_ns;
         }
-        if self.adjustment.pinned_ms.load(Ordering::Acquire) != RUNNING {
-            return u64::MAX;
-        }
         let wait_ms = due.ms_since(now.wall) as u64;
         now.monotonic_ns.saturating_add(wait_ms.saturating_mul(1_000_000))
-    }
-
-    /// A handle that changes this clock and all its clones.
-    pub fn control(&self) -> ClockControl {
-        ClockControl { clock: self.clone() }
-    }
-
-    fn source_wall(&self) -> Timestamp {
-        match &self.source {
-            Source::System { .. } => Timestamp(epoch_ms(SystemTime::now())),
-            Source::Simulated(time) => Timestamp(time.wall_ms.load(Ordering::Acquire)),
-        }
     }
 }
 
@@ -136,42 +97,6 @@ fn epoch_ms(time: SystemTime) -> i64 {
     match time.duration_since(UNIX_EPOCH) {
         Ok(since) => saturate(since.as_millis()),
         Err(before) => -saturate(before.duration().as_millis()),
-    }
-}
-
-impl ClockControl {
-    /// The current wall time.
-    pub fn now(&self) -> Timestamp {
-        self.clock.wall()
-    }
-
-    /// Stops the clock at the current time.
-    pub fn pin(&self) {
-        self.set(self.clock.wall());
-    }
-
-    /// Stops the clock at `time`.
-    pub fn set(&self, time: Timestamp) {
-        assert_ne!(time.ms(), RUNNING, "this time marks a running clock");
-        self.clock.adjustment.pinned_ms.store(time.ms(), Ordering::Release);
-    }
-
-    /// Shifts a running or stopped clock by `ms`.
-    pub fn add(&self, ms: i64) {
-        let adjustment = &self.clock.adjustment;
-        match adjustment.pinned_ms.load(Ordering::Acquire) {
-            RUNNING => {
-                let offset = adjustment.offset_ms.load(Ordering::Relaxed).saturating_add(ms);
-                adjustment.offset_ms.store(offset, Ordering::Release);
-            }
-            pinned => self.set(Timestamp(pinned.saturating_add(ms).max(RUNNING + 1))),
-        }
-    }
-
-    /// Lets the clock run with the source's time again.
-    pub fn reset(&self) {
-        self.clock.adjustment.offset_ms.store(0, Ordering::Relaxed);
-        self.clock.adjustment.pinned_ms.store(RUNNING, Ordering::Release);
     }
 }
 
@@ -214,26 +139,6 @@ mod tests {
     }
 
     #[test]
-    fn control_pins_sets_and_shifts_all_clones() {
-        let (clock, time) = Clock::simulated(Timestamp(1000));
-        let control = clock.clone().control();
-        let check = |step: &str, wall: i64| assert_eq!(clock.wall(), Timestamp(wall), "{step}");
-        control.add(50);
-        check("add to a running clock", 1050);
-        time.advance_ns(10_000_000);
-        check("it runs on", 1060);
-        control.pin();
-        time.advance_ns(10_000_000);
-        check("pinned", 1060);
-        control.add(-60);
-        check("add to a stopped clock", 1000);
-        control.set(Timestamp(5));
-        check("set", 5);
-        control.reset();
-        check("reset", 1020);
-    }
-
-    #[test]
     fn wall_deadlines_become_monotonic_ones() {
         let (clock, time) = Clock::simulated(Timestamp(1000));
         time.advance_ns(7_000_000);
@@ -241,8 +146,6 @@ mod tests {
         check(900, 7_000_000);
         check(1010, 10_000_000);
         check(i64::MAX, u64::MAX);
-        clock.control().pin();
-        check(1010, u64::MAX);
         check(1007, 7_000_000);
     }
 }

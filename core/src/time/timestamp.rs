@@ -8,19 +8,9 @@ use std::fmt;
 pub struct Timestamp(pub i64);
 
 impl Timestamp {
-    /// The earliest timestamp.
-    pub const MIN: Self = Self(i64::MIN);
-    /// The latest timestamp; stands for "never".
-    pub const MAX: Self = Self(i64::MAX);
-
     /// The number of milliseconds.
     pub const fn ms(self) -> i64 {
         self.0
-    }
-
-    /// Adds milliseconds, limited to `MIN` and `MAX`.
-    pub const fn plus_ms(self, ms: i64) -> Self {
-        Self(self.0.saturating_add(ms))
     }
 
     /// Milliseconds since `earlier`; negative when it is later.
