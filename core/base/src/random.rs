@@ -1,7 +1,7 @@
 //! SplitMix64 (Steele, Lea, Flood 2014), a random number generator that gives the same numbers on every machine.
 
 /// A seeded sequence of random numbers.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct SimRandom(u64);
 
 impl SimRandom {

@@ -52,12 +52,10 @@ pub(super) struct WriteInFlight {
     pub(super) range: std::ops::Range<usize>,
 }
 
+#[derive(Default)]
 pub(super) struct State {
     pub(super) random: SimRandom,
     pub(super) time: SimTime,
-    /// Completion times of operations in flight, each with a unique number.
-    pub(super) due: BTreeSet<(u64, u64)>,
-    pub(super) next_ticket: u64,
     pub(super) index: u64,
     pub(super) crash_at: Option<u64>,
     pub(super) is_crashed: bool,
@@ -93,24 +91,9 @@ impl SimDisk {
         Self(Arc::new(Mutex::new(State {
             random: SimRandom::new(seed),
             time,
-            due: BTreeSet::new(),
-            next_ticket: 0,
-            index: 0,
-            crash_at: None,
-            is_crashed: false,
-            directories: BTreeSet::new(),
-            names: BTreeMap::new(),
-            durable_names: BTreeMap::new(),
-            name_changes: Vec::new(),
-            inodes: BTreeMap::new(),
             next_inode: 1,
-            writes_in_flight: BTreeMap::new(),
-            next_sequence: 0,
-            injected: BTreeMap::new(),
-            rates: FaultRates::default(),
-            space_bytes: None,
             latency_ns: (20_000, 200_000),
-            is_inspected: false,
+            ..State::default()
         })))
     }
 
@@ -141,11 +124,6 @@ impl SimDisk {
     /// The simulated time.
     pub fn now_ns(&self) -> u64 {
         self.lock().time.now_ns()
-    }
-
-    /// Completion time of the next operation of this disk.
-    pub fn next_due_ns(&self) -> Option<u64> {
-        self.lock().due.first().map(|(due_ns, _)| *due_ns)
     }
 
     /// Sets the range of an operation's latency.
@@ -264,17 +242,11 @@ pub(super) fn put(content: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
     content.extend_from_slice(appended);
 }
 
-/// Whether an operation is executed normally or with a fault.
-pub(super) enum Verdict {
-    Normal,
-    Faulty(Fault),
-}
-
 impl State {
-    /// Counts an operation and decides about its fault. Fails after a crash.
-    pub(super) fn step(&mut self, operation: &'static str, path: &Path) -> Result<Verdict, IoError> {
+    /// Counts an operation and returns its fault, if it has one. Fails after a crash.
+    pub(super) fn step(&mut self, operation: &'static str, path: &Path) -> Result<Option<Fault>, IoError> {
         if self.is_inspected {
-            return Ok(Verdict::Normal);
+            return Ok(None);
         }
         if self.is_crashed || self.crash_at == Some(self.index) {
             self.is_crashed = true;
@@ -284,11 +256,11 @@ impl State {
         self.index += 1;
         self.time.advance_to(self.time.now_ns() + 1000);
         if let Some(fault) = self.injected.remove(&index) {
-            return Ok(Verdict::Faulty(fault));
+            return Ok(Some(fault));
         }
         let rates = self.rates;
         if rates == FaultRates::default() {
-            return Ok(Verdict::Normal);
+            return Ok(None);
         }
         let is_write = operation.contains("write") || operation == "fdatasync";
         let is_read = matches!(operation, "read" | "map");
@@ -301,10 +273,18 @@ impl State {
         ];
         for (applies, rate, fault) in choices {
             if applies && rate > 0 && self.random.happens(rate) {
-                return Ok(Verdict::Faulty(fault));
+                return Ok(Some(fault));
             }
         }
-        Ok(Verdict::Normal)
+        Ok(None)
+    }
+
+    /// Counts an operation that no fault affects except for an error.
+    pub(super) fn plain_step(&mut self, operation: &'static str, path: &Path) -> Result<(), IoError> {
+        match self.step(operation, path)? {
+            Some(Fault::Error(errno)) => Err(IoError::new(operation, path, errno)),
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn write(
@@ -318,21 +298,21 @@ impl State {
     ) -> Result<(), IoError> {
         let mut bytes = std::borrow::Cow::Borrowed(bytes);
         match self.step(operation, path)? {
-            Verdict::Normal => {}
-            Verdict::Faulty(Fault::Lost) => return Ok(()),
-            Verdict::Faulty(Fault::Misdirected(by)) => {
+            None => {}
+            Some(Fault::Lost) => return Ok(()),
+            Some(Fault::Misdirected(by)) => {
                 offset = offset.saturating_add_signed(by as isize);
             }
-            Verdict::Faulty(Fault::BitRot) => {
+            Some(Fault::BitRot) => {
                 let at = self.random.below(bytes.len() as u64) as usize;
                 bytes.to_mut()[at] ^= 1 << self.random.below(8);
             }
-            Verdict::Faulty(Fault::ShortWrite) => {
+            Some(Fault::ShortWrite) => {
                 let half = bytes.len() / 2 / SECTOR_BYTES * SECTOR_BYTES;
                 self.store(inode, offset, &bytes[..half], false);
                 return Err(IoError::new(operation, path, libc::EIO));
             }
-            Verdict::Faulty(Fault::Error(errno)) => {
+            Some(Fault::Error(errno)) => {
                 for (at, sector) in bytes.chunks(SECTOR_BYTES).enumerate() {
                     if self.random.happens(500_000) {
                         self.store(inode, offset + at * SECTOR_BYTES, sector, false);
@@ -383,8 +363,8 @@ impl State {
 
     pub(super) fn sync(&mut self, path: &Path, inode: u64) -> Result<(), IoError> {
         match self.step("fdatasync", path)? {
-            Verdict::Faulty(Fault::Error(errno)) => return Err(IoError::new("fdatasync", path, errno)),
-            Verdict::Faulty(Fault::Lost) => return Ok(()),
+            Some(Fault::Error(errno)) => return Err(IoError::new("fdatasync", path, errno)),
+            Some(Fault::Lost) => return Ok(()),
             _ => {}
         }
         let inode = self.inodes.get_mut(&inode).expect("an open file has an inode");
@@ -396,9 +376,7 @@ impl State {
     }
 
     pub(super) fn open(&mut self, path: &Path, options: OpenOptions) -> Result<u64, IoError> {
-        if let Verdict::Faulty(Fault::Error(errno)) = self.step("open", path)? {
-            return Err(IoError::new("open", path, errno));
-        }
+        self.plain_step("open", path)?;
         match self.names.get(path) {
             Some(_) if options.exclusive => Err(IoError::new("open", path, libc::EEXIST)),
             Some(inode) => Ok(*inode),

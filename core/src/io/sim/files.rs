@@ -4,7 +4,7 @@ use std::ops::{Deref, Range};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::disk::{NameChange, SimDisk, State, Verdict, set_length};
+use super::disk::{NameChange, SimDisk, State, set_length};
 use super::fault::Fault;
 use crate::io::file::FileKind;
 use crate::io::{DirectoryEntry, File, Files, IoError, Mapping, OpenOptions};
@@ -13,13 +13,6 @@ pub(super) fn inode_of(file: &File) -> u64 {
     match file.kind() {
         FileKind::Simulated(inode) => *inode,
         FileKind::Real(_) => panic!("a real file given to the simulator"),
-    }
-}
-
-fn plain_step(state: &mut State, operation: &'static str, path: &Path) -> Result<(), IoError> {
-    match state.step(operation, path)? {
-        Verdict::Faulty(Fault::Error(errno)) => Err(IoError::new(operation, path, errno)),
-        _ => Ok(()),
     }
 }
 
@@ -60,14 +53,14 @@ impl Mapping for SimMapping {
 impl Files for SimDisk {
     fn create_directories(&self, path: &Path) -> Result<(), IoError> {
         let mut state = self.lock();
-        plain_step(&mut state, "create directory", path)?;
+        state.plain_step("create directory", path)?;
         state.directories.extend(path.ancestors().map(Path::to_owned));
         Ok(())
     }
 
     fn list(&self, path: &Path) -> Result<Vec<DirectoryEntry>, IoError> {
         let mut state = self.lock();
-        plain_step(&mut state, "list directory", path)?;
+        state.plain_step("list directory", path)?;
         if !state.directories.contains(path) {
             return Err(IoError::new("list directory", path, libc::ENOENT));
         }
@@ -90,11 +83,11 @@ impl Files for SimDisk {
 
     fn read_at(&self, file: &File, offset: u64, buffer: &mut [u8]) -> Result<usize, IoError> {
         let mut state = self.lock();
-        let verdict = state.step("read", file.path())?;
+        let fault = state.step("read", file.path())?;
         let mut offset = offset as usize;
-        match verdict {
-            Verdict::Faulty(Fault::Error(errno)) => return Err(IoError::new("read", file.path(), errno)),
-            Verdict::Faulty(Fault::Misdirected(by)) => offset = offset.saturating_add_signed(by as isize),
+        match fault {
+            Some(Fault::Error(errno)) => return Err(IoError::new("read", file.path(), errno)),
+            Some(Fault::Misdirected(by)) => offset = offset.saturating_add_signed(by as isize),
             _ => {}
         }
         let inode = state.content(file, "read")?;
@@ -104,7 +97,7 @@ impl Files for SimDisk {
             return Err(IoError::new("read", file.path(), libc::EIO));
         }
         buffer[..count].copy_from_slice(&inode.current[offset.min(end)..end]);
-        if matches!(verdict, Verdict::Faulty(Fault::BitRot)) && count > 0 {
+        if fault == Some(Fault::BitRot) && count > 0 {
             let at = state.random.below(count as u64) as usize;
             buffer[at] ^= 1 << state.random.below(8);
         }
@@ -132,7 +125,7 @@ impl Files for SimDisk {
 
     fn allocate(&self, file: &File, length: u64) -> Result<(), IoError> {
         let mut state = self.lock();
-        plain_step(&mut state, "fallocate", file.path())?;
+        state.plain_step("fallocate", file.path())?;
         let inode = state.writable(file, "fallocate")?;
         let length = length as usize;
         state.check_space("fallocate", file.path(), inode, length)?;
@@ -145,7 +138,7 @@ impl Files for SimDisk {
 
     fn truncate(&self, file: &File, length: u64) -> Result<(), IoError> {
         let mut state = self.lock();
-        plain_step(&mut state, "set length", file.path())?;
+        state.plain_step("set length", file.path())?;
         let (inode, length) = (state.writable(file, "set length")?, length as usize);
         let inode = state.inodes.get_mut(&inode).expect("just seen");
         assert!(length <= inode.current.len(), "a file does not grow by this");
@@ -160,7 +153,7 @@ impl Files for SimDisk {
 
     fn rename(&self, from: &Path, to: &Path) -> Result<(), IoError> {
         let mut state = self.lock();
-        plain_step(&mut state, "rename", from)?;
+        state.plain_step("rename", from)?;
         let Some(inode) = state.names.remove(from) else {
             return Err(IoError::new("rename", from, libc::ENOENT));
         };
@@ -171,7 +164,7 @@ impl Files for SimDisk {
 
     fn unlink(&self, path: &Path) -> Result<(), IoError> {
         let mut state = self.lock();
-        plain_step(&mut state, "unlink", path)?;
+        state.plain_step("unlink", path)?;
         if state.names.remove(path).is_none() {
             return Err(IoError::new("unlink", path, libc::ENOENT));
         }
@@ -181,14 +174,14 @@ impl Files for SimDisk {
 
     fn sync_directory(&self, path: &Path) -> Result<(), IoError> {
         let mut state = self.lock();
-        plain_step(&mut state, "fsync of directory", path)?;
+        state.plain_step("fsync of directory", path)?;
         state.sync_names(path);
         Ok(())
     }
 
     fn map(&self, file: &File, length: usize) -> Result<Box<dyn Mapping>, IoError> {
         let mut state = self.lock();
-        plain_step(&mut state, "map", file.path())?;
+        state.plain_step("map", file.path())?;
         let inode = state.content(file, "map")?;
         let mut bytes = Arc::clone(&inode.current);
         if bytes.len() != length {

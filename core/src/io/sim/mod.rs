@@ -14,7 +14,7 @@
 //!
 //! All disks and the network ([`SimNetwork`], with its own fault model) of a simulation share one clock ([`SimTime`]),
 //! which advances by the simulated latencies. Each node has one `Io` on both ([`SimDisk::io_on`]). To drive several
-//! nodes, poll them in turn. When none has work left, advance the clock to the earliest `next_due_ns`.
+//! nodes, poll them in turn. When none has work left, advance the clock to the earliest [`DueTime`].
 //!
 //! A process that ends while its machine runs on keeps its page cache ([`SimDisk::process_ended`]).
 

@@ -18,7 +18,6 @@ use crate::io::{
 
 struct Pending {
     due_ns: u64,
-    ticket: u64,
     sequence: u64,
     token: Token,
     operation: Operation,
@@ -43,9 +42,8 @@ pub struct DueTime {
 impl DueTime {
     /// Simulated nanoseconds; `None` while no operation can complete.
     pub fn get(&self) -> Option<u64> {
-        let disk_ns = Some(self.disk_ns.load(Ordering::Relaxed)).filter(|due_ns| *due_ns != u64::MAX);
         let network = self.network.as_ref().and_then(|(network, io)| network.next_ready(*io));
-        disk_ns.into_iter().chain(network.map(|(due_ns, _)| due_ns)).min()
+        self.disk_ns().into_iter().chain(network.map(|(due_ns, _)| due_ns)).min()
     }
 
     /// The number of this `Io` in the network.
@@ -92,13 +90,9 @@ impl SimIo {
     }
 
     fn complete(&mut self, at: usize) -> Completion {
-        let Pending { sequence, token, operation, due_ns, ticket } = self.pending.swap_remove(at);
+        let Pending { sequence, token, operation, due_ns } = self.pending.swap_remove(at);
         self.note_due();
-        {
-            let mut state = self.disk.lock();
-            state.time.advance_to(due_ns);
-            state.due.remove(&(due_ns, ticket));
-        }
+        self.disk.lock().time.advance_to(due_ns);
         let (result, buffer) = match operation {
             Operation::Write { file, offset, buffer, range, durability } => {
                 let is_durable = match durability {
@@ -128,13 +122,6 @@ impl SimIo {
     fn next_due(&self) -> Option<usize> {
         let key = |at: &usize| (self.pending[*at].due_ns, self.pending[*at].sequence);
         (0..self.pending.len()).min_by_key(key)
-    }
-
-    /// When the next operation of this `Io` can complete.
-    pub fn next_due_ns(&self) -> Option<u64> {
-        let disk_ns = self.next_due().map(|at| self.pending[at].due_ns);
-        let network_ns = self.next_network().map(|(due_ns, _)| due_ns);
-        disk_ns.into_iter().chain(network_ns).min()
     }
 
     fn next_network(&self) -> Option<(u64, u64)> {
@@ -176,10 +163,6 @@ impl Drop for SimIo {
     fn drop(&mut self) {
         if let Some(attachment) = &self.attachment {
             attachment.network.unregister(attachment.io);
-        }
-        let mut state = self.disk.lock();
-        for pending in &self.pending {
-            state.due.remove(&(pending.due_ns, pending.ticket));
         }
     }
 }
@@ -226,11 +209,8 @@ impl Io for SimIo {
         let (shortest, longest) = state.latency_ns;
         let latency_ns = shortest + state.random.below(longest - shortest);
         let due_ns = state.time.now_ns() + latency_ns;
-        let ticket = state.next_ticket;
-        state.next_ticket += 1;
-        state.due.insert((due_ns, ticket));
         drop(state);
-        self.pending.push(Pending { due_ns, ticket, sequence, token, operation });
+        self.pending.push(Pending { due_ns, sequence, token, operation });
         self.note_due();
         Ok(())
     }

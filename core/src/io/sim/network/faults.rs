@@ -44,11 +44,6 @@ impl SimNetwork {
         cuts.into_iter().for_each(|(from, to)| self.heal(from, to));
     }
 
-    /// Delays a link until the given time.
-    pub fn clog(&self, from: IpAddr, to: IpAddr, until_ns: u64) {
-        self.lock().clogged_until_ns.insert((from, to), until_ns);
-    }
-
     /// Resets all connections between two nodes. Returns their number.
     pub fn reset(&self, one: IpAddr, other: IpAddr) -> usize {
         let mut state = self.lock();

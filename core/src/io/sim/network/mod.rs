@@ -90,6 +90,7 @@ pub(super) struct Listener {
 /// Transforms the bytes sent in one direction of a connection. The first argument identifies the direction.
 pub type Relay = Box<dyn FnMut(u64, &[u8]) -> Vec<u8> + Send>;
 
+#[derive(Default)]
 pub(super) struct NetworkState {
     relay: Option<Relay>,
     random: SimRandom,
@@ -126,21 +127,12 @@ impl SimNetwork {
     /// A network whose random choices follow from `seed`. Its disks must use the same `time`.
     pub fn new(seed: u64, time: SimTime) -> Self {
         Self(Arc::new(Mutex::new(NetworkState {
-            relay: None,
             random: SimRandom::new(seed),
             time,
-            rates: NetworkRates::default(),
-            counts: NetworkCounts::default(),
-            connections: BTreeMap::new(),
-            listeners: BTreeMap::new(),
-            operations: BTreeMap::new(),
             next_id: 1,
             next_port: 32_768,
-            cuts: BTreeSet::new(),
-            clogged_until_ns: BTreeMap::new(),
             is_changed: true,
-            changed: BTreeSet::new(),
-            ready: BTreeMap::new(),
+            ..NetworkState::default()
         })))
     }
 
