@@ -86,7 +86,8 @@ impl fmt::Display for ExitCode {
 }
 
 /// A reason to end the process. Components return it instead of exiting, so that the simulator can run them.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{code}: {reason}")]
 pub struct Fatal {
     /// The kind of reason.
     pub code: ExitCode,
@@ -105,14 +106,6 @@ impl Fatal {
         exit(self.code, &self.reason)
     }
 }
-
-impl fmt::Display for Fatal {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}: {}", self.code, self.reason)
-    }
-}
-
-impl std::error::Error for Fatal {}
 
 /// Prints the reason and ends the process without destructors or exit handlers. Other threads run until the end, and
 /// the state that destructors would use may be the broken one.

@@ -1,4 +1,4 @@
-//! SIGTERM and SIGINT as a flag and a readable file descriptor.
+//! SIGTERM and SIGINT as a flag that a thread can wait for.
 //!
 //! The handler stores the signal number and writes to an event; both are async-signal-safe. A second signal
 //! ends the process at once. Signals within a second of the first are ignored: a terminal signals a whole process
@@ -11,7 +11,6 @@
 use crate::exit::ExitCode;
 use crate::platform::Event;
 use std::io;
-use std::os::fd::RawFd;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicI32, AtomicI64, Ordering};
 
@@ -89,11 +88,6 @@ impl StopSignals {
     /// The first signal received.
     pub fn received(&self) -> Option<StopSignal> {
         received()
-    }
-
-    /// A descriptor that becomes readable with the first signal and stays so. For `AsyncFd` or poll; do not close it.
-    pub fn raw_fd(&self) -> RawFd {
-        self.event.descriptor()
     }
 
     /// Sleeps until a signal comes.

@@ -202,14 +202,6 @@ impl Index {
         Self(self.0 + 1)
     }
 
-    /// The index before this one; `None` for 0.
-    pub const fn previous(self) -> Option<Self> {
-        match self.0 {
-            0 => None,
-            index => Some(Self(index - 1)),
-        }
-    }
-
     /// Number of entries in `(earlier, self]`; 0 when `earlier` is later.
     pub const fn distance_from(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
@@ -224,8 +216,6 @@ pub struct Position(i64);
 impl Position {
     /// No record, for example as the source of a command from a client.
     pub const NONE: Self = Self(-1);
-    /// The first record of a partition.
-    pub const FIRST: Self = Self(1);
 
     /// `None` unless the number is at least 1, or -1 for [`Position::NONE`].
     pub const fn new(position: i64) -> Option<Self> {
@@ -235,22 +225,6 @@ impl Position {
     /// The number, -1 for none.
     pub const fn get(self) -> i64 {
         self.0
-    }
-
-    /// Whether this is the position of a record.
-    pub const fn is_some(self) -> bool {
-        self.0 >= 1
-    }
-
-    /// The position `count` records later. Panics for [`Position::NONE`].
-    pub const fn plus(self, count: u32) -> Self {
-        assert!(self.is_some(), "no record is behind none");
-        Self(self.0 + count as i64)
-    }
-
-    /// The next position. Panics for [`Position::NONE`].
-    pub const fn next(self) -> Self {
-        self.plus(1)
     }
 }
 
@@ -344,8 +318,7 @@ mod tests {
         assert_eq!(format!("{:?} {}", BrokerId::list(&[0, 2]), BrokerId(2).node()), "[0, 2] 3");
         assert_eq!(Position::new(0), None);
         assert_eq!(Position::new(-1), Some(Position::NONE));
-        assert_eq!(Index::ZERO.previous(), None);
         assert_eq!(Index::new(7).distance_from(Index::new(9)), 0);
-        assert_eq!(Position::FIRST.plus(4).to_string(), "5");
+        assert_eq!(Position(5).to_string(), "5");
     }
 }

@@ -30,27 +30,23 @@ pub struct PortableIo {
     depth_max: usize,
 }
 
+fn failed(operation: &'static str, error: &std::io::Error) -> BackendError {
+    BackendError { backend: "portable", operation, errno: error.raw_os_error().unwrap_or(libc::EAGAIN) }
+}
+
 impl PortableIo {
     /// Starts the helper threads.
     ///
     /// # Errors
     /// The kernel gives no descriptor or no thread.
     pub fn new(depth_max: usize) -> Result<Self, BackendError> {
-        assert!(depth_max > 0, "a backend needs room for one operation");
-        let fail = |operation: &'static str| {
-            move |error: std::io::Error| BackendError {
-                backend: "portable",
-                operation,
-                errno: error.raw_os_error().unwrap_or(libc::EAGAIN),
-            }
+        let mut io = Self::for_network(depth_max)?;
+        let start = |name| {
+            Helper::start(name, Arc::clone(&io.files), io.waker.clone())
+                .map_err(|error| failed("start thread", &error))
         };
-        let waker = Waker::new(Event::new().map_err(fail("create event"))?);
-        let files: Arc<dyn Files> = Arc::new(RealFiles);
-        let network = PortableNetwork::new(waker.descriptor(), depth_max);
-        let start = |name| Helper::start(name, Arc::clone(&files), waker.clone());
-        let flush = Some(start("tm-flush").map_err(fail("start thread"))?);
-        let other = Some(start("tm-files").map_err(fail("start thread"))?);
-        Ok(Self { files, helpers: Helpers { flush, other }, network, waker, depth_max })
+        io.helpers = Helpers { flush: Some(start("tm-flush")?), other: Some(start("tm-files")?) };
+        Ok(io)
     }
 
     /// An instance without helper threads, for threads that use only the network.
@@ -59,11 +55,7 @@ impl PortableIo {
     /// The kernel gives no descriptor.
     pub fn for_network(depth_max: usize) -> Result<Self, BackendError> {
         assert!(depth_max > 0, "a backend needs room for one operation");
-        let waker = Event::new().map(Waker::new).map_err(|error| BackendError {
-            backend: "portable",
-            operation: "create event",
-            errno: error.raw_os_error().unwrap_or(libc::EAGAIN),
-        })?;
+        let waker = Waker::new(Event::new().map_err(|error| failed("create event", &error))?);
         let network = PortableNetwork::new(waker.descriptor(), depth_max);
         Ok(Self { files: Arc::new(RealFiles), helpers: Helpers::default(), network, waker, depth_max })
     }

@@ -122,9 +122,4 @@ impl Outbox {
     pub fn waiting_bytes(&self) -> usize {
         self.bytes.len() - self.sent
     }
-
-    /// The producer, for its metrics.
-    pub fn producer(&self) -> &Producer {
-        &self.producer
-    }
 }

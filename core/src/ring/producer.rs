@@ -16,11 +16,13 @@ pub struct Producer {
 }
 
 /// Why a claim failed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ClaimError {
     /// The consumer is behind. Reject the work or try again later; the producer's waker tells when.
+    #[error("the ring is full")]
     Full,
     /// The frame exceeds the maximum of this ring.
+    #[error("a frame of {frame_bytes} bytes exceeds the ring's limit of {frame_bytes_max} bytes")]
     TooLarge {
         /// Requested size.
         frame_bytes: usize,
@@ -28,25 +30,9 @@ pub enum ClaimError {
         frame_bytes_max: usize,
     },
     /// The consumer was dropped.
+    #[error("the ring's consumer has stopped")]
     Closed,
 }
-
-impl std::fmt::Display for ClaimError {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Full => write!(formatter, "the ring is full"),
-            Self::TooLarge { frame_bytes, frame_bytes_max } => {
-                write!(
-                    formatter,
-                    "a frame of {frame_bytes} bytes exceeds the ring's limit of {frame_bytes_max} bytes"
-                )
-            }
-            Self::Closed => write!(formatter, "the ring's consumer has stopped"),
-        }
-    }
-}
-
-impl std::error::Error for ClaimError {}
 
 /// Space for one frame, which dereferences to a `[u8]` with arbitrary old content. Fill it, then commit or publish it.
 /// Dropping a claim cancels it.
@@ -121,11 +107,6 @@ impl Producer {
     /// Bytes of the buffer in use, including padding.
     pub fn used_bytes(&self) -> usize {
         self.tail.wrapping_sub(self.shared.head.load(Ordering::Relaxed))
-    }
-
-    /// The size of the buffer.
-    pub fn capacity_bytes(&self) -> usize {
-        self.shared.buffer.capacity()
     }
 
     /// Finds the cursor for a frame that takes `space` bytes: the tail, or the start of the buffer after padding.

@@ -14,19 +14,12 @@ pub struct TimerId {
 }
 
 /// All timers are in use.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("all {capacity} timers are in use")]
 pub struct TimersFull {
     /// Total number of timers.
     pub capacity: usize,
 }
-
-impl std::fmt::Display for TimersFull {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(formatter, "all {} timers are in use", self.capacity)
-    }
-}
-
-impl std::error::Error for TimersFull {}
 
 /// A bounded set of timers, each with a value.
 #[derive(Debug)]
