@@ -13,6 +13,7 @@ use crate::backlog::Backlog;
 use crate::holds::{Holds, LogHold};
 use crate::layout::{BlockHeader, Identity};
 use crate::reader::Reader;
+use crate::recovery::LogPosition;
 
 /// Minimum distance between two entries of the sparse index, bytes.
 const SPARSE_BYTES: u64 = 256 * 1024;
@@ -161,6 +162,28 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
+    /// The state of a log that is durable up to `last`. Space for `tail_count` recent blocks is allocated in advance.
+    pub(crate) fn new(
+        identity: Identity,
+        last: LogPosition,
+        segments: Vec<Arc<SegmentView>>,
+        tail_count: usize,
+    ) -> Self {
+        Self {
+            identity,
+            durable_index: AtomicU64::new(last.index),
+            committed_index: AtomicU64::new(u64::MAX),
+            base_index: AtomicU64::new(last.index),
+            base_position: AtomicI64::new(last.next_position),
+            written_position: AtomicI64::new(last.next_position),
+            requested_snapshot: AtomicU64::new(0),
+            segments: Mutex::new(segments),
+            tail: Mutex::new(VecDeque::with_capacity(tail_count)),
+            backlog: Backlog::default(),
+            holds: Holds::default(),
+        }
+    }
+
     pub(crate) fn lock_segments(&self) -> MutexGuard<'_, Vec<Arc<SegmentView>>> {
         self.segments.lock().expect("no holder panics")
     }

@@ -61,25 +61,6 @@ impl<'a> EntryWriter<'a> {
         }
     }
 
-    /// Appends `count` bytes for the caller to fill; `None` when the entry becomes too large. Their initial content is
-    /// arbitrary.
-    pub fn reserve(&mut self, count: usize) -> Option<&mut [u8]> {
-        if !self.make_room(count) {
-            return None;
-        }
-        let start = self.end;
-        self.end += count;
-        let end = self.end;
-        Some(&mut self.batch().memory()[start..end])
-    }
-
-    /// Removes everything after the first `record_bytes` bytes of records.
-    pub fn truncate(&mut self, record_bytes: usize) {
-        assert!(record_bytes <= self.record_bytes(), "truncation beyond the end");
-        self.end = self.body + record_bytes;
-        self.is_too_large = false;
-    }
-
     /// Completes the entry. The next write includes it.
     ///
     /// # Errors

@@ -1,16 +1,13 @@
 //! Read-only access to a journal that is not open for writing.
 
-use std::collections::VecDeque;
 use std::path::Path;
-use std::sync::atomic::{AtomicI64, AtomicU64};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use tidemill_core::io::Files;
 
 use super::Journal;
 use super::open::segment_view;
 use crate::error::OpenError;
-use crate::holds::Holds;
 use crate::layout::{BlockHeader, Identity};
 use crate::options::Options;
 use crate::recovery::{Recovered, RecoveryReport, generation_of, scan_segment};
@@ -67,19 +64,7 @@ impl Recovered {
     pub fn handle(&self, files: Arc<dyn Files>, directory: &Path, options: &Options) -> JournalHandle {
         let segments =
             self.segments.iter().cloned().map(|segment| segment_view(directory, segment)).collect();
-        let shared = Shared {
-            identity: options.identity,
-            committed_index: AtomicU64::new(u64::MAX),
-            durable_index: AtomicU64::new(self.last.index),
-            base_index: AtomicU64::new(self.last.index),
-            base_position: AtomicI64::new(self.last.next_position),
-            written_position: AtomicI64::new(self.last.next_position),
-            requested_snapshot: AtomicU64::new(0),
-            segments: Mutex::new(segments),
-            tail: Mutex::new(VecDeque::new()),
-            backlog: Default::default(),
-            holds: Holds::default(),
-        };
+        let shared = Shared::new(options.identity, self.last, segments, 0);
         JournalHandle { shared: Arc::new(shared), files }
     }
 }

@@ -113,8 +113,6 @@ pub struct JournalStatus {
     pub content_bytes: u64,
     /// Bytes written including padding.
     pub written_bytes: u64,
-    /// How often a write had to wait for a prepared segment.
-    pub segment_wait_count: u64,
     /// There is no disk space for the next segment. The current one is still used, and the allocation is retried.
     /// Accept no optional work.
     pub lacks_space: bool,
@@ -150,12 +148,6 @@ impl Journal {
     /// Last index that is durable according to the flush policy.
     pub fn durable_index(&self) -> Index {
         Index::new(self.durable_index)
-    }
-
-    /// Last index that survives a power loss. It is lower than [`Journal::durable_index`] only with a delayed flush
-    /// policy.
-    pub fn synced_index(&self) -> Index {
-        Index::new(self.synced_index)
     }
 
     /// Sets the last index that readers may see. Uncommitted entries may still be truncated.

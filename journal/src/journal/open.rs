@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 use std::path::Path;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use tidemill_core::io::{DurableMethod, Files, Io, IoError, OpenOptions};
 
@@ -11,7 +11,6 @@ use super::buffers::Buffers;
 use super::prepare::Preparer;
 use super::{Journal, JournalStatus};
 use crate::error::OpenError;
-use crate::holds::Holds;
 use crate::options::Options;
 use crate::recovery::{
     LogPosition, Recovered, RecoveredSegment, RecoveryReport, clean_up, recover, segment_name,
@@ -88,19 +87,7 @@ impl Journal {
         let repairs = super::repair::Repairs::new(ranges.collect());
         let segments =
             recovered.segments.into_iter().map(|segment| segment_view(directory, segment)).collect();
-        let shared = Shared {
-            identity: options.identity,
-            durable_index: AtomicU64::new(last.index),
-            committed_index: AtomicU64::new(u64::MAX),
-            base_index: AtomicU64::new(last.index),
-            base_position: AtomicI64::new(last.next_position),
-            written_position: AtomicI64::new(last.next_position),
-            requested_snapshot: AtomicU64::new(0),
-            segments: Mutex::new(segments),
-            tail: Mutex::new(VecDeque::with_capacity(options.buffer_count)),
-            backlog: Default::default(),
-            holds: Holds::default(),
-        };
+        let shared = Shared::new(options.identity, last, segments, options.buffer_count);
         let lacks_space = preparer.is_stalled();
         let status = JournalStatus {
             buffered: !open_options.direct,

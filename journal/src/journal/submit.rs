@@ -85,7 +85,6 @@ impl Journal {
         let length = batch.block_bytes() as u64;
         let fits = |current: &Current| current.used + length <= current.bytes;
         if !self.current.as_ref().is_some_and(fits) && !self.next_segment(&batch, length) {
-            self.status.segment_wait_count += 1;
             return Err(batch);
         }
         let watermark = self.synced_index.min(batch.before.index);

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 
 use super::report::{DamageCause, DamagedRange, LostEnd};
 use super::scan::SegmentScan;
+use crate::layout::{BlockHeader, SegmentHeader};
 
 /// A segment and its scan.
 #[derive(Debug)]
@@ -28,6 +29,20 @@ pub struct LogPosition {
     pub term: u64,
     /// Position after the entry's last record.
     pub next_position: i64,
+}
+
+impl LogPosition {
+    /// The position before the first entry of a segment.
+    pub(super) fn before_segment(header: &SegmentHeader) -> Self {
+        let (term, next_position) = (header.base_term, header.base_position);
+        Self { index: header.base_index, chain: Some(header.base_chain), term, next_position }
+    }
+
+    /// The position after the last entry of a block.
+    pub(super) fn after_block(header: &BlockHeader) -> Self {
+        let (term, next_position) = (header.last_term, header.next_position);
+        Self { index: header.last_index, chain: Some(header.chain_after), term, next_position }
+    }
 }
 
 /// The result of the analysis.
@@ -122,12 +137,7 @@ impl Analyzer<'_> {
                 if !self.missing(owner, usize::MAX, header.base_index) {
                     return false;
                 }
-                self.advance(
-                    header.base_index,
-                    Some(header.base_chain),
-                    header.base_term,
-                    header.base_position,
-                );
+                self.analysis.last = LogPosition::before_segment(&header);
             }
             Some(header) => {
                 let same = header.base_index == self.analysis.last.index;
@@ -138,12 +148,7 @@ impl Analyzer<'_> {
                         return false;
                     }
                 }
-                self.advance(
-                    header.base_index,
-                    Some(header.base_chain),
-                    header.base_term,
-                    header.base_position,
-                );
+                self.analysis.last = LogPosition::before_segment(&header);
             }
             None => {
                 let first = first_block.expect("a segment without header and blocks was skipped above");
@@ -152,8 +157,7 @@ impl Analyzer<'_> {
                 if !self.record(at, 0, 4096, range, DamageCause::SegmentHeader) {
                     return false;
                 }
-                let last = self.analysis.last;
-                self.advance(first - 1, None, last.term, last.next_position);
+                self.analysis.last = LogPosition { index: first - 1, chain: None, ..self.analysis.last };
             }
         }
         self.analysis.last_live[at] = self.analysis.last.index;
@@ -175,14 +179,10 @@ impl Analyzer<'_> {
                     return false;
                 }
             }
-            self.advance(block.last_index, Some(block.chain_after), block.last_term, block.next_position);
+            self.analysis.last = LogPosition::after_block(block);
             self.analysis.last_live[at] = block.last_index;
         }
         if self.analysis.last.index < limit { self.tail(at) } else { true }
-    }
-
-    fn advance(&mut self, index: u64, chain: Option<u64>, term: u64, next_position: i64) {
-        self.analysis.last = LogPosition { index, chain, term, next_position };
     }
 
     /// Handles broken blocks with intact headers after the last intact block.
@@ -203,8 +203,7 @@ impl Analyzer<'_> {
             if !self.record(at, offset, bytes, (next.max(first), last), gap.cause) {
                 return false;
             }
-            let place = self.analysis.last;
-            self.advance(last, None, place.term, place.next_position);
+            self.analysis.last = LogPosition { index: last, chain: None, ..self.analysis.last };
         }
         true
     }

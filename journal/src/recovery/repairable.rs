@@ -78,15 +78,10 @@ fn position_at(index: u64, segments: &[ScannedSegment<'_>], start: LogPosition) 
             .filter_map(|segment| segment.scan.header)
             .find(|header| header.base_index == index)
     };
-    if let Some(header) = of_block {
-        let (term, next_position) = (header.last_term, header.next_position);
-        return Some(LogPosition { index, chain: Some(header.chain_after), term, next_position });
-    }
-    if let Some(header) = of_segment() {
-        let (term, next_position) = (header.base_term, header.base_position);
-        return Some(LogPosition { index, chain: Some(header.base_chain), term, next_position });
-    }
-    (index == start.index).then_some(start)
+    of_block
+        .map(LogPosition::after_block)
+        .or_else(|| of_segment().as_ref().map(LogPosition::before_segment))
+        .or((index == start.index).then_some(start))
 }
 
 /// Joins ranges without an intact entry between them.

@@ -276,12 +276,7 @@ fn analyze_all(
         .map(|segment| ScannedSegment { path: segment.path.clone(), scan: &segment.scan })
         .collect();
     let first = used.iter().find_map(|segment| segment.scan.header);
-    let start = first.map(|header| LogPosition {
-        index: header.base_index,
-        chain: Some(header.base_chain),
-        term: header.base_term,
-        next_position: header.base_position,
-    });
+    let start = first.as_ref().map(LogPosition::before_segment);
     // Without any segment header no block was ever completed. The log then starts after the snapshot, if there is one.
     let origin =
         LogPosition { index: 0, chain: Some(chain_start(options.identity)), term: 0, next_position: 1 };
