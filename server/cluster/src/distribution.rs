@@ -51,14 +51,6 @@ impl Distribution {
         Ok(Self { broker_count: brokers, partition_count: partitions, replication_factor: factor })
     }
 
-    /// The same brokers with another replication factor, for all possible partitions. The partitions of a topic follow
-    /// the same rule.
-    pub fn of_topic(&self, factor: u32) -> Self {
-        assert!(factor >= 1, "a partition without copies");
-        let replication_factor = factor.min(self.broker_count);
-        Self { partition_count: PARTITION_COUNT_MAX as u32, replication_factor, ..*self }
-    }
-
     /// Number of brokers.
     pub fn broker_count(&self) -> u32 {
         self.broker_count
@@ -86,26 +78,17 @@ impl Distribution {
     pub fn rank(&self, partition: PartitionId, broker: BrokerId) -> Option<u32> {
         self.members(partition).position(|member| member == broker).map(|place| place as u32)
     }
-
-    /// The partitions with a replica on a broker, in order.
-    pub fn hosted_by(&self, broker: BrokerId) -> Vec<PartitionId> {
-        assert!(broker.get() < self.broker_count, "broker {broker} is none");
-        PartitionId::up_to(self.partition_count)
-            .filter(|partition| self.rank(*partition, broker).is_some())
-            .collect()
-    }
-
-    /// The partitions that a broker should lead.
-    pub fn led_by(&self, broker: BrokerId) -> Vec<PartitionId> {
-        PartitionId::up_to(self.partition_count)
-            .filter(|partition| self.rank(*partition, broker) == Some(0))
-            .collect()
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The broker's rank in each partition that it hosts.
+    fn ranks(distribution: &Distribution, broker: BrokerId) -> impl Iterator<Item = u32> {
+        PartitionId::up_to(distribution.partition_count())
+            .filter_map(move |partition| distribution.rank(partition, broker))
+    }
 
     #[test]
     fn eight_brokers_lead_twenty_four_partitions_modulo_eight() {
@@ -117,8 +100,11 @@ mod tests {
             let expected: Vec<u32> = (0..4).map(|place| (partition + place) % 8).collect();
             assert_eq!(members, expected, "partition {partition}: the leader, then the next three");
         }
-        assert!(BrokerId::below(8).all(|broker| distribution.led_by(broker).len() == 3));
-        assert!(BrokerId::below(8).all(|broker| distribution.hosted_by(broker).len() == 12));
+        assert!(
+            BrokerId::below(8)
+                .all(|broker| ranks(&distribution, broker).filter(|rank| *rank == 0).count() == 3)
+        );
+        assert!(BrokerId::below(8).all(|broker| ranks(&distribution, broker).count() == 12));
     }
 
     #[test]
@@ -137,7 +123,7 @@ mod tests {
             }
             for broker in BrokerId::below(brokers) {
                 let even = partitions * factor / brokers;
-                let hosted = distribution.hosted_by(broker).len() as u32;
+                let hosted = ranks(&distribution, broker).count() as u32;
                 assert!(hosted.abs_diff(even) <= factor, "{hosted} of {even}");
                 held += hosted;
             }

@@ -7,6 +7,7 @@ use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_net::gossip::{DiskHealth, RoleKind};
 
 use super::{ClusterView, Peer};
+use crate::lock;
 
 /// A replica that does not follow a leader on this broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +36,7 @@ const SAYS_SO: &str = "it reports that it is not replicating; see that broker's 
 impl ClusterView {
     /// Stores the lagging replicas of a partition whose leader is on this broker.
     pub fn set_lagging_replicas(&self, partition: PartitionId, lagging: Vec<LaggingReplica>) {
-        let mut known = self.lagging_replicas.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut known = lock(&self.lagging_replicas);
         if lagging.is_empty() {
             known.remove(&partition.get());
         } else {
@@ -46,7 +47,7 @@ impl ClusterView {
     /// All replicas that do not follow. Partitions without a leader are left out.
     pub fn replicas_not_following(&self) -> Vec<ReplicaNotFollowing> {
         let (led, own) = (self.live_leaders(), self.own_roles());
-        let known = self.lagging_replicas.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone();
+        let known = lock(&self.lagging_replicas).clone();
         let peers = self.peers();
         let mut found = Vec::new();
         for partition in self.map().partitions().filter(|partition| led.contains_key(partition)) {

@@ -3,11 +3,13 @@
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use tidemill_core::background;
 use tidemill_net::limits::{ADDRESS_COUNT_MAX, PEER_COUNT_MAX};
+
+use crate::lock;
 
 /// Interval for resolving all names again.
 const RESOLVE_INTERVAL: Duration = Duration::from_secs(5);
@@ -23,12 +25,6 @@ struct Shared {
     known: Mutex<BTreeMap<String, Vec<SocketAddr>>>,
     /// Notified when there is a new name.
     asked: Condvar,
-}
-
-impl Shared {
-    fn known(&self) -> MutexGuard<'_, BTreeMap<String, Vec<SocketAddr>>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl HostNames {
@@ -48,7 +44,7 @@ impl HostNames {
         if let Ok(address) = text.parse() {
             return vec![address];
         }
-        let mut known = self.shared.known();
+        let mut known = lock(&self.shared.known);
         if let Some(addresses) = known.get(text) {
             return addresses.clone();
         }
@@ -62,15 +58,15 @@ impl HostNames {
 
 fn look_up(shared: &Shared) {
     loop {
-        let host_names: Vec<String> = shared.known().keys().cloned().collect();
+        let host_names: Vec<String> = lock(&shared.known).keys().cloned().collect();
         for name in host_names {
             if let Ok(found) = name.to_socket_addrs() {
                 let mut found: Vec<SocketAddr> = found.take(ADDRESS_COUNT_MAX).collect();
                 found.sort_unstable();
-                shared.known().insert(name, found);
+                lock(&shared.known).insert(name, found);
             }
         }
-        let known = shared.known();
+        let known = lock(&shared.known);
         let is_unknown = |known: &BTreeMap<String, Vec<SocketAddr>>| known.values().any(Vec::is_empty);
         let wait = if is_unknown(&known) { RESOLVE_INTERVAL / 10 } else { RESOLVE_INTERVAL };
         drop(shared.asked.wait_timeout(known, wait).unwrap_or_else(PoisonError::into_inner));

@@ -11,6 +11,7 @@ use tidemill_core::limits::PARTITION_COUNT_MAX;
 
 use super::shard_assignment::ShardAssignment;
 use super::{Distribution, ReplicaPlacement};
+use crate::lock;
 
 /// The partition exists.
 const KNOWN: u64 = 1 << 63;
@@ -113,7 +114,7 @@ impl PartitionMap {
         // In order of rank. If another broker fails, the partitions that this one takes over are then on different
         // shards.
         held.sort_unstable();
-        let mut shard_assignment = self.shard_assignment.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shard_assignment = lock(&self.shard_assignment);
         for (rank, partition) in &held {
             self.put(*partition, factor, shard_assignment.next(*rank, self.shard_count), HELD);
         }
@@ -298,7 +299,9 @@ mod tests {
             let distribution = Distribution::new(founders, 48, 2).unwrap();
             let map = PartitionMap::new(distribution, BrokerId(founders), shards);
             assert_eq!(map.held_count(), 0);
-            let led = Distribution::new(founders + 1, 48, 2).unwrap().led_by(BrokerId(founders));
+            let grown = Distribution::new(founders + 1, 48, 2).unwrap();
+            let leads = |partition: &PartitionId| grown.rank(*partition, BrokerId(founders)) == Some(0);
+            let led: Vec<PartitionId> = PartitionId::up_to(48).filter(leads).collect();
             let on = |shard| led.iter().filter(|partition| map.shard_of(**partition) == shard).count();
             let counts: Vec<usize> = (0..shards).map(on).collect();
             assert!(counts.iter().max().unwrap() - counts.iter().min().unwrap() <= 1, "{counts:?}");

@@ -12,7 +12,7 @@ use std::collections::HashMap;
 use std::marker::PhantomData;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use serde::Serialize;
@@ -21,6 +21,7 @@ use tidemill_core::background;
 use tidemill_core::ids::BrokerId;
 use tidemill_core::wake::Waker;
 
+use crate::lock;
 use crate::peer_frames::PeerFrameKind;
 
 /// Requests that wait for the threads of one service.
@@ -137,10 +138,6 @@ pub struct Call<'a, R> {
     rpc: &'a PeerRpc,
     id: CallId,
     request: PhantomData<R>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl PeerRpc {

@@ -1,7 +1,9 @@
 //! Conditions that need an operator. `/health`, the metrics and `tidemill status` report them.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
+
+use crate::lock;
 
 /// The kinds of problems. A broker has at most one of each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,13 +55,9 @@ impl Problem {
 pub struct Problems(Mutex<BTreeMap<Problem, String>>);
 
 impl Problems {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Problem, String>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sets or clears a problem, and logs the change. The message should not change while its cause lasts.
     pub fn set(&self, problem: Problem, message: Option<String>) {
-        let (mut problems, kind) = (self.lock(), problem.name());
+        let (mut problems, kind) = (lock(&self.0), problem.name());
         match message {
             Some(message) if problems.get(&problem) != Some(&message) => {
                 tracing::warn!(problem = kind, "{message}");
@@ -72,6 +70,6 @@ impl Problems {
 
     /// The problems with their messages.
     pub fn list(&self) -> BTreeMap<Problem, String> {
-        self.lock().clone()
+        lock(&self.0).clone()
     }
 }

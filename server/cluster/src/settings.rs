@@ -4,13 +4,13 @@
 //! that is down. An [`OnlineSetting`] can also have an *override* there, which takes precedence on all brokers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tidemill_core::ids::BrokerId;
 use tidemill_record::value::JOB_POLICY_ENTRIES;
 
-use crate::{ClusterView, Metadata};
+use crate::{ClusterView, Metadata, lock};
 
 /// Values by the names of their flags.
 pub type SettingValues = BTreeMap<String, String>;
@@ -63,10 +63,6 @@ pub struct SharedSettings {
     overrides: Mutex<SettingValues>,
     version: AtomicU64,
     has_job_policies: AtomicBool,
-}
-
-fn lock(values: &Mutex<SettingValues>) -> MutexGuard<'_, SettingValues> {
-    values.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl SharedSettings {
