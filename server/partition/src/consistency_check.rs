@@ -16,7 +16,7 @@ use tidemill_engine::Engine;
 use tidemill_engine::table::{DIGEST_VERSION, TableDigest};
 use tidemill_raft::{NodeId, Raft};
 
-use crate::snapshot::first_difference;
+use crate::snapshot::{TABLE_BYTES, first_difference, put_tables, take_tables, u32_at, u64_at};
 use crate::{Peers, ReplicaFrame};
 
 /// The number of checks for which the local digests are retained.
@@ -26,7 +26,6 @@ const RECEIVED_COUNT_MAX: usize = 64;
 /// The maximum number of tables in a frame.
 const TABLE_COUNT_MAX: usize = 1024;
 const HEADER_BYTES: usize = 16;
-const TABLE_BYTES: usize = 24;
 
 /// Counts comparisons by result.
 #[derive(Clone, Debug)]
@@ -83,17 +82,11 @@ pub(crate) struct ConsistencyCheck {
 
 fn decode(body: &[u8]) -> Option<(u64, Vec<TableDigest>)> {
     let (header, tables) = body.split_at_checked(HEADER_BYTES)?;
-    let word =
-        |bytes: &[u8], at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"));
-    let (version, count) = (word(header, 8) as u32, (word(header, 8) >> 32) as usize);
+    let (version, count) = (u32_at(header, 8), u32_at(header, 12) as usize);
     if version != DIGEST_VERSION || count > TABLE_COUNT_MAX || tables.len() != count * TABLE_BYTES {
         return None;
     }
-    let table = |bytes: &[u8]| {
-        let table = u16::try_from(word(bytes, 0)).ok()?;
-        Some(TableDigest { table, row_count: word(bytes, 8), total: word(bytes, 16) })
-    };
-    Some((word(header, 0), tables.chunks_exact(TABLE_BYTES).map(table).collect::<Option<_>>()?))
+    Some((u64_at(header, 0), take_tables(tables)?))
 }
 
 fn encode(own: &OwnDigests) -> Vec<u8> {
@@ -101,11 +94,7 @@ fn encode(own: &OwnDigests) -> Vec<u8> {
     body.extend_from_slice(&own.index.to_le_bytes());
     body.extend_from_slice(&DIGEST_VERSION.to_le_bytes());
     body.extend_from_slice(&(own.digests.len() as u32).to_le_bytes());
-    for table in &own.digests {
-        for number in [u64::from(table.table), table.row_count, table.total] {
-            body.extend_from_slice(&number.to_le_bytes());
-        }
-    }
+    put_tables(&own.digests, &mut body);
     body
 }
 

@@ -29,6 +29,7 @@ use tidemill_journal::{Identity, checksum};
 use tidemill_raft::{HardState, HardStateWrite, NodeId, SuspectTail};
 
 use crate::membership::replica_state::{REPLICA_STATUS_BYTES, ReplicaState, ReplicaStatus};
+use crate::snapshot::u64_at;
 
 const MAGIC: u64 = u64::from_le_bytes(*b"TMVOTE03");
 const MAGIC_V2: u64 = u64::from_le_bytes(*b"TMVOTE02");
@@ -120,10 +121,6 @@ fn put(bytes: &mut [u8], at: usize, number: u64) {
     bytes[at..at + 8].copy_from_slice(&number.to_le_bytes());
 }
 
-fn get(bytes: &[u8], at: usize) -> u64 {
-    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
-}
-
 fn encode(vote: &StoredState, identity: Identity, copy: &mut [u8]) {
     copy.fill(0);
     put(copy, 0, MAGIC);
@@ -147,14 +144,14 @@ fn decode(copy: &[u8], identity: Identity) -> Copy {
     if copy[..USED_BYTES].iter().all(|byte| *byte == 0) {
         return Copy::Empty;
     }
-    let own = get(copy, 56) == identity.cluster && get(copy, 64) == u64::from(identity.partition);
-    let used = match get(copy, 0) {
+    let own = u64_at(copy, 56) == identity.cluster && u64_at(copy, 64) == u64::from(identity.partition);
+    let used = match u64_at(copy, 0) {
         MAGIC => USED_BYTES,
         MAGIC_V2 => USED_BYTES_V2,
         MAGIC_V1 => USED_BYTES_V1,
         _ => return Copy::Corrupt,
     };
-    if get(copy, 8) != checksum(&copy[16..used]) || !own {
+    if u64_at(copy, 8) != checksum(&copy[16..used]) || !own {
         return Copy::Corrupt;
     }
     let status = match used {
@@ -163,14 +160,14 @@ fn decode(copy: &[u8], identity: Identity) -> Copy {
     };
     let Some(status) = status else { return Copy::Corrupt };
     Copy::Valid(StoredState {
-        version: get(copy, 16),
-        state: HardState { term: Term::new(get(copy, 24)), vote: NodeId::new(get(copy, 32)) },
-        committed: Index::new(get(copy, 40)),
-        settled: Index::new(get(copy, 48)),
+        version: u64_at(copy, 16),
+        state: HardState { term: Term::new(u64_at(copy, 24)), vote: NodeId::new(u64_at(copy, 32)) },
+        committed: Index::new(u64_at(copy, 40)),
+        settled: Index::new(u64_at(copy, 48)),
         status,
-        suspect_tail: (used == USED_BYTES && get(copy, USED_BYTES_V2 + 8) > 0).then(|| SuspectTail {
-            last_term: Term::new(get(copy, USED_BYTES_V2)),
-            last_index: Index::new(get(copy, USED_BYTES_V2 + 8)),
+        suspect_tail: (used == USED_BYTES && u64_at(copy, USED_BYTES_V2 + 8) > 0).then(|| SuspectTail {
+            last_term: Term::new(u64_at(copy, USED_BYTES_V2)),
+            last_index: Index::new(u64_at(copy, USED_BYTES_V2 + 8)),
         }),
     })
 }

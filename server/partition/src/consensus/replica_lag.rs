@@ -28,7 +28,7 @@ const METRIC: &str = "tidemill_partition_replication_lag";
 
 /// The gauge `tidemill_partition_replication_lag`: the number of entries that each follower is missing, as known to its
 /// leader, labeled with the follower's broker.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct LagMetrics {
     registry: Registry,
     labels: Vec<(&'static str, String)>,
@@ -70,7 +70,7 @@ pub struct LaggingReplica {
 }
 
 /// The leader's record of one follower's progress.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Follower {
     gauge: Gauge,
     matched: Index,
@@ -86,15 +86,7 @@ struct Follower {
 
 impl Follower {
     fn new(gauge: Gauge) -> Self {
-        Self {
-            gauge,
-            matched: Index::ZERO,
-            snapshot_bytes: 0,
-            stalled_ticks: 0,
-            silent_ticks: 0,
-            is_reachable: true,
-            lags: false,
-        }
+        Self { gauge, is_reachable: true, ..Self::default() }
     }
 
     fn missing_entries(&self, last: Index) -> u64 {
@@ -118,7 +110,7 @@ impl Follower {
 }
 
 /// The state of lag detection on one replica.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct ReplicaLag {
     metrics: LagMetrics,
     /// On a leader: the other replicas.
@@ -137,17 +129,7 @@ pub(super) struct ReplicaLag {
 
 impl ReplicaLag {
     pub(super) fn new(metrics: LagMetrics) -> Self {
-        Self {
-            metrics,
-            followers: BTreeMap::new(),
-            has_changed: false,
-            is_notice_due: false,
-            next_notice_ns: 0,
-            committed: 0,
-            stalled_ticks: 0,
-            is_commit_stalled: false,
-            noticed_ns: None,
-        }
+        Self { metrics, ..Self::default() }
     }
 
     fn retain_followers(&mut self, is_follower: impl Fn(NodeId) -> bool) {

@@ -2,6 +2,7 @@
 //! the replicas have to query each other, and `raft/src/recovery.rs` explains how a replica with amnesia rejoins.
 
 use tidemill_core::ids::{BrokerId, Index, PartitionId, Term};
+use tidemill_core::io::sim::SimRandom;
 use tidemill_raft::{NodeId, Raft};
 
 use super::bootstrap::{Bootstrap, BootstrapMessage, BootstrapStep};
@@ -221,12 +222,9 @@ impl JoinState {
     }
 }
 
-/// `SplitMix64` (Steele, Lea, Flood 2014).
+/// The first number of the random sequence of `seed`.
 fn mixed(seed: u64) -> u64 {
-    let mixed = seed.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    mixed ^ (mixed >> 31)
+    SimRandom::new(seed).next_u64()
 }
 
 impl ConsensusSettings {

@@ -16,6 +16,8 @@
 use serde::{Deserialize, Serialize};
 use tidemill_raft::{MEMBER_COUNT_MAX, NodeId};
 
+use crate::snapshot::u64_at;
+
 /// Bytes of an encoded [`ReplicaStatus`].
 pub const REPLICA_STATUS_BYTES: usize = 24 + MEMBER_COUNT_MAX * 16;
 
@@ -71,10 +73,6 @@ pub struct ReplicaStatus {
     pub founders: Founders,
 }
 
-fn get(bytes: &[u8], at: usize) -> u64 {
-    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
-}
-
 impl ReplicaStatus {
     /// A status without founders.
     pub fn new(state: ReplicaState, incarnation: u64) -> Self {
@@ -108,7 +106,7 @@ impl ReplicaStatus {
         if bytes.len() < REPLICA_STATUS_BYTES {
             return None;
         }
-        let state = match get(bytes, 0) {
+        let state = match u64_at(bytes, 0) {
             1 => ReplicaState::Fresh,
             2 => ReplicaState::Member,
             3 => ReplicaState::Amnesiac,
@@ -116,11 +114,11 @@ impl ReplicaStatus {
             5 => ReplicaState::Superseded,
             _ => return None,
         };
-        let count = usize::try_from(get(bytes, 16)).ok().filter(|count| *count <= MEMBER_COUNT_MAX)?;
-        let mut status = Self::new(state, get(bytes, 8));
+        let count = usize::try_from(u64_at(bytes, 16)).ok().filter(|count| *count <= MEMBER_COUNT_MAX)?;
+        let mut status = Self::new(state, u64_at(bytes, 8));
         for slot in 0..count {
             let at = 24 + 16 * slot;
-            status.founders.insert(NodeId::new(get(bytes, at)), get(bytes, at + 8));
+            status.founders.insert(NodeId::new(u64_at(bytes, at)), u64_at(bytes, at + 8));
         }
         Some(status)
     }

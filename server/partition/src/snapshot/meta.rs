@@ -16,7 +16,7 @@ use tidemill_journal::LogPosition;
 use super::block::{BLOCK_BODY_BYTES_MAX, u32_at, u64_at};
 
 const FIXED_BYTES: usize = 48;
-pub(super) const TABLE_BYTES: usize = 24;
+pub(crate) const TABLE_BYTES: usize = 24;
 const TRAILER_BYTES: usize = 24;
 /// The maximum size of an encoded Raft configuration.
 pub const CONFIGURATION_BYTES_MAX: usize = 1 << 20;
@@ -117,8 +117,7 @@ impl SnapshotMeta {
     /// Decodes the body of the header block. Returns `None` if it is malformed.
     pub fn take(index: u64, body: &[u8]) -> Option<Self> {
         let fixed = body.get(..FIXED_BYTES)?;
-        let word = |at: usize| u32::from_le_bytes(fixed[at..at + 4].try_into().expect("four bytes"));
-        let (table_count, configuration_bytes) = (word(36) as usize, word(40) as usize);
+        let (table_count, configuration_bytes) = (u32_at(fixed, 36) as usize, u32_at(fixed, 40) as usize);
         if table_count > usize::from(u16::MAX) || configuration_bytes > CONFIGURATION_BYTES_MAX {
             return None;
         }
@@ -129,7 +128,7 @@ impl SnapshotMeta {
             chain: u64_at(fixed, 8),
             next_position: u64_at(fixed, 16) as i64,
             time_ms: u64_at(fixed, 24) as i64,
-            digest_version: word(32),
+            digest_version: u32_at(fixed, 32),
             tables: take_tables(tables)?,
             configuration: configuration.to_vec(),
             bytes: 0,
@@ -141,7 +140,7 @@ impl SnapshotMeta {
     }
 }
 
-fn put_tables(tables: &[TableDigest], out: &mut Vec<u8>) {
+pub(crate) fn put_tables(tables: &[TableDigest], out: &mut Vec<u8>) {
     for sum in tables {
         out.extend_from_slice(&u64::from(sum.table).to_le_bytes());
         out.extend_from_slice(&sum.row_count.to_le_bytes());
@@ -149,7 +148,7 @@ fn put_tables(tables: &[TableDigest], out: &mut Vec<u8>) {
     }
 }
 
-fn take_tables(bytes: &[u8]) -> Option<Vec<TableDigest>> {
+pub(crate) fn take_tables(bytes: &[u8]) -> Option<Vec<TableDigest>> {
     let table = |bytes: &[u8]| {
         let table = u16::try_from(u64_at(bytes, 0)).ok()?;
         Some(TableDigest { table, row_count: u64_at(bytes, 8), total: u64_at(bytes, 16) })

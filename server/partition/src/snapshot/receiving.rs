@@ -117,6 +117,11 @@ impl IncomingSnapshot {
     pub(super) fn is_busy(&self) -> bool {
         self.is_in_flight
     }
+
+    /// Whether the installation has succeeded or failed, and no operation is in flight.
+    fn is_finished(&self) -> bool {
+        !self.is_in_flight && matches!(self.step, Step::Done | Step::Failed(_))
+    }
 }
 
 impl Snapshots {
@@ -177,8 +182,7 @@ impl Snapshots {
 
     /// Whether the installation has succeeded or failed, so that [`Snapshots::take_installed`] returns its result.
     pub fn is_install_finished(&self) -> bool {
-        let is_over = |known: &IncomingSnapshot| matches!(known.step, Step::Done | Step::Failed(_));
-        self.receiving.as_ref().is_some_and(|known| !known.is_in_flight && is_over(known))
+        self.receiving.as_ref().is_some_and(IncomingSnapshot::is_finished)
     }
 
     /// The index of the snapshot that is being received.
@@ -195,10 +199,7 @@ impl Snapshots {
     /// Returns the received snapshot once it is durable and verified, or the reason why it is unusable. The caller
     /// replaces the engine's state and restarts the journal after the snapshot (`Journal::reset_to`).
     pub fn take_installed(&mut self) -> Option<Result<Installed, String>> {
-        let is_over = |known: &mut IncomingSnapshot| {
-            !known.is_in_flight && matches!(known.step, Step::Done | Step::Failed(_))
-        };
-        let receiving = self.receiving.take_if(is_over)?;
+        let receiving = self.receiving.take_if(|known| known.is_finished())?;
         if let Step::Failed(reason) = &receiving.step {
             let reason = reason.clone();
             self.removals.extend(receiving.into_paths());
