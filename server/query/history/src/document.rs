@@ -116,7 +116,7 @@ impl Document {
 /// Documents by the key of their instance.
 pub type Documents = KeyMap<Box<Document>>;
 
-/// A row that later events find by its key.
+/// A row of a document, which later events can find by its key.
 pub trait Changeable: Row {
     /// The rows of this type.
     fn of(document: &Document) -> &[Self];
@@ -131,7 +131,4 @@ macro_rules! changeable {
         })+
     };
 }
-changeable!(
-    instances: Instance, elements: Element, variables: Variable, incidents: Incident, jobs: Job, user_tasks: UserTask,
-    subscriptions: Subscription
-);
+with_instance_rows!(changeable);

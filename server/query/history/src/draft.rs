@@ -44,14 +44,8 @@ impl Hasher for KeyHasher {
 pub type KeyMap<T> = HashMap<i64, T, BuildHasherDefault<KeyHasher>>;
 
 /// Changed rows of one table by key, and the previous values of those that were loaded from `open.db`.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Rows<T>(pub KeyMap<T>, KeyMap<T>);
-
-impl<T> Default for Rows<T> {
-    fn default() -> Self {
-        Self(HashMap::default(), HashMap::default())
-    }
-}
 
 /// The running instances as of the last write.
 pub struct Stored<'c> {
