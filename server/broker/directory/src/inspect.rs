@@ -1,14 +1,15 @@
 //! Reading the journal of a stopped broker.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use tidemill_core::ids::PartitionId;
-use tidemill_core::io::{BackendChoice, Token, open_io};
+use tidemill_core::io::{RealFiles, Token};
 use tidemill_journal::{Identity, Journal, Options, RecoveryReport};
 use tidemill_record::compact;
 use tidemill_record::print::print_record;
 
-use crate::{DataDirectory, DirectorySettings};
+use crate::stopped_broker::open_existing;
 
 /// A summary of a journal.
 pub struct Inspection {
@@ -27,11 +28,7 @@ pub struct Inspection {
 /// # Errors
 /// The directory is in use or is not a data directory, or the journal cannot be read.
 pub fn inspect_journal(path: &Path, number: u32, mut f: impl FnMut(&str)) -> Result<Inspection, String> {
-    if crate::stored_identity(path).is_none() {
-        return Err(format!("{} is not a Tidemill data directory", path.display()));
-    }
-    let directory =
-        DataDirectory::open(path, &DirectorySettings::default(), 1, 0).map_err(|error| error.to_string())?;
+    let directory = open_existing(path)?;
     let identity = directory.identity();
     let last = directory.topics().last().map_or(identity.partitions, |topic| topic.end() - 1);
     let Some(partition) = PartitionId::new(number).filter(|_| number <= last) else {
@@ -40,10 +37,9 @@ pub fn inspect_journal(path: &Path, number: u32, mut f: impl FnMut(&str)) -> Res
     if !directory.hosted().contains(&partition) {
         return Err(format!("broker {} has no replica of partition {partition}", identity.node_id));
     }
-    let (io, _) = open_io(BackendChoice::Portable, 1).map_err(|error| error.to_string())?;
     let journal_path = directory.partition_path(partition).join("journal");
     let owner = Identity { cluster: identity.cluster_id, partition: partition.get() };
-    let opened = Journal::inspect(io.files(), &journal_path, &Options::new(owner, Token::new(0, 0)));
+    let opened = Journal::inspect(Arc::new(RealFiles), &journal_path, &Options::new(owner, Token::new(0, 0)));
     let (journal, report) = opened.map_err(|error| error.to_string())?;
     let mut found = Inspection { report, entry_count: 0, record_count: 0, record_bytes: 0 };
     let mut reader = journal.reader();

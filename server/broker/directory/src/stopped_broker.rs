@@ -19,18 +19,21 @@ pub struct StoppedBroker {
     files: Arc<dyn Files>,
 }
 
+/// Opens and locks a data directory without creating one.
+pub(crate) fn open_existing(path: &Path) -> Result<DataDirectory, String> {
+    if crate::stored_identity(path).is_none() {
+        return Err(format!("{} is not a Tidemill data directory", path.display()));
+    }
+    DataDirectory::open(path, &DirectorySettings::default(), 1, 0).map_err(|error| error.to_string())
+}
+
 impl StoppedBroker {
     /// Opens and locks the data directory.
     ///
     /// # Errors
     /// The broker is running, or `path` is not a data directory.
     pub fn open(path: &Path) -> Result<Self, String> {
-        if crate::stored_identity(path).is_none() {
-            return Err(format!("{} is not a Tidemill data directory", path.display()));
-        }
-        let directory = DataDirectory::open(path, &DirectorySettings::default(), 1, 0)
-            .map_err(|error| error.to_string())?;
-        Self::of(Arc::new(directory))
+        Self::of(Arc::new(open_existing(path)?))
     }
 
     /// Uses a data directory that is already open.

@@ -131,11 +131,6 @@ impl Outbound {
         self.broker
     }
 
-    /// The number of gateway threads.
-    pub fn gateway_count(&self) -> usize {
-        self.gateways.len()
-    }
-
     /// The connections to other brokers; `None` in a standalone broker.
     pub fn remote(&mut self) -> Option<&mut PeerRouting> {
         self.remote.as_mut()

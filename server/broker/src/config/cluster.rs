@@ -10,30 +10,17 @@ use tidemill_record::limits::ZONE_NAME_BYTES_MAX;
 use tidemill_record::value::is_zone_name;
 
 use super::peer_tls::PeerTlsFiles;
-use super::{Config, ConfigError, Settings, listen_address, out_of_range};
+use super::{ConfigError, Settings, listen_address, out_of_range};
 
 /// With a shorter election timeout, a pause of the machine looks like a failure.
 const ELECTION_TIMEOUT_MS_MIN: u64 = 50;
 const ELECTION_TIMEOUT_MS_MAX: u64 = 60_000;
 
-/// A broker's membership in a cluster. Values that are fixed at the first start are `None` if they were not given, and are
-/// then read from the data directory.
+/// A broker's membership in a cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterConfig {
-    /// This broker's ID, starting at 0.
-    pub node_id: Option<BrokerId>,
-    /// The number of initial members.
-    pub cluster_size: Option<u32>,
-    /// The number of replicas of each partition.
-    pub replication_factor: Option<u32>,
-    /// The cluster's name.
-    pub cluster_name: Option<String>,
-    /// Whether the broker joins an existing cluster.
-    pub joins: bool,
-    /// Whether a single broker opens its peer port.
-    pub accepts_peers: bool,
-    /// This broker's zone.
-    pub zone: Option<String>,
+    /// The settings that the data directory must have. Those that were not given are read from it.
+    pub requested: DirectorySettings,
     /// Where other brokers connect.
     pub peer_addr: SocketAddr,
     /// How other brokers reach it, `host:port`.
@@ -59,27 +46,11 @@ fn address(setting: &'static str, text: &str) -> Result<String, ConfigError> {
         .ok_or_else(|| out_of_range(setting, text, "an address that others can connect to, like host:26502"))
 }
 
-impl Config {
-    /// The settings that the data directory must have.
-    pub(crate) fn directory_settings(&self) -> DirectorySettings {
-        let cluster = &self.cluster;
-        DirectorySettings {
-            partitions: self.settings.partitions,
-            node_id: cluster.node_id,
-            cluster_size: cluster.cluster_size,
-            replication_factor: cluster.replication_factor,
-            cluster_name: cluster.cluster_name.clone(),
-            joins: cluster.joins,
-            accepts_peers: cluster.accepts_peers,
-            promoted: false,
-        }
-    }
-}
-
 impl ClusterConfig {
     /// Whether the settings ask for a peer port. The data directory can also require one.
     pub fn has_peers(&self) -> bool {
-        self.joins || self.accepts_peers || self.cluster_size.is_some_and(|count| count > 1)
+        let requested = &self.requested;
+        requested.joins || requested.accepts_peers || requested.cluster_size.is_some_and(|count| count > 1)
     }
 
     /// The contact points, except for this broker's own addresses.
@@ -91,8 +62,6 @@ impl ClusterConfig {
 
     pub(super) fn resolve(settings: &Settings, grpc_addr: SocketAddr) -> Result<Self, ConfigError> {
         let peer_addr = listen_address("peer-addr", &settings.peer_addr())?;
-        let advertised_peer = settings.advertised_peer_addr.clone();
-        let advertised_grpc = settings.advertised_grpc_addr.clone();
         let contacts = settings.contact_points.clone().unwrap_or_default();
         if contacts.len() > CONTACT_COUNT_MAX {
             let range = format!("at most {CONTACT_COUNT_MAX} addresses");
@@ -104,8 +73,7 @@ impl ClusterConfig {
         if name.as_ref().is_some_and(|name| name.is_empty() || name.len() > TEXT_BYTES_MAX) {
             return Err(out_of_range("cluster-name", name.unwrap_or_default(), "1 to 255 bytes"));
         }
-        let zone = settings.zone.clone();
-        if let Some(zone) = zone.as_ref().filter(|zone| !is_zone_name(zone)) {
+        if let Some(zone) = settings.zone.as_ref().filter(|zone| !is_zone_name(zone)) {
             return Err(out_of_range(
                 "zone",
                 zone,
@@ -125,20 +93,23 @@ impl ClusterConfig {
             return Err(out_of_range("heartbeat-ms", heartbeat_ms, range));
         }
         Ok(Self {
-            node_id: settings.node_id.map(BrokerId),
-            cluster_size: settings.cluster_size,
-            replication_factor: settings.replication_factor,
-            cluster_name: name,
-            joins: settings.join(),
-            accepts_peers: settings.accept_peers(),
-            zone,
+            requested: DirectorySettings {
+                partitions: settings.partitions,
+                node_id: settings.node_id.map(BrokerId),
+                cluster_size: settings.cluster_size,
+                replication_factor: settings.replication_factor,
+                cluster_name: name,
+                joins: settings.join(),
+                accepts_peers: settings.accept_peers(),
+                promoted: false,
+            },
             peer_addr,
-            advertised_peer_addr: match advertised_peer {
-                Some(text) => address("advertised-peer-addr", &text)?,
+            advertised_peer_addr: match &settings.advertised_peer_addr {
+                Some(text) => address("advertised-peer-addr", text)?,
                 None => peer_addr.to_string(),
             },
-            advertised_grpc_addr: match advertised_grpc {
-                Some(text) => address("advertised-grpc-addr", &text)?,
+            advertised_grpc_addr: match &settings.advertised_grpc_addr {
+                Some(text) => address("advertised-grpc-addr", text)?,
                 None => grpc_addr.to_string(),
             },
             contact_points: contacts?,

@@ -1,6 +1,6 @@
 //! What is logged: levels, for everything or for a module.
 
-use super::ConfigError;
+use super::{ConfigError, out_of_range};
 
 /// Levels of the log, the quietest first.
 pub const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
@@ -98,7 +98,7 @@ fn part_of(text: &str, part: &str) -> Result<String, ConfigError> {
             "a level ({}), or levels of modules, like info,tidemill_journal=debug",
             LEVELS.join(", ")
         );
-        return Err(ConfigError::OutOfRange { setting: "--log", value: format!("'{text}'"), range });
+        return Err(out_of_range("--log", format!("'{text}'"), range));
     }
     Ok(if module.is_empty() { level.to_owned() } else { format!("{module}={level}") })
 }

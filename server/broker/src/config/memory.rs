@@ -2,7 +2,7 @@
 
 use tidemill_core::platform;
 
-use super::{ByteCount, ConfigError, Size};
+use super::{ByteCount, ConfigError, Size, out_of_range};
 
 /// Less is taken by threads, buffers and the log of a few partitions alone.
 const MEMORY_BYTES_MIN: u64 = 128 << 20;
@@ -15,8 +15,7 @@ pub(super) fn resolve(wanted: Option<ByteCount>) -> Result<u64, ConfigError> {
         None => Ok(available_bytes() / SHARE),
         Some(Size(bytes)) if bytes >= MEMORY_BYTES_MIN => Ok(bytes),
         Some(Size(bytes)) => {
-            let (value, range) = (bytes.to_string(), format!("at least {MEMORY_BYTES_MIN} (128M)"));
-            Err(ConfigError::OutOfRange { setting: "memory", value, range })
+            Err(out_of_range("memory", bytes, format!("at least {MEMORY_BYTES_MIN} (128M)")))
         }
     }
 }

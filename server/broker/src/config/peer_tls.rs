@@ -8,7 +8,7 @@ use tidemill_core::time::Clock;
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_net::{Accepted, PeerTls, TlsError};
 
-use super::{ConfigError, Settings};
+use super::{ConfigError, Settings, out_of_range};
 
 const DAY_SECONDS: i64 = 86_400;
 /// Who runs a cluster hears so long before that a certificate ends; a broker reads it at its start only.
@@ -46,7 +46,7 @@ impl PeerTlsFiles {
                 };
                 let range =
                     "given too: TLS between brokers needs peer-tls-cert, peer-tls-key and peer-tls-ca";
-                Err(ConfigError::OutOfRange { setting, value: "missing".into(), range: range.into() })
+                Err(out_of_range(setting, "missing", range))
             }
         }
     }

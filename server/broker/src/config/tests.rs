@@ -148,7 +148,11 @@ fn a_file_holds_cluster_settings_too() {
     let settings = Settings { config: Some(path), node_id: Some(1), ..Settings::default() };
     let cluster = settings.resolve().unwrap().cluster;
     assert_eq!(
-        (cluster.node_id.map(BrokerId::get), cluster.cluster_size, cluster.replication_factor),
+        (
+            cluster.requested.node_id.map(BrokerId::get),
+            cluster.requested.cluster_size,
+            cluster.requested.replication_factor
+        ),
         (Some(1), Some(3), Some(3))
     );
     assert_eq!(cluster.contact_points.len(), 2);

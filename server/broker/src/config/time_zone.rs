@@ -5,7 +5,7 @@ use std::path::Path;
 
 use tidemill_feel::Zone;
 
-use super::ConfigError;
+use super::{ConfigError, out_of_range};
 
 /// Where regions lie in the names of their files.
 const REGIONS: &str = "zoneinfo/";
@@ -31,12 +31,7 @@ impl TimeZone {
             return Ok(Self::of_machine(std::env::var_os("TZ").as_deref(), Path::new("/etc/localtime")));
         };
         let range = "a region such as Europe/Berlin, or an offset such as +01:00";
-        let unknown = || ConfigError::OutOfRange {
-            setting: "time-zone",
-            value: name.to_owned(),
-            range: range.to_owned(),
-        };
-        let zone = Zone::from_setting(name).ok_or_else(unknown)?;
+        let zone = Zone::from_setting(name).ok_or_else(|| out_of_range("time-zone", name, range))?;
         Ok(Self { zone, source: "--time-zone".to_owned(), is_unknown: false })
     }
 

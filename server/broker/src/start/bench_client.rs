@@ -39,7 +39,7 @@ impl BenchClient {
         let config: Config = settings.resolve().map_err(|error| bad(error.to_string()))?;
         logging::install(&config.log, config.settings.log_format()).map_err(bad)?;
         let directory =
-            DataDirectory::open(&config.data_dir, &config.directory_settings(), 1, bootstrap::random())
+            DataDirectory::open(&config.data_dir, &config.cluster.requested, 1, bootstrap::random())
                 .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
         if !directory.hosted().is_empty() {
             return Err(bad(

@@ -78,7 +78,7 @@ impl Clustering {
         let view = ClusterView::new(config.cluster.advertised_grpc_addr.clone(), map);
         let discovery = Discovery::new(cluster_id_of(&identity.cluster_name) ^ shape_id(identity));
         let view = Arc::new(
-            view.with_cluster_id(identity.cluster_id, discovery).in_zone(config.cluster.zone.clone()),
+            view.with_cluster_id(identity.cluster_id, discovery).in_zone(config.settings.zone.clone()),
         );
         view.settings().set_own(config.shared());
         view.catalog().learn(directory.topics().iter().cloned());

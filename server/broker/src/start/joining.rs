@@ -40,7 +40,8 @@ pub(super) fn request_admission(
         resolve_peer(&mut cluster, std::iter::empty())
             .map_err(|it| NotAdmitted { reason: it.reason, has_cluster })?;
     }
-    let (peer_address, defaults_to_first) = (&cluster.advertised_peer_addr, cluster.cluster_size.is_some());
+    let (peer_address, defaults_to_first) =
+        (&cluster.advertised_peer_addr, cluster.requested.cluster_size.is_some());
     let inquiry = inquiry(needs_node_id.then_some(NodeIdRequest { peer_address, defaults_to_first }));
     let mut reasons = Vec::new();
     for contact in cluster.other_contact_points() {
@@ -65,7 +66,7 @@ pub(super) fn request_admission(
 
 /// Checks the given settings against those of the cluster.
 pub(super) fn accept(config: &Config, admission: Admission) -> Result<DirectorySettings, Fatal> {
-    let given = config.directory_settings();
+    let given = config.cluster.requested.clone();
     let differs = |flag: &str, given: Option<String>, actual: String| match given.filter(|it| *it != actual) {
         Some(given) => Err(Fatal::new(
             ExitCode::Configuration,
@@ -114,11 +115,11 @@ pub(super) fn join_if_new(
     signals: &StopSignals,
     supervisor: &Supervisor,
 ) -> Result<Option<DirectorySettings>, Fatal> {
-    let cluster = &config.cluster;
-    let has_settings = cluster.cluster_size.and(config.settings.partitions).is_some();
-    let is_described = match cluster.joins {
-        true => has_settings && cluster.node_id.is_some(),
-        false => cluster.cluster_size.is_some() || cluster.accepts_peers,
+    let (cluster, requested) = (&config.cluster, &config.cluster.requested);
+    let has_settings = requested.cluster_size.and(requested.partitions).is_some();
+    let is_described = match requested.joins {
+        true => has_settings && requested.node_id.is_some(),
+        false => requested.cluster_size.is_some() || requested.accepts_peers,
     };
     if is_described
         || cluster.other_contact_points().next().is_none()
@@ -130,11 +131,11 @@ pub(super) fn join_if_new(
     let (start_ns, mut backoff) = (clock.monotonic_ns(), Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX));
     // Releases up to 0.3 accepted the other command lines, and started broker 0 with them.
     let (mut must_join, mut logged) =
-        (cluster.joins && !has_settings || cluster.node_id > Some(BrokerId::FIRST), String::new());
+        (requested.joins && !has_settings || requested.node_id > Some(BrokerId::FIRST), String::new());
     supervisor.status("waiting for a broker at --contact-points");
     loop {
         let NotAdmitted { reason, has_cluster } =
-            match request_admission(cluster, tls.as_ref(), cluster.node_id.is_none()) {
+            match request_admission(cluster, tls.as_ref(), requested.node_id.is_none()) {
                 Ok(admission) => return accept(config, admission).map(Some),
                 Err(refusal) => refusal,
             };
@@ -142,7 +143,7 @@ pub(super) fn join_if_new(
         let elapsed_ns = clock.monotonic_ns() - start_ns;
         if !must_join && elapsed_ns >= CANDIDATE_GRACE_NS {
             let outcome =
-                if cluster.joins { "uses the node ID 0" } else { "starts alone; --join makes it wait" };
+                if requested.joins { "uses the node ID 0" } else { "starts alone; --join makes it wait" };
             tracing::warn!("no contact point has responded, so this broker {outcome} ({reason})");
             return Ok(None);
         }

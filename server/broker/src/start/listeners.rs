@@ -4,31 +4,25 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
 use tidemill_admin::health::{self, BrokerFacts};
-use tidemill_admin::{
-    BrokerHistory, ClusterRoutes, ClusterSettings, Records, backups, sinks, stages, standby,
-};
-use tidemill_cluster::peer_rpc::PeerRpc;
+use tidemill_admin::{BrokerHistory, ClusterSettings, backups, sinks, stages, standby};
 use tidemill_cluster::{ClusterView, ViewTopology};
 use tidemill_core::descriptors;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
-use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
 use tidemill_directory::{DataDirectory, STANDBY};
 use tidemill_gateway::{
     Gateway, GatewayConfig, GatewayHandle, GatewayThread, HttpParts, RestAddress, ShardLink,
 };
 use tidemill_history::audit::AuditSearch;
-use tidemill_recovery::coordinator::{Coordinator, Participant};
-use tidemill_recovery::documents::MaybeDocuments;
+use tidemill_recovery::coordinator::Coordinator;
 use tidemill_rest::{Backends, Routes};
 use tidemill_search::scatter::HistorySearch;
 use tidemill_shard::wiring::GatewaySide;
 
-use super::errors::no_thread;
-use super::errors::unusable;
-use super::loading::Loading;
+use super::errors::{no_thread, unusable};
 use super::machine::Machine;
+use super::running::Wiring;
 use super::sinks::LogConsumers;
 use super::{exposed_endpoints, loggers};
 use crate::config::{Config, ConnectorKind};
@@ -109,40 +103,54 @@ fn required_addresses(config: &Config) -> Vec<(&'static str, SocketAddr)> {
     required
 }
 
-/// The backends of routes and searches.
-type Parts = (Records, LogConsumers, Option<Arc<PeerRpc>>, Arc<Participant>, MaybeDocuments);
+/// The settings that the endpoints of a broker and of a standby have in common.
+pub(super) fn gateway_config(config: &Config, partition_count: u32, clock: &Clock) -> GatewayConfig {
+    GatewayConfig {
+        http_address: Some(config.http_addr),
+        rest_address: config.rest_addr,
+        metrics_address: config.metrics_addr,
+        handed_sockets: config.handed_sockets.clone(),
+        memory_bytes: config.memory_bytes,
+        trusted_proxies: config.security.trusted_proxies.clone(),
+        console_hosts: config.settings.console_host.clone().unwrap_or_default(),
+        ..GatewayConfig::new(config.grpc_addr, partition_count, clock.clone())
+    }
+}
 
 /// Opens the endpoints.
 ///
 /// # Errors
 /// An address is no longer free, or a thread cannot be started.
-pub fn open(
+pub(super) fn open(
     config: &Config,
     (machine, directory): (&Machine, &DataDirectory),
-    gateways: Vec<GatewaySide>,
     view: &Arc<ClusterView>,
-    (cluster, loading): (ClusterRoutes, &Loading),
-    (clock, registry): (&Clock, &Registry),
-    (records, consumers, rpc, backup, documents): Parts,
+    wiring: Wiring,
 ) -> Result<GatewayHandle, Fatal> {
+    let Wiring {
+        gateways,
+        routes: cluster,
+        clock,
+        registry,
+        records,
+        consumers,
+        rpc,
+        loading,
+        backup,
+        documents,
+    } = wiring;
+    let (clock, registry) = (&clock, &registry);
     let map = view.map();
     let partition_count = map.distribution().partition_count();
-    let mut setup = GatewayConfig::new(config.grpc_addr, partition_count, clock.clone());
+    let mut setup = gateway_config(config, partition_count, clock);
     setup.topics = view.topic_directory().clone();
     setup.placement = config.placement.clone();
-    setup.http_address = Some(config.http_addr);
-    setup.rest_address = config.rest_addr;
-    setup.metrics_address = config.metrics_addr;
-    setup.handed_sockets = config.handed_sockets.clone();
     setup.has_both_loopbacks = config.settings.development.is_some();
-    setup.memory_bytes = config.memory_bytes;
     setup.zone = config.time_zone.zone;
     setup.security = config.security.open_replicated(&config.data_dir, &setup.topics, clock)?;
     if let (Some(identity), Some(audit)) = (&setup.security.identity, &consumers.audit) {
         identity.set_audit_writer(audit.local.clone());
     }
-    setup.trusted_proxies = config.security.trusted_proxies.clone();
-    setup.console_hosts = config.settings.console_host.clone().unwrap_or_default();
     setup.is_clock_controlled = config.settings.controlled_clock();
     setup.allows_purge = config.settings.allow_purge();
     setup.has_mcp = config.settings.mcp();
@@ -198,7 +206,6 @@ pub fn open(
     });
     let history = history.map(|local| HistorySearch::start(local, search_client)).transpose();
     let audit = audit.map(AuditSearch::start).transpose();
-    let loading = loading.clone();
     let backends = Backends {
         metrics: health::metrics(view.clone(), registry.clone()),
         health: health::health(

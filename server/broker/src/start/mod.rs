@@ -95,7 +95,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     if joined.is_none() {
         bootstrap::check_new_standalone(config)?;
     }
-    let wanted = joined.unwrap_or_else(|| config.directory_settings());
+    let wanted = joined.unwrap_or_else(|| config.cluster.requested.clone());
     let fallback = core_count().min(tidemill_core::limits::PARTITION_COUNT_MAX) as u32;
     let directory = DataDirectory::open(&config.data_dir, &wanted, fallback, bootstrap::random())
         .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;

@@ -66,15 +66,15 @@ pub(super) fn shard_count(config: &Config) -> usize {
 pub(super) struct Wiring {
     /// The rings of each gateway thread.
     pub(super) gateways: Vec<GatewaySide>,
-    routes: ClusterRoutes,
+    pub(super) routes: ClusterRoutes,
     pub(super) clock: Clock,
-    registry: Registry,
-    records: Records,
-    consumers: LogConsumers,
-    rpc: Option<Arc<PeerRpc>>,
-    loading: Loading,
-    backup: Arc<Participant>,
-    documents: tidemill_recovery::documents::MaybeDocuments,
+    pub(super) registry: Registry,
+    pub(super) records: Records,
+    pub(super) consumers: LogConsumers,
+    pub(super) rpc: Option<Arc<PeerRpc>>,
+    pub(super) loading: Loading,
+    pub(super) backup: Arc<Participant>,
+    pub(super) documents: tidemill_recovery::documents::MaybeDocuments,
 }
 
 impl Running {
@@ -108,21 +108,12 @@ impl Running {
         directory: &Arc<DataDirectory>,
         machine: &Arc<Machine>,
     ) -> Result<Self, Fatal> {
-        let (mut running, parts) = Self::start_without_endpoints(config, directory, machine)?;
-        let Wiring { gateways, routes, clock, registry, records, consumers, rpc, loading, backup, documents } =
-            parts;
+        let (mut running, wiring) = Self::start_without_endpoints(config, directory, machine)?;
+        let (clock, loading) = (wiring.clock.clone(), wiring.loading.clone());
         bootstrap::wait_for_sole_member(directory, &running.view, &clock);
-        let common = (&clock, &registry);
-        let endpoints = listeners::open(
-            config,
-            (machine, directory),
-            gateways,
-            &running.view,
-            (routes, &loading),
-            common,
-            (records, consumers, rpc, backup, documents),
-        )?;
-        running.connectors = super::connectors::start(config, &endpoints, &running.view, common)?;
+        let endpoints = listeners::open(config, (machine, directory), &running.view, wiring)?;
+        running.connectors =
+            super::connectors::start(config, &endpoints, &running.view, (&clock, &running.registry))?;
         running.endpoints = Some(endpoints);
         running.view.set_ready(true);
         loading.wait_for_first(running.view.map().held_count())?;
@@ -195,7 +186,6 @@ impl Running {
         let peer_port = clustering.open_peer_port(config, directory.identity(), submit)?;
         let routes = ClusterRoutes::new(view.clone(), clustering.take_controls());
         let rpc = clustering.rpc.take();
-        let own_consumers = consumers.clone();
         let parts =
             Wiring { gateways, routes, clock, registry, records, consumers, rpc, loading, backup, documents };
         let running = Self {
@@ -206,7 +196,7 @@ impl Running {
             view,
             peer_port,
             tasks: [reconciler].into_iter().chain(sink_tasks).collect(),
-            consumers: own_consumers,
+            consumers: parts.consumers.clone(),
         };
         Ok((running, parts))
     }

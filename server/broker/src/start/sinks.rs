@@ -9,7 +9,7 @@ use tidemill_backup::{ARCHIVE_INTERVAL, ArchiveGaps, log_archiver};
 use tidemill_cluster::MetadataWriter;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
-use tidemill_core::io::{BackendChoice, open_io};
+use tidemill_core::io::RealFiles;
 use tidemill_core::metrics::Registry;
 use tidemill_core::task::Task;
 use tidemill_core::time::Clock;
@@ -104,11 +104,9 @@ impl LogConsumers {
             History::new(settings, clock.clone()).with_cluster(Arc::new(peers.clone()))
         });
         let share = log_share(config, held_count);
-        let (io, _) = open_io(BackendChoice::Portable, 1)
-            .map_err(|error| Fatal::new(ExitCode::Machine, format!("cannot initialize file I/O: {error}")))?;
         let with_states = |history: &History| {
             let sink = Arc::new(history.clone());
-            BackfillingSink::new(sink, io.files(), &config.data_dir, peers.view.clone())
+            BackfillingSink::new(sink, Arc::new(RealFiles), &config.data_dir, peers.view.clone())
         };
         let setup = |history: &History| Setup {
             name: HISTORY.into(),

@@ -30,13 +30,13 @@ use tidemill_core::wake::waker;
 use tidemill_directory::{
     DataDirectory, DirectorySettings, RESTORING, STANDBY, create_dir_durably, stored_identity,
 };
-use tidemill_gateway::{Gateway, GatewayConfig, GatewayHandle, GatewayThread, HttpParts};
+use tidemill_gateway::{Gateway, GatewayHandle, GatewayThread, HttpParts};
 use tidemill_recovery::{Standby, StandbySettings, StoreSettings, require_empty};
 
 use super::errors::{no_thread, unusable};
 use super::joining;
 use super::supervisor::Supervisor;
-use super::{exposed_endpoints, loggers};
+use super::{exposed_endpoints, listeners, loggers};
 use crate::config::{Config, PeerTlsFiles};
 
 /// How often a standby checks whether the brokers at its contact points have been promoted.
@@ -165,17 +165,17 @@ pub(super) fn run_until_promoted(
 }
 
 fn settings(config: &Config, source: &StoreSettings) -> StandbySettings {
-    let cluster = &config.cluster;
+    let requested = &config.cluster.requested;
     StandbySettings {
         source: source.clone(),
         own_store: config.backup.clone(),
         cluster_refusal: config.may_lose.check(true).err().map(|error| error.to_string()),
         data_dir: config.data_dir.clone(),
-        node_id: cluster.node_id.unwrap_or(BrokerId::FIRST),
-        cluster_size: cluster.cluster_size,
-        partitions: config.settings.partitions,
-        replication_factor: cluster.replication_factor,
-        cluster_name: cluster.cluster_name.clone(),
+        node_id: requested.node_id.unwrap_or(BrokerId::FIRST),
+        cluster_size: requested.cluster_size,
+        partitions: requested.partitions,
+        replication_factor: requested.replication_factor,
+        cluster_name: requested.cluster_name.clone(),
         document_store: config.settings.document_store.clone(),
     }
 }
@@ -196,7 +196,9 @@ fn watch_contact_points(
             admission.filter(|it| it.has_started && it.lineage.standby_of.as_ref() == Some(&store))
         };
         // Any other cluster must not assign a node ID to this broker.
-        match request(false).and_then(|it| if cluster.node_id.is_some() { Some(it) } else { request(true) }) {
+        match request(false)
+            .and_then(|it| if cluster.requested.node_id.is_some() { Some(it) } else { request(true) })
+        {
             Some(admission) => {
                 let _ = sender.send(admission);
                 Next::Done
@@ -211,17 +213,8 @@ fn watch_contact_points(
 /// Opens the HTTP addresses, with the broker's usual authentication and TLS.
 fn open_endpoints(config: &Config, standby: &Arc<Standby>) -> Result<GatewayHandle, Fatal> {
     let (clock, registry) = (Clock::system(), Registry::new());
-    let setup = GatewayConfig {
-        http_address: Some(config.http_addr),
-        rest_address: config.rest_addr,
-        metrics_address: config.metrics_addr,
-        handed_sockets: config.handed_sockets.clone(),
-        memory_bytes: config.memory_bytes,
-        security: config.security.open(&clock)?,
-        trusted_proxies: config.security.trusted_proxies.clone(),
-        console_hosts: config.settings.console_host.clone().unwrap_or_default(),
-        ..GatewayConfig::new(config.grpc_addr, 1, clock.clone())
-    };
+    let mut setup = listeners::gateway_config(config, 1, &clock);
+    setup.security = config.security.open(&clock)?;
     let (topology, backends, mut routes) = tidemill_admin::standby::endpoints(standby, &registry);
     loggers::declare(&mut routes);
     let (sleeper, _) = waker().map_err(|error| Fatal::new(ExitCode::Machine, error))?;
