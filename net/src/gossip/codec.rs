@@ -152,12 +152,7 @@ struct Input<'a>(&'a [u8]);
 
 impl<'a> Input<'a> {
     fn take(&mut self, count: usize) -> Result<&'a [u8], DecodeError> {
-        if self.0.len() < count {
-            return Err(DecodeError::CutOff);
-        }
-        let (head, tail) = self.0.split_at(count);
-        self.0 = tail;
-        Ok(head)
+        self.0.split_off(..count).ok_or(DecodeError::CutOff)
     }
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use tidemill_core::io::sim::SimRandom;
+
 use super::dissemination::Dissemination;
 use super::member::{Member, MemberState, Status};
 use super::message::{Body, Destination, Message, Update};
 use super::probe::Probe;
-use super::random::Random;
 use super::{CONTACT_COUNT_MAX, PIGGYBACK_BYTES_MAX, SYNC_BYTES_MAX, TEXT_BYTES_MAX, codec};
 
 /// Maximum number of members that receive a new status directly.
@@ -104,7 +105,7 @@ pub struct Gossip {
     /// All known members including this one.
     pub(super) members: BTreeMap<u32, Entry>,
     pub(super) updates: Dissemination,
-    pub(super) random: Random,
+    pub(super) random: SimRandom,
     pub(super) now_ms: u64,
     /// Members that are still to be pinged in the current round.
     pub(super) round: Vec<u32>,
@@ -121,14 +122,14 @@ impl Gossip {
     /// outdated and ignored.
     pub fn new(settings: Settings, known: Vec<Member>, now_ms: u64) -> Self {
         settings.assert_sound();
-        let mut random = Random::new(settings.seed ^ (u64::from(settings.me.node) << 32));
+        let mut random = SimRandom::new(settings.seed ^ (u64::from(settings.me.node) << 32));
         let me = settings.me.clone();
         let own = Entry {
             status: Some((me.incarnation, Status::default())),
             member: me.clone(),
             suspect_since_ms: 0,
         };
-        let next_probe_ms = now_ms + random.below(settings.probe_interval_ms as usize) as u64;
+        let next_probe_ms = now_ms + random.below(settings.probe_interval_ms);
         let mut gossip = Self {
             next_sync_ms: now_ms + settings.sync_interval_ms,
             next_join_ms: now_ms,
@@ -179,7 +180,7 @@ impl Gossip {
         // A change of leadership is urgent. In a small cluster all members receive it directly, in a large one some
         // forward it.
         let mut others = self.others(|member| member.state.is_reachable());
-        self.random.shuffle(&mut others);
+        shuffle(&mut self.random, &mut others);
         for to in others.into_iter().take(STATUS_RECIPIENT_COUNT_MAX) {
             let own = Update::Member(self.members[&node].member.clone());
             self.send_with(Destination::Node(to), Body::Sync { answer: false }, vec![own, update.clone()]);
@@ -314,16 +315,17 @@ impl Gossip {
         let others = self.others(|member| member.state != MemberState::Left);
         let contacts = &self.settings.contacts;
         if !contacts.is_empty() && (others.is_empty() || self.random.below(4) == 0) {
-            let contact = contacts[self.random.below(contacts.len())].clone();
+            let contact = contacts[self.random.below(contacts.len() as u64) as usize].clone();
             return Some(Destination::Address(contact));
         }
-        (!others.is_empty()).then(|| Destination::Node(others[self.random.below(others.len())]))
+        (!others.is_empty())
+            .then(|| Destination::Node(others[self.random.below(others.len() as u64) as usize]))
     }
 
     /// Sends everything that is known, as far as it fits: this member first, then the others from a random one on.
     fn sync(&mut self, to: Destination, answer: bool) {
         let order: Vec<u32> = self.members.keys().copied().collect();
-        let start = self.random.below(order.len());
+        let start = self.random.below(order.len() as u64) as usize;
         let (mut bytes, mut updates) = (codec::ENVELOPE_BYTES, Vec::new());
         let round = order[start..].iter().chain(&order[..start]).filter(|node| **node != self.node());
         for node in std::iter::once(&self.node()).chain(round) {
@@ -360,5 +362,12 @@ impl Gossip {
     pub(super) fn send_with(&mut self, to: Destination, body: Body, updates: Vec<Update>) {
         let message = Message { cluster_id: self.settings.cluster_id, from: self.node(), body, updates };
         self.output.messages.push((to, message));
+    }
+}
+
+/// Shuffles nodes (Fisher and Yates).
+pub(super) fn shuffle(random: &mut SimRandom, nodes: &mut [u32]) {
+    for last in (1..nodes.len()).rev() {
+        nodes.swap(last, random.below(last as u64 + 1) as usize);
     }
 }

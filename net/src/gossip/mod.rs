@@ -30,7 +30,6 @@ mod member;
 mod merge;
 mod message;
 mod probe;
-mod random;
 
 pub use machine::{Event, Gossip, Output, Settings};
 pub use member::{DiskHealth, Member, MemberState, PartitionRole, RoleKind, Status};

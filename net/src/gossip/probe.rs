@@ -1,6 +1,6 @@
 //! Failure detection. Each interval one member is pinged, and each round all members, in random order.
 
-use super::machine::{Gossip, Settings};
+use super::machine::{Gossip, Settings, shuffle};
 use super::member::{Member, MemberState};
 use super::message::{Body, Destination, Update};
 
@@ -58,13 +58,13 @@ impl Gossip {
             }
         }
         self.round = self.others(|member| member.state.is_reachable());
-        self.random.shuffle(&mut self.round);
+        shuffle(&mut self.random, &mut self.round);
         self.round.pop()
     }
 
     fn request_pings(&mut self, target: u32, sequence: u32) {
         let mut others = self.others(|member| member.state == MemberState::Alive && member.node != target);
-        self.random.shuffle(&mut others);
+        shuffle(&mut self.random, &mut others);
         for other in others.into_iter().take(self.settings.indirect_count) {
             self.send(Destination::Node(other), Body::PingRequest { target, sequence });
         }

@@ -1,7 +1,8 @@
 //! Messages can be encoded and decoded, and arbitrary bytes are safe.
 
+use tidemill_core::io::sim::SimRandom;
+
 use super::super::codec::{DecodeError, decode, encode};
-use super::super::random::Random;
 use super::super::*;
 use super::network::member;
 
@@ -48,7 +49,7 @@ fn every_damaged_byte_is_noticed_and_nothing_panics() {
 /// Corrupted fields below a valid checksum are detected.
 #[test]
 fn fields_are_validated() {
-    let mut random = Random::new(5);
+    let mut random = SimRandom::new(5);
     let mut refused = 0;
     for round in 0..20_000 {
         let message = &messages()[round % 5];
@@ -56,11 +57,11 @@ fn fields_are_validated() {
         encode(message, &mut bytes);
         bytes.truncate(bytes.len() - 8);
         for _ in 0..=random.below(4) {
-            let at = random.below(bytes.len());
+            let at = random.below(bytes.len() as u64) as usize;
             bytes[at] = random.below(256) as u8;
         }
         if random.below(4) == 0 {
-            bytes.truncate(random.below(bytes.len() + 1));
+            bytes.truncate(random.below(bytes.len() as u64 + 1) as usize);
         }
         let checksum = twox_hash::XxHash3_64::oneshot(&bytes);
         bytes.extend_from_slice(&checksum.to_le_bytes());

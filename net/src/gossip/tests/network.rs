@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use tidemill_core::io::sim::SimRandom;
+
 use super::super::codec::{decode, encode};
-use super::super::random::Random;
 use super::super::*;
 
 pub const CLUSTER: u64 = 77;
@@ -11,11 +12,11 @@ pub const CLUSTER: u64 = 77;
 pub struct Network {
     pub now_ms: u64,
     pub members: BTreeMap<u32, Gossip>,
-    pub loss_percent: usize,
+    pub loss_percent: u64,
     /// Members on different sides cannot communicate.
     pub side: BTreeMap<u32, u32>,
     pub events: Vec<(u32, Event)>,
-    random: Random,
+    random: SimRandom,
     in_flight: BTreeMap<(u64, u64), (u32, u32, Vec<u8>)>,
     count: u64,
     incarnations: BTreeMap<u32, u64>,
@@ -45,7 +46,7 @@ impl Network {
             loss_percent: 0,
             side: BTreeMap::new(),
             events: Vec::new(),
-            random: Random::new(seed),
+            random: SimRandom::new(seed),
             in_flight: BTreeMap::new(),
             count: 0,
             incarnations: BTreeMap::new(),
@@ -103,7 +104,7 @@ impl Network {
         encode(message, &mut bytes);
         assert!(bytes.len() <= SYNC_BYTES_MAX);
         self.count += 1;
-        let arrival_ms = self.now_ms + 1 + self.random.below(60) as u64;
+        let arrival_ms = self.now_ms + 1 + self.random.below(60);
         self.in_flight.insert((arrival_ms, self.count), (from, to, bytes));
     }
 
