@@ -285,7 +285,7 @@ fn a_contact_point_reveals_its_broker() {
             brokers[0].shards[0].hub.contact(CONTACT_NODE_FIRST) == Some(2) && received(brokers) == 1
         });
         let hub = &mut brokers[0].shards[0].hub;
-        hub.remove_peer(CONTACT_NODE_FIRST);
+        hub.close_all();
         drive(&mut brokers, &clock, "its connection ends", |brokers| {
             brokers[0].shards[0].hub.link_count() == 0 && brokers[1].shards[0].hub.link_count() == 0
         });

@@ -71,17 +71,6 @@ impl PeerHub {
         true
     }
 
-    /// Removes a broker and closes outbound connections to it. Inbound ones stay until the peer closes them.
-    pub fn remove_peer(&mut self, node: u32) {
-        self.peers.retain(|peer| peer.node != node);
-        for slot in 0..self.links.len() {
-            if let Some(link) = self.links[slot].as_mut().filter(|link| link.is_to(node)) {
-                link.is_removed = true;
-                self.close(slot as u16);
-            }
-        }
-    }
-
     /// The broker that has answered at a contact point.
     pub fn contact(&self, node: u32) -> Option<u32> {
         self.peers.iter().find(|peer| peer.node == node)?.answered_by
