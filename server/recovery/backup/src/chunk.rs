@@ -33,13 +33,13 @@ impl Progress {
 
 /// Buffers items until it reaches a chunk boundary.
 #[derive(Default)]
-pub(crate) struct Chunker {
+struct Chunker {
     buffer: Vec<u8>,
 }
 
 impl Chunker {
     /// Appends an item with its hash, and returns a chunk if the item ends one.
-    pub(crate) fn push(&mut self, parts: &[&[u8]], hash: u64) -> Option<Vec<u8>> {
+    fn push(&mut self, parts: &[&[u8]], hash: u64) -> Option<Vec<u8>> {
         let before = self.buffer.len();
         parts.iter().for_each(|part| self.buffer.extend_from_slice(part));
         let length = self.buffer.len();
@@ -49,7 +49,7 @@ impl Chunker {
     }
 
     /// Returns the final, partial chunk.
-    pub(crate) fn finish(&mut self) -> Option<Vec<u8>> {
+    fn finish(&mut self) -> Option<Vec<u8>> {
         Some(std::mem::take(&mut self.buffer)).filter(|rest| !rest.is_empty())
     }
 }
@@ -58,10 +58,16 @@ impl Chunker {
 pub(crate) struct Sender<'s> {
     queue: SyncSender<(usize, Vec<u8>)>,
     count: usize,
+    chunker: Chunker,
     failed: &'s Mutex<Option<BackupError>>,
 }
 
 impl Sender<'_> {
+    /// Adds an item to the current chunk, and sends the chunk if it ends there. [`send_all`] sends the last one.
+    pub(crate) fn push(&mut self, parts: &[&[u8]], hash: u64) -> Result<(), BackupError> {
+        self.chunker.push(parts, hash).map_or(Ok(()), |chunk| self.send(chunk))
+    }
+
     /// Queues a chunk. Blocks while all upload threads are busy.
     pub(crate) fn send(&mut self, chunk: Vec<u8>) -> Result<(), BackupError> {
         self.count += 1;
@@ -104,7 +110,9 @@ pub(crate) fn send_all(
                 }
             });
         }
-        produce(&mut Sender { queue, count: 0, failed: &failed })
+        let mut sender = Sender { queue, count: 0, chunker: Chunker::default(), failed: &failed };
+        produce(&mut sender)?;
+        sender.chunker.finish().map_or(Ok(()), |rest| sender.send(rest))
     });
     if let Some(error) = take_error(&failed) {
         return Err(error);

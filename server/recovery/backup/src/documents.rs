@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use tidemill_journal::checksum;
 
-use crate::chunk::{Chunker, Progress, send_all};
+use crate::chunk::{Progress, send_all};
 use crate::content::{chunk, manifest_of};
 use crate::limits::CHUNK_BYTES_MIN;
 use crate::manifest::StoredFile;
@@ -40,15 +40,14 @@ impl PartitionManifest {
         }
         let before = progress.sent_bytes.load(Ordering::Relaxed);
         let chunks = send_all(store, progress, |sender| {
-            let mut chunker = Chunker::default();
             for record in records {
                 progress.check()?;
                 for part in record?.chunks(CHUNK_BYTES_MIN) {
                     progress.read_bytes.fetch_add(part.len() as u64, Ordering::Relaxed);
-                    chunker.push(&[part], checksum(part)).map_or(Ok(()), |full| sender.send(full))?;
+                    sender.push(&[part], checksum(part))?;
                 }
             }
-            chunker.finish().map_or(Ok(()), |rest| sender.send(rest))
+            Ok(())
         })?;
         self.sent_bytes += progress.sent_bytes.load(Ordering::Relaxed) - before;
         if !chunks.is_empty() {

@@ -10,7 +10,7 @@ use tidemill_journal::{FORMAT_VERSION as LOG_FORMAT, Identity, JournalHandle, Lo
 use tidemill_partition::snapshot::{OpenSnapshot, ROWS_VERSION as SNAPSHOT_FORMAT, open_up_to};
 
 pub use crate::chunk::Progress;
-use crate::chunk::{Chunker, Sender, send_all};
+use crate::chunk::{Sender, send_all};
 use crate::content::put_entry;
 use crate::key::hex;
 use crate::limits::BACKUP_LOG_BYTES_MAX;
@@ -149,19 +149,16 @@ fn send_snapshot(
         return Ok(known.clone());
     }
     let rows = send_all(store, progress, |sender| {
-        let (mut chunker, mut failure) = (Chunker::default(), None);
+        let mut failure = None;
         let read = snapshot.read(&*source.files, &mut |slice| {
             if failure.is_none() {
-                failure = progress.check().and_then(|()| send_rows(slice, &mut chunker, sender)).err();
+                failure = progress.check().and_then(|()| send_rows(slice, sender)).err();
                 progress.read_bytes.fetch_add(slice.len() as u64, Ordering::Relaxed);
             }
         });
         match failure {
             Some(failure) => Err(failure),
-            None => {
-                read.map_err(|error| source.failed(&error))?;
-                chunker.finish().map_or(Ok(()), |rest| sender.send(rest))
-            }
+            None => read.map(drop).map_err(|error| source.failed(&error)),
         }
     });
     Ok(StoredSnapshot { index, head, format: SNAPSHOT_FORMAT, rows: rows? })
@@ -176,15 +173,13 @@ pub(crate) fn has_all(store: &Store, chunks: &[Chunk]) -> Result<bool, BackupErr
     Ok(true)
 }
 
-fn send_rows(slice: &[u8], chunker: &mut Chunker, sender: &mut Sender<'_>) -> Result<(), BackupError> {
+fn send_rows(slice: &[u8], sender: &mut Sender<'_>) -> Result<(), BackupError> {
     let mut walk = SnapshotRows::new(slice);
     let mut start = 0;
     while let Some(Ok(_)) = walk.next() {
         let row = &slice[start..walk.offset()];
         start = walk.offset();
-        if let Some(chunk) = chunker.push(&[row], checksum(row)) {
-            sender.send(chunk)?;
-        }
+        sender.push(&[row], checksum(row))?;
     }
     assert_eq!(start, slice.len(), "the rows were checked");
     Ok(())
@@ -198,7 +193,7 @@ fn send_log(
 ) -> Result<Vec<Chunk>, BackupError> {
     let cut = source.cut;
     send_all(store, progress, |sender| {
-        let (mut chunker, mut head) = (Chunker::default(), Vec::new());
+        let mut head = Vec::new();
         let mut reader = source.journal.reader();
         reader.seek_index(first).map_err(|error| source.unreadable(&error))?;
         for index in first..=cut.index {
@@ -213,10 +208,8 @@ fn send_log(
             head.clear();
             put_entry(&entry.header, &mut head);
             progress.read_bytes.fetch_add((head.len() + entry.payload().len()) as u64, Ordering::Relaxed);
-            if let Some(chunk) = chunker.push(&[&head, entry.payload()], entry.header.checksum) {
-                sender.send(chunk)?;
-            }
+            sender.push(&[&head, entry.payload()], entry.header.checksum)?;
         }
-        chunker.finish().map_or(Ok(()), |rest| sender.send(rest))
+        Ok(())
     })
 }
