@@ -18,7 +18,7 @@ use tidemill_record::{RecordView, compact};
 
 use crate::chunk::Progress;
 use crate::key::content_hash;
-use crate::manifest::{Chunk, Complete, FORMAT, StoredSnapshot, read};
+use crate::manifest::{Chunk, Complete, FORMAT, StoredSnapshot, parse, read};
 use crate::{BackupError, BackupId, BackupMetadata, PartitionManifest, Store};
 
 pub(crate) const STORED_HEADER_BYTES: usize = 24;
@@ -146,7 +146,7 @@ pub(crate) fn check_chunk(store: &Store, chunk: &Chunk, bytes: &[u8]) -> Result<
 pub(crate) fn chunk(store: &Store, chunk: &Chunk, progress: &Progress) -> Result<Vec<u8>, BackupError> {
     progress.check()?;
     let name = chunk.object();
-    let bytes = store.get(&name)?.ok_or_else(|| BackupError::corrupt(&name, "it is missing"))?;
+    let bytes = store.require(&name)?;
     check_chunk(store, chunk, &bytes)?;
     progress.read_bytes.fetch_add(chunk.bytes, Ordering::Relaxed);
     Ok(bytes)
@@ -195,6 +195,13 @@ pub(crate) fn log_start(identity: Identity) -> LogPosition {
     LogPosition { index: 0, chain: Some(chain_start(identity)), term: 0, next_position: 1 }
 }
 
+/// The position after an entry of the object `name`.
+pub(crate) fn end_of(name: &str, header: &EntryHeader) -> Result<LogPosition, BackupError> {
+    let next_position =
+        header.next_position().ok_or_else(|| BackupError::corrupt(name, "its record positions overflow"))?;
+    Ok(LogPosition { index: header.index, chain: Some(header.checksum), term: header.term, next_position })
+}
+
 /// Reads and verifies one partition of a backup. Returns the end of its log.
 pub(crate) fn read_partition(
     store: &Store,
@@ -220,16 +227,7 @@ pub(crate) fn read_partition(
                 BackupError::corrupt(&listed.object(), "it does not continue the preceding log")
             })?;
             let chain = at.chain.expect("the chain value is known from the start");
-            let header = entry.header(identity, at.index + 1, chain);
-            let next_position = header.next_position();
-            let next_position =
-                next_position.ok_or_else(|| BackupError::corrupt(name, "its record positions overflow"))?;
-            at = LogPosition {
-                index: header.index,
-                chain: Some(header.checksum),
-                term: header.term,
-                next_position,
-            };
+            at = end_of(name, &entry.header(identity, at.index + 1, chain))?;
             target.entry(entry)?;
         }
     }
@@ -252,15 +250,14 @@ pub(crate) fn manifest_of(
 ) -> Result<PartitionManifest, BackupError> {
     let name = id.partition(partition);
     let hash = complete.partitions.iter().find(|(known, _)| *known == partition).map(|(_, hash)| hash);
-    let text = store.get(&name)?.ok_or_else(|| BackupError::corrupt(&name, "it is missing"))?;
+    let text = store.require(&name)?;
     if hash != Some(&content_hash(store.key(), &text)) {
         return Err(BackupError::corrupt(
             &name,
             "it does not match the hash recorded when the backup completed",
         ));
     }
-    let manifest: PartitionManifest =
-        serde_json::from_slice(&text).map_err(|error| BackupError::corrupt(&name, error.to_string()))?;
+    let manifest: PartitionManifest = parse(&name, &text)?;
     if manifest.cut.partition == partition {
         Ok(manifest)
     } else {

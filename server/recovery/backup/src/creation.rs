@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::content::{complete_of, manifest_of};
 use crate::key::content_hash;
 use crate::lock::random_number;
-use crate::manifest::{Complete, Failed, read, write};
+use crate::manifest::{Complete, Failed, parse, read, write};
 use crate::overview::{complete_ids, purpose_of};
 use crate::{BackupError, BackupId, BackupMetadata, PartitionManifest, Store, StoreLock, remove_unfinished};
 
@@ -62,9 +62,8 @@ impl Creation {
         let (mut partitions, mut completed) = (Vec::new(), Completed { bytes: 0, sent_bytes: 0 });
         for cut in &metadata.cuts {
             let name = self.id.partition(cut.partition);
-            let text = store.get(&name)?.ok_or_else(|| BackupError::corrupt(&name, "it is missing"))?;
-            let manifest: PartitionManifest = serde_json::from_slice(&text)
-                .map_err(|error| BackupError::corrupt(&name, error.to_string()))?;
+            let text = store.require(&name)?;
+            let manifest: PartitionManifest = parse(&name, &text)?;
             if manifest.cut != *cut {
                 return Err(BackupError::corrupt(&name, "it belongs to another backup"));
             }

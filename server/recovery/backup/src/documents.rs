@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use tidemill_journal::checksum;
 
 use crate::chunk::{Progress, send_all};
-use crate::content::{chunk, manifest_of};
+use crate::content::chunk;
 use crate::limits::CHUNK_BYTES_MIN;
 use crate::manifest::StoredFile;
 use crate::restore_point::CATALOG_PARTITION;
@@ -59,10 +59,7 @@ impl PartitionManifest {
 
 impl RestorePoint {
     fn document_groups(&self, store: &Store) -> Result<Vec<StoredFile>, BackupError> {
-        if self.metadata.cuts.iter().all(|cut| cut.partition != CATALOG_PARTITION) {
-            return Ok(Vec::new());
-        }
-        Ok(manifest_of(store, self.metadata.id, &self.complete, CATALOG_PARTITION)?.documents)
+        Ok(self.manifest(store, CATALOG_PARTITION)?.map(|manifest| manifest.documents).unwrap_or_default())
     }
 
     /// Whether the backup contains documents.

@@ -5,7 +5,7 @@ use std::io::{self, Read, Write};
 use std::sync::atomic::Ordering;
 
 use crate::chunk::{Progress, send_all};
-use crate::content::{chunk, manifest_of};
+use crate::content::chunk;
 use crate::manifest::StoredFile;
 use crate::upload::has_all;
 use crate::{BackupError, PartitionManifest, RestorePoint, Store};
@@ -70,13 +70,8 @@ impl RestorePoint {
         create: &dyn Fn(&str) -> io::Result<Option<File>>,
         progress: &Progress,
     ) -> Result<(), BackupError> {
-        // The partition may have been created after the backup.
-        if self.metadata.cuts.iter().all(|cut| cut.partition != partition) {
-            return Ok(());
-        }
-        for StoredFile { name, chunks, .. } in
-            &manifest_of(store, self.metadata.id, &self.complete, partition)?.files
-        {
+        let Some(manifest) = self.manifest(store, partition)? else { return Ok(()) };
+        for StoredFile { name, chunks, .. } in &manifest.files {
             let mut file = create(name).map_err(failed(name))?;
             for listed in chunks {
                 let bytes = chunk(store, listed, progress)?;

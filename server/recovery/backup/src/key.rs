@@ -12,6 +12,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 use ring::{digest, hmac};
 
 use crate::BackupError;
+use crate::content::of_hex;
 
 const KEY_BYTES: usize = 32;
 
@@ -29,11 +30,11 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn of_hex(text: &str) -> Option<[u8; KEY_BYTES]> {
-    let digits: Vec<u8> =
-        text.chars().map(|digit| digit.to_digit(16).map(|it| it as u8)).collect::<Option<_>>()?;
-    let bytes: Vec<u8> = digits.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect();
-    if digits.len() == 2 * KEY_BYTES { bytes.try_into().ok() } else { None }
+pub(crate) fn random_bytes<const N: usize>() -> Result<[u8; N], BackupError> {
+    let mut bytes = [0; N];
+    let filled = SystemRandom::new().fill(&mut bytes);
+    filled.map_err(|_| BackupError::Local("the system random number generator failed".to_owned()))?;
+    Ok(bytes)
 }
 
 impl Key {
@@ -42,10 +43,7 @@ impl Key {
     /// # Errors
     /// The system random number generator fails.
     pub fn generate() -> Result<String, BackupError> {
-        let mut bytes = [0; KEY_BYTES];
-        let filled = SystemRandom::new().fill(&mut bytes);
-        filled.map_err(|_| BackupError::Local("the system random number generator failed".to_owned()))?;
-        Ok(format!("{}\n", hex(&bytes)))
+        Ok(format!("{}\n", hex(&random_bytes::<KEY_BYTES>()?)))
     }
 
     /// Parses the contents of a key file, ignoring whitespace and a byte-order mark.
@@ -59,7 +57,8 @@ impl Key {
                 "a backup key must consist of 64 hexadecimal digits; create one with `tidemill backup new-key FILE`".to_owned(),
             )
         };
-        of_hex(&digits).map(Self).ok_or_else(wrong)
+        let bytes = of_hex(&digits).filter(|_| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
+        bytes.and_then(|bytes| bytes.try_into().ok()).map(Self).ok_or_else(wrong)
     }
 
     /// Reads a key file.
@@ -90,9 +89,7 @@ impl Key {
 
     /// Encrypts `plain`, and appends the nonce, the ciphertext and the authentication tag to `out`.
     pub(crate) fn seal(&self, name: &str, plain: &[u8], out: &mut Vec<u8>) -> Result<(), BackupError> {
-        let mut nonce = [0; NONCE_LEN];
-        let filled = SystemRandom::new().fill(&mut nonce);
-        filled.map_err(|_| BackupError::Local("the system random number generator failed".to_owned()))?;
+        let nonce = random_bytes::<NONCE_LEN>()?;
         out.extend_from_slice(&nonce);
         let start = out.len();
         out.extend_from_slice(plain);

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use ring::rand::{SecureRandom, SystemRandom};
 use serde::{Deserialize, Serialize};
 use tidemill_core::task::{Next, Task};
 
+use crate::key::random_bytes;
 use crate::{BackupError, Store, manifest};
 
 const NAME: &str = "lock";
@@ -30,10 +30,7 @@ pub struct Holder {
 }
 
 pub(crate) fn random_number() -> Result<u64, BackupError> {
-    let mut bytes = [0; 8];
-    let filled = SystemRandom::new().fill(&mut bytes);
-    filled.map_err(|_| BackupError::Local("the system random number generator failed".to_owned()))?;
-    Ok(u64::from_le_bytes(bytes))
+    random_bytes().map(u64::from_le_bytes)
 }
 
 /// A guard that holds the store's lock until it is dropped.

@@ -306,8 +306,12 @@ pub(crate) struct Failed {
 
 /// Reads a JSON object; `None` if it does not exist.
 pub(crate) fn read<T: DeserializeOwned>(store: &Store, name: &str) -> Result<Option<T>, BackupError> {
-    let Some(text) = store.get(name)? else { return Ok(None) };
-    serde_json::from_slice(&text).map(Some).map_err(|error| BackupError::corrupt(name, error.to_string()))
+    store.get(name)?.map(|text| parse(name, &text)).transpose()
+}
+
+/// Parses the JSON content of the object `name`.
+pub(crate) fn parse<T: DeserializeOwned>(name: &str, text: &[u8]) -> Result<T, BackupError> {
+    serde_json::from_slice(text).map_err(|error| BackupError::corrupt(name, error.to_string()))
 }
 
 pub(crate) fn write<T: Serialize>(store: &Store, name: &str, value: &T) -> Result<(), BackupError> {

@@ -9,7 +9,7 @@ use tidemill_journal::{AppendError, Identity, Journal, LogPosition, Options};
 use tidemill_partition::snapshot::{SnapshotMeta, SnapshotWriter};
 
 use crate::archive::{Until, follow};
-use crate::content::{StoredEntry, Target, log_start, manifest_of, read_partition};
+use crate::content::{StoredEntry, Target, log_start, read_partition};
 use crate::restore_point::{LogReplay, RestorePoint, time_text};
 use crate::{BackupError, Progress, Store};
 
@@ -186,8 +186,7 @@ impl RestorePoint {
         progress: &Progress,
     ) -> Result<LogPosition, BackupError> {
         let id = self.metadata.id;
-        if self.metadata.cuts.iter().any(|cut| cut.partition == partition) {
-            let manifest = manifest_of(store, id, &self.complete, partition)?;
+        if let Some(manifest) = self.manifest(store, partition)? {
             return read_partition(store, &id.partition(partition), &manifest, target, progress);
         }
         if self.log.is_none() {

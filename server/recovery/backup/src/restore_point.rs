@@ -7,8 +7,8 @@ use tidemill_journal::LogPosition;
 use tidemill_record::{RecordType, RecordView, ValueType};
 
 use crate::archive::{Archive, Until, follow};
-use crate::content::complete_of;
-use crate::manifest::{Complete, read};
+use crate::content::{complete_of, manifest_of};
+use crate::manifest::{Complete, PartitionManifest, parse};
 use crate::overview::{Archives, Overview, complete_backups};
 use crate::{BackupError, BackupId, BackupMetadata, Progress, Store};
 
@@ -62,8 +62,7 @@ pub fn time_text(ms: i64) -> String {
 
 fn read_metadata(store: &Store, id: BackupId, complete: &Complete) -> Result<BackupMetadata, BackupError> {
     let name = id.object("begun");
-    let metadata =
-        read::<BackupMetadata>(store, &name)?.ok_or_else(|| BackupError::corrupt(&name, "it is missing"))?;
+    let metadata: BackupMetadata = parse(&name, &store.require(&name)?)?;
     let same =
         metadata.cuts.iter().map(|cut| cut.partition).eq(complete.partitions.iter().map(|(it, _)| *it));
     if same && metadata.id == id {
@@ -196,6 +195,16 @@ impl RestorePoint {
         let complete = complete_of(store, id)?;
         let metadata = read_metadata(store, id, &complete)?;
         Ok(Self { metadata, warnings: Vec::new(), complete, log: None })
+    }
+
+    /// The manifest of a partition; `None` if the backup does not contain it, for example because it was created later.
+    pub(crate) fn manifest(
+        &self,
+        store: &Store,
+        partition: u32,
+    ) -> Result<Option<PartitionManifest>, BackupError> {
+        let is_included = self.metadata.cuts.iter().any(|cut| cut.partition == partition);
+        is_included.then(|| manifest_of(store, self.metadata.id, &self.complete, partition)).transpose()
     }
 
     /// The point in time to restore, epoch ms; `None` for a backup without archived log.

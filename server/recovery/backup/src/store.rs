@@ -7,6 +7,7 @@ use tidemill_objects::{Listed, ObjectError, Objects, Options};
 
 use crate::container::{pack, unpack};
 use crate::limits::SENDER_COUNT;
+use crate::manifest::parse;
 use crate::{BackupError, Key, Location};
 
 const MARKER: &str = "tidemill-backups";
@@ -59,10 +60,7 @@ impl Store {
     fn marker(&self) -> Result<Option<Marker>, BackupError> {
         // An empty file was left by an interrupted write on a filesystem without hard links.
         let Some(bytes) = self.read(MARKER)?.filter(|bytes| !bytes.is_empty()) else { return Ok(None) };
-        let text = unpack(MARKER, &bytes, None)?;
-        serde_json::from_slice(&text)
-            .map(Some)
-            .map_err(|error| BackupError::corrupt(MARKER, error.to_string()))
+        parse(MARKER, &unpack(MARKER, &bytes, None)?).map(Some)
     }
 
     fn check(&self, marker: &Marker) -> Result<(), BackupError> {
@@ -142,6 +140,11 @@ impl Store {
     /// Reads and verifies an object; `None` if it does not exist.
     pub(crate) fn get(&self, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
         self.read(name)?.map(|bytes| self.unpack(name, &bytes)).transpose()
+    }
+
+    /// Like [`Store::get`], but a missing object means that the backup is corrupt.
+    pub(crate) fn require(&self, name: &str) -> Result<Vec<u8>, BackupError> {
+        self.get(name)?.ok_or_else(|| BackupError::corrupt(name, "it is missing"))
     }
 
     /// Writes an object atomically and durably, and returns its stored size.

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use tidemill_journal::{EntryHeader, LogPosition};
 
 use super::{Piece, list_pieces};
-use crate::content::{StoredEntry, entries};
+use crate::content::{StoredEntry, end_of, entries};
 use crate::{BackupError, Progress, Store};
 
 /// The maximum number of consecutive relistings after a running broker has merged the next piece into a longer one.
@@ -128,7 +128,6 @@ fn read(
 ) -> Result<Outcome, BackupError> {
     let name = piece.object();
     let Some(bytes) = store.get(&name)? else { return Ok(Outcome::Removed) };
-    let corrupt = |what: &str| BackupError::corrupt(&name, what);
     let found = decode(piece, &bytes)?;
     progress.read_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
     let mut outcome = Outcome::OtherLog;
@@ -140,14 +139,9 @@ fn read(
         if until.is_before(header.index, &entry) {
             return Ok(Outcome::EndReached);
         }
-        let next_position = header.next_position().ok_or_else(|| corrupt("its record positions overflow"))?;
+        let end = end_of(&name, &header)?;
         take(&header, entry)?;
-        *at = LogPosition {
-            index: header.index,
-            chain: Some(header.checksum),
-            term: header.term,
-            next_position,
-        };
+        *at = end;
         outcome = Outcome::Entries;
     }
     Ok(outcome)
