@@ -19,7 +19,7 @@ use super::input::{as_text, items};
 use super::job::Job;
 
 /// A `multipart/form-data` body.
-pub(crate) struct Multipart {
+pub(super) struct Multipart {
     boundary: String,
     bytes: Vec<u8>,
     /// Whether the content of a part contains the boundary, so that it could add a part.
@@ -28,7 +28,7 @@ pub(crate) struct Multipart {
 
 impl Multipart {
     /// Without a boundary, it uses a random one.
-    pub(crate) fn new(boundary: Option<&str>) -> Self {
+    pub(super) fn new(boundary: Option<&str>) -> Self {
         let random = || {
             let bytes: [u8; 24] =
                 generate(&SystemRandom::new()).expect("the system has random numbers").expose();
@@ -37,11 +37,11 @@ impl Multipart {
         Self { boundary: boundary.map_or_else(random, str::to_owned), bytes: Vec::new(), is_ambiguous: false }
     }
 
-    pub(crate) fn content_type(&self) -> String {
+    pub(super) fn content_type(&self) -> String {
         format!("multipart/form-data; boundary={}", self.boundary)
     }
 
-    pub(crate) fn add(
+    pub(super) fn add(
         &mut self,
         name: &str,
         file_name: Option<&str>,
@@ -66,7 +66,7 @@ impl Multipart {
         }
     }
 
-    pub(crate) fn finish(mut self) -> Bytes {
+    pub(super) fn finish(mut self) -> Bytes {
         self.bytes.extend_from_slice(format!("--{}--\r\n", self.boundary).as_bytes());
         self.bytes.into()
     }

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
+use http::Request;
 use http::header::CONTENT_TYPE;
-use http::{Method, Request};
 use percent_encoding::utf8_percent_encode;
 use serde_json::{Value, json};
 
@@ -100,14 +100,23 @@ pub(super) async fn upload(
         "processDefinitionId": job.process_definition_id,
         "processInstanceKey": job.process_instance_key,
     });
-    let mut form = Multipart::new(None);
-    form.add("metadata", None, Some("application/json"), metadata.to_string().as_bytes());
-    form.add("file", Some("response"), None, content);
     let request =
-        Request::builder().method(Method::POST).uri("/v2/documents").header(TOPIC_HEADER, &job.topic.name);
-    let request =
-        request.header(CONTENT_TYPE, form.content_type()).body(form.finish()).map_err(Failure::permanent)?;
+        upload_request(&job.topic.name, &metadata, "response", content).map_err(Failure::permanent)?;
     let response =
         broker.send(request).await.map_err(|error| Failure::of_documents("store the response", &error))?;
     serde_json::from_slice(response.body()).map_err(Failure::permanent)
+}
+
+/// The request that stores a document. `default_name` applies if the metadata has no file name.
+pub(crate) fn upload_request(
+    topic: &str,
+    metadata: &Value,
+    default_name: &str,
+    content: &[u8],
+) -> http::Result<Request<Bytes>> {
+    let mut form = Multipart::new(None);
+    form.add("metadata", None, Some("application/json"), metadata.to_string().as_bytes());
+    form.add("file", Some(default_name), None, content);
+    let request = Request::post("/v2/documents").header(TOPIC_HEADER, topic);
+    request.header(CONTENT_TYPE, form.content_type()).body(form.finish())
 }

@@ -22,5 +22,5 @@ mod url_secrets;
 mod url_template;
 mod worker;
 
-pub(crate) use body::Multipart;
+pub(crate) use documents::upload_request;
 pub(crate) use worker::run;
