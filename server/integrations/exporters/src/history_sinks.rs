@@ -44,14 +44,7 @@ impl HistorySinks {
         if sinks.is_empty() {
             return Vec::new();
         }
-        let topic = self
-            .broker
-            .view
-            .topic_directory()
-            .topics()
-            .iter()
-            .find(|it| it.contains(partition.get()))
-            .cloned();
+        let topic = self.broker.topic(partition);
         let covers = |definition: &Definition| topic.as_ref().is_none_or(|it| definition.filter.covers(it));
         let with_checkpoint = |(name, definition): (String, Arc<Definition>)| {
             let checkpoint = self.broker.state.checkpoint(&name, partition).filter(|it| !it.state.is_null());

@@ -29,6 +29,12 @@ pub struct Broker {
     pub dead_letters: DeadLetterStore,
 }
 
+impl Broker {
+    pub fn topic(&self, partition: PartitionId) -> Option<Topic> {
+        self.view.topic_directory().topics().iter().find(|topic| topic.contains(partition.get())).cloned()
+    }
+}
+
 /// One exporter, for all partitions.
 #[derive(Clone)]
 pub struct LeaderOnly {
@@ -44,16 +50,6 @@ pub struct LeaderOnly {
 }
 
 impl LeaderOnly {
-    pub fn topic(&self, partition: PartitionId) -> Option<Topic> {
-        self.broker
-            .view
-            .topic_directory()
-            .topics()
-            .iter()
-            .find(|topic| topic.contains(partition.get()))
-            .cloned()
-    }
-
     fn first_checkpoint(&self, place: SinkPosition, term: u64) -> Checkpoint {
         Checkpoint {
             generation: self.generation,
@@ -105,7 +101,7 @@ impl LeaderOnly {
         self.definition.target.open(Context {
             partition,
             term,
-            topic: self.topic(partition).ok_or_else(leader_changed)?,
+            topic: self.broker.topic(partition).ok_or_else(leader_changed)?,
             history: self.broker.history.clone(),
             sinks: self.broker.sinks.clone(),
             stream_id: checkpoint.stream_id,
@@ -123,7 +119,7 @@ impl LeaderOnly {
 impl OpenSink for LeaderOnly {
     fn duty(&self, partition: PartitionId) -> Duty {
         let Broker { view, state, .. } = &*self.broker;
-        match (self.topic(partition), view.own_term(partition)) {
+        match (self.broker.topic(partition), view.own_term(partition)) {
             (Some(topic), _) if !self.definition.filter.covers(&topic) => Duty::Excluded,
             (Some(_), Some(term)) if state.may_export(view, &self.name, self.generation) => {
                 Duty::Run { term }

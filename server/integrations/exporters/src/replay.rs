@@ -107,8 +107,9 @@ pub fn step(sink: &LeaderOnly, is_first: bool) -> ReplayStep {
         }
         let files = store.files(&sink.name).map_err(unreadable)?.into_iter();
         // The sink may have been changed, and must not disclose the records of a tenant that it no longer exports.
-        let is_covered =
-            |partition| sink.topic(partition).is_some_and(|topic| sink.definition.filter.covers(&topic));
+        let is_covered = |partition| {
+            sink.broker.topic(partition).is_some_and(|topic| sink.definition.filter.covers(&topic))
+        };
         files
             .filter(|file| file.offset.is_some() && is_covered(file.partition))
             .try_for_each(|file| replay_file(sink, file, end_ns, &mut step))
