@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use base64::Engine;
@@ -19,6 +19,8 @@ use tidemill_directory::HISTORY;
 use tidemill_history::{Cluster, Export, History, HistoryFile, Replica, Status};
 use tidemill_search::limits::SEARCH_WAIT_MAX;
 use tidemill_sinks::{OpenSink, Sinks};
+
+use crate::locked;
 
 /// The size of one response's data. Raft's messages share the connection.
 const CHUNK_BYTES: u64 = 256 << 10;
@@ -202,10 +204,6 @@ pub fn serve_copies(history: History, sinks: Sinks, peers: HistoryPeers, clock: 
 }
 
 impl Server {
-    fn sessions(&self) -> MutexGuard<'_, HashMap<u64, Session>> {
-        self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn status(&self, partition: PartitionId) -> io::Result<Option<Status>> {
         Ok(self.history.export(partition)?.map(|export| export.status))
     }
@@ -216,7 +214,7 @@ impl Server {
                 self.sinks.catch_up(HISTORY, &[partition], SEARCH_WAIT_MAX);
                 self.status(partition).map(Response::Status)
             }
-            Request::Open { .. } if self.sessions().len() >= SESSIONS_MAX => {
+            Request::Open { .. } if locked(&self.sessions).len() >= SESSIONS_MAX => {
                 Err(io::Error::other("the broker is already sending the maximum number of history copies"))
             }
             Request::Open { partition } => {
@@ -226,12 +224,13 @@ impl Server {
                     .ok_or_else(|| io::Error::other("the broker has no history for this partition"))?;
                 let (files, now_ns) = (export.files()?, self.clock.monotonic_ns());
                 let session = now_ns ^ u64::from(partition.get()).reverse_bits();
-                self.sessions().insert(session, Session { export, file: None, used_ns: now_ns });
+                locked(&self.sessions).insert(session, Session { export, file: None, used_ns: now_ns });
                 Ok(Response::Opened { session, files })
             }
             Request::Read { session: id, name, offset } => {
-                let mut session =
-                    self.sessions().remove(&id).ok_or_else(|| io::Error::other("the copy has expired"))?;
+                let mut session = locked(&self.sessions)
+                    .remove(&id)
+                    .ok_or_else(|| io::Error::other("the copy has expired"))?;
                 let mut file = session
                     .file
                     .take()
@@ -240,12 +239,12 @@ impl Server {
                 let mut bytes = Vec::new();
                 file.seek(SeekFrom::Start(offset))?;
                 (&file).take(CHUNK_BYTES).read_to_end(&mut bytes)?;
-                self.sessions()
+                locked(&self.sessions)
                     .insert(id, Session { file: Some(file), used_ns: self.clock.monotonic_ns(), ..session });
                 Ok(Response::Chunk(STANDARD.encode(bytes)))
             }
             Request::Close { session } => {
-                self.sessions().remove(&session);
+                locked(&self.sessions).remove(&session);
                 Ok(Response::Closed)
             }
         }
@@ -253,7 +252,7 @@ impl Server {
 
     fn clean_up(&self) {
         let now_ns = self.clock.monotonic_ns();
-        self.sessions().retain(|_, session| now_ns.saturating_sub(session.used_ns) < SESSION_IDLE_NS);
+        locked(&self.sessions).retain(|_, session| now_ns.saturating_sub(session.used_ns) < SESSION_IDLE_NS);
         let map = self.peers.view.map();
         let has_moved = |partition: &PartitionId| {
             map.contains(*partition) && !map.is_held(*partition) && !self.sinks.follows(*partition)

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tidemill_backup::standby::{Layout, Mirror, Promotion, RecoveryPoint, Status, Updater};
@@ -14,7 +14,7 @@ use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
 use tidemill_shard::disk_space::free_bytes;
 
-use crate::{Restore, StoreSettings, require_empty};
+use crate::{Restore, StoreSettings, locked, require_empty};
 
 /// The pause between two updates of a mirror that is up to date.
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
@@ -79,10 +79,9 @@ impl Standby {
     pub fn status(&self) -> Status {
         let mut status = self.mirror.status(self.node_id(), self.clock.wall().ms());
         status.restored_bytes = self.progress.read_bytes.load(Ordering::Relaxed);
-        status.problems.extend(self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone());
-        status.required_brokers =
-            self.required_brokers.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let promoted_ms = *self.promoted_ms.lock().unwrap_or_else(PoisonError::into_inner);
+        status.problems.extend(locked(&self.failure).clone());
+        status.required_brokers = locked(&self.required_brokers).clone();
+        let promoted_ms = *locked(&self.promoted_ms);
         // After a drill, the running primary soon overtakes the promoted copy.
         if let Some(time_ms) =
             promoted_ms.filter(|ms| status.latest().is_none_or(|point| point.time_ms < *ms))
@@ -113,14 +112,14 @@ impl Standby {
         };
         Task::start_for("standby-store", self, move |standby| {
             if let Ok(time_ms) = read() {
-                *standby.promoted_ms.lock().unwrap_or_else(PoisonError::into_inner) = time_ms;
+                *locked(&standby.promoted_ms) = time_ms;
             }
             Next::After(Duration::from_nanos(CHECK_INTERVAL_NS))
         })
     }
 
     fn set_failure(&self, failure: Option<String>) {
-        *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = failure;
+        *locked(&self.failure) = failure;
     }
 
     /// Starts the task that updates the mirror until a promotion is accepted.
@@ -157,7 +156,7 @@ impl Standby {
             if let Some(point) = status.latest().filter(|_| is_due) {
                 check_ns = self.clock.monotonic_ns() + CHECK_INTERVAL_NS;
                 let keep = |layout: Layout| {
-                    *self.required_brokers.lock().unwrap_or_else(PoisonError::into_inner) = layout.brokers;
+                    *locked(&self.required_brokers) = layout.brokers;
                 };
                 let failure = self.check(point).map(keep).err();
                 if self.mirror.promotion().is_none() {

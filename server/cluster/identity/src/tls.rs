@@ -18,6 +18,7 @@ use tokio_rustls::TlsAcceptor;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
 use crate::files::{Stamp, watch};
+use crate::identity::locked;
 
 const DAY_SECONDS: i64 = 86_400;
 /// A warning is logged if a certificate expires within this many days of being loaded.
@@ -174,7 +175,7 @@ impl EndpointTls {
 
     fn reload(&self) {
         let now = Stamp::of(self.files.paths());
-        let mut stamp = self.stamp.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut stamp = locked(&self.stamp);
         if *stamp == now {
             return;
         }

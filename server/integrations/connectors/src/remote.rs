@@ -1,6 +1,6 @@
 //! The transport to a broker in another process.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use http::header::AUTHORIZATION;
@@ -10,6 +10,7 @@ use tidemill_outbound::{ClientTls, HttpClient, RequestOptions, Routing};
 
 use crate::broker::{Transport, TransportFuture};
 use crate::limits::{BROKER_RESPONSE_TIMEOUT, CONNECTOR_RESPONSE_BYTES_MAX, IDLE_CONNECTION_COUNT_MAX};
+use crate::locked;
 
 /// How long an `Authorization` header is used before its source is called again.
 const AUTHORIZATION_REUSE_NS: u64 = 1_000_000_000;
@@ -41,7 +42,7 @@ impl RemoteTransport {
 
     async fn authorization(&self) -> Result<Option<HeaderValue>, String> {
         let now_ns = self.clock.monotonic_ns();
-        let (header, until_ns) = self.cached.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let (header, until_ns) = locked(&self.cached).clone();
         if now_ns < until_ns {
             return Ok(header);
         }
@@ -50,8 +51,7 @@ impl RemoteTransport {
             tokio::task::spawn_blocking(move || source()).await.map_err(|error| error.to_string())??;
         let header = text.map(HeaderValue::try_from).transpose();
         let header = header.map_err(|_| "the credentials contain an invalid character".to_owned())?;
-        *self.cached.lock().unwrap_or_else(PoisonError::into_inner) =
-            (header.clone(), now_ns + AUTHORIZATION_REUSE_NS);
+        *locked(&self.cached) = (header.clone(), now_ns + AUTHORIZATION_REUSE_NS);
         Ok(header)
     }
 }

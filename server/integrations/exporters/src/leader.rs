@@ -1,7 +1,7 @@
 //! Runs an exporter on the leader of each partition, and stores its checkpoints.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
 use tidemill_cluster::{ClusterView, Topic};
@@ -13,6 +13,7 @@ use tidemill_sinks::{Batch, Duty, Failure, Gap, OpenSink, Sink, SinkPosition, Si
 use crate::dead_letters::{DeadLetterStore, DeadLetters};
 use crate::definition::{Definition, Start};
 use crate::exporter::{Context, Exporter};
+use crate::locked;
 use crate::peers::Peers;
 use crate::rejections::Streak;
 use crate::state::{Checkpoint, Item, SharedState};
@@ -135,7 +136,7 @@ impl OpenSink for LeaderOnly {
     fn open(&self, partition: PartitionId) -> Result<Box<dyn Sink>, Failure> {
         let term = self.broker.view.own_term(partition).ok_or_else(leader_changed)?;
         let checkpoint = self.checkpoint(partition, term)?;
-        let mut streaks = self.streaks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut streaks = locked(&self.streaks);
         let streak =
             streaks.entry(partition).or_insert_with(|| Streak::new(self.definition.checks_target)).clone();
         let (place, dead_letters) =

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
+use std::sync::{Arc, Mutex, MutexGuard, TryLockError};
 use std::time::Duration;
 
 use serde::Serialize;
@@ -26,6 +26,7 @@ use crate::exporter::check_history;
 use crate::history_sinks::HistorySinks;
 use crate::leader::{Broker, LeaderOnly};
 use crate::limits::LOG_BYTES_MIN;
+use crate::locked;
 use crate::peers::Peers;
 use crate::replay::{self, LetterListing, ReplayStep};
 use crate::state::{Entries, Entry, Item, SINKS_ENTRY, SharedState, encode};
@@ -190,7 +191,7 @@ impl Exporters {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<BTreeMap<String, Running>>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.running)
     }
 
     fn parse(&self, name: &str, settings: &Value) -> Result<Definition, String> {

@@ -1,7 +1,7 @@
 //! Exchanges the shared state, the status of sinks, dead letters and missing log with the other brokers.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use base64::Engine;
@@ -13,10 +13,10 @@ use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::time::Clock;
 use tidemill_sinks::{Batch, Failure, SinkPosition, SinkStatus, Sinks, oldest_position, read_batch};
 
-use crate::Exporters;
 use crate::limits::REQUEST_TIMEOUT;
 use crate::replay::{LetterListing, ReplayStep};
 use crate::state::{Item, SharedState};
+use crate::{Exporters, locked};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a listing waits for all peers together. `tidemill status` gives up after twice this time.
@@ -125,7 +125,7 @@ impl Peers {
 
     /// Sends each peer the items that it does not have yet. What fails is sent with the next call.
     pub fn push(&self) {
-        let mut pushed = self.pushed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pushed = locked(&self.pushed);
         if self.state.changes(Some(u64::MAX)).1 == 0 {
             return;
         }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -16,6 +16,7 @@ use tidemill_core::level::Level;
 use tidemill_sinks::SinkPosition;
 
 use crate::limits::TOMBSTONE_COUNT_MAX;
+use crate::locked;
 
 /// The version of the file's format.
 const FORMAT: u32 = 1;
@@ -157,7 +158,7 @@ impl SharedState {
     }
 
     fn lock(&self) -> MutexGuard<'_, Items> {
-        self.items.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.items)
     }
 
     /// Keeps those of the items that are newer. `is_own` is true if this broker is their author.
@@ -273,7 +274,7 @@ impl SharedState {
     /// # Errors
     /// The disk fails.
     pub fn save(&self) -> Result<(), String> {
-        let mut saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut saved = locked(&self.saved);
         if self.lock().change_count == *saved {
             return Ok(());
         }

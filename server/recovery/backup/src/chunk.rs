@@ -12,7 +12,7 @@ use tidemill_core::background::give_way;
 use crate::key::content_hash;
 use crate::limits::{CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, CHUNK_EXTRA_BYTES_MEAN, SENDER_COUNT};
 use crate::manifest::Chunk;
-use crate::{BackupError, Store};
+use crate::{BackupError, Store, locked};
 
 /// Progress counters and the cancellation flag of a backup or restore.
 #[derive(Debug, Default)]
@@ -80,7 +80,7 @@ impl Sender<'_> {
 }
 
 fn take_error(failed: &Mutex<Option<BackupError>>) -> Option<BackupError> {
-    failed.lock().unwrap_or_else(PoisonError::into_inner).take()
+    locked(failed).take()
 }
 
 /// Uploads the chunks that `produce` queues, and returns their descriptions in order.
@@ -97,13 +97,11 @@ pub(crate) fn send_all(
                 give_way();
                 while let Some((number, chunk)) = next(&receiver) {
                     match progress.check().and_then(|()| upload_chunk(store, &chunk, progress)) {
-                        Ok(chunk) => {
-                            sent.lock().unwrap_or_else(PoisonError::into_inner).push((number, chunk))
-                        }
+                        Ok(chunk) => locked(&sent).push((number, chunk)),
                         Err(error) => {
-                            failed.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(error);
+                            locked(&failed).get_or_insert(error);
                             // Dropping the receiver makes the producer's next `send` fail.
-                            receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
+                            locked(&receiver).take();
                             return;
                         }
                     }
@@ -127,7 +125,7 @@ pub(crate) fn send_all(
 type ChunkQueue = Mutex<Option<Receiver<(usize, Vec<u8>)>>>;
 
 fn next(receiver: &ChunkQueue) -> Option<(usize, Vec<u8>)> {
-    receiver.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.recv().ok()
+    locked(receiver).as_ref()?.recv().ok()
 }
 
 /// Uploads a chunk unless the store already has it.

@@ -1,7 +1,7 @@
 //! Coordinates a backup. The broker that receives the operator's request directs the others.
 
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tidemill_backup::cut::{Brokers, ClusterCut, Cuts, cut};
@@ -17,6 +17,7 @@ use tidemill_shard::reconciler::is_recovered;
 use super::Participant;
 use super::messages::{BackupRequest, BackupResponse};
 use super::monitor::Monitor;
+use crate::locked;
 use crate::restore::stored_topic;
 
 /// The timeout of requests to other brokers.
@@ -75,7 +76,7 @@ struct BusyGuard(Arc<Coordinator>);
 
 impl Drop for BusyGuard {
     fn drop(&mut self) {
-        *self.0.busy.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *locked(&self.0.busy) = None;
     }
 }
 
@@ -116,11 +117,11 @@ impl Coordinator {
 
     /// Whether this broker is creating or deleting a backup.
     pub(super) fn is_busy(&self) -> bool {
-        self.busy.lock().unwrap_or_else(PoisonError::into_inner).is_some()
+        locked(&self.busy).is_some()
     }
 
     fn set_busy(self: &Arc<Self>, purpose: String) -> Result<BusyGuard, Refused> {
-        let mut busy = self.busy.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut busy = locked(&self.busy);
         if let Some(other) = &*busy {
             return Err(Refused::Busy(format!("this broker is busy {other}")));
         }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tidemill_backup::{BackupError, PartitionManifest, Progress, RestorePoint, Source, Store};
@@ -17,6 +17,8 @@ use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_directory::{AUDIT, HISTORY};
 use tidemill_history::audit::{self, AuditReplication};
 use tidemill_history::{Export, History, HistoryFile, Import};
+
+use crate::locked;
 
 /// The partition whose manifest also has the audit log.
 const AUDIT_PARTITION: u32 = 1;
@@ -39,10 +41,6 @@ pub(super) struct HistoryCopy {
     export: Export,
     /// The files that have no fingerprint are read at once, to end their transactions.
     files: Vec<(HistoryFile, Option<File>)>,
-}
-
-fn lock(prepared: &Mutex<Prepared>) -> MutexGuard<'_, Prepared> {
-    prepared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn failed(error: io::Error) -> BackupError {
@@ -68,12 +66,12 @@ impl HistoryBackup {
             true => Err(io::Error::other("it is being copied from another replica; try again")),
             false => history.export(partition),
         };
-        *lock(&self.prepared) =
+        *locked(&self.prepared) =
             (cut, partitions.filter_map(|it| Some((it, export(PartitionId::of(it)).transpose()?))).collect());
         let prepared = Arc::clone(&self.prepared);
         let expire = move || {
             std::thread::sleep(PREPARED_TIME_MAX);
-            let mut prepared = lock(&prepared);
+            let mut prepared = locked(&prepared);
             if prepared.0 == cut {
                 prepared.1.values_mut().for_each(|export| {
                     *export =
@@ -82,7 +80,7 @@ impl HistoryBackup {
             }
         };
         if let Err(error) = background::spawn("backup-expiry", expire) {
-            lock(&self.prepared)
+            locked(&self.prepared)
                 .1
                 .values_mut()
                 .for_each(|export| *export = Err(io::Error::other(error.to_string())));
@@ -91,7 +89,7 @@ impl HistoryBackup {
 
     /// Takes the prepared copy of a partition, and makes the backup include the log that it needs.
     pub(super) fn take(&self, source: &mut Source) -> Result<Option<HistoryCopy>, BackupError> {
-        let Some(export) = lock(&self.prepared).1.remove(&source.partition()) else { return Ok(None) };
+        let Some(export) = locked(&self.prepared).1.remove(&source.partition()) else { return Ok(None) };
         let mut export = export.map_err(failed)?;
         source.include_log_after(export.status.place.index);
         let mut files = Vec::new();

@@ -2,7 +2,7 @@
 //! the state that a restore would find, regardless of which broker wrote it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde::Serialize;
@@ -12,6 +12,7 @@ use tidemill_core::metrics::{Counter, Registry};
 use tidemill_core::task::{Next, Task};
 
 use super::Coordinator;
+use crate::locked;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The time between two reads of the store.
@@ -38,10 +39,6 @@ pub(super) struct Monitor {
     is_outdated: AtomicBool,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Monitor {
     /// Only a broker with a backup store passes a registry.
     pub(super) fn new(registry: Option<&Registry>) -> Self {
@@ -55,7 +52,7 @@ impl Monitor {
     }
 
     pub fn recoverability(&self) -> Recoverability {
-        *lock(&self.recoverability)
+        *locked(&self.recoverability)
     }
 
     pub(super) fn newest_ms(&self) -> Option<i64> {
@@ -69,7 +66,7 @@ impl Monitor {
 
     pub(super) fn note_failure(&self, now_ms: i64, reason: String) {
         self.failure_count.iter().for_each(|count| count.add(1));
-        *lock(&self.failure) = Some((now_ms, reason));
+        *locked(&self.failure) = Some((now_ms, reason));
     }
 }
 
@@ -139,7 +136,7 @@ impl Coordinator {
             Ok(stored) => {
                 expectation.read_ms = now_ms;
                 let (last_backup, restorable_ms) = (stored.newest(), stored.restorable_ms());
-                *lock(&self.monitor.recoverability) =
+                *locked(&self.monitor.recoverability) =
                     Recoverability { last_backup, last_backup_ms: stored.newest_ms, restorable_ms };
                 self.backup_problem(stored, expectation, now_ms)
             }
@@ -171,7 +168,7 @@ impl Coordinator {
     ) -> Option<String> {
         let interval_ms =
             i64::from(self.view.settings().seconds(OnlineSetting::BackupIntervalSeconds)?) * 1000;
-        let failure = lock(&self.monitor.failure).clone().filter(|(ms, _)| Some(*ms) > stored.newest_ms);
+        let failure = locked(&self.monitor.failure).clone().filter(|(ms, _)| Some(*ms) > stored.newest_ms);
         let due_ms = stored.newest_ms.map_or(0, |ms| ms + interval_ms).max(expectation.since_ms);
         // A backup may take longer than the interval.
         let is_late = now_ms - due_ms.max(stored.newest_ended_ms().unwrap_or(0)) > LATE_MS;

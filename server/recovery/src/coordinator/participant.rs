@@ -3,7 +3,7 @@
 
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::channel;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tidemill_backup::{
@@ -24,8 +24,8 @@ use tidemill_shard::{OrderSender, ShardOrder};
 
 use super::HistoryBackup;
 use super::messages::{BackupRequest, BackupResponse};
-use crate::StoreSettings;
 use crate::documents::{MaybeDocuments, back_up};
+use crate::{StoreSettings, locked};
 
 /// How long to wait for a shard to run a step. The partitions of a slower shard are left out of the response.
 const STEP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -140,7 +140,7 @@ impl Participant {
     }
 
     fn upload(&self, nonce: u64) -> Option<Arc<Upload>> {
-        let upload = self.upload.lock().unwrap_or_else(PoisonError::into_inner);
+        let upload = locked(&self.upload);
         upload.clone().filter(|upload| upload.nonce == nonce)
     }
 
@@ -148,7 +148,7 @@ impl Participant {
         let Some(upload) = self.upload(nonce) else {
             return BackupResponse::Failed("the broker restarted during the backup".to_owned());
         };
-        let outcome = upload.outcome.lock().unwrap_or_else(PoisonError::into_inner);
+        let outcome = locked(&upload.outcome);
         match &*outcome {
             None => BackupResponse::Working,
             Some(Ok(())) => BackupResponse::Done,
@@ -160,14 +160,14 @@ impl Participant {
     fn start_upload(self: &Arc<Self>, id: BackupId, nonce: u64, cuts: &[Cut]) -> Result<(), BackupError> {
         let sources: Vec<Source> = cuts.iter().map(|cut| self.source(*cut)).collect::<Result<_, _>>()?;
         let upload = Arc::new(Upload { nonce, progress: Progress::default(), outcome: Mutex::default() });
-        let before = self.upload.lock().unwrap_or_else(PoisonError::into_inner).replace(Arc::clone(&upload));
+        let before = locked(&self.upload).replace(Arc::clone(&upload));
         if let Some(before) = before {
             before.progress.is_cancelled.store(true, Ordering::Relaxed);
         }
         let local = Arc::clone(self);
         let thread = background::spawn("backup", move || {
             let sent = local.send(id, &upload, sources).map_err(|error| error.to_string());
-            *upload.outcome.lock().unwrap_or_else(PoisonError::into_inner) = Some(sent);
+            *locked(&upload.outcome) = Some(sent);
         });
         thread
             .map(drop)

@@ -13,11 +13,12 @@ mod entry;
 mod operation;
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use serde_json::{Value, json};
 use tidemill_core::time::Clock;
 
+use crate::identity::locked;
 use crate::limits::RECENT_CHANGE_COUNT_MAX;
 use crate::{Caller, CallerKind, Permission};
 
@@ -100,7 +101,7 @@ fn remember(change: &Change<'_>, what: &str) {
     let json = json!({"timestamp": time_ms, "who": name, "kind": kind, "what": what, "key": key.to_string(),
                       "outcome": outcome});
     let process = change.location.process_definition_id.clone();
-    let mut recent = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut recent = locked(&RECENT);
     if recent.len() == RECENT_CHANGE_COUNT_MAX {
         recent.pop_front();
     }
@@ -110,7 +111,7 @@ fn remember(change: &Change<'_>, what: &str) {
 /// The latest changes, excluding routine ones, newest first. `is_visible` receives the tenant and the process id of
 /// each; either is empty if the change has none.
 pub fn recent(is_visible: impl Fn(&str, &str) -> bool) -> Vec<Value> {
-    let recent = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
+    let recent = locked(&RECENT);
     let visible = recent.iter().rev().filter(|change| is_visible(&change.tenant, &change.process));
     visible.map(|change| change.json.clone()).collect()
 }

@@ -19,6 +19,7 @@ use super::keys::{CLOCK_SKEW_S, Keys};
 use super::token_kind::TokenKind;
 use super::{claim, signature};
 use crate::CallerKind;
+use crate::identity::locked;
 use crate::limits::TOKEN_GROUP_COUNT_MAX;
 use crate::tls::{EndpointTlsError, certificates};
 
@@ -212,7 +213,7 @@ impl Provider {
     /// Requests a fetch unless one was requested recently. Returns the attempt that serves the latest request.
     fn request_keys(&self) -> u64 {
         let now_ns = self.clock.monotonic_ns();
-        let mut refresh = self.refresh.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut refresh = locked(&self.refresh);
         if refresh.requested_ns.is_none_or(|then_ns| now_ns.saturating_sub(then_ns) >= REFETCH_GAP_NS) {
             refresh.requested_ns = Some(now_ns);
             refresh.requested_attempt = refresh.started + 1;
@@ -294,7 +295,7 @@ pub(super) fn read_secret(path: &Path) -> Result<String, OidcError> {
 /// Fetches keys until the provider is dropped.
 fn refresh_keys(provider: &Weak<Provider>, http: &HttpClient, requests: &Receiver<()>) {
     while let Some(current) = provider.upgrade() {
-        current.refresh.lock().unwrap_or_else(PoisonError::into_inner).started += 1;
+        locked(&current.refresh).started += 1;
         match current.fetch(http) {
             Ok(keys) => *current.keys.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(keys),
             Err(error) => {

@@ -1,7 +1,7 @@
 //! The authentication types, and the cache of OAuth access tokens.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -18,8 +18,8 @@ use url::Url;
 use super::failure::Failure;
 use super::input::{Field, as_text};
 use super::response;
-use crate::Context;
 use crate::limits::OAUTH_TOKEN_COUNT_MAX;
+use crate::{Context, locked};
 
 /// The assumed lifetime of a token without `expires_in`, in seconds.
 const LIFETIME_DEFAULT_S: f64 = 300.0;
@@ -224,7 +224,7 @@ impl TokenCache {
                 }
                 Some(Err(_)) => false,
             };
-            let mut cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut cache = locked(&self.0);
             if cache.len() >= OAUTH_TOKEN_COUNT_MAX {
                 let mut count = 0;
                 cache.retain(|_, shared| {

@@ -1,7 +1,7 @@
 //! Parses and caches the input `clientTls`.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use ring::digest::{SHA256, digest};
 use rustls::RootCertStore;
@@ -12,6 +12,7 @@ use tokio::sync::OnceCell;
 
 use super::private_key;
 use crate::limits::CLIENT_TLS_COUNT_MAX;
+use crate::locked;
 
 /// The PEM texts of the input `clientTls`.
 #[derive(Default)]
@@ -45,7 +46,7 @@ impl TlsCache {
     pub(super) async fn get(&self, input: TlsInput) -> Parsed {
         let key = input.fingerprint();
         let cell = {
-            let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut entries = locked(&self.entries);
             if entries.len() >= CLIENT_TLS_COUNT_MAX && !entries.contains_key(&key) {
                 entries.clear();
             }

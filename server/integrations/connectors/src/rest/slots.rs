@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use tidemill_core::time::Clock;
@@ -13,6 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 use crate::limits::{DEFERRAL_MAX, DESTINATION_WAIT_MAX};
+use crate::locked;
 use tidemill_outbound::Destination;
 
 /// How often a waiting job estimates its remaining wait.
@@ -59,7 +60,7 @@ impl Slots {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<Destination, Load>> {
-        self.loads.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.loads)
     }
 
     /// Waits for a slot. The error is the delay with which to return the job to the broker.

@@ -1,7 +1,7 @@
 //! Activates the jobs of each topic, up to the concurrency limit.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use http::Method;
@@ -26,7 +26,7 @@ use super::slots::Slots;
 use crate::limits::{
     CACHED_ELEMENT_COUNT_MAX, REST_ACTIVATION_COUNT_MAX, REST_JOB_TIMEOUT, REST_POLL_COUNT_MAX,
 };
-use crate::{BrokerError, Context, Topic};
+use crate::{BrokerError, Context, Topic, locked};
 
 /// How long an activation waits for jobs. It is below the idle timeouts of common proxies.
 const LONG_POLL_MS: u64 = 30_000;
@@ -99,14 +99,14 @@ pub(super) struct Claim<'a>(&'a Worker, String);
 
 impl Drop for Claim<'_> {
     fn drop(&mut self) {
-        self.0.claimed.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.1);
+        locked(&self.0.claimed).remove(&self.1);
     }
 }
 
 impl Worker {
     /// Returns `None` if the job is already running.
     pub(super) fn claim(&self, job: &Job) -> Option<Claim<'_>> {
-        let is_new = self.claimed.lock().unwrap_or_else(PoisonError::into_inner).insert(job.id());
+        let is_new = locked(&self.claimed).insert(job.id());
         is_new.then(|| Claim(self, job.id()))
     }
 }
@@ -121,7 +121,7 @@ pub(super) struct Session(Mutex<HashMap<ElementKey, Arc<OnceCell<Element>>>>);
 
 impl Session {
     pub(super) fn element(&self, job: &Job) -> Arc<OnceCell<Element>> {
-        let mut elements = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut elements = locked(&self.0);
         if elements.len() >= CACHED_ELEMENT_COUNT_MAX {
             elements.clear();
         }

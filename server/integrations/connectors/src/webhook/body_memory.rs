@@ -4,9 +4,10 @@
 //! of the rest, and so on.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use super::address::Address;
+use crate::locked;
 
 pub struct BodyMemory(Mutex<Usage>);
 
@@ -34,7 +35,7 @@ impl BodyMemory {
     }
 
     fn lock(&self) -> MutexGuard<'_, Usage> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

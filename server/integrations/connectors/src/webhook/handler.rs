@@ -3,7 +3,7 @@
 //! Several versions of a process can use an address, and several elements of a version. Each version decides for itself, and
 //! at most one of its elements may accept the request.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use http::header::ALLOW;
@@ -18,8 +18,8 @@ use super::rate::RateLimits;
 use super::request::Received;
 use super::response::Refusal;
 use super::{authentication, delivery, signature};
-use crate::Context;
 use crate::expression::type_name;
+use crate::{Context, locked};
 
 const VERIFICATION: &str = "inbound.verificationExpression";
 
@@ -55,15 +55,11 @@ impl Handler {
         Self { context, rate_limits, key_sets: KeySets::default() }
     }
 
-    fn rate_limits(&self) -> MutexGuard<'_, RateLimits> {
-        self.rate_limits.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Parses the address of a request and applies its rate limit.
     pub fn admit(&self, path: &str) -> Result<Address, Refusal> {
         let address = Address::parse(path).filter(|address| self.context.broker.serves(&address.topic));
         let address = address.ok_or_else(Refusal::not_found)?;
-        match self.rate_limits().admit(&address, self.context.clock.monotonic_ns()) {
+        match locked(&self.rate_limits).admit(&address, self.context.clock.monotonic_ns()) {
             true => Ok(address),
             false => Err(Refusal::overloaded("The rate limit of this webhook is exceeded")),
         }
@@ -102,7 +98,7 @@ impl Handler {
             Err(error) if error.status == Some(404) => None,
             Err(error) => return Err(error.into()),
         };
-        self.rate_limits().record(address, listing.is_some(), self.context.clock.monotonic_ns());
+        locked(&self.rate_limits).record(address, listing.is_some(), self.context.clock.monotonic_ns());
         listing.ok_or_else(Refusal::not_found)
     }
 

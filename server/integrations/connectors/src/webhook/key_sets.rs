@@ -1,18 +1,18 @@
 //! A cache of the JSON Web Key Sets with which webhooks verify tokens.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::Request;
 use tidemill_identity::oidc::SigningKeys;
 
-use crate::Context;
 use crate::limits::{
     WEBHOOK_KEY_FETCH_INTERVAL, WEBHOOK_KEY_FETCH_TIMEOUT, WEBHOOK_KEY_SET_AGE_MAX,
     WEBHOOK_KEY_SET_COUNT_MAX, WEBHOOK_KEY_SET_REFRESH_AGE,
 };
+use crate::{Context, locked};
 use tidemill_outbound::RequestOptions;
 
 /// The key sets by URL.
@@ -25,10 +25,6 @@ struct KeySet {
     keys: Mutex<Option<(Arc<SigningKeys>, u64)>>,
     /// The time of the last attempt to fetch them, and its error. The lock is held during an attempt.
     attempt: tokio::sync::Mutex<Option<(u64, Option<String>)>>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn age(context: &Context, since_ns: u64) -> Duration {
@@ -46,7 +42,7 @@ impl KeySets {
     ) -> Result<Arc<SigningKeys>, String> {
         let set = self.entry(url);
         let younger_than = |limit: Duration| {
-            let keys = lock(&set.keys).clone();
+            let keys = locked(&set.keys).clone();
             keys.filter(|(_, fetched_ns)| age(context, *fetched_ns) < limit).map(|(keys, _)| keys)
         };
         if let Some(keys) = younger_than(WEBHOOK_KEY_SET_REFRESH_AGE).filter(|_| !is_key_missing) {
@@ -59,7 +55,7 @@ impl KeySets {
                 Some((context.clock.monotonic_ns(), Some("the last attempt was interrupted".to_owned())));
             let fetched = fetch(context, url).await;
             let now_ns = context.clock.monotonic_ns();
-            let stored = fetched.map(|keys| *lock(&set.keys) = Some((Arc::new(keys), now_ns)));
+            let stored = fetched.map(|keys| *locked(&set.keys) = Some((Arc::new(keys), now_ns)));
             *attempt = Some((now_ns, stored.err()));
         }
         let error = attempt.as_ref().and_then(|(_, error)| error.clone());
@@ -68,9 +64,10 @@ impl KeySets {
     }
 
     fn entry(&self, url: &str) -> Arc<KeySet> {
-        let mut sets = lock(&self.0);
+        let mut sets = locked(&self.0);
         if sets.len() >= WEBHOOK_KEY_SET_COUNT_MAX && !sets.contains_key(url) {
-            let oldest = sets.iter().min_by_key(|(_, set)| lock(&set.keys).as_ref().map(|(_, at_ns)| *at_ns));
+            let oldest =
+                sets.iter().min_by_key(|(_, set)| locked(&set.keys).as_ref().map(|(_, at_ns)| *at_ns));
             if let Some(oldest) = oldest.map(|(url, _)| url.clone()) {
                 sets.remove(&oldest);
             }

@@ -1,7 +1,7 @@
 //! Posts batches of records to a URL, signed according to the Standard Webhooks specification.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -21,6 +21,7 @@ use crate::documents::{self, BatchSize, Document, DocumentExporter, Header, Writ
 use crate::exporter::{Context, Exporter, Replay, Target};
 use crate::filter::Filter;
 use crate::http::{Client, Endpoint, excerpt, retry_at_ms};
+use crate::locked;
 use crate::rejections::{Rejection, WriteError};
 
 #[derive(Deserialize)]
@@ -70,7 +71,7 @@ impl Target for Webhook {
     fn test(&self, _filter: &Filter) -> Result<String, Failure> {
         let sender = Sender::new(self, String::new(), false)?;
         sender.test()?;
-        *self.suspension() = None;
+        *locked(&self.suspension) = None;
         Ok(format!("{} accepted a test message", sender.client.origin()))
     }
 
@@ -85,15 +86,7 @@ impl Target for Webhook {
     }
 }
 
-impl Webhook {
-    fn last_accepted(&self) -> MutexGuard<'_, Option<(Header, String)>> {
-        self.last_accepted.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn suspension(&self) -> MutexGuard<'_, Option<(i64, Failure)>> {
-        self.suspension.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+impl Webhook {}
 
 struct Sender {
     webhook: Webhook,
@@ -167,7 +160,7 @@ impl Writer for Sender {
     fn write(&mut self, documents: &[Document<'_>]) -> Result<Vec<Rejection>, WriteError> {
         let now_ms = || self.webhook.clock.wall().ms();
         if let Some((_, failure)) =
-            self.webhook.suspension().as_ref().filter(|(until_ms, _)| now_ms() < *until_ms)
+            locked(&self.webhook.suspension).as_ref().filter(|(until_ms, _)| now_ms() < *until_ms)
         {
             return Err(failure.clone().into());
         }
@@ -177,7 +170,8 @@ impl Writer for Sender {
         let mut failure = self.client.failure(&response);
         let until_ms = match response.status.as_u16() {
             200..300 => {
-                *self.webhook.last_accepted() = documents.last().map(|it| (it.header, it.json.to_owned()));
+                *locked(&self.webhook.last_accepted) =
+                    documents.last().map(|it| (it.header, it.json.to_owned()));
                 return Ok(Vec::new());
             }
             400 | 413 | 422 => return Err(WriteError::Rejected(excerpt(&response))),
@@ -189,7 +183,7 @@ impl Writer for Sender {
             _ => retry_at_ms(&response, now_ms()),
         };
         if let Some(until_ms) = until_ms {
-            *self.webhook.suspension() = Some((until_ms, failure.clone()));
+            *locked(&self.webhook.suspension) = Some((until_ms, failure.clone()));
         }
         Err(failure.into())
     }
@@ -197,7 +191,7 @@ impl Writer for Sender {
     /// A receiver that does not know test messages gets a record that it has accepted before.
     fn probe(&mut self) -> Result<(), Failure> {
         let Err(failure) = self.test() else { return Ok(()) };
-        let accepted = self.webhook.last_accepted().clone();
+        let accepted = locked(&self.webhook.last_accepted).clone();
         match accepted {
             Some((header, json)) if self.write(&[Document { header, json: &json }]).is_ok() => Ok(()),
             _ => Err(Failure(format!("{failure}, even for a test message"))),

@@ -8,7 +8,7 @@
 //! gap, the leader requests a backup.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tidemill_cluster::ClusterView;
@@ -23,7 +23,7 @@ use tidemill_sinks::{
 };
 
 use crate::limits::ARCHIVE_LOG_BYTES_MAX;
-use crate::{BackupError, LogStream, Mark, Progress, Store, StoreContents, load_marks, save_marks};
+use crate::{BackupError, LogStream, Mark, Progress, Store, StoreContents, load_marks, locked, save_marks};
 
 /// The length of a round. If a cluster is destroyed, this much of its log may be lost.
 pub const ARCHIVE_INTERVAL: Duration = Duration::from_secs(5);
@@ -47,16 +47,16 @@ pub struct ArchiveGaps(Arc<Mutex<BTreeMap<u32, i64>>>);
 impl ArchiveGaps {
     /// When a gap was last confirmed, in epoch milliseconds; `None` if there is none.
     pub fn last_seen_ms(&self) -> Option<i64> {
-        lock(&self.0).values().copied().max()
+        locked(&self.0).values().copied().max()
     }
 
     /// Returns whether the gap is new.
     fn confirm(&self, partition: u32, now_ms: i64) -> bool {
-        lock(&self.0).insert(partition, now_ms).is_none()
+        locked(&self.0).insert(partition, now_ms).is_none()
     }
 
     fn clear(&self, partition: u32) {
-        lock(&self.0).remove(&partition);
+        locked(&self.0).remove(&partition);
     }
 }
 
@@ -124,10 +124,6 @@ struct Listing {
     ends: BTreeMap<u32, u64>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Archiver {
     fn round(&self) -> u64 {
         self.clock.monotonic_ns() / 1_000_000 / self.round_ms + 1
@@ -135,7 +131,7 @@ impl Archiver {
 
     /// Updates the metric, and returns the lag in milliseconds.
     fn report_lag(&self) -> i64 {
-        let covered_ms = lock(&self.partitions).values().filter_map(|it| it.covered_ms).min();
+        let covered_ms = locked(&self.partitions).values().filter_map(|it| it.covered_ms).min();
         let lag_ms = covered_ms.map_or(0, |covered_ms| self.clock.wall().ms() - covered_ms).max(0);
         self.lag.set(lag_ms / 1000);
         lag_ms
@@ -178,9 +174,9 @@ impl Archiver {
     /// Lists the store, and advances the position of each partition that another broker leads.
     fn list(&self, store: Arc<Store>, round: u64) -> Result<Listing, BackupError> {
         let ends: BTreeMap<u32, u64> =
-            lock(&self.partitions).iter().map(|(id, it)| (id.get(), it.journal.readable_index())).collect();
+            locked(&self.partitions).iter().map(|(id, it)| (id.get(), it.journal.readable_index())).collect();
         let stored = StoreContents::read(&store, self.view.cluster_id())?;
-        for (id, it) in lock(&self.partitions).iter_mut().filter(|(_, it)| it.covered_ms.is_none()) {
+        for (id, it) in locked(&self.partitions).iter_mut().filter(|(_, it)| it.covered_ms.is_none()) {
             let last =
                 if stored.has_base() || stored.is_creating { stored.last_index(id.get()) } else { u64::MAX };
             it.place = position_after(&it.journal, last.min(ends.get(&id.get()).copied().unwrap_or(0)));
@@ -193,7 +189,7 @@ impl Archiver {
     fn stand_by(&self, session: &mut Session, partition: PartitionId) -> Result<(), Failure> {
         let round = self.round();
         let due =
-            lock(&self.partitions).get(&partition).and_then(|it| Some((it.handover?, it.journal.clone())));
+            locked(&self.partitions).get(&partition).and_then(|it| Some((it.handover?, it.journal.clone())));
         let Some(((_, index), journal)) = due.filter(|((due_round, _), _)| *due_round <= round) else {
             return self.with_listing(session, (round, 0), |_, _| Ok(()));
         };
@@ -206,14 +202,14 @@ impl Archiver {
                     Err(error) => return Err(error),
                 }
             }
-            lock(&self.partitions).entry(partition).and_modify(|it| it.handover = None);
+            locked(&self.partitions).entry(partition).and_modify(|it| it.handover = None);
             Ok(())
         })
     }
 
     /// Writes the marks once all partitions that this broker leads have finished another round.
     fn write_marks(&self, session: &mut Session, store: &Store) -> Result<(), BackupError> {
-        let partitions = lock(&self.partitions);
+        let partitions = locked(&self.partitions);
         let led = partitions.iter().filter(|(id, _)| self.view.own_term(**id).is_some());
         let round = led.clone().map(|(_, it)| it.round).min().unwrap_or(0);
         let marks: Vec<Mark> = led.filter_map(|(_, it)| it.mark).collect();
@@ -248,24 +244,25 @@ impl OpenSink for Opener {
             term: 0,
             handover: None,
         };
-        lock(&self.0.partitions).insert(partition, state);
+        locked(&self.0.partitions).insert(partition, state);
     }
 
     fn duty(&self, partition: PartitionId) -> Duty {
         let (archiver, term, now_ms) = (&*self.0, self.0.view.own_term(partition), self.0.clock.wall().ms());
         let leader_term = archiver.view.leaders().leader(partition).map_or(0, |(_, term)| term);
-        let (place, covered_ms) = lock(&archiver.partitions).get_mut(&partition).map_or((None, None), |it| {
-            let has_new_leader = (1..leader_term).contains(&std::mem::replace(&mut it.term, leader_term));
-            let index = it.journal.readable_index();
-            it.handover = match (term, it.covered_ms, it.handover) {
-                (Some(_), ..) => None,
-                (None, Some(_), _) => Some((0, index)),
-                (None, None, None) if has_new_leader => Some((archiver.round() + 2, index)),
-                (None, None, handover) => handover,
-            };
-            let covered_ms = term.map(|_| it.covered_ms.unwrap_or(now_ms));
-            (Some(it.place), std::mem::replace(&mut it.covered_ms, covered_ms))
-        });
+        let (place, covered_ms) =
+            locked(&archiver.partitions).get_mut(&partition).map_or((None, None), |it| {
+                let has_new_leader = (1..leader_term).contains(&std::mem::replace(&mut it.term, leader_term));
+                let index = it.journal.readable_index();
+                it.handover = match (term, it.covered_ms, it.handover) {
+                    (Some(_), ..) => None,
+                    (None, Some(_), _) => Some((0, index)),
+                    (None, None, None) if has_new_leader => Some((archiver.round() + 2, index)),
+                    (None, None, handover) => handover,
+                };
+                let covered_ms = term.map(|_| it.covered_ms.unwrap_or(now_ms));
+                (Some(it.place), std::mem::replace(&mut it.covered_ms, covered_ms))
+            });
         // The metric must also change while no round succeeds.
         let is_late =
             |covered_ms| now_ms - covered_ms > archiver.round_ms as i64 + 2 * CLOCK_DIFFERENCE_MS_MAX;
@@ -289,7 +286,7 @@ impl OpenSink for Opener {
 
     fn open(&self, partition: PartitionId) -> Result<Box<dyn Sink>, Failure> {
         let archiver = Arc::clone(&self.0);
-        let local = lock(&archiver.partitions).get(&partition).map(|it| (it.journal.clone(), it.place));
+        let local = locked(&archiver.partitions).get(&partition).map(|it| (it.journal.clone(), it.place));
         let ((journal, place), term) = local
             .zip(archiver.view.own_term(partition))
             .ok_or_else(|| Failure::of("this broker no longer leads the partition"))?;
@@ -311,7 +308,7 @@ impl OpenSink for Opener {
     }
 
     fn close(&self, partition: PartitionId) {
-        lock(&self.0.partitions).remove(&partition);
+        locked(&self.0.partitions).remove(&partition);
         self.0.gaps.clear(partition.get());
         self.0.report_lag();
     }
@@ -408,7 +405,7 @@ impl JournalSink for Upload {
         let covered_ms = archiver.clock.wall().ms() - CLOCK_DIFFERENCE_MS_MAX;
         let committed = self.journal.committed_index().unwrap_or_else(|| self.journal.readable_index());
         let oldest_round = if self.stream.is_some() { 0 } else { round };
-        let mut session = lock(&archiver.session);
+        let mut session = locked(&archiver.session);
         session.failure.take_if(|_| is_last);
         archiver.with_listing(&mut session, (round, oldest_round), |session, listing| {
             // On a slow disk, the readable log ends before `committed`.
@@ -418,7 +415,7 @@ impl JournalSink for Upload {
             let reached = [Some(current), earlier].into_iter().flatten().find(|(_, index)| *index <= end);
             self.unmarked =
                 (committed > end).then(|| earlier.filter(|_| reached.is_none()).unwrap_or(current));
-            if let Some(it) = lock(&archiver.partitions).get_mut(&self.partition) {
+            if let Some(it) = locked(&archiver.partitions).get_mut(&self.partition) {
                 (it.place, it.round, it.mark) =
                     (self.place, round, it.mark.filter(|_| listing.stored.has_base()));
                 if let Some((index, (covered_ms, _))) =

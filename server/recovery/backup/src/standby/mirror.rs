@@ -10,7 +10,7 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use serde::{Deserialize, Serialize};
 use tidemill_core::ids::BrokerId;
@@ -21,7 +21,7 @@ use super::{Phase, Promotion, RecoveryPoint, Status};
 use crate::archive::Archive;
 use crate::manifest::{read, write};
 use crate::restore_point::LogReplay;
-use crate::{BackupError, Key, Location, RestorePoint, Store, save_marks, time_text};
+use crate::{BackupError, Key, Location, RestorePoint, Store, locked, save_marks, time_text};
 
 const STORE: &str = "store";
 const STATE: &str = "mirror";
@@ -57,10 +57,6 @@ pub struct Mirror {
     promotion: Mutex<Option<Promotion>>,
     report: Mutex<Report>,
     downloaded_bytes: AtomicU64,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn failed(path: &Path, error: &dyn std::fmt::Display) -> BackupError {
@@ -129,7 +125,7 @@ impl Mirror {
     /// Makes all changes after the next `count` fail with [`BackupError::Cancelled`]. A shutdown passes 0, and the
     /// simulator passes other numbers to crash between any two changes.
     pub fn stop_after(&self, count: u64) {
-        let mut left = lock(&self.changes_left);
+        let mut left = locked(&self.changes_left);
         *left = count.min(*left);
     }
 
@@ -138,13 +134,13 @@ impl Mirror {
         &self,
         change: impl FnOnce(&Store) -> Result<T, BackupError>,
     ) -> Result<T, BackupError> {
-        let mut left = lock(&self.changes_left);
+        let mut left = locked(&self.changes_left);
         *left = left.checked_sub(1).ok_or(BackupError::Cancelled)?;
         local(change(&self.store))
     }
 
     pub(super) fn state(&self) -> State {
-        lock(&self.state).clone()
+        locked(&self.state).clone()
     }
 
     /// Makes a state durable, and then reports it.
@@ -159,11 +155,11 @@ impl Mirror {
             // For `tidemill backup` commands, and for other standby brokers, that read this store.
             self.change(|store| save_marks(store, base.cluster_id, BrokerId::FIRST, &base.marks()))?;
         }
-        self.change(|store| write(store, STATE, state).map(|()| lock(&self.state).clone_from(state)))
+        self.change(|store| write(store, STATE, state).map(|()| locked(&self.state).clone_from(state)))
     }
 
     pub(super) fn report(&self) -> MutexGuard<'_, Report> {
-        lock(&self.report)
+        locked(&self.report)
     }
 
     pub(super) fn count_download(&self, bytes: usize) {
@@ -172,7 +168,7 @@ impl Mirror {
 
     /// The accepted promotion.
     pub fn promotion(&self) -> Option<Promotion> {
-        lock(&self.promotion).clone()
+        locked(&self.promotion).clone()
     }
 
     /// The status of the broker that owns this mirror.
@@ -233,14 +229,14 @@ impl Mirror {
     /// # Errors
     /// Another promotion was accepted, or the disk fails.
     pub fn accept(&self, promotion: &Promotion) -> Result<(), BackupError> {
-        let mut left = lock(&self.changes_left);
+        let mut left = locked(&self.changes_left);
         if let Some(accepted) = self.promotion() {
             return accepted.require_same(promotion).map_err(BackupError::Unusable);
         }
         let path = self.directory.join(PROMOTION);
         let bytes = serde_json::to_vec(promotion).expect("plain data");
         replace_file(&RealFiles, &path, &bytes).map_err(|error| BackupError::Local(error.to_string()))?;
-        (*left, *lock(&self.promotion)) = (0, Some(promotion.clone()));
+        (*left, *locked(&self.promotion)) = (0, Some(promotion.clone()));
         Ok(())
     }
 }

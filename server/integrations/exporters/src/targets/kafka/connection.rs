@@ -4,7 +4,7 @@ use std::fmt;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Ipv6Addr, TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,6 +20,7 @@ use super::sasl::Login;
 use crate::access::Secret;
 use crate::http::{client_tls, trust};
 use crate::limits::{REQUEST_TIMEOUT, RESPONSE_BYTES_MAX};
+use crate::locked;
 
 /// The timeout for connecting to an address, and again for the TLS and SASL handshakes together.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -107,14 +108,10 @@ impl Connector {
         Self { known: Mutex::new(servers.clone()), servers, tls, login, clock }
     }
 
-    fn known(&self) -> MutexGuard<'_, Vec<Address>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Remembers the brokers of the cluster, for the time when no bootstrap server is running.
     pub fn learn(&self, brokers: impl Iterator<Item = Address>) {
         let brokers: Vec<Address> = brokers.take(BOOTSTRAP_SERVER_COUNT_MAX).collect();
-        let mut known = self.known();
+        let mut known = locked(&self.known);
         known.retain(|address| self.servers.contains(address) || brokers.contains(address));
         let new: Vec<Address> = brokers.into_iter().filter(|address| !known.contains(address)).collect();
         known.extend(new);
@@ -122,11 +119,11 @@ impl Connector {
 
     /// Sends a request to the first known server that responds to it.
     pub fn bootstrap<R: Call>(&self, request: &R) -> Result<R::Response, String> {
-        let (servers, mut errors) = (self.known().clone(), Vec::new());
+        let (servers, mut errors) = (locked(&self.known).clone(), Vec::new());
         for server in servers {
             match self.connect(&server).and_then(|mut connection| connection.call(request)) {
                 Ok(response) => {
-                    self.known().sort_by_key(|address| *address != server);
+                    locked(&self.known).sort_by_key(|address| *address != server);
                     return Ok(response);
                 }
                 Err(error) => errors.push(error),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use tidemill_core::time::Clock;
@@ -11,6 +11,7 @@ use tidemill_outbound::{ClientTls, Trust};
 
 use crate::access::Secret;
 use crate::http::trust;
+use crate::locked;
 
 /// It is below the timeout of the handshake, during which the token is requested.
 const TOKEN_TIMEOUT: Duration = Duration::from_secs(4);
@@ -61,10 +62,6 @@ impl Bearer {
         Ok(Self { source, extensions, cached: Mutex::default(), clock })
     }
 
-    fn cached(&self) -> MutexGuard<'_, Option<(String, u64)>> {
-        self.cached.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn token(&self) -> Result<String, String> {
         let (url, id, secret, scope, ca_file) = match &self.source {
             TokenSource::Secret(secret) => return secret.read(),
@@ -72,7 +69,7 @@ impl Bearer {
                 (url, client_id, client_secret, scope, ca_file)
             }
         };
-        let (mut cached, now_ns) = (self.cached(), self.clock.monotonic_ns());
+        let (mut cached, now_ns) = (locked(&self.cached), self.clock.monotonic_ns());
         if let Some((token, _)) = cached.as_ref().filter(|(_, until_ns)| now_ns < *until_ns) {
             return Ok(token.clone());
         }
@@ -96,6 +93,6 @@ impl Bearer {
             send(format!("n,,\x01auth=Bearer {token}\x01{}\x01", self.extensions)).and_then(|response| {
                 response.is_empty().then_some(()).ok_or_else(|| "the server rejected the access token".into())
             });
-        result.inspect_err(|_| *self.cached() = None)
+        result.inspect_err(|_| *locked(&self.cached) = None)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use serde_json::{Value, json};
 use tidemill_core::time::Clock;
@@ -13,6 +13,7 @@ use super::api::Api;
 use super::mappings;
 use super::retention::Retention;
 use crate::documents::Header;
+use crate::locked;
 
 /// A write checks that the templates still exist if the last check is older than this, in nanoseconds.
 const CHECK_INTERVAL_NS: u64 = 1_000_000_000;
@@ -61,10 +62,6 @@ impl Templates {
         Self { indices, retention, clock, checked_ns: Mutex::default() }
     }
 
-    fn checked_ns(&self) -> MutexGuard<'_, Option<u64>> {
-        self.checked_ns.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Checks that the cluster supports the retention policy, and lets the sink read templates. It changes nothing.
     pub fn test(&self, api: &Api) -> Result<(), Failure> {
         self.retention.iter().try_for_each(|retention| retention.test(api))?;
@@ -85,7 +82,7 @@ impl Templates {
     /// The first call replaces all templates, because the settings or the release may have changed. Later calls only restore
     /// missing ones, so that brokers of different releases do not keep overwriting each other's templates.
     pub fn ensure(&self, api: &Api, value_types: &[ValueType]) -> Result<(), Failure> {
-        let checked_ns = *self.checked_ns();
+        let checked_ns = *locked(&self.checked_ns);
         let installed = match checked_ns {
             Some(checked_ns) if self.clock.monotonic_ns().saturating_sub(checked_ns) < CHECK_INTERVAL_NS => {
                 return Ok(());
@@ -117,7 +114,7 @@ impl Templates {
                 put(api, &format!("/_index_template/{name}"), &self.index_template(value_type))?;
             }
         }
-        *self.checked_ns() = Some(self.clock.monotonic_ns());
+        *locked(&self.checked_ns) = Some(self.clock.monotonic_ns());
         Ok(())
     }
 

@@ -12,7 +12,7 @@ mod writer;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -31,6 +31,7 @@ use crate::documents::BatchSize;
 use crate::exporter::{Context, Exporter, Replay, Target};
 use crate::filter::Filter;
 use crate::http::Endpoint;
+use crate::locked;
 use crate::pipeline::Pipeline;
 
 #[derive(Deserialize)]
@@ -89,12 +90,6 @@ pub fn build(settings: Value, environment: &Environment) -> Result<Arc<dyn Targe
     }))
 }
 
-impl Otlp {
-    fn saved_trackers(&self) -> MutexGuard<'_, SavedTrackers> {
-        self.saved_trackers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Target for Otlp {
     fn test(&self, _filter: &Filter) -> Result<String, Failure> {
         self.receiver.connect()?.test()
@@ -114,7 +109,7 @@ impl Target for Otlp {
             dead_letters: context.dead_letters.clone(),
         };
         let pipeline = Pipeline::start(move |request| writer.write(request))?;
-        let saved = self.saved_trackers().remove(&context.partition);
+        let saved = locked(&self.saved_trackers).remove(&context.partition);
         let saved = saved.filter(|(valid_in, _)| *valid_in == (context.stream_id, context.term));
         Ok(Box::new(TraceExporter {
             tracker: saved.map(|(_, tracker)| tracker).unwrap_or_default(),
@@ -174,7 +169,7 @@ impl TraceExporter {
         tracker.roll_back();
         tracker.evict(self.target.cache_bytes);
         let Context { partition, stream_id, term, .. } = self.context;
-        self.target.saved_trackers().insert(partition, ((stream_id, term), tracker));
+        locked(&self.target.saved_trackers).insert(partition, ((stream_id, term), tracker));
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use flate2::write::GzEncoder;
@@ -17,6 +17,7 @@ use tidemill_sinks::Failure;
 
 use crate::access::{Secret, SecretSource};
 use crate::http::{Client, Endpoint, excerpt, retry_at_ms};
+use crate::locked;
 use crate::targets::Environment;
 
 const PROTOBUF: &str = "application/x-protobuf";
@@ -95,10 +96,6 @@ impl Receiver {
         }
         Ok(Sender { receiver: self.clone(), client: self.endpoint.client()?, headers })
     }
-
-    fn throttling(&self) -> MutexGuard<'_, Option<(i64, Failure)>> {
-        self.throttling.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// A connection to a receiver.
@@ -122,7 +119,7 @@ impl Sender {
     pub fn send(&self, request: &[u8]) -> Result<Outcome, Failure> {
         let now_ms = || self.receiver.clock.wall().ms();
         if let Some((_, failure)) =
-            self.receiver.throttling().as_ref().filter(|(until_ms, _)| now_ms() < *until_ms)
+            locked(&self.receiver.throttling).as_ref().filter(|(until_ms, _)| now_ms() < *until_ms)
         {
             return Err(failure.clone());
         }
@@ -135,7 +132,7 @@ impl Sender {
             _ => {
                 let failure = self.client.failure(&response);
                 if let Some(until_ms) = retry_at_ms(&response, now_ms()) {
-                    *self.receiver.throttling() = Some((until_ms, failure.clone()));
+                    *locked(&self.receiver.throttling) = Some((until_ms, failure.clone()));
                 }
                 Err(failure)
             }

@@ -6,7 +6,7 @@
 //! The database may be far away. Each query therefore covers all partitions, and independent queries are sent together.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use serde_json::{Map, Value};
@@ -23,6 +23,7 @@ use super::query::{Query, columns};
 use super::schema::{SCHEMA, VERSION};
 use super::store::{DAY_NUMBER, Position, array, date_array, read_bounds};
 use crate::exporter::{Exported, HistoryReader};
+use crate::locked;
 
 /// The timeout of each call. It is below that of a search, so a dead server leaves time for an incomplete response.
 const TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -51,10 +52,6 @@ pub struct Reader {
     backoff_end_ns: Mutex<u64>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 fn unavailable(failure: impl Into<Failure>) -> SearchError {
     let failure: Failure = failure.into();
     tracing::debug!("cannot search PostgreSQL: {failure}");
@@ -76,15 +73,15 @@ impl Reader {
         mut request: impl FnMut(&Connection) -> Result<T, Error>,
     ) -> Result<(Connection, T), Error> {
         let start_ns = self.clock.monotonic_ns();
-        if start_ns < *lock(&self.backoff_end_ns) {
+        if start_ns < *locked(&self.backoff_end_ns) {
             return Err(Failure("PostgreSQL has recently timed out".to_owned()).into());
         }
-        let idle = lock(&self.idle).pop();
+        let idle = locked(&self.idle).pop();
         let mut attempt = |connection: Connection| request(&connection).map(|result| (connection, result));
         match idle.map(&mut attempt) {
             Some(result) if result.is_ok() || self.has_timed_out(start_ns) => return result,
             // The server has probably restarted, which has closed the other connections too.
-            Some(_) => lock(&self.idle).clear(),
+            Some(_) => locked(&self.idle).clear(),
             None => {}
         }
         attempt(self.server.connect(TIMEOUT).inspect_err(|_| self.back_off_after_timeout(start_ns))?)
@@ -93,12 +90,12 @@ impl Reader {
     /// Only calls that are always cheap may cause this, or one expensive search would affect all others.
     fn back_off_after_timeout(&self, start_ns: u64) {
         if self.has_timed_out(start_ns) {
-            *lock(&self.backoff_end_ns) = self.clock.monotonic_ns() + BACKOFF_NS;
+            *locked(&self.backoff_end_ns) = self.clock.monotonic_ns() + BACKOFF_NS;
         }
     }
 
     fn finish(&self, connection: Connection) {
-        let mut idle = lock(&self.idle);
+        let mut idle = locked(&self.idle);
         if idle.len() < IDLE_COUNT_MAX {
             idle.push(connection);
         }
