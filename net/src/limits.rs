@@ -56,6 +56,7 @@ const _: () = {
     assert!(BODY_BYTES_MAX + super::frame::HEADER_BYTES <= QUEUE_BYTES_MAX, "any frame fits an empty queue");
     assert!(BODY_BYTES_MAX < u32::MAX as usize, "a frame's length has 32 bits");
     assert!(KEEP_ALIVE_NS * 3 <= SILENCE_NS_MAX, "one late keep-alive does not close a connection");
+    assert!(BACK_OFF_NS_MIN > 0, "the back-off can grow");
     assert!(LINK_COUNT_MAX <= 1 << 16, "a token has 16 bits for the connection");
     assert!(UNRESOLVED_COUNT_MAX < LINK_COUNT_MAX, "one broker does not take all connections");
 };

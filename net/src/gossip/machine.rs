@@ -13,7 +13,31 @@ use super::{CONTACT_COUNT_MAX, PIGGYBACK_BYTES_MAX, SYNC_BYTES_MAX, TEXT_BYTES_M
 /// Maximum number of members that receive a new status directly.
 const STATUS_RECIPIENT_COUNT_MAX: usize = 16;
 
-/// Settings of a member. Times are milliseconds of the driver's monotonic clock.
+// Times are milliseconds of the driver's monotonic clock.
+
+/// Time between two pings, and the total time for an answer, including indirect pings.
+/// SWIM's period of one second is halved, because clusters are small and local.
+pub(super) const PROBE_INTERVAL_MS: u64 = 500;
+/// Time for a direct answer. Then other members are asked to ping.
+pub(super) const PROBE_TIMEOUT_MS: u64 = 200;
+/// Number of members that are asked to ping.
+pub(super) const INDIRECT_COUNT: usize = 3;
+/// Time for a suspect to refute, in probe intervals times log2 of the number of members.
+pub(super) const SUSPICION_INTERVALS: u64 = 4;
+/// Time between two full exchanges.
+const SYNC_INTERVAL_MS: u64 = 5_000;
+/// Time between attempts to reach the contact points while no other member is known.
+const JOIN_INTERVAL_MS: u64 = 250;
+
+const _: () = {
+    assert!(
+        PROBE_TIMEOUT_MS * 2 <= PROBE_INTERVAL_MS,
+        "an indirect ping has at least as much time as a direct one"
+    );
+    assert!(SYNC_INTERVAL_MS > 0 && JOIN_INTERVAL_MS > 0, "the intervals are positive");
+};
+
+/// Settings of a member.
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// Id of the cluster. Messages of other clusters are dropped.
@@ -24,45 +48,20 @@ pub struct Settings {
     pub contacts: Vec<String>,
     /// Seed of all random choices.
     pub seed: u64,
-    /// Time between two pings, and the total time for an answer, including indirect pings.
-    pub probe_interval_ms: u64,
-    /// Time for a direct answer. Then other members are asked to ping.
-    pub probe_timeout_ms: u64,
-    /// Number of members that are asked to ping.
-    pub indirect_count: usize,
-    /// Time for a suspect to refute, in probe intervals times log2 of the number of members.
-    pub suspicion_intervals: u64,
-    /// Time between two full exchanges.
-    pub sync_interval_ms: u64,
-    /// Time between attempts to reach the contact points while no other member is known.
-    pub join_interval_ms: u64,
 }
 
 impl Settings {
-    /// The defaults. SWIM's period of one second is halved, because clusters are small and local.
+    /// Creates the settings of a member.
     pub fn new(cluster_id: u64, me: Member, contacts: Vec<String>, seed: u64) -> Self {
-        Self {
-            cluster_id,
-            me,
-            contacts,
-            seed,
-            probe_interval_ms: 500,
-            probe_timeout_ms: 200,
-            indirect_count: 3,
-            suspicion_intervals: 4,
-            sync_interval_ms: 5_000,
-            join_interval_ms: 250,
-        }
+        Self { cluster_id, me, contacts, seed }
     }
 
     fn assert_sound(&self) {
         assert!(self.contacts.len() <= CONTACT_COUNT_MAX, "contact points are bounded");
-        assert!(self.probe_timeout_ms * 2 <= self.probe_interval_ms, "others need time to ask");
         let texts = [&self.me.peer_address, &self.me.gateway_address, &self.me.version];
         let all = texts.into_iter().chain(&self.contacts);
         assert!(all.into_iter().all(|text| text.len() <= TEXT_BYTES_MAX), "addresses are bounded");
         assert_eq!(self.me.state, MemberState::Alive, "a member starts alive");
-        assert!(self.sync_interval_ms > 0 && self.join_interval_ms > 0, "intervals are some time");
     }
 }
 
@@ -129,9 +128,9 @@ impl Gossip {
             member: me.clone(),
             suspect_since_ms: 0,
         };
-        let next_probe_ms = now_ms + random.below(settings.probe_interval_ms);
+        let next_probe_ms = now_ms + random.below(PROBE_INTERVAL_MS);
         let mut gossip = Self {
-            next_sync_ms: now_ms + settings.sync_interval_ms,
+            next_sync_ms: now_ms + SYNC_INTERVAL_MS,
             next_join_ms: now_ms,
             members: BTreeMap::from([(me.node, own)]),
             settings,
@@ -221,13 +220,13 @@ impl Gossip {
         self.drive_probe();
         self.expire_suspects();
         if self.now_ms >= self.next_join_ms && self.is_alone() {
-            self.next_join_ms = self.now_ms + self.settings.join_interval_ms;
+            self.next_join_ms = self.now_ms + JOIN_INTERVAL_MS;
             for contact in self.settings.contacts.clone() {
                 self.sync(Destination::Address(contact), true);
             }
         }
         if self.now_ms >= self.next_sync_ms {
-            self.next_sync_ms = self.now_ms + self.settings.sync_interval_ms;
+            self.next_sync_ms = self.now_ms + SYNC_INTERVAL_MS;
             if let Some(to) = self.sync_partner() {
                 self.sync(to, true);
             }
@@ -239,7 +238,7 @@ impl Gossip {
         if self.has_left() {
             return u64::MAX;
         }
-        let probe = self.probe.as_ref().map_or(self.next_probe_ms, |probe| probe.deadline_ms(&self.settings));
+        let probe = self.probe.as_ref().map_or(self.next_probe_ms, Probe::deadline_ms);
         let join = if self.is_alone() { self.next_join_ms } else { u64::MAX };
         probe.min(join).min(self.next_sync_ms)
     }

@@ -1,7 +1,7 @@
 //! Handles received updates. Newer information replaces the known one and is passed on.
 
 use super::MEMBER_COUNT_MAX;
-use super::machine::{Entry, Event, Gossip};
+use super::machine::{Entry, Event, Gossip, PROBE_INTERVAL_MS, SUSPICION_INTERVALS};
 use super::member::{Member, MemberState, Status};
 use super::message::{Body, Destination, Update};
 
@@ -104,7 +104,7 @@ impl Gossip {
     /// Declares suspects dead whose time to refute has passed.
     pub(super) fn expire_suspects(&mut self) {
         let log = u64::from(usize::BITS - self.members.len().leading_zeros());
-        let timeout_ms = self.settings.suspicion_intervals * log * self.settings.probe_interval_ms;
+        let timeout_ms = SUSPICION_INTERVALS * log * PROBE_INTERVAL_MS;
         let now_ms = self.now_ms;
         let due = |entry: &&mut Entry| {
             entry.member.state == MemberState::Suspect && entry.suspect_since_ms + timeout_ms <= now_ms

@@ -1,6 +1,6 @@
 //! Failure detection. Each interval one member is pinged, and each round all members, in random order.
 
-use super::machine::{Gossip, Settings, shuffle};
+use super::machine::{Gossip, INDIRECT_COUNT, PROBE_INTERVAL_MS, PROBE_TIMEOUT_MS, shuffle};
 use super::member::{Member, MemberState};
 use super::message::{Body, Destination, Update};
 
@@ -14,8 +14,8 @@ pub(super) struct Probe {
 }
 
 impl Probe {
-    pub(super) fn deadline_ms(&self, settings: &Settings) -> u64 {
-        let wait_ms = if self.is_indirect { settings.probe_interval_ms } else { settings.probe_timeout_ms };
+    pub(super) fn deadline_ms(&self) -> u64 {
+        let wait_ms = if self.is_indirect { PROBE_INTERVAL_MS } else { PROBE_TIMEOUT_MS };
         self.sent_ms + wait_ms
     }
 }
@@ -23,7 +23,7 @@ impl Probe {
 impl Gossip {
     pub(super) fn drive_probe(&mut self) {
         if let Some(probe) = &mut self.probe {
-            if self.now_ms < probe.deadline_ms(&self.settings) {
+            if self.now_ms < probe.deadline_ms() {
                 return;
             }
             let (target, sequence) = (probe.target, probe.sequence);
@@ -36,7 +36,7 @@ impl Gossip {
         }
         if self.now_ms >= self.next_probe_ms {
             // After a long sleep of the driver, missed probes are not repeated.
-            self.next_probe_ms = self.now_ms + self.settings.probe_interval_ms;
+            self.next_probe_ms = self.now_ms + PROBE_INTERVAL_MS;
             self.start_probe();
         }
     }
@@ -65,7 +65,7 @@ impl Gossip {
     fn request_pings(&mut self, target: u32, sequence: u32) {
         let mut others = self.others(|member| member.state == MemberState::Alive && member.node != target);
         shuffle(&mut self.random, &mut others);
-        for other in others.into_iter().take(self.settings.indirect_count) {
+        for other in others.into_iter().take(INDIRECT_COUNT) {
             self.send(Destination::Node(other), Body::PingRequest { target, sequence });
         }
     }

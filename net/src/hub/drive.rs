@@ -9,6 +9,7 @@ use super::PeerHub;
 use super::link::{Link, Role, Sending, State};
 use crate::hello::Hello;
 use crate::hub::peers::receiver;
+use crate::limits::BACK_OFF_NS_MIN;
 
 /// Kinds of operations in a token.
 pub(super) const CONNECT: u64 = 1;
@@ -210,7 +211,7 @@ impl PeerHub {
             State::Open => self.counters.lost += 1,
             _ => self.counters.connect_failures += 1,
         }
-        let doubled = self.settings.back_off_ns_min.saturating_mul(1 << link.attempts.min(20));
+        let doubled = BACK_OFF_NS_MIN.saturating_mul(1 << link.attempts.min(20));
         let most_ns = doubled.min(self.settings.back_off_ns_max);
         link.attempts = link.attempts.saturating_add(1);
         // Random jitter between half and all of the delay prevents simultaneous reconnects.

@@ -14,6 +14,7 @@ use tidemill_core::io::{AlignedBuffer, Socket, WriteBuffer};
 
 use super::queue::SendQueue;
 use crate::frame::FrameReader;
+use crate::limits::RECEIVE_BYTES;
 use crate::tls::Session;
 
 /// Direction and purpose of a connection.
@@ -111,7 +112,7 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) fn new(role: Role, serial: u32, receive_bytes: usize) -> Self {
+    pub(super) fn new(role: Role, serial: u32) -> Self {
         let control = Control { buffer: Arc::new(AlignedBuffer::new(1)), filled: 0 };
         Self {
             role,
@@ -119,7 +120,7 @@ impl Link {
             serial,
             socket: None,
             session: None,
-            reader: FrameReader::new(receive_bytes),
+            reader: FrameReader::new(RECEIVE_BYTES),
             queue: SendQueue::default(),
             control,
             sending: Sending::Nothing,

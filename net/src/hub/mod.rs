@@ -25,7 +25,7 @@ use tidemill_core::level::{AgreedLevel, Level};
 use crate::counters::HubCounters;
 use crate::frame::{CONTROL_KIND_FIRST, FrameHeader};
 use crate::hello::{Hello, Welcome};
-use crate::limits::BODY_BYTES_MAX;
+use crate::limits::{BODY_BYTES_MAX, LINK_COUNT_MAX};
 use crate::tls::{PeerTls, Session};
 use link::{Link, Role, State};
 use peers::Peer;
@@ -112,10 +112,10 @@ impl PeerHub {
             incarnation,
             peers: Vec::new(),
             links: Vec::new(),
-            dirty: Vec::with_capacity(settings.link_count_max),
-            reused_list: Vec::with_capacity(settings.link_count_max),
+            dirty: Vec::with_capacity(LINK_COUNT_MAX),
+            reused_list: Vec::with_capacity(LINK_COUNT_MAX),
             congested: Vec::new(),
-            pool: ChunkPool::new(settings.chunk_bytes),
+            pool: ChunkPool::new(),
             tls: None,
             level: AgreedLevel::new(Level::RELEASE_0_1),
             next_release_warning_ns: 0,
@@ -323,14 +323,14 @@ impl PeerHub {
     fn add_link(&mut self, role: Role) -> Option<u16> {
         let slot = match self.links.iter().position(Option::is_none) {
             Some(free) => free,
-            None if self.links.len() < self.settings.link_count_max => {
+            None if self.links.len() < LINK_COUNT_MAX => {
                 self.links.push(None);
                 self.links.len() - 1
             }
             None => return None,
         };
         self.next_serial = self.next_serial.wrapping_add(1);
-        self.links[slot] = Some(Link::new(role, self.next_serial, self.settings.receive_bytes));
+        self.links[slot] = Some(Link::new(role, self.next_serial));
         u16::try_from(slot).ok()
     }
 }

@@ -10,25 +10,24 @@ use std::sync::Arc;
 use tidemill_core::io::{AlignedBuffer, WriteBuffer};
 
 use crate::frame::{FrameHeader, HEADER_BYTES};
-use crate::limits::{SPARE_CHUNK_COUNT_MAX, SPARE_LARGE_COUNT_MAX};
+use crate::limits::{CHUNK_BYTES, SPARE_CHUNK_COUNT_MAX, SPARE_LARGE_COUNT_MAX};
 
 /// Reusable buffers, shared by all connections of a hub.
 pub(super) struct ChunkPool {
-    chunk_bytes: usize,
     spare: Vec<WriteBuffer>,
     large: Vec<WriteBuffer>,
 }
 
 impl ChunkPool {
-    pub(super) fn new(chunk_bytes: usize) -> Self {
+    pub(super) fn new() -> Self {
         let spare = Vec::with_capacity(SPARE_CHUNK_COUNT_MAX);
-        Self { chunk_bytes, spare, large: Vec::with_capacity(SPARE_LARGE_COUNT_MAX) }
+        Self { spare, large: Vec::with_capacity(SPARE_LARGE_COUNT_MAX) }
     }
 
     /// A buffer for a frame of `bytes` bytes. Small frames share a buffer.
     fn take(&mut self, bytes: usize) -> WriteBuffer {
-        if bytes <= self.chunk_bytes {
-            return self.spare.pop().unwrap_or_else(|| Arc::new(AlignedBuffer::new(self.chunk_bytes)));
+        if bytes <= CHUNK_BYTES {
+            return self.spare.pop().unwrap_or_else(|| Arc::new(AlignedBuffer::new(CHUNK_BYTES)));
         }
         let fitting = self.large.iter().position(|buffer| buffer.len() >= bytes);
         match fitting {
@@ -40,7 +39,7 @@ impl ChunkPool {
     /// Returns a buffer, which must have no other holder.
     pub(super) fn give(&mut self, buffer: WriteBuffer) {
         assert_eq!(Arc::strong_count(&buffer), 1, "a buffer that is still being sent");
-        if buffer.len() <= self.chunk_bytes {
+        if buffer.len() <= CHUNK_BYTES {
             if self.spare.len() < SPARE_CHUNK_COUNT_MAX {
                 self.spare.push(buffer);
             }

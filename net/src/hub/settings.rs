@@ -22,12 +22,6 @@ pub struct HubSettings {
     pub seed: u64,
     /// Maximum number of queued bytes per connection.
     pub queue_bytes_max: usize,
-    /// Size of send buffers.
-    pub chunk_bytes: usize,
-    /// Maximum length of one receive.
-    pub receive_bytes: usize,
-    /// Maximum number of connections in both directions.
-    pub link_count_max: usize,
     /// Interval of keep-alives on an idle connection.
     pub keep_alive_ns: u64,
     /// A connection without received data for this time is closed.
@@ -36,8 +30,6 @@ pub struct HubSettings {
     pub connect_ns_max: u64,
     /// Maximum time for one send.
     pub send_ns_max: u64,
-    /// First delay before a reconnect.
-    pub back_off_ns_min: u64,
     /// Maximum delay before a reconnect.
     pub back_off_ns_max: u64,
 }
@@ -54,14 +46,10 @@ impl HubSettings {
             tenant,
             seed,
             queue_bytes_max: limits::QUEUE_BYTES_MAX,
-            chunk_bytes: limits::CHUNK_BYTES,
-            receive_bytes: limits::RECEIVE_BYTES,
-            link_count_max: limits::LINK_COUNT_MAX,
             keep_alive_ns: limits::KEEP_ALIVE_NS,
             silence_ns_max: limits::SILENCE_NS_MAX,
             connect_ns_max: limits::CONNECT_NS_MAX,
             send_ns_max: limits::SEND_NS_MAX,
-            back_off_ns_min: limits::BACK_OFF_NS_MIN,
             back_off_ns_max: limits::BACK_OFF_NS_MAX,
         }
     }
@@ -69,8 +57,7 @@ impl HubSettings {
     pub(super) fn assert_sound(&self) {
         assert!(self.node != 0 && self.node < limits::CONTACT_NODE_FIRST, "node {}", self.node);
         assert!(self.shard < self.shard_count, "shard {} of {}", self.shard, self.shard_count);
-        assert!((1..=1 << 16).contains(&self.link_count_max), "{} connections", self.link_count_max);
         assert!(self.keep_alive_ns < self.silence_ns_max, "keep-alives are more frequent than timeouts");
-        assert!(0 < self.back_off_ns_min && self.back_off_ns_min <= self.back_off_ns_max, "back-off");
+        assert!(limits::BACK_OFF_NS_MIN <= self.back_off_ns_max, "back-off");
     }
 }
