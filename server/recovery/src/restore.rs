@@ -344,7 +344,7 @@ impl Restore {
             let directory = broker_data.directory();
             let (path, cluster_id) = (directory.partition_path(partition), directory.identity().cluster_id);
             restore_point
-                .restore_partition(store, partition.get(), &path, cluster_id, progress)
+                .restore_partition(store, partition, &path, cluster_id, progress)
                 .map_err(|error| error.to_string())?;
             restore_history((store, restore_point), partition, &self.data_dir, progress)?;
             broker_data.order_restored(partition)

@@ -8,6 +8,7 @@
 
 use std::sync::atomic::Ordering;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::limits::JOURNAL_WRITE_BYTES_MAX;
 use tidemill_engine::StateCheck;
 use tidemill_journal::{
@@ -212,7 +213,7 @@ pub(crate) fn read_partition(
 ) -> Result<LogPosition, BackupError> {
     check_formats(name, manifest)?;
     let cut = manifest.cut;
-    let identity = Identity { cluster: manifest.cluster_id, partition: cut.partition };
+    let identity = Identity { cluster: manifest.cluster_id, partition: cut.partition.get() };
     let mut at = match &manifest.snapshot {
         Some(snapshot) => read_snapshot(store, name, snapshot, target, progress)?,
         None => log_start(identity),
@@ -246,7 +247,7 @@ pub(crate) fn manifest_of(
     store: &Store,
     id: BackupId,
     complete: &Complete,
-    partition: u32,
+    partition: PartitionId,
 ) -> Result<PartitionManifest, BackupError> {
     let name = id.partition(partition);
     let hash = complete.partitions.iter().find(|(known, _)| *known == partition).map(|(_, hash)| hash);

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use tidemill_core::ids::PartitionId;
+
 use crate::content::{complete_of, manifest_of};
 use crate::key::content_hash;
 use crate::lock::random_number;
@@ -83,7 +85,7 @@ impl Creation {
             cluster_id: metadata.cluster_id,
             lineage: metadata.lineage.clone(),
             cuts: metadata.cuts.clone(),
-            deleted_below: metadata.deleted_partitions().max().map_or(0, |last| last + 1),
+            deleted_below: metadata.deleted_partitions().max().map_or(0, |last| last.get() + 1),
         };
         self.lock.check()?;
         write(store, &self.id.object("complete"), &complete)?;
@@ -123,7 +125,7 @@ pub fn write_manifest(store: &Store, id: BackupId, manifest: &PartitionManifest)
 }
 
 /// The partition's manifest in the complete backup with the highest ID, which is used to skip unchanged data.
-pub fn earlier_manifest(store: &Store, partition: u32) -> Option<PartitionManifest> {
+pub fn earlier_manifest(store: &Store, partition: PartitionId) -> Option<PartitionManifest> {
     let id = complete_ids(store).ok()?.pop()?;
     manifest_of(store, id, &complete_of(store, id).ok()?, partition).ok()
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_cluster::{ClusterView, ReplicaPlacement, Topic};
-use tidemill_core::ids::BrokerId;
+use tidemill_core::ids::{BrokerId, PartitionId};
 
 use crate::Cut;
 
@@ -32,7 +32,7 @@ pub struct ClusterCut {
 }
 
 /// The leader of each partition and its status, in one phase of a cut.
-type Phase = BTreeMap<u32, (BrokerId, LeaderStatus)>;
+type Phase = BTreeMap<PartitionId, (BrokerId, LeaderStatus)>;
 
 /// The brokers of a cluster, as seen by the one that coordinates a cut. The simulator implements this as well.
 pub trait Brokers {
@@ -67,8 +67,9 @@ pub fn cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
 fn take_step(brokers: &mut dyn Brokers, step: CutStep) -> Phase {
     let mut phase = Phase::new();
     for (broker, status) in brokers.step(step) {
-        if phase.get(&status.partition).is_none_or(|(_, known)| known.term < status.term) {
-            phase.insert(status.partition, (broker, status));
+        let Some(partition) = PartitionId::new(status.partition) else { continue };
+        if phase.get(&partition).is_none_or(|(_, known)| known.term < status.term) {
+            phase.insert(partition, (broker, status));
         }
     }
     phase
@@ -79,7 +80,8 @@ fn try_cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
     let (topics, placement) = (view.catalog().topics(), view.catalog().placement());
     let (deleted, live): (Vec<&Topic>, Vec<&Topic>) = topics.iter().partition(|range| range.is_deleted());
     let initial = 1..=view.map().distribution().partition_count();
-    let partitions: Vec<u32> = initial.chain(live.into_iter().flat_map(Topic::range)).collect();
+    let partitions: Vec<PartitionId> =
+        initial.chain(live.into_iter().flat_map(Topic::range)).filter_map(PartitionId::new).collect();
     let catalog = ((topics.len() + deleted.len()) as u64, placement.change());
     let number = brokers.now_ns();
     let held = take_step(brokers, CutStep::Hold(number));
@@ -104,7 +106,7 @@ fn try_cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
             released = take_step(brokers, CutStep::Release(number));
         }
     }
-    let cut = |partition: u32| {
+    let cut = |partition: PartitionId| {
         let (broker, LeaderStatus { term, index, chain, .. }) = marked[&partition];
         (broker, Cut { partition, index, term, chain })
     };
@@ -130,7 +132,12 @@ fn mark(brokers: &mut dyn Brokers, number: u64) -> Phase {
 }
 
 /// Whether a partition's mark was committed in the same term in which its hold started. Fails if it never will be.
-fn is_committed(partition: u32, held: &Phase, marked: &Phase, released: &Phase) -> Result<bool, String> {
+fn is_committed(
+    partition: PartitionId,
+    held: &Phase,
+    marked: &Phase,
+    released: &Phase,
+) -> Result<bool, String> {
     let term = |phase: &Phase| phase.get(&partition).map(|(_, status)| status.term);
     if term(held).is_none() || term(held) != term(marked) || term(held) != term(released) {
         return Err(format!("the leader of partition {partition} changed"));
@@ -147,18 +154,35 @@ mod tests {
 
     fn phase(term: u64, index: u64, committed: u64) -> Phase {
         let status = LeaderStatus { partition: 1, term, index, chain: 0, committed, catalog: None };
-        Phase::from([(1, (BrokerId::FIRST, status))])
+        Phase::from([(PartitionId::FIRST, (BrokerId::FIRST, status))])
     }
 
     #[test]
     fn a_mark_counts_when_one_leader_held_wrote_and_committed_it() {
-        assert_eq!(is_committed(1, &phase(3, 0, 5), &phase(3, 8, 6), &phase(3, 0, 8)), Ok(true));
-        assert_eq!(is_committed(1, &phase(3, 0, 5), &phase(3, 8, 6), &phase(3, 0, 7)), Ok(false));
+        assert_eq!(
+            is_committed(PartitionId::FIRST, &phase(3, 0, 5), &phase(3, 8, 6), &phase(3, 0, 8)),
+            Ok(true)
+        );
+        assert_eq!(
+            is_committed(PartitionId::FIRST, &phase(3, 0, 5), &phase(3, 8, 6), &phase(3, 0, 7)),
+            Ok(false)
+        );
         for (held, marked, released) in [(2, 3, 3), (3, 4, 4), (3, 3, 4)] {
-            let outcome = is_committed(1, &phase(held, 0, 5), &phase(marked, 8, 9), &phase(released, 0, 9));
+            let outcome = is_committed(
+                PartitionId::FIRST,
+                &phase(held, 0, 5),
+                &phase(marked, 8, 9),
+                &phase(released, 0, 9),
+            );
             assert!(outcome.is_err(), "{held} {marked} {released}");
         }
-        assert!(is_committed(1, &phase(3, 0, 5), &phase(3, 0, 6), &phase(3, 0, 9)).is_err(), "no mark");
-        assert!(is_committed(1, &phase(3, 0, 5), &phase(3, 8, 6), &Phase::new()).is_err(), "no leader");
+        assert!(
+            is_committed(PartitionId::FIRST, &phase(3, 0, 5), &phase(3, 0, 6), &phase(3, 0, 9)).is_err(),
+            "no mark"
+        );
+        assert!(
+            is_committed(PartitionId::FIRST, &phase(3, 0, 5), &phase(3, 8, 6), &Phase::new()).is_err(),
+            "no leader"
+        );
     }
 }

@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::sync::atomic::Ordering;
 
+use tidemill_core::ids::PartitionId;
+
 use crate::chunk::{Progress, send_all};
 use crate::content::chunk;
 use crate::manifest::StoredFile;
@@ -66,7 +68,7 @@ impl RestorePoint {
     pub fn restore_files(
         &self,
         store: &Store,
-        partition: u32,
+        partition: PartitionId,
         create: &dyn Fn(&str) -> io::Result<Option<File>>,
         progress: &Progress,
     ) -> Result<(), BackupError> {

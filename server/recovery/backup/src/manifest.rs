@@ -1,13 +1,12 @@
 //! The JSON objects that describe a backup.
 
 use std::fmt;
-use std::ops::Range;
 use std::str::FromStr;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tidemill_cluster::{Lineage, SettingValues};
-use tidemill_core::ids::BrokerId;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_record::TopicStage;
 
@@ -42,7 +41,7 @@ impl BackupId {
         format!("backups/{}/{name}", self.0)
     }
 
-    pub(crate) fn partition(self, partition: u32) -> String {
+    pub(crate) fn partition(self, partition: PartitionId) -> String {
         self.object(&format!("partition-{partition}"))
     }
 }
@@ -63,11 +62,11 @@ impl fmt::Display for BackupId {
 }
 
 /// Where a partition's log is cut.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Cut {
     /// The partition.
-    pub partition: u32,
+    pub partition: PartitionId,
     /// Its last entry in the backup.
     pub index: u64,
     /// That entry's term.
@@ -106,8 +105,9 @@ impl StoredTopic {
         self.stage == TopicStage::Deleted
     }
 
-    pub(crate) fn partitions(&self) -> Range<u32> {
-        self.first_partition..self.first_partition.saturating_add(self.partition_count)
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = PartitionId> {
+        (self.first_partition..self.first_partition.saturating_add(self.partition_count))
+            .filter_map(PartitionId::new)
     }
 }
 
@@ -175,7 +175,7 @@ impl BackupMetadata {
         self.lineage.clone().unwrap_or_else(|| Lineage::of_log(self.cluster_id, true))
     }
 
-    pub(crate) fn deleted_partitions(&self) -> impl Iterator<Item = u32> {
+    pub(crate) fn deleted_partitions(&self) -> impl Iterator<Item = PartitionId> {
         self.topics.iter().filter(|range| range.is_deleted()).flat_map(StoredTopic::partitions)
     }
 }
@@ -262,7 +262,7 @@ pub(crate) struct Complete {
     pub(crate) version: String,
     pub(crate) cluster_name: String,
     /// Each partition with the hash of its manifest.
-    pub(crate) partitions: Vec<(u32, String)>,
+    pub(crate) partitions: Vec<(PartitionId, String)>,
     pub(crate) bytes: u64,
     pub(crate) sent_bytes: u64,
     /// Identifies the archived log that continues the backup; 0 if `cuts` is empty.
@@ -288,14 +288,14 @@ impl Complete {
     }
 
     /// Whether a partition was created after this backup.
-    pub(crate) fn predates(&self, partition: u32) -> bool {
-        partition >= self.deleted_below && self.cuts.iter().all(|cut| cut.partition != partition)
+    pub(crate) fn predates(&self, partition: PartitionId) -> bool {
+        partition.get() >= self.deleted_below && self.cuts.iter().all(|cut| cut.partition != partition)
     }
 
     /// A restore from this backup may need the entries of a partition after this index.
-    pub(crate) fn needs_log_after(&self, partition: u32) -> u64 {
+    pub(crate) fn needs_log_after(&self, partition: PartitionId) -> u64 {
         let cut = self.cuts.iter().find(|cut| cut.partition == partition);
-        cut.map_or(if partition < self.deleted_below { u64::MAX } else { 0 }, |cut| cut.index)
+        cut.map_or(if partition.get() < self.deleted_below { u64::MAX } else { 0 }, |cut| cut.index)
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use tidemill_cluster::Lineage;
+use tidemill_core::ids::PartitionId;
 
 use crate::archive::{Archive, prune};
 use crate::collect::collect;
@@ -50,7 +51,7 @@ pub struct Overview {
     /// The cluster's ID in hexadecimal; `None` when that is not known.
     pub cluster_id: Option<String>,
     /// Its partitions.
-    pub partitions: Vec<u32>,
+    pub partitions: Vec<PartitionId>,
     /// The uncompressed size of its snapshots, logs and files.
     pub bytes: u64,
     /// Bytes that were uploaded for it.

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use tidemill_core::ids::{Position, Term};
+use tidemill_core::ids::{PartitionId, Position, Term};
 use tidemill_core::io::{BackendChoice, DurableMethod, Files, Io, Token, open_io};
 use tidemill_journal::{AppendError, Identity, Journal, LogPosition, Options};
 use tidemill_partition::snapshot::{SnapshotMeta, SnapshotWriter};
@@ -129,13 +129,19 @@ impl RestorePoint {
     pub fn restore_partition(
         &self,
         store: &Store,
-        partition: u32,
+        partition: PartitionId,
         directory: &Path,
         cluster_id: u64,
         progress: &Progress,
     ) -> Result<(), BackupError> {
         let (io, _) = open_io(BackendChoice::Portable, IO_DEPTH).map_err(|error| failed(&error))?;
-        self.restore_partition_on(io, store, Identity { cluster: cluster_id, partition }, directory, progress)
+        self.restore_partition_on(
+            io,
+            store,
+            Identity { cluster: cluster_id, partition: partition.get() },
+            directory,
+            progress,
+        )
     }
 
     /// Restores a partition through `io`, which may be a simulated disk.
@@ -150,7 +156,7 @@ impl RestorePoint {
         directory: &Path,
         progress: &Progress,
     ) -> Result<(), BackupError> {
-        let partition = identity.partition;
+        let partition = PartitionId::of(identity.partition);
         let files = io.files();
         let mut writer =
             Writer { files: &*files, directory, identity, snapshot: None, io: Some(io), log: None };
@@ -167,7 +173,7 @@ impl RestorePoint {
     pub(crate) fn read_partition(
         &self,
         store: &Store,
-        partition: u32,
+        partition: PartitionId,
         target: &mut dyn Target,
         progress: &Progress,
     ) -> Result<LogPosition, BackupError> {
@@ -181,7 +187,7 @@ impl RestorePoint {
     pub(crate) fn read_backup(
         &self,
         store: &Store,
-        partition: u32,
+        partition: PartitionId,
         target: &mut dyn Target,
         progress: &Progress,
     ) -> Result<LogPosition, BackupError> {
@@ -193,7 +199,7 @@ impl RestorePoint {
             return Err(BackupError::Unusable(format!("backup {id} does not contain partition {partition}")));
         }
         // The partition was created after the backup, so the archive has its log from the first entry.
-        let start = log_start(Identity { cluster: self.metadata.cluster_id, partition });
+        let start = log_start(Identity { cluster: self.metadata.cluster_id, partition: partition.get() });
         target.log(start)?;
         Ok(start)
     }
@@ -202,7 +208,7 @@ impl RestorePoint {
 /// Passes the archived log after `at` to `target`, and fails if it does not reach the target time.
 fn read_log(
     store: &Store,
-    partition: u32,
+    partition: PartitionId,
     at: &mut LogPosition,
     log: &LogReplay,
     target: &mut dyn Target,

@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_journal::LogPosition;
 use tidemill_record::{RecordType, RecordView, ValueType};
@@ -13,7 +14,7 @@ use crate::overview::{Archives, Overview, complete_backups};
 use crate::{BackupError, BackupId, BackupMetadata, Progress, Store};
 
 /// The partition whose log has topics and changes of the cluster.
-pub(crate) const CATALOG_PARTITION: u32 = 1;
+pub(crate) const CATALOG_PARTITION: PartitionId = PartitionId::FIRST;
 
 /// The target of a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,7 +126,7 @@ fn check_deletions(
 }
 
 /// Describes a gap in the archived log.
-pub(crate) fn gap_text(partition: u32, entries: &RangeInclusive<u64>) -> String {
+pub(crate) fn gap_text(partition: PartitionId, entries: &RangeInclusive<u64>) -> String {
     format!(
         "entries {} to {} of partition {partition} are missing from the archived log, and later entries cannot be used",
         entries.start(),
@@ -201,7 +202,7 @@ impl RestorePoint {
     pub(crate) fn manifest(
         &self,
         store: &Store,
-        partition: u32,
+        partition: PartitionId,
     ) -> Result<Option<PartitionManifest>, BackupError> {
         let is_included = self.metadata.cuts.iter().any(|cut| cut.partition == partition);
         is_included.then(|| manifest_of(store, self.metadata.id, &self.complete, partition)).transpose()
@@ -259,7 +260,7 @@ mod tests {
             version: String::new(),
             cluster_name: String::new(),
             cluster_id: None,
-            partitions: vec![1],
+            partitions: vec![PartitionId::FIRST],
             bytes: 1,
             sent_bytes: 1,
             log_to_ms,

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::Files;
 use tidemill_engine::table::SnapshotRows;
 use tidemill_journal::{FORMAT_VERSION as LOG_FORMAT, Identity, JournalHandle, LogHold, ReadError, checksum};
@@ -43,7 +44,7 @@ impl Source {
         let local_error =
             |what: &dyn std::fmt::Display| BackupError::Local(format!("partition {}: {what}", cut.partition));
         let hold = journal.hold(journal.first_index(), BACKUP_LOG_BYTES_MAX, false);
-        let identity = Identity { cluster: cluster_id, partition: cut.partition };
+        let identity = Identity { cluster: cluster_id, partition: cut.partition.get() };
         let mut snapshots =
             open_up_to(&*files, directory, identity, cut.index).map_err(|error| local_error(&error))?;
         let first = journal.first_index();
@@ -67,7 +68,7 @@ impl Source {
     }
 
     /// The partition.
-    pub fn partition(&self) -> u32 {
+    pub fn partition(&self) -> PartitionId {
         self.cut.partition
     }
 
@@ -108,7 +109,7 @@ pub fn upload(
             }
             Err(error @ BackupError::Local(_)) => {
                 tracing::error!(
-                    partition = source.cut.partition,
+                    partition = source.cut.partition.get(),
                     "{error}; the backup falls back to an earlier snapshot or the log"
                 );
             }

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_journal::{Identity, LogPosition};
 
 use crate::archive::{Archive, Until, follow, list_pieces};
@@ -63,11 +64,11 @@ pub fn verify(
 
     let archive =
         restore_point.log.as_ref().map(|log| &log.archive).or(unused.as_ref()).expect("one of them has it");
-    let deleted: BTreeSet<u32> = restore_point.metadata.deleted_partitions().collect();
+    let deleted: BTreeSet<PartitionId> = restore_point.metadata.deleted_partitions().collect();
     let known = partitions(&restore_point.metadata);
     let mut first_gap = None;
-    for partition in known.iter().copied().chain(archive.partitions()).collect::<BTreeSet<u32>>() {
-        let identity = Identity { cluster: cluster_id, partition };
+    for partition in known.iter().copied().chain(archive.partitions()).collect::<BTreeSet<PartitionId>>() {
+        let identity = Identity { cluster: cluster_id, partition: partition.get() };
         if restore_point.complete.needs_log_after(partition) == u64::MAX {
             continue;
         }
@@ -98,7 +99,7 @@ pub fn verify(
 }
 
 /// All partitions, including deleted ones.
-fn partitions(metadata: &BackupMetadata) -> BTreeSet<u32> {
+fn partitions(metadata: &BackupMetadata) -> BTreeSet<PartitionId> {
     let of_topics = metadata.topics.iter().flat_map(StoredTopic::partitions);
     metadata.cuts.iter().map(|cut| cut.partition).chain(of_topics).collect()
 }
@@ -129,7 +130,7 @@ fn find_gap(
     later: &[Complete],
     progress: &Progress,
 ) -> Result<Option<String>, BackupError> {
-    let partition = identity.partition;
+    let partition = PartitionId::of(identity.partition);
     let cut_of =
         |backup: &Complete| backup.cuts.iter().find(|cut| cut.partition == partition).map(|cut| cut.index);
     let until = match later.first().map(cut_of) {

@@ -7,7 +7,7 @@ use tidemill_backup::{
     BackupError, BackupId, Cut, Location, LogStream, Mark, Progress, RestorePoint, RestoreTarget, Store,
     StoreContents, delete, join_copy, list, save_marks,
 };
-use tidemill_core::ids::{BrokerId, Index};
+use tidemill_core::ids::{BrokerId, Index, PartitionId};
 use tidemill_core::io::Io;
 use tidemill_journal::Journal;
 use tidemill_record::value::{TopicValue, Value};
@@ -33,7 +33,7 @@ impl Site {
     }
 
     pub fn write(&mut self, count: usize) -> Cut {
-        let mut cut = Cut::default();
+        let mut cut = Cut { partition: PartitionId::FIRST, index: 0, term: 0, chain: 0 };
         for _ in 0..count {
             self.now_ms += 1000;
             cut = append_at(&mut *self.io, &mut self.journal, self.now_ms, 2000);
@@ -53,13 +53,13 @@ impl Site {
 
     pub fn resume(&self, is_corrupt: bool) -> Option<LogStream> {
         let stored = StoreContents::read(&self.store, CLUSTER).unwrap();
-        LogStream::resume(&self.journal.handle(), 1, &stored, is_corrupt)
+        LogStream::resume(&self.journal.handle(), PartitionId::FIRST, &stored, is_corrupt)
     }
 
     pub fn send(&self, stream: &mut LogStream) {
         let end = self.journal.last_index().get();
         stream.send(&self.store, end, &Progress::default()).unwrap();
-        let mark = Mark { partition: 1, term: 2, index: end, covered_ms: self.now_ms + 500 };
+        let mark = Mark { partition: PartitionId::FIRST, term: 2, index: end, covered_ms: self.now_ms + 500 };
         save_marks(&self.store, CLUSTER, BrokerId(0), &[mark]).unwrap();
     }
 
@@ -67,7 +67,13 @@ impl Site {
     pub fn restored(&self, name: &str, wanted: RestoreTarget) -> Result<u64, BackupError> {
         let restore_point = RestorePoint::find(&self.store, wanted)?;
         let directory = self.directory.0.join(name);
-        restore_point.restore_partition(&self.store, 1, &directory, CLUSTER + 1, &Progress::default())?;
+        restore_point.restore_partition(
+            &self.store,
+            PartitionId::FIRST,
+            &directory,
+            CLUSTER + 1,
+            &Progress::default(),
+        )?;
         Ok(open(&directory, CLUSTER + 1).1.last_index().get())
     }
 
@@ -145,7 +151,8 @@ fn the_restorable_time_ends_before_a_topic_whose_log_is_not_archived() {
     assert_eq!(restorable_ms(), Some(3399));
     assert_eq!(site.restored("before", RestoreTarget::Latest).unwrap(), 3);
 
-    let idle = |partition| Mark { partition, term: 1, index: 0, covered_ms: 5000 };
+    let idle =
+        |partition| Mark { partition: PartitionId::of(partition), term: 1, index: 0, covered_ms: 5000 };
     save_marks(&site.store, CLUSTER, BrokerId(1), &[idle(2)]).unwrap();
     assert_eq!(restorable_ms(), Some(3399), "partition 3 is still missing");
     save_marks(&site.store, CLUSTER, BrokerId(1), &[idle(2), idle(3)]).unwrap();

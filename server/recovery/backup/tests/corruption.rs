@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use tidemill_backup::{
     BackupId, Creation, Progress, RestorePoint, RestoreTarget, State, delete, join_copy, list,
 };
-use tidemill_core::ids::BrokerId;
+use tidemill_core::ids::{BrokerId, PartitionId};
 
 use crate::archive::Site;
 use crate::log::{CLUSTER, open, verify};
@@ -190,6 +190,8 @@ fn a_restore_finds_pieces_that_were_merged_after_it_listed_them() {
     site.send(&mut stream);
     assert!(!listed[0].exists());
     let directory = site.directory.0.join("new");
-    restore_point.restore_partition(&site.store, 1, &directory, CLUSTER + 1, &Progress::default()).unwrap();
+    restore_point
+        .restore_partition(&site.store, PartitionId::FIRST, &directory, CLUSTER + 1, &Progress::default())
+        .unwrap();
     assert_eq!(open(&directory, CLUSTER + 1).1.last_index().get(), 3);
 }

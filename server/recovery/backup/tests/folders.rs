@@ -8,6 +8,7 @@ use tidemill_backup::{
     BackupError, BackupId, Creation, Location, Progress, RestorePoint, RestoreTarget, State, Store, delete,
     list,
 };
+use tidemill_core::ids::PartitionId;
 
 use crate::log::{CLUSTER, TempDir, append, back_up, describe, open, verify};
 
@@ -37,7 +38,7 @@ fn a_log_is_restored_with_a_new_cluster_id() {
     let progress = Progress::default();
     let new = directory.0.join("new");
     let backup = RestorePoint::find(&store, RestoreTarget::Backup(id)).unwrap();
-    backup.restore_partition(&store, 1, &new, CLUSTER + 1, &progress).unwrap();
+    backup.restore_partition(&store, PartitionId::FIRST, &new, CLUSTER + 1, &progress).unwrap();
     assert!(progress.read_bytes.load(Ordering::Relaxed) > 50 * 3000);
     let (_, restored) = open(&new, CLUSTER + 1);
     assert_eq!((restored.last_index().get(), restored.next_position().get()), (cut.index, 151));

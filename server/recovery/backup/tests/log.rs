@@ -7,7 +7,7 @@ use tidemill_backup::{
     BackupError, BackupId, BackupMetadata, Creation, Cut, FORMAT, Progress, Source, Store, Verified,
     earlier_manifest, read_metadata, upload, write_manifest,
 };
-use tidemill_core::ids::{BrokerId, Term};
+use tidemill_core::ids::{BrokerId, PartitionId, Term};
 use tidemill_core::io::{BackendChoice, DurableMethod, Io, Token, open_io};
 use tidemill_journal::{Identity, Journal, Options};
 use tidemill_record::{Intent, JobIntent, RecordHeader, RecordType, RejectionType, ValueType, put_record};
@@ -111,7 +111,7 @@ fn settle(io: &mut dyn Io, journal: &mut Journal) {
 
 fn end_of(journal: &Journal) -> Cut {
     let end = journal.log_end();
-    Cut { partition: 1, index: end.index, term: end.term, chain: end.chain.unwrap() }
+    Cut { partition: PartitionId::FIRST, index: end.index, term: end.term, chain: end.chain.unwrap() }
 }
 
 pub fn describe(id: BackupId, nonce: u64, (cut, began_ms): (Cut, i64)) -> BackupMetadata {
@@ -160,7 +160,8 @@ pub fn back_up(
         read_metadata(store, id, creation.nonce).is_ok()
             && read_metadata(store, id, creation.nonce ^ 1).is_err()
     );
-    let manifest = upload(store, &source, earlier_manifest(store, 1).as_ref(), &Progress::default())?;
+    let manifest =
+        upload(store, &source, earlier_manifest(store, PartitionId::FIRST).as_ref(), &Progress::default())?;
     write_manifest(store, id, &manifest)?;
     Ok(creation.complete(&metadata, began_ms + 1)?.sent_bytes)
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tidemill_backup::standby::{Layout, Member, Mirror, Plan, Promotion, RecoveryPoint, Status, Updater};
 use tidemill_backup::{BackupError, BackupId, Mark, Progress, delete, list, save_marks};
-use tidemill_core::ids::BrokerId;
+use tidemill_core::ids::{BrokerId, PartitionId};
 
 use crate::archive::Site;
 use crate::log::{CLUSTER, open, verify};
@@ -48,7 +48,13 @@ impl Standby {
         let (restore_point, directory) =
             (self.mirror.restore_point(point).unwrap(), self.directory.join("restored"));
         restore_point
-            .restore_partition(self.mirror.store(), 1, &directory, CLUSTER + 1, &Progress::default())
+            .restore_partition(
+                self.mirror.store(),
+                PartitionId::FIRST,
+                &directory,
+                CLUSTER + 1,
+                &Progress::default(),
+            )
             .unwrap();
         let last = open(&directory, CLUSTER + 1).1.last_index().get();
         std::fs::remove_dir_all(directory).unwrap();
@@ -202,7 +208,7 @@ fn a_standby_ignores_the_marks_of_a_log_that_has_diverged() {
         &site.store,
         CLUSTER,
         BrokerId(0),
-        &[Mark { partition: 1, term: 9, index: 5, covered_ms: 9000 }],
+        &[Mark { partition: PartitionId::FIRST, term: 9, index: 5, covered_ms: 9000 }],
     )
     .unwrap();
     assert!(standby.update(&site).unwrap().problems.concat().contains("has a gap"));
@@ -237,7 +243,7 @@ fn a_standby_is_safe_to_promote_only_after_it_has_seen_the_primary_stop() {
         &site.store,
         CLUSTER,
         BrokerId(0),
-        &[Mark { partition: 1, term: 2, index: 6, covered_ms: 6900 }],
+        &[Mark { partition: PartitionId::FIRST, term: 2, index: 6, covered_ms: 6900 }],
     )
     .unwrap();
     standby.update(&site).unwrap();

@@ -121,7 +121,7 @@ impl Coordinator {
         let stored = StoreContents::read(&*self.local.open_store()?, self.view.cluster_id())?;
         if let Some(journal) = (self.local.journals)(CATALOG_PARTITION).filter(|_| leads) {
             schedule.may_lack_base &=
-                LogStream::resume(&journal, CATALOG_PARTITION.get(), &stored, false).is_none();
+                LogStream::resume(&journal, CATALOG_PARTITION, &stored, false).is_none();
         }
         schedule.newest_ms = schedule.newest_ms.max(stored.newest_ms.unwrap_or(0));
         let Some(purpose) = schedule.purpose(now_ms).filter(|_| !stored.is_creating) else {

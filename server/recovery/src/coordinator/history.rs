@@ -21,12 +21,12 @@ use tidemill_history::{Export, History, HistoryFile, Import};
 use crate::locked;
 
 /// The partition whose manifest also has the audit log.
-const AUDIT_PARTITION: u32 = 1;
+const AUDIT_PARTITION: PartitionId = PartitionId::FIRST;
 /// A cut takes less time. Afterwards an unused copy is dropped, because it makes a write-ahead log grow.
 const PREPARED_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// The copies that were started for a cut, by partition.
-type Prepared = (u64, BTreeMap<u32, io::Result<Export>>);
+type Prepared = (u64, BTreeMap<PartitionId, io::Result<Export>>);
 
 /// Copies this broker's history and audit log into backups.
 pub struct HistoryBackup {
@@ -59,7 +59,7 @@ impl HistoryBackup {
     }
 
     /// Starts copies of these partitions, before the cut with this number.
-    pub(super) fn prepare(&self, cut: u64, partitions: impl Iterator<Item = u32>) {
+    pub(super) fn prepare(&self, cut: u64, partitions: impl Iterator<Item = PartitionId>) {
         let Some(history) = self.history.as_ref().filter(|_| self.is_enabled()) else { return };
         let copying = history.copying();
         let export = |partition| match copying.contains(&partition) {
@@ -67,7 +67,7 @@ impl HistoryBackup {
             false => history.export(partition),
         };
         *locked(&self.prepared) =
-            (cut, partitions.filter_map(|it| Some((it, export(PartitionId::of(it)).transpose()?))).collect());
+            (cut, partitions.filter_map(|it| Some((it, export(it).transpose()?))).collect());
         let prepared = Arc::clone(&self.prepared);
         let expire = move || {
             std::thread::sleep(PREPARED_TIME_MAX);
@@ -149,9 +149,7 @@ pub(crate) fn restore_history(
         }
         _ => Err(io::Error::other("the backup contains a file that this release does not support")),
     };
-    restore_point
-        .restore_files(store, partition.get(), &create, progress)
-        .map_err(|error| error.to_string())?;
+    restore_point.restore_files(store, partition, &create, progress).map_err(|error| error.to_string())?;
     let sync = |path: &Path| if path.exists() { File::open(path)?.sync_all() } else { Ok(()) };
     let finished =
         import.finish().and_then(|()| sync(&data_dir.join(HISTORY))).and_then(|()| sync(&audit_dir));

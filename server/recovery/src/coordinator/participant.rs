@@ -134,7 +134,7 @@ impl Participant {
             receivers.into_iter().flatten().filter_map(|receiver| receiver.recv_timeout(STEP_TIMEOUT).ok());
         let statuses: Vec<LeaderStatus> = responses.flatten().collect();
         if let CutStep::Hold(number) = step {
-            self.history.prepare(number, statuses.iter().map(|status| status.partition));
+            self.history.prepare(number, statuses.iter().map(|status| PartitionId::of(status.partition)));
         }
         statuses
     }
@@ -175,11 +175,10 @@ impl Participant {
     }
 
     fn source(&self, cut: Cut) -> Result<Source, BackupError> {
-        let found = PartitionId::new(cut.partition).and_then(|id| Some((id, (self.journals)(id)?)));
-        let (partition, journal) = found.ok_or_else(|| {
+        let journal = (self.journals)(cut.partition).ok_or_else(|| {
             BackupError::Local(format!("partition {} has moved to another broker", cut.partition))
         })?;
-        let snapshots = self.directory.partition_path(partition).join("snapshots");
+        let snapshots = self.directory.partition_path(cut.partition).join("snapshots");
         Source::open(Arc::clone(&self.files), &snapshots, journal, self.view.cluster_id(), cut)
     }
 

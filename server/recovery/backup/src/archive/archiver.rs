@@ -42,7 +42,7 @@ type OpenStore = dyn Fn() -> Result<Arc<Store>, BackupError> + Send + Sync;
 
 /// The partitions that this broker leads and whose archive only a new backup can continue. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct ArchiveGaps(Arc<Mutex<BTreeMap<u32, i64>>>);
+pub struct ArchiveGaps(Arc<Mutex<BTreeMap<PartitionId, i64>>>);
 
 impl ArchiveGaps {
     /// When a gap was last confirmed, in epoch milliseconds; `None` if there is none.
@@ -51,11 +51,11 @@ impl ArchiveGaps {
     }
 
     /// Returns whether the gap is new.
-    fn confirm(&self, partition: u32, now_ms: i64) -> bool {
+    fn confirm(&self, partition: PartitionId, now_ms: i64) -> bool {
         locked(&self.0).insert(partition, now_ms).is_none()
     }
 
-    fn clear(&self, partition: u32) {
+    fn clear(&self, partition: PartitionId) {
         locked(&self.0).remove(&partition);
     }
 }
@@ -112,7 +112,7 @@ struct Session {
     marked_round: u64,
     /// The marks in the store, once they have been read. A mark outlives this broker's leadership, because after the
     /// deletion of an idle topic nothing else shows up to which time its log is complete.
-    marks: Option<BTreeMap<u32, Mark>>,
+    marks: Option<BTreeMap<PartitionId, Mark>>,
     has_reported_no_base: bool,
 }
 
@@ -121,7 +121,7 @@ struct Listing {
     stored: StoreContents,
     round: u64,
     /// The end of each log before the listing. A backup that the listing does not show cuts the log after it.
-    ends: BTreeMap<u32, u64>,
+    ends: BTreeMap<PartitionId, u64>,
 }
 
 impl Archiver {
@@ -173,13 +173,13 @@ impl Archiver {
 
     /// Lists the store, and advances the position of each partition that another broker leads.
     fn list(&self, store: Arc<Store>, round: u64) -> Result<Listing, BackupError> {
-        let ends: BTreeMap<u32, u64> =
-            locked(&self.partitions).iter().map(|(id, it)| (id.get(), it.journal.readable_index())).collect();
+        let ends: BTreeMap<PartitionId, u64> =
+            locked(&self.partitions).iter().map(|(id, it)| (*id, it.journal.readable_index())).collect();
         let stored = StoreContents::read(&store, self.view.cluster_id())?;
         for (id, it) in locked(&self.partitions).iter_mut().filter(|(_, it)| it.covered_ms.is_none()) {
             let last =
-                if stored.has_base() || stored.is_creating { stored.last_index(id.get()) } else { u64::MAX };
-            it.place = position_after(&it.journal, last.min(ends.get(&id.get()).copied().unwrap_or(0)));
+                if stored.has_base() || stored.is_creating { stored.last_index(*id) } else { u64::MAX };
+            it.place = position_after(&it.journal, last.min(ends.get(id).copied().unwrap_or(0)));
         }
         Ok(Listing { store, stored, round, ends })
     }
@@ -194,7 +194,7 @@ impl Archiver {
             return self.with_listing(session, (round, 0), |_, _| Ok(()));
         };
         self.with_listing(session, (round, round), |_, listing| {
-            let stream = LogStream::resume(&journal, partition.get(), &listing.stored, false);
+            let stream = LogStream::resume(&journal, partition, &listing.stored, false);
             if let Some(mut stream) = stream.filter(|stream| stream.sent_index() < index) {
                 match stream.send(&listing.store, journal.readable_index(), &Progress::default()) {
                     // Another replica may be able to read its journal.
@@ -272,7 +272,7 @@ impl OpenSink for Opener {
         if let Some(term) = term {
             return Duty::Run { term };
         }
-        archiver.gaps.clear(partition.get());
+        archiver.gaps.clear(partition);
         if let Ok(mut session) = archiver.session.try_lock() {
             // A failure is logged, and the log stays retained.
             let _ = archiver.stand_by(&mut session, partition);
@@ -309,7 +309,7 @@ impl OpenSink for Opener {
 
     fn close(&self, partition: PartitionId) {
         locked(&self.0.partitions).remove(&partition);
-        self.0.gaps.clear(partition.get());
+        self.0.gaps.clear(partition);
         self.0.report_lag();
     }
 
@@ -350,7 +350,7 @@ impl Upload {
         let (stored, partition) = (&listing.stored, self.partition);
         let is_corrupt = std::mem::take(&mut self.is_corrupt);
         let stream = self.stream.take().filter(|_| stored.has_base());
-        let stream = stream.or_else(|| LogStream::resume(&self.journal, partition.get(), stored, is_corrupt));
+        let stream = stream.or_else(|| LogStream::resume(&self.journal, partition, stored, is_corrupt));
         let (has_gap, lacks_base) =
             (stream.is_none() && stored.has_base(), !stored.has_base() && !stored.is_creating);
         self.gap_round = has_gap.then(|| self.gap_round.unwrap_or(self.round));
@@ -358,8 +358,8 @@ impl Upload {
         let may_close =
             has_replicas && self.gap_round.is_some_and(|round| self.round < round + GAP_ROUND_COUNT);
         if !has_gap || may_close {
-            self.archiver.gaps.clear(partition.get());
-        } else if self.archiver.gaps.confirm(partition.get(), self.archiver.clock.wall().ms()) {
+            self.archiver.gaps.clear(partition);
+        } else if self.archiver.gaps.confirm(partition, self.archiver.clock.wall().ms()) {
             tracing::warn!(partition = partition.get(), "{GAP}");
         }
         session.has_reported_no_base &= lacks_base;
@@ -371,7 +371,7 @@ impl Upload {
         let Some(mut stream) = stream else {
             if !stored.is_creating && !may_close {
                 self.place =
-                    position_after(&self.journal, listing.ends.get(&partition.get()).copied().unwrap_or(0));
+                    position_after(&self.journal, listing.ends.get(&partition).copied().unwrap_or(0));
                 self.blocked = Some(if has_gap { GAP } else { NO_BASE }.to_owned());
             }
             return Ok(());
@@ -421,8 +421,7 @@ impl JournalSink for Upload {
                 if let Some((index, (covered_ms, _))) =
                     self.stream.as_ref().map(LogStream::sent_index).zip(reached)
                 {
-                    it.mark =
-                        Some(Mark { partition: self.partition.get(), term: self.term, index, covered_ms });
+                    it.mark = Some(Mark { partition: self.partition, term: self.term, index, covered_ms });
                     it.covered_ms = Some(covered_ms);
                 }
             }

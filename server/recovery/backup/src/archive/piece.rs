@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_journal::{Identity, LogPosition};
 
 /// An archived range of consecutive entries of one partition.
@@ -26,6 +27,10 @@ pub(crate) fn log_directory(cluster_id: u64) -> String {
 }
 
 impl Piece {
+    pub(crate) fn partition(&self) -> PartitionId {
+        PartitionId::of(self.identity.partition)
+    }
+
     pub(crate) fn object(&self) -> String {
         let Self { identity, first, last, before, after, from_ms, to_ms } = self;
         assert!(first <= last && *from_ms >= 0 && *to_ms >= 0, "the name can be parsed again");
@@ -38,7 +43,7 @@ impl Piece {
     pub(crate) fn of_object(name: &str) -> Option<Self> {
         let mut parts = name.strip_prefix("log/")?.split('/');
         let cluster = u64::from_str_radix(parts.next()?, 16).ok()?;
-        let partition = parts.next()?.parse().ok()?;
+        let partition = PartitionId::new(parts.next()?.parse().ok()?)?.get();
         let mut fields = parts.next()?.split('-');
         let mut number = || u64::from_str_radix(fields.next()?, 16).ok();
         let [first, last, before, after] = [number()?, number()?, number()?, number()?];

@@ -35,7 +35,7 @@ pub(crate) fn unneeded_log(store: &Store) -> Result<Vec<String>, BackupError> {
             return cluster.is_some_and(|cluster| !backups.contains_key(&cluster));
         };
         let mut own = backups.get(&piece.identity.cluster).into_iter().flatten();
-        own.all(|backup| piece.last <= backup.needs_log_after(piece.identity.partition))
+        own.all(|backup| piece.last <= backup.needs_log_after(piece.partition()))
     };
     Ok(store.list("log")?.into_iter().map(|object| object.name).filter(|name| is_unneeded(name)).collect())
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
-use tidemill_core::ids::BrokerId;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_journal::{Identity, chain_start};
 use tidemill_objects::Listed;
 
@@ -25,7 +25,7 @@ const SAME_TIME_MS: i64 = 60_000;
 #[serde(rename_all = "camelCase")]
 pub struct Mark {
     /// The partition.
-    pub partition: u32,
+    pub partition: PartitionId,
     /// The leader's term.
     pub term: u64,
     /// The last archived entry.
@@ -66,7 +66,7 @@ fn marks_object(cluster_id: u64, broker: BrokerId) -> String {
 #[derive(Debug)]
 pub(crate) struct Archive {
     cluster_id: u64,
-    pieces: BTreeMap<u32, Vec<Piece>>,
+    pieces: BTreeMap<PartitionId, Vec<Piece>>,
     marks: Vec<Mark>,
     topics: Vec<TopicChange>,
     /// Why files of marks were ignored. That can only shorten the reach, and their broker overwrites them.
@@ -113,7 +113,7 @@ impl Archive {
     }
 
     /// The mark of a partition's current leader.
-    pub(crate) fn mark(&self, partition: u32) -> Option<&Mark> {
+    pub(crate) fn mark(&self, partition: PartitionId) -> Option<&Mark> {
         let own = || self.marks.iter().filter(|mark| mark.partition == partition);
         let newest_ms = own().map(|mark| mark.covered_ms).max()?;
         let recent = own().filter(|mark| mark.covered_ms > newest_ms - SAME_TIME_MS);
@@ -121,11 +121,11 @@ impl Archive {
     }
 
     fn of_listing(store: &Store, cluster_id: u64, objects: Vec<Listed>) -> Result<Self, BackupError> {
-        let (mut pieces, mut marks) = (BTreeMap::<u32, Vec<Piece>>::new(), Vec::new());
+        let (mut pieces, mut marks) = (BTreeMap::<PartitionId, Vec<Piece>>::new(), Vec::new());
         let (mut topics, mut corrupt_marks) = (Vec::new(), Vec::new());
         for object in objects {
             if let Some(piece) = Piece::of_object(&object.name) {
-                pieces.entry(piece.identity.partition).or_default().push(piece);
+                pieces.entry(piece.partition()).or_default().push(piece);
             } else if let Some(topic) = TopicChange::of_object(&object.name) {
                 topics.push(topic);
             } else if object.name.contains("/reached-") {
@@ -140,18 +140,18 @@ impl Archive {
     }
 
     /// The partitions that have at least one piece.
-    pub(crate) fn partitions(&self) -> Vec<u32> {
+    pub(crate) fn partitions(&self) -> Vec<PartitionId> {
         self.pieces.keys().copied().collect()
     }
 
     /// The pieces of a partition, in order.
-    pub(crate) fn pieces(&self, partition: u32) -> &[Piece] {
+    pub(crate) fn pieces(&self, partition: PartitionId) -> &[Piece] {
         self.pieces.get(&partition).map_or(&[], Vec::as_slice)
     }
 
     /// The time up to which a partition's log is complete, given that it has no gap up to entry `index`, whose
     /// timestamp is `last_ms`.
-    pub(crate) fn covered_ms(&self, partition: u32, index: u64, last_ms: i64) -> i64 {
+    pub(crate) fn covered_ms(&self, partition: PartitionId, index: u64, last_ms: i64) -> i64 {
         let mark = self.mark(partition);
         let marked_ms = mark.filter(|mark| mark.index <= index).map_or(0, |mark| mark.covered_ms);
         // The next entry may have the same timestamp as the last one.
@@ -159,7 +159,7 @@ impl Archive {
     }
 
     /// The last entry of a gap after entry `index`, if `pieces` or the marks show that later log was archived.
-    pub(crate) fn gap_end(&self, partition: u32, pieces: &[Piece], index: u64) -> Option<u64> {
+    pub(crate) fn gap_end(&self, partition: PartitionId, pieces: &[Piece], index: u64) -> Option<u64> {
         let marked = self.marks.iter().filter(|mark| mark.partition == partition).map(|mark| mark.index);
         let resumed = pieces.iter().map(|piece| piece.first - 1).filter(|last| *last > index).min();
         resumed.or_else(|| marked.filter(|last| *last > index).max())
@@ -172,13 +172,13 @@ impl Archive {
     }
 
     /// Like `covered_ms` for the log after an entry, going by the names of the pieces.
-    fn reach_ms(&self, partition: u32, index: u64, chain: u64) -> i64 {
+    fn reach_ms(&self, partition: PartitionId, index: u64, chain: u64) -> i64 {
         let (index, last_ms) = self.contiguous_end(partition, index, chain);
         self.covered_ms(partition, index, last_ms)
     }
 
     /// Index and time of the last entry that follows an entry without a gap.
-    fn contiguous_end(&self, partition: u32, mut index: u64, chain: u64) -> (u64, i64) {
+    fn contiguous_end(&self, partition: PartitionId, mut index: u64, chain: u64) -> (u64, i64) {
         let (mut chain, mut last_ms) = (Some(chain), 0);
         for piece in self.pieces(partition) {
             if piece.last <= index {
@@ -201,7 +201,7 @@ impl Archive {
         let newer = self.creation_times().into_iter().filter(|(partition, _)| backup.predates(*partition));
         // A restore to a time before the creation of a partition does not need it.
         let newer = newer.map(|(partition, created_ms)| {
-            let start = chain_start(Identity { cluster: self.cluster_id, partition });
+            let start = chain_start(Identity { cluster: self.cluster_id, partition: partition.get() });
             (partition, self.reach_ms(partition, 0, start).max(created_ms - 1))
         });
         let coverage =
@@ -214,9 +214,9 @@ impl Archive {
         self.topics.iter().filter(|change| change.is_deletion)
     }
 
-    fn deleted_ms(&self, partition: u32) -> Option<i64> {
+    fn deleted_ms(&self, partition: PartitionId) -> Option<i64> {
         self.deletions()
-            .filter(|change| change.partitions.contains(&partition))
+            .filter(|change| change.partitions.contains(&partition.get()))
             .map(|change| change.time_ms)
             .max()
     }
@@ -228,15 +228,15 @@ impl Archive {
 
     /// When each partition was created. Release 0.2 wrote no objects for topics, so the first piece with records is the
     /// fallback.
-    fn creation_times(&self) -> BTreeMap<u32, i64> {
+    fn creation_times(&self) -> BTreeMap<PartitionId, i64> {
         let first_ms = |pieces: &[Piece]| pieces.iter().map(|piece| piece.from_ms).find(|ms| *ms > 0);
-        let mut times: BTreeMap<u32, i64> =
+        let mut times: BTreeMap<PartitionId, i64> =
             self.pieces.iter().filter_map(|(id, pieces)| Some((*id, first_ms(pieces)?))).collect();
         let mut creations: Vec<&TopicChange> =
             self.topics.iter().filter(|change| !change.is_deletion).collect();
         // After a forced recovery, a number may have been used twice. The earlier time counts.
         creations.sort_unstable_by_key(|change| std::cmp::Reverse(change.time_ms));
-        times.extend(creations.iter().flat_map(|it| it.partitions.clone().map(|id| (id, it.time_ms))));
+        times.extend(creations.iter().flat_map(|it| it.partition_ids().map(|id| (id, it.time_ms))));
         times
     }
 }
@@ -252,10 +252,10 @@ mod tests {
     }
 
     fn archive(pieces: &[Piece], marks: &[(u32, u64, u64, i64)]) -> Archive {
-        let mut all = BTreeMap::<u32, Vec<Piece>>::new();
-        pieces.iter().for_each(|piece| all.entry(piece.identity.partition).or_default().push(*piece));
+        let mut all = BTreeMap::<PartitionId, Vec<Piece>>::new();
+        pieces.iter().for_each(|piece| all.entry(piece.partition()).or_default().push(*piece));
         let marks = marks.iter().map(|&(partition, term, index, covered_ms)| Mark {
-            partition,
+            partition: PartitionId::of(partition),
             term,
             index,
             covered_ms,
@@ -270,8 +270,8 @@ mod tests {
     }
 
     const CUTS: [Cut; 2] = [
-        Cut { partition: 1, index: 10, term: 1, chain: 10 },
-        Cut { partition: 2, index: 5, term: 1, chain: 5 },
+        Cut { partition: PartitionId::FIRST, index: 10, term: 1, chain: 10 },
+        Cut { partition: PartitionId::of(2), index: 5, term: 1, chain: 5 },
     ];
 
     impl Archive {

@@ -1,5 +1,6 @@
 //! Reads the records of the archived log without restoring it.
 
+use tidemill_core::ids::PartitionId;
 use tidemill_journal::LogPosition;
 use tidemill_record::RecordView;
 
@@ -13,7 +14,7 @@ use crate::{BackupError, Progress, Store, clusters};
 /// The store cannot be read, or a piece is corrupt.
 pub fn read_archived_records(
     store: &Store,
-    take: &mut dyn FnMut(u32, &RecordView<'_>),
+    take: &mut dyn FnMut(PartitionId, &RecordView<'_>),
 ) -> Result<Vec<String>, BackupError> {
     let Some((lineage, _)) = clusters(store)?.into_iter().max_by_key(|(_, backup)| *backup) else {
         return Ok(Vec::new());

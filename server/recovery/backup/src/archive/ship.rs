@@ -3,6 +3,7 @@
 //! Each round uploads the new entries as one piece. A piece as long as its predecessors is merged with them, like the
 //! carry in a binary counter. This leaves few pieces, and uploads each entry only a few times.
 
+use tidemill_core::ids::PartitionId;
 use tidemill_journal::{Identity, JournalHandle, ReadError, chain_start};
 
 use super::Piece;
@@ -73,7 +74,7 @@ impl StoreContents {
     }
 
     /// The index of a partition's last archived entry; 0 if there is none.
-    pub fn last_index(&self, partition: u32) -> u64 {
+    pub fn last_index(&self, partition: PartitionId) -> u64 {
         self.archive.pieces(partition).iter().map(|piece| piece.last).max().unwrap_or(0)
     }
 }
@@ -129,11 +130,11 @@ impl LogStream {
     /// first.
     pub fn resume(
         journal: &JournalHandle,
-        partition: u32,
+        partition: PartitionId,
         stored: &StoreContents,
         is_corrupt: bool,
     ) -> Option<Self> {
-        let identity = Identity { cluster: stored.cluster_id, partition };
+        let identity = Identity { cluster: stored.cluster_id, partition: partition.get() };
         let cut_of = |(_, base): &(BackupId, Complete)| {
             let cut = base.cuts.iter().find(|cut| cut.partition == partition);
             // A partition that was created after the backup is archived from its first entry.
@@ -206,7 +207,9 @@ impl LogStream {
 
     /// Reads the entries after `start`, up to `end` or the maximum size of a piece.
     fn read_entries(&self, start: Point, end: u64) -> Result<Encoded, BackupError> {
-        let failed = |what: &dyn std::fmt::Display| unreadable(self.identity.partition, what);
+        let failed = |what: &dyn std::fmt::Display| {
+            BackupError::Local(format!("partition {}: {what}", self.identity.partition))
+        };
         let mut encoded = Encoded { bytes: Vec::new(), end: start, times_ms: None, topics: Vec::new() };
         let mut reader = self.journal.reader();
         reader.seek_index(start.index + 1).map_err(|error| failed(&error))?;
@@ -224,7 +227,7 @@ impl LogStream {
             encoded.bytes.extend_from_slice(entry.payload());
             encoded.end = Point { index: header.index, chain: header.checksum };
             let entry = StoredEntry::of(&header, entry.payload());
-            if self.identity.partition == CATALOG_PARTITION {
+            if self.identity.partition == CATALOG_PARTITION.get() {
                 entry.for_each_record(|record| encoded.topics.extend(TopicChange::of_record(record)));
             }
             // All records of an entry have the same timestamp.
@@ -235,8 +238,4 @@ impl LogStream {
         }
         Ok(encoded)
     }
-}
-
-fn unreadable(partition: u32, error: &dyn std::fmt::Display) -> BackupError {
-    BackupError::Local(format!("partition {partition}: {error}"))
 }

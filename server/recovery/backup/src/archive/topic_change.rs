@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_record::value::{TopicValue, Value};
 use tidemill_record::{RecordType, RecordView, TopicIntent, ValueType};
 
@@ -43,6 +44,10 @@ impl TopicChange {
     fn new(first: u16, count: u16, is_deletion: bool, time_ms: i64) -> Option<Self> {
         let partitions = u32::from(first)..u32::from(first) + u32::from(count);
         (first > 0 && count > 0).then_some(Self { partitions, is_deletion, time_ms })
+    }
+
+    pub(crate) fn partition_ids(&self) -> impl Iterator<Item = PartitionId> {
+        self.partitions.clone().map_while(PartitionId::new)
     }
 
     pub(crate) fn object(&self, cluster_id: u64) -> String {

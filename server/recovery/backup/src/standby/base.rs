@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::ids::PartitionId;
 use tidemill_journal::{Identity, chain_start};
 
 use super::RecoveryPoint;
@@ -52,7 +53,7 @@ pub(super) struct Base {
     pub(super) backup_bytes: u64,
     /// The uncompressed size of the log after it.
     pub(super) log_bytes: u64,
-    pub(super) ends: BTreeMap<u32, LogEnd>,
+    pub(super) ends: BTreeMap<PartitionId, LogEnd>,
     /// These entries are kept here so that a promotion can be planned without reading the log.
     pub(super) catalog: Vec<CatalogEntry>,
 }
@@ -93,7 +94,7 @@ impl Base {
 
     /// The ends of the logs, in the form that a restore reads.
     pub(super) fn marks(&self) -> Vec<Mark> {
-        let mark = |(partition, end): (&u32, &LogEnd)| Mark {
+        let mark = |(partition, end): (&PartitionId, &LogEnd)| Mark {
             partition: *partition,
             term: end.entry.term,
             index: end.entry.index,
@@ -106,8 +107,8 @@ impl Base {
     pub(super) fn change_topic(&mut self, topic: &TopicChange, reported_ms: i64) {
         // If the primary's clock was set back, the topic may seem older than a point that was already reported.
         let covered_ms = reported_ms.max(topic.time_ms - 1);
-        for partition in topic.partitions.clone() {
-            let chain = chain_start(Identity { cluster: self.cluster_id, partition });
+        for partition in topic.partition_ids() {
+            let chain = chain_start(Identity { cluster: self.cluster_id, partition: partition.get() });
             let entry = EntryId { index: 0, term: 0, chain };
             let end = self.ends.entry(partition).or_insert(LogEnd { entry, covered_ms, deleted_ms: None });
             end.deleted_ms = topic.is_deletion.then_some(topic.time_ms);

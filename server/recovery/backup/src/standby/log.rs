@@ -93,7 +93,7 @@ impl LogCopy<'_> {
         let new_bytes: usize = new.iter().map(|(_, entry)| PACKED_HEADER_BYTES + entry.payload.len()).sum();
         for base in bases {
             let reported_ms = base.point().time_ms;
-            let end = base.ends.get_mut(&self.identity.partition).filter(|end| end.entry == from);
+            let end = base.ends.get_mut(&piece.partition()).filter(|end| end.entry == from);
             let Some(end) = end else { continue };
             (end.entry, end.covered_ms) = (last, end.covered_ms.max(covered_ms));
             base.log_bytes += new_bytes as u64;
@@ -108,7 +108,7 @@ impl LogCopy<'_> {
         entries: &[(EntryHeader, StoredEntry<'_>)],
     ) -> (Vec<CatalogEntry>, Vec<TopicChange>) {
         let (mut catalog, mut topics) = (Vec::new(), Vec::new());
-        for (_, entry) in entries.iter().filter(|_| self.identity.partition == CATALOG_PARTITION) {
+        for (_, entry) in entries.iter().filter(|_| self.identity.partition == CATALOG_PARTITION.get()) {
             let mut time_ms = None;
             entry.for_each_record(|record| {
                 if is_catalog_event(record) {

@@ -1,8 +1,10 @@
 //! Keeps a mirror up to date: copies new log, copies the newest backup, and removes the data that they replace.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::Arc;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_journal::Identity;
 
 use super::base::{Base, EntryId, best};
@@ -137,14 +139,23 @@ impl Updater {
             round.state.primary_active_ms.is_none_or(|ms| round.now_ms - ms >= PRIMARY_SILENCE_MS);
         let earlier_gaps = std::mem::take(&mut self.gaps);
         // The log of partition 1 can add partitions.
-        let next = |bases: &[Base], after: u32| {
-            bases.iter().filter_map(|base| base.ends.range(after + 1..).next()).map(|(id, _)| *id).min()
+        let next = |bases: &[Base], after: Bound<PartitionId>| {
+            bases
+                .iter()
+                .filter_map(|base| base.ends.range((after, Bound::Unbounded)).next())
+                .map(|(id, _)| *id)
+                .min()
         };
-        let mut partition = 0;
-        while let Some(found) = next(&round.state.bases, partition) {
-            partition = found;
+        let mut after = Bound::Unbounded;
+        while let Some(partition) = next(&round.state.bases, after) {
+            after = Bound::Excluded(partition);
             let mark = marks.mark(partition);
-            let is_done = self.copy_partition(round, Identity { cluster, partition }, mark, is_silent)?;
+            let is_done = self.copy_partition(
+                round,
+                Identity { cluster, partition: partition.get() },
+                mark,
+                is_silent,
+            )?;
             let newest = round.state.bases.last().and_then(|base| Some((base, base.ends.get(&partition)?)));
             let Some((base, end)) = newest.filter(|(_, end)| is_done && end.deleted_ms.is_none()) else {
                 continue;
@@ -187,7 +198,7 @@ impl Updater {
         mark: Option<&Mark>,
         is_silent: bool,
     ) -> Result<bool, BackupError> {
-        let (bases, partition) = (&mut round.state.bases, identity.partition);
+        let (bases, partition) = (&mut round.state.bases, PartitionId::of(identity.partition));
         let mut ends: Vec<EntryId> =
             bases.iter().filter_map(|base| Some(base.ends.get(&partition)?.entry)).collect();
         ends.dedup();
