@@ -179,7 +179,7 @@ impl Source {
         let (mut problems, mut is_empty) = (Problems::default(), true);
         let gaps = read_archived_records(&store, &mut |partition, record| {
             is_empty = false;
-            let _ = take(Item::Record(partition, record));
+            let _ = take(Item::Record(partition.get(), record));
         });
         gaps.map_err(other)?.into_iter().for_each(|gap| problems.add(gap));
         let empty = || {

@@ -136,10 +136,10 @@ impl Backups {
         creation.describe(&metadata)?;
         for (broker, cut) in cuts {
             let host = &world.hosts[broker.index()];
-            let replica = host.replicas().find(|replica| replica.id().get() == cut.partition);
+            let replica = host.replicas().find(|replica| replica.id() == cut.partition);
             let replica = replica.ok_or_else(|| BackupError::Local("its leader has stopped".to_owned()))?;
             let manifest = host.disk.inspect(|| {
-                let snapshots = directory_of(cut.partition).join("snapshots");
+                let snapshots = directory_of(cut.partition.get()).join("snapshots");
                 let journal = replica.journal().handle();
                 let source = Source::open(host.disk.files(), &snapshots, journal, world.cluster_id, *cut)?;
                 let earlier = earlier_manifest(&self.store, cut.partition);
