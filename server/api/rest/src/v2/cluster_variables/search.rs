@@ -1,7 +1,6 @@
 //! Searches cluster variables in memory.
 
 use axum::extract::State;
-use http::Uri;
 use serde_json::Value as Json;
 use tidemill_dispatch::topics;
 use tidemill_record::ClusterVariableScope as Scope;
@@ -32,10 +31,10 @@ const CLUSTER_VARIABLES: Entity = Entity::with_fields(&[
 pub(super) async fn search_cluster_variables(
     State(state): AppState,
     Context(context): Context,
-    uri: Uri,
+    parameters: QueryParams,
     SearchBody(body): SearchBody,
 ) -> ApiResult<Found> {
-    let truncates = match QueryParams::parse(uri.query().unwrap_or_default()).text("truncateValues") {
+    let truncates = match parameters.text("truncateValues") {
         None | Some("true") => true,
         Some("false") => false,
         Some(_) => return Err(Problem::invalid("The value for truncateValues must be true or false.")),
@@ -49,8 +48,7 @@ pub(super) async fn search_cluster_variables(
         }
         Err(_) => (Query::parse(&CLUSTER_VARIABLES, &body)?, None),
     };
-    let metadata = metadata.unwrap_or_default();
-    MetadataFilter::parse(&metadata)?;
+    let metadata = MetadataFilter::parse(&metadata.unwrap_or_default())?;
     let partitions = searched_partitions(&context, &[])?;
     let mut variables = read(&context, &any_topic(&context)?, Scope::Global, "").await?;
     for topic in
@@ -58,16 +56,13 @@ pub(super) async fn search_cluster_variables(
     {
         variables.extend(read(&context, topic, Scope::Tenant, "").await?);
     }
-    let search = move || {
-        MetadataFilter::parse(&metadata).map(|metadata| page(&query, &metadata, variables, truncates))
-    };
-    Ok(state.helpers.run(Work::Search, search).await??.into())
+    Ok(state.helpers.run(Work::Search, move || page(&query, &metadata, variables, truncates)).await?.into())
 }
 
 /// Filters test the whole value.
 fn page(
     query: &Query,
-    metadata: &MetadataFilter<'_>,
+    metadata: &MetadataFilter,
     mut variables: Vec<ClusterVariable>,
     truncates: bool,
 ) -> Page {
