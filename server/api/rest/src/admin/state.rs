@@ -3,8 +3,8 @@
 use std::collections::HashSet;
 
 use axum::extract::{Path, State};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::auth::declare::*;
@@ -101,9 +101,14 @@ fn hide_called_instances(instance: &mut Instance, is_visible: impl Fn(&str) -> b
     instance.incidents.retain(|incident| process_of(incident).is_some_and(|id| is_visible(&id)));
 }
 
+/// The ID of an incident's process. The other fields are skipped.
 fn process_of(incident: &Incident) -> Option<String> {
-    let value: serde_json::Value = serde_json::from_str(incident.incident.get()).ok()?;
-    value["bpmnProcessId"].as_str().map(str::to_owned)
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Process {
+        bpmn_process_id: String,
+    }
+    serde_json::from_str::<Process>(incident.incident.get()).ok().map(|it| it.bpmn_process_id)
 }
 
 async fn inputs(Caller(principal): Caller, Path(key): Path<String>) -> HttpResult {
