@@ -4,8 +4,6 @@ use std::cmp::Reverse;
 
 use axum::Json;
 use axum::extract::Path;
-use axum::response::{IntoResponse, Response};
-use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tidemill_dispatch::auth::declare::*;
@@ -17,12 +15,11 @@ use tidemill_search::schema::{choice, flag, integer, text};
 use tidemill_search::{Entity, Query, memory};
 use utoipa::ToSchema;
 
-use super::Done;
 use super::search::Found;
+use super::{Created, Done};
 use crate::Routes;
 use crate::extract::Context;
 use crate::json_body::{Body, SearchBody};
-use crate::openapi::{Describe, Description};
 use crate::problem::{ApiResult, Problem};
 
 #[rustfmt::skip]
@@ -106,22 +103,6 @@ fn response(listener: GlobalListener, source: &'static str) -> GlobalListenerRes
     GlobalListenerResponse { id, r#type: job_type, event_types, retries, after_non_global, priority, source }
 }
 
-/// 201 with the new listener.
-struct Created(GlobalListenerResponse);
-
-impl IntoResponse for Created {
-    fn into_response(self) -> Response {
-        (StatusCode::CREATED, Json(self.0)).into_response()
-    }
-}
-
-impl Describe for Created {
-    fn describe(description: &mut Description) {
-        let schema = description.schema::<GlobalListenerResponse>();
-        description.response(201, Some(("application/json", schema)));
-    }
-}
-
 async fn change(
     intent: Intent,
     listener: GlobalListener,
@@ -137,7 +118,10 @@ async fn change(
     Ok(response(listener, "API"))
 }
 
-async fn create(Context(context): Context, Body(request): Body<GlobalListenerRequest>) -> ApiResult<Created> {
+async fn create(
+    Context(context): Context,
+    Body(request): Body<GlobalListenerRequest>,
+) -> ApiResult<Created<GlobalListenerResponse>> {
     let id = request.id.clone().unwrap_or_default();
     // The URL of such a listener would mean something else, so it could never be deleted.
     if [".", "..", "search"].contains(&id.as_str()) {

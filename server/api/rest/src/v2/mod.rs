@@ -34,11 +34,14 @@ mod version_tags;
 mod wait_state_search;
 mod wait_states;
 
+use axum::Json;
 use axum::response::{IntoResponse, Response};
+use serde::Serialize;
 use serde_json::value::RawValue;
+use utoipa::ToSchema;
 
 use crate::Routes;
-use crate::openapi::{Describe, Description};
+use crate::openapi::{Describe, Description, JSON};
 use crate::problem::{ApiResult, Problem};
 pub(crate) use not_implemented::{no_route, retired_route};
 
@@ -86,6 +89,22 @@ fn raw(text: String) -> ApiResult<Box<RawValue>> {
 
 fn non_empty(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
+}
+
+/// 201 with a JSON body.
+struct Created<T>(T);
+
+impl<T: Serialize> IntoResponse for Created<T> {
+    fn into_response(self) -> Response {
+        (http::StatusCode::CREATED, Json(self.0)).into_response()
+    }
+}
+
+impl<T: ToSchema> Describe for Created<T> {
+    fn describe(description: &mut Description) {
+        let schema = description.schema::<T>();
+        description.response(201, Some((JSON, schema)));
+    }
 }
 
 /// 204.

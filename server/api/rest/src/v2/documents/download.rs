@@ -24,13 +24,13 @@ use utoipa::ToSchema;
 use utoipa::openapi::Type;
 
 use super::reference::{BINARY, date};
-use super::upload::Created;
 use super::{Scope, with_documents};
 use crate::extract::Context;
 use crate::json_body::Optional;
 use crate::openapi::{Describe, Description, plain};
 use crate::problem::{ApiResult, Problem};
 use crate::state::{AppState, RestState};
+use crate::v2::Created;
 use crate::v2::task_content::referenced_hash;
 
 /// The lifetime of a link, unless the request specifies one.

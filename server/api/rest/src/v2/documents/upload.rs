@@ -21,6 +21,7 @@ use crate::multipart::{self, Part};
 use crate::openapi::{Describe, Description, JSON};
 use crate::problem::{ApiResult, Problem};
 use crate::state::AppState;
+use crate::v2::Created;
 
 /// The routes whose bodies may be as large as [`upload_bytes_max`].
 pub(crate) const UPLOAD_PATHS: [&str; 2] = ["/v2/documents", "/v2/documents/batch"];
@@ -167,22 +168,6 @@ impl Describe for ManyFiles {
     fn describe(description: &mut Description) {
         let schema = description.schema::<DocumentBatchForm>();
         description.request("multipart/form-data", schema, Required::True);
-    }
-}
-
-/// 201 with a JSON body.
-pub(super) struct Created<T>(pub(super) T);
-
-impl<T: Serialize> IntoResponse for Created<T> {
-    fn into_response(self) -> Response {
-        (StatusCode::CREATED, Json(self.0)).into_response()
-    }
-}
-
-impl<T: ToSchema> Describe for Created<T> {
-    fn describe(description: &mut Description) {
-        let schema = description.schema::<T>();
-        description.response(201, Some((JSON, schema)));
     }
 }
 

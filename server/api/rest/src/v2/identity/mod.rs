@@ -8,17 +8,15 @@ mod permissions;
 
 use axum::Json;
 use axum::extract::Path;
-use axum::response::{IntoResponse, Response};
-use http::StatusCode;
 use serde_json::{Map, Value, json};
 use tidemill_dispatch::auth::declare::*;
 use tidemill_search::{Entity, Query, memory};
 use utoipa::openapi::{ArrayBuilder, ObjectBuilder, Required, Type};
 
-use super::Done;
 use super::search::Found;
+use super::{Created, Done};
 use crate::json_body::{Body, SearchBody};
-use crate::openapi::{Describe, Description, JSON, plain};
+use crate::openapi::{JSON, plain};
 use crate::problem::{ApiResult, Problem};
 use crate::{Route, Routes};
 use authorizations::AUTHORIZATIONS;
@@ -72,21 +70,6 @@ fn document_body<'a>(route: &mut Route, names: impl Iterator<Item = &'a str>) {
         _ => object.property(name, plain(Type::String)),
     });
     route.description().request(JSON, object.into(), Required::True);
-}
-
-/// 201 with the new item.
-struct Created(Value);
-
-impl IntoResponse for Created {
-    fn into_response(self) -> Response {
-        (StatusCode::CREATED, Json(self.0)).into_response()
-    }
-}
-
-impl Describe for Created {
-    fn describe(description: &mut Description) {
-        description.response(201, Some((JSON, plain(Type::Object))));
-    }
 }
 
 #[rustfmt::skip]
