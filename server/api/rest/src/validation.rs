@@ -4,6 +4,13 @@ use std::fmt::Display;
 
 use crate::problem::{ApiResult, Problem};
 
+/// Returns what `build` makes of a request, or all errors that it has reported as one problem.
+pub(crate) fn validate<T>(build: impl FnOnce(&mut Checks) -> T) -> ApiResult<T> {
+    let mut checks = Checks::default();
+    let value = build(&mut checks);
+    checks.finish().map(|()| value)
+}
+
 /// The validation errors so far.
 #[derive(Default)]
 pub(crate) struct Checks(Vec<String>);

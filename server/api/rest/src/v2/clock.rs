@@ -21,7 +21,7 @@ use crate::extract::{Context, QueryParams};
 use crate::json_body::Body;
 use crate::problem::{ApiResult, Problem};
 use crate::state::{AppState, RestState};
-use crate::validation::Checks;
+use crate::validation::validate;
 
 /// How long a request with `wait=true` waits for due timers, and how often it checks.
 const WAIT_MAX: Duration = Duration::from_secs(15);
@@ -64,9 +64,7 @@ async fn pin(
     Body(request): Body<PinRequest>,
 ) -> ApiResult<Done> {
     check(&state)?;
-    let mut checks = Checks::default();
-    let time = checks.not_negative("timestamp", request.timestamp);
-    checks.finish()?;
+    let time = validate(|checks| checks.not_negative("timestamp", request.timestamp))?;
     call(SetClock::Pin(time), &context).await?;
     Ok(Done)
 }
@@ -167,9 +165,7 @@ async fn stop(
     Body(request): Body<MomentRequest>,
 ) -> ApiResult<Json<CurrentTime>> {
     check(&state)?;
-    let mut checks = Checks::default();
-    let time = checks.not_negative("epochMilli", Some(request.epoch_milli));
-    checks.finish()?;
+    let time = validate(|checks| checks.not_negative("epochMilli", Some(request.epoch_milli)))?;
     change(&state, &context, &parameters, Some(SetClock::Pin(time))).await
 }
 

@@ -14,7 +14,7 @@ use crate::fields::Variables;
 use crate::json_body::Body;
 use crate::key::Key;
 use crate::problem::ApiResult;
-use crate::validation::Checks;
+use crate::validation::validate;
 
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
@@ -53,13 +53,11 @@ async fn evaluate(
     Context(context): Context,
     Body(request): Body<ConditionalEvaluationRequest>,
 ) -> ApiResult<Json<ConditionalEvaluationResponse>> {
-    let mut checks = Checks::default();
-    let command = EvaluateConditional {
+    let command = validate(|checks| EvaluateConditional {
         process_definition_key: request.process_definition_key.map(|key| key.0),
         variables: checks.required("variables", request.variables).0,
         tenant_id: request.tenant_id.unwrap_or_default(),
-    };
-    checks.finish()?;
+    })?;
     let event = call(command, &context).await?;
     let value: ConditionalEvaluationValue<'_> = event.value()?;
     let instances = value.started_process_instances.iter().map(|started| ProcessInstanceReference {

@@ -17,7 +17,7 @@ use crate::fields::Variables;
 use crate::json_body::Body;
 use crate::key::Key;
 use crate::problem::ApiResult;
-use crate::validation::Checks;
+use crate::validation::validate;
 
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
@@ -142,10 +142,8 @@ async fn evaluate(
     Context(context): Context,
     Body(request): Body<DecisionRequest>,
 ) -> ApiResult<Json<DecisionResponse>> {
-    let mut checks = Checks::default();
     let given = [request.decision_definition_id.is_some(), request.decision_definition_key.is_some()];
-    checks.one_of(["decisionDefinitionId", "decisionDefinitionKey"], given);
-    checks.finish()?;
+    validate(|checks| checks.one_of(["decisionDefinitionId", "decisionDefinitionKey"], given))?;
     let message = EvaluateDecision {
         decision_key: request.decision_definition_key.map_or(0, |key| key.0),
         decision_id: request.decision_definition_id.unwrap_or_default(),

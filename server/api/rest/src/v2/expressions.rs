@@ -26,7 +26,7 @@ use crate::json_body::Body;
 use crate::key::Key;
 use crate::problem::{ApiResult, Problem};
 use crate::state::AppState;
-use crate::validation::Checks;
+use crate::validation::validate;
 
 /// The name of the context with the cluster variables and the process instance.
 const CAMUNDA: &str = "camunda";
@@ -73,9 +73,7 @@ async fn evaluate(
     Context(context): Context,
     Body(request): Body<ExpressionRequest>,
 ) -> ApiResult<Json<ExpressionResponse>> {
-    let mut checks = Checks::default();
-    let expression = checks.text("expression", request.expression);
-    checks.finish()?;
+    let expression = validate(|checks| checks.text("expression", request.expression))?;
     let (tenant_id, scope_key) =
         (request.tenant_id.unwrap_or_default(), request.scope_key.map_or(0, |key| key.0));
     let topic = topics::choose(&context, Tenants::One(&tenant_id), scope_key)?;

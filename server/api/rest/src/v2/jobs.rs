@@ -24,7 +24,7 @@ use crate::fields::{Variables, words};
 use crate::json_body::{Body, Optional};
 use crate::key::{Key, KeyOf};
 use crate::problem::ApiResult;
-use crate::validation::Checks;
+use crate::validation::validate;
 
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
@@ -67,8 +67,7 @@ struct ActivationRequest {
 
 impl ActivationRequest {
     fn message(self) -> ApiResult<ActivateJobs> {
-        let mut checks = Checks::default();
-        let message = ActivateJobs {
+        validate(|checks| ActivateJobs {
             job_type: checks.text("type", self.r#type),
             worker: self.worker.unwrap_or_default(),
             timeout: checks.above_zero("timeout", self.timeout),
@@ -78,9 +77,7 @@ impl ActivationRequest {
             tenant_ids: self.tenant_ids.unwrap_or_default(),
             with_lease: self.with_lease.unwrap_or_default(),
             uses_assigned_tenants: self.tenant_filter == Some(TenantChoice::Assigned),
-        };
-        checks.finish()?;
-        Ok(message)
+        })
     }
 }
 
@@ -370,15 +367,13 @@ async fn throw_error(
     Context(context): Context,
     Body(request): Body<ErrorRequest>,
 ) -> ApiResult<Done> {
-    let mut checks = Checks::default();
-    let message = ThrowError {
+    let message = validate(|checks| ThrowError {
         job_key,
         error_code: checks.text("errorCode", request.error_code),
         error_message: request.error_message.unwrap_or_default(),
         variables: request.variables.0,
         lease_token: request.job_lease_token.unwrap_or_default(),
-    };
-    checks.finish()?;
+    })?;
     call(message, &context).await?;
     Ok(Done)
 }
@@ -405,18 +400,17 @@ pub(super) struct JobChangeset {
 }
 
 pub(super) fn changes(changeset: Option<JobChangeset>) -> ApiResult<JobChanges> {
-    let mut checks = Checks::default();
-    let JobChangeset { retries, timeout, priority } = checks.required("changeset", changeset);
-    checks.finish()?;
-    let mut checks = Checks::default();
-    if retries.is_none() && timeout.is_none() && priority.is_none() {
-        checks.fail("At least one of [retries, timeout, priority] is required".to_owned());
-    }
-    if retries.is_some() {
-        checks.above_zero("retries", retries);
-    }
-    checks.finish()?;
-    Ok(JobChanges { retries, timeout, priority })
+    let JobChangeset { retries, timeout, priority } =
+        validate(|checks| checks.required("changeset", changeset))?;
+    validate(|checks| {
+        if retries.is_none() && timeout.is_none() && priority.is_none() {
+            checks.fail("At least one of [retries, timeout, priority] is required".to_owned());
+        }
+        if retries.is_some() {
+            checks.above_zero("retries", retries);
+        }
+        JobChanges { retries, timeout, priority }
+    })
 }
 
 async fn update(

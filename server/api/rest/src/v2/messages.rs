@@ -14,7 +14,7 @@ use crate::fields::Variables;
 use crate::json_body::Body;
 use crate::key::Key;
 use crate::problem::ApiResult;
-use crate::validation::Checks;
+use crate::validation::validate;
 
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
@@ -54,8 +54,7 @@ async fn publish(
     Context(context): Context,
     Body(request): Body<PublicationRequest>,
 ) -> ApiResult<Json<PublicationResponse>> {
-    let mut checks = Checks::default();
-    let message = PublishMessage {
+    let message = validate(|checks| PublishMessage {
         name: checks.text("name", request.name),
         correlation_key: request.correlation_key.unwrap_or_default(),
         business_id: request.business_id.unwrap_or_default(),
@@ -63,8 +62,7 @@ async fn publish(
         message_id: request.message_id.unwrap_or_default(),
         variables: request.variables.0,
         tenant_id: request.tenant_id.unwrap_or_default(),
-    };
-    checks.finish()?;
+    })?;
     let published = call(message, &context).await?;
     Ok(Json(PublicationResponse {
         tenant_id: published.tenant_id().to_owned(),
@@ -98,15 +96,13 @@ async fn correlate(
     Context(context): Context,
     Body(request): Body<CorrelationRequest>,
 ) -> ApiResult<Json<CorrelationResponse>> {
-    let mut checks = Checks::default();
-    let message = CorrelateMessage {
+    let message = validate(|checks| CorrelateMessage {
         name: checks.text("name", request.name),
         correlation_key: request.correlation_key.unwrap_or_default(),
         business_id: request.business_id.unwrap_or_default(),
         variables: request.variables.0,
         tenant_id: request.tenant_id.unwrap_or_default(),
-    };
-    checks.finish()?;
+    })?;
     let event = call(message, &context).await?;
     let value: MessageCorrelationValue<'_> = event.value()?;
     Ok(Json(CorrelationResponse {
@@ -139,13 +135,11 @@ async fn broadcast_signal(
     Context(context): Context,
     Body(request): Body<SignalRequest>,
 ) -> ApiResult<Json<SignalResponse>> {
-    let mut checks = Checks::default();
-    let message = BroadcastSignal {
+    let message = validate(|checks| BroadcastSignal {
         signal_name: checks.text("signalName", request.signal_name),
         variables: request.variables.0,
         tenant_id: request.tenant_id.unwrap_or_default(),
-    };
-    checks.finish()?;
+    })?;
     let sent = call(message, &context).await?;
     Ok(Json(SignalResponse { tenant_id: sent.tenant_id().to_owned(), signal_key: Key(sent.key) }))
 }

@@ -15,7 +15,7 @@ use crate::fields::words;
 use crate::json_body::Body;
 use crate::key::{Key, KeyOf};
 use crate::problem::ApiResult;
-use crate::validation::Checks;
+use crate::validation::{Checks, validate};
 
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
@@ -62,16 +62,16 @@ pub(super) fn mappings(
 
 impl MigrationRequest {
     fn command(self, process_instance_key: i64) -> ApiResult<MigrateProcessInstance> {
-        let mut checks = Checks::default();
-        let target = checks.required("targetProcessDefinitionKey", self.target_process_definition_key);
-        let (mappings, auto_mapping) = mappings(&mut checks, self.mapping_instructions, self.auto_mapping);
-        checks.finish()?;
-        Ok(MigrateProcessInstance {
-            process_instance_key,
-            target_process_definition_key: target.0,
-            mappings,
-            auto_mapping,
-            operation_reference: self.operation_reference,
+        validate(|checks| {
+            let target = checks.required("targetProcessDefinitionKey", self.target_process_definition_key);
+            let (mappings, auto_mapping) = mappings(checks, self.mapping_instructions, self.auto_mapping);
+            MigrateProcessInstance {
+                process_instance_key,
+                target_process_definition_key: target.0,
+                mappings,
+                auto_mapping,
+                operation_reference: self.operation_reference,
+            }
         })
     }
 }

@@ -17,7 +17,7 @@ use crate::fields::{Variables, words};
 use crate::json_body::Body;
 use crate::key::{Key, KeyOf};
 use crate::problem::ApiResult;
-use crate::validation::Checks;
+use crate::validation::{Checks, validate};
 
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
@@ -148,22 +148,20 @@ impl TerminateInstruction {
 
 impl ModificationRequest {
     fn command(self, process_instance_key: i64) -> ApiResult<ModifyProcessInstance> {
-        let mut checks = Checks::default();
         let activations = self.activate_instructions.into_iter().flatten();
         let moves = self.move_instructions.into_iter().flatten();
         let terminations = self.terminate_instructions.into_iter().flatten();
-        let command = ModifyProcessInstance {
+        validate(|checks| ModifyProcessInstance {
             process_instance_key,
             activations: activations
                 .map(|it| {
                     activation(it.element_id, it.ancestor_element_instance_key, it.variable_instructions)
                 })
                 .collect(),
-            moves: moves.map(|instruction| instruction.validated(&mut checks)).collect(),
-            terminations: terminations.map(|instruction| instruction.validated(&mut checks)).collect(),
+            moves: moves.map(|instruction| instruction.validated(checks)).collect(),
+            terminations: terminations.map(|instruction| instruction.validated(checks)).collect(),
             operation_reference: self.operation_reference,
-        };
-        checks.finish().map(|()| command)
+        })
     }
 }
 

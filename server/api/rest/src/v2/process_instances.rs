@@ -20,7 +20,7 @@ use crate::fields::{Variables, words};
 use crate::json_body::{Body, Optional};
 use crate::key::{Key, KeyOf};
 use crate::problem::{ApiResult, Problem};
-use crate::validation::Checks;
+use crate::validation::validate;
 
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
@@ -130,11 +130,9 @@ async fn create(
     Body(mut request): Body<CreationRequest>,
 ) -> ApiResult<Json<CreationResponse>> {
     request.resolve_version_tag(&context).await?;
-    let mut checks = Checks::default();
     let by_id = request.process_definition_id.is_some();
-    let names = ["processDefinitionId", "processDefinitionKey"];
-    checks.one_of(names, [by_id, request.process_definition_key.is_some()]);
-    checks.finish()?;
+    let given = [by_id, request.process_definition_key.is_some()];
+    validate(|checks| checks.one_of(["processDefinitionId", "processDefinitionKey"], given))?;
     let version = request.process_definition_version.unwrap_or(LATEST);
     let start_instructions = request.start_instructions.unwrap_or_default().into_iter();
     let awaits_result = request.await_completion == Some(true);
@@ -254,9 +252,7 @@ async fn set_variables(
     Context(context): Context,
     Body(request): Body<VariablesRequest>,
 ) -> ApiResult<Done> {
-    let mut checks = Checks::default();
-    let variables = checks.required("variables", request.variables).0;
-    checks.finish()?;
+    let variables = validate(|checks| checks.required("variables", request.variables).0)?;
     let message = SetVariables {
         element_instance_key: key,
         variables,

@@ -32,7 +32,7 @@ use crate::v2::jobs::{self, JobChangeset};
 use crate::v2::migration;
 use crate::v2::plan::Mapping;
 use crate::v2::search::searched_partitions;
-use crate::validation::Checks;
+use crate::validation::{Checks, validate};
 
 /// Items per command. The engine requires exactly this many, except in the last one.
 const ITEMS_IN_CHUNK: usize = 1_000;
@@ -215,18 +215,18 @@ pub(super) async fn migrate(
     Context(context): Context,
     Body(mut request): Body<BatchMigrationRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
-    let mut checks = Checks::default();
-    let plan = checks.required("migrationPlan", request.migration_plan.take());
-    let target = checks.required("targetProcessDefinitionKey", plan.target_process_definition_key);
-    let (mappings, auto_mapping) =
-        migration::mappings(&mut checks, plan.mapping_instructions, plan.auto_mapping);
-    checks.finish()?;
-    let operation = CreateBatchOperation {
-        target_process_definition_key: target.0,
-        mappings,
-        auto_mapping,
-        ..operation(BatchOperationType::MigrateProcessInstance)
-    };
+    let operation = validate(|checks| {
+        let plan = checks.required("migrationPlan", request.migration_plan.take());
+        let target = checks.required("targetProcessDefinitionKey", plan.target_process_definition_key);
+        let (mappings, auto_mapping) =
+            migration::mappings(checks, plan.mapping_instructions, plan.auto_mapping);
+        CreateBatchOperation {
+            target_process_definition_key: target.0,
+            mappings,
+            auto_mapping,
+            ..operation(BatchOperationType::MigrateProcessInstance)
+        }
+    })?;
     Creation::of_instances(request.common(), operation)?.run(&state, context).await
 }
 
@@ -235,10 +235,8 @@ pub(super) async fn modify(
     Context(context): Context,
     Body(mut request): Body<BatchModificationRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
-    let mut checks = Checks::default();
     let moves = request.move_instructions.take().filter(|moves| !moves.is_empty());
-    let mappings = Mapping::pairs(checks.required("moveInstructions", moves));
-    checks.finish()?;
+    let mappings = Mapping::pairs(validate(|checks| checks.required("moveInstructions", moves))?);
     let operation = CreateBatchOperation { mappings, ..operation(BatchOperationType::ModifyProcessInstance) };
     Creation::of_instances(request.common(), operation)?.run(&state, context).await
 }
@@ -248,12 +246,7 @@ pub(super) async fn resolve(
     Context(context): Context,
     Optional(mut request): Optional<BatchResolutionRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
-    let mut checks = Checks::default();
-    let retries = match request.retries {
-        None => 1,
-        given => checks.above_zero("retries", given),
-    };
-    checks.finish()?;
+    let retries = validate(|checks| checks.above_zero("retries", request.retries.or(Some(1))))?;
     let incidents = request.incident_filter.take().unwrap_or_default();
     Creation::of_incidents(request.common(), incidents, retries)?.run(&state, context).await
 }
@@ -320,9 +313,7 @@ struct Creation {
 
 impl Creation {
     fn of_instances(mut common: CommonOptions, operation: CreateBatchOperation) -> ApiResult<Self> {
-        let mut checks = Checks::default();
-        let instances = checks.required("filter", common.filter.take());
-        checks.finish()?;
+        let instances = validate(|checks| checks.required("filter", common.filter.take()))?;
         let text = Value::Object(instances.clone()).to_string();
         let criteria = Criteria { operation: operation.operation_type, instances, incidents: Filter::new() };
         Self::new(common, operation, criteria, text)
