@@ -47,6 +47,8 @@ const FILTER_BYTES_MAX: usize = 8_192;
 #[derive(Default)]
 struct CommonOptions {
     filter: Option<Filter>,
+    /// Empty unless incidents are resolved.
+    incidents: Filter,
     operation_reference: Option<u64>,
     plan_only: Option<bool>,
     pace: Option<Pace>,
@@ -73,6 +75,7 @@ macro_rules! creation_request {
             fn common(&mut self) -> CommonOptions {
                 CommonOptions {
                     filter: self.filter.take(),
+                    incidents: Filter::new(),
                     operation_reference: self.operation_reference,
                     plan_only: self.plan_only,
                     pace: self.pace,
@@ -160,8 +163,7 @@ pub(super) async fn cancel(
     Context(context): Context,
     Body(mut request): Body<BatchCancellationRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
-    let operation = operation(BatchOperationType::CancelProcessInstance);
-    Creation::of_instances(request.common(), operation)?.run(&state, context).await
+    create(&state, context, request.common(), operation(BatchOperationType::CancelProcessInstance)).await
 }
 
 pub(super) async fn suspend(
@@ -169,8 +171,7 @@ pub(super) async fn suspend(
     Context(context): Context,
     Body(mut request): Body<BatchSuspensionRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
-    let operation = operation(BatchOperationType::SuspendProcessInstance);
-    Creation::of_instances(request.common(), operation)?.run(&state, context).await
+    create(&state, context, request.common(), operation(BatchOperationType::SuspendProcessInstance)).await
 }
 
 pub(super) async fn resume(
@@ -178,8 +179,7 @@ pub(super) async fn resume(
     Context(context): Context,
     Body(mut request): Body<BatchSuspensionRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
-    let operation = operation(BatchOperationType::ResumeProcessInstance);
-    Creation::of_instances(request.common(), operation)?.run(&state, context).await
+    create(&state, context, request.common(), operation(BatchOperationType::ResumeProcessInstance)).await
 }
 
 pub(super) async fn delete_process_instances(
@@ -187,8 +187,7 @@ pub(super) async fn delete_process_instances(
     Context(context): Context,
     Body(mut request): Body<BatchDeletionRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
-    let operation = operation(BatchOperationType::DeleteProcessInstance);
-    Creation::of_instances(request.common(), operation)?.run(&state, context).await
+    create(&state, context, request.common(), operation(BatchOperationType::DeleteProcessInstance)).await
 }
 
 pub(super) async fn delete_decision_instances(
@@ -196,8 +195,7 @@ pub(super) async fn delete_decision_instances(
     Context(context): Context,
     Body(mut request): Body<BatchDeletionRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
-    let operation = operation(BatchOperationType::DeleteDecisionInstance);
-    Creation::of_instances(request.common(), operation)?.run(&state, context).await
+    create(&state, context, request.common(), operation(BatchOperationType::DeleteDecisionInstance)).await
 }
 
 pub(super) async fn update_jobs(
@@ -207,7 +205,7 @@ pub(super) async fn update_jobs(
 ) -> ApiResult<Json<BatchCreationResponse>> {
     let job_changes = jobs::changes(request.changeset.take())?;
     let operation = CreateBatchOperation { job_changes, ..operation(BatchOperationType::UpdateJob) };
-    Creation::of_instances(request.common(), operation)?.run(&state, context).await
+    create(&state, context, request.common(), operation).await
 }
 
 pub(super) async fn migrate(
@@ -227,7 +225,7 @@ pub(super) async fn migrate(
             ..operation(BatchOperationType::MigrateProcessInstance)
         }
     })?;
-    Creation::of_instances(request.common(), operation)?.run(&state, context).await
+    create(&state, context, request.common(), operation).await
 }
 
 pub(super) async fn modify(
@@ -238,7 +236,7 @@ pub(super) async fn modify(
     let moves = request.move_instructions.take().filter(|moves| !moves.is_empty());
     let mappings = Mapping::pairs(validate(|checks| checks.required("moveInstructions", moves))?);
     let operation = CreateBatchOperation { mappings, ..operation(BatchOperationType::ModifyProcessInstance) };
-    Creation::of_instances(request.common(), operation)?.run(&state, context).await
+    create(&state, context, request.common(), operation).await
 }
 
 pub(super) async fn resolve(
@@ -248,7 +246,8 @@ pub(super) async fn resolve(
 ) -> ApiResult<Json<BatchCreationResponse>> {
     let retries = validate(|checks| checks.above_zero("retries", request.retries.or(Some(1))))?;
     let incidents = request.incident_filter.take().unwrap_or_default();
-    Creation::of_incidents(request.common(), incidents, retries)?.run(&state, context).await
+    let operation = CreateBatchOperation { retries, ..operation(BatchOperationType::ResolveIncident) };
+    create(&state, context, CommonOptions { incidents, ..request.common() }, operation).await
 }
 
 pub(super) async fn resolve_of_instance(
@@ -258,9 +257,8 @@ pub(super) async fn resolve_of_instance(
     Optional(_): Optional<Value>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
     let filter = Some(Filter::from_iter([("processInstanceKey".to_owned(), key.to_string().into())]));
-    Creation::of_incidents(CommonOptions { filter, ..CommonOptions::default() }, Filter::new(), 1)?
-        .run(&state, context)
-        .await
+    let options = CommonOptions { filter, ..CommonOptions::default() };
+    create(&state, context, options, operation(BatchOperationType::ResolveIncident)).await
 }
 
 fn operation(operation_type: BatchOperationType) -> CreateBatchOperation {
@@ -301,115 +299,84 @@ fn check_criteria(filters: &[Condition; 2]) -> ApiResult<()> {
     checks.finish().map_err(|problem| Problem { reason: is_empty.then_some(Reason::EmptyFilter), ..problem })
 }
 
-/// An operation that is being created.
-struct Creation {
-    operation: CreateBatchOperation,
-    criteria: Criteria,
-    /// The parsed filters of instances and incidents.
-    filters: [Condition; 2],
-    plan_only: bool,
-    pace: Pace,
+/// Parses and checks the filters of instances and incidents.
+fn parse_filters(criteria: &Criteria) -> ApiResult<[Condition; 2]> {
+    let parse = |entity, filter: &Filter, path| {
+        Query::with_filter(entity, &filter.clone().into(), path).map(|it| it.filter)
+    };
+    let entity = match criteria.operation {
+        BatchOperationType::DeleteDecisionInstance => &DECISION_INSTANCES,
+        BatchOperationType::UpdateJob => &JOBS,
+        _ => &PROCESS_INSTANCES,
+    };
+    let filters = [
+        parse(entity, &criteria.instances, "filter")?,
+        parse(&INCIDENTS, &criteria.incidents, "incidentFilter")?,
+    ];
+    check_criteria(&filters)?;
+    Ok(filters)
 }
 
-impl Creation {
-    fn of_instances(mut common: CommonOptions, operation: CreateBatchOperation) -> ApiResult<Self> {
-        let instances = validate(|checks| checks.required("filter", common.filter.take()))?;
-        let text = Value::Object(instances.clone()).to_string();
-        let criteria = Criteria { operation: operation.operation_type, instances, incidents: Filter::new() };
-        Self::new(common, operation, criteria, text)
-    }
+/// The filters as they are stored with the operation; empty if they are too large.
+fn filter_text(Criteria { instances, incidents, .. }: &Criteria) -> String {
+    let text = match incidents.is_empty() {
+        true => Value::Object(instances.clone()).to_string(),
+        false => json!({"filter": instances, "incidentFilter": incidents}).to_string(),
+    };
+    if text.len() <= FILTER_BYTES_MAX { text } else { String::new() }
+}
 
-    fn of_incidents(mut common: CommonOptions, incidents: Filter, retries: i32) -> ApiResult<Self> {
-        let instances = common.filter.take().unwrap_or_default();
-        let text = match incidents.is_empty() {
-            true => Value::Object(instances.clone()).to_string(),
-            false => json!({"filter": instances, "incidentFilter": incidents}).to_string(),
-        };
-        let operation = CreateBatchOperation { retries, ..operation(BatchOperationType::ResolveIncident) };
-        let criteria = Criteria { operation: operation.operation_type, instances, incidents };
-        Self::new(common, operation, criteria, text)
+async fn create(
+    state: &RestState,
+    mut context: RequestContext,
+    options: CommonOptions,
+    mut operation: CreateBatchOperation,
+) -> ApiResult<Json<BatchCreationResponse>> {
+    let instances = match operation.operation_type {
+        BatchOperationType::ResolveIncident => options.filter.unwrap_or_default(),
+        _ => validate(|checks| checks.required("filter", options.filter))?,
+    };
+    let criteria = Criteria { operation: operation.operation_type, instances, incidents: options.incidents };
+    let filters = parse_filters(&criteria)?;
+    operation.filter = filter_text(&criteria);
+    operation.operation_reference = options.operation_reference;
+    let (plan_only, pace) = (options.plan_only.unwrap_or(false), options.pace.unwrap_or_default());
+    pace.checked(0)?;
+    let keys: Vec<i64> = filters.iter().flat_map(Condition::required_keys).collect();
+    let tenants = match filters.iter().find_map(|filter| filter.required_value("tenantId")) {
+        Some(tidemill_search::Value::Text(tenant)) => Tenants::One(tenant),
+        _ => Tenants::None,
+    };
+    let topic_key = keys.iter().copied().find(|key| topics::of_key(&context.principal, *key).is_some());
+    let topic = topics::choose_own(&context, tenants, topic_key.unwrap_or(0))?;
+    let selection = select(state, criteria, searched_partitions(&context, &keys)?).await?;
+    selection.check_topic(&topic)?;
+    context.options.topic = Some(topic.name);
+    let pace = pace.checked(selection.largest_partition())?;
+    let batch_operation_type = operation.operation_type.name();
+    let has_dry_run = plan_only
+        && matches!(
+            operation.operation_type,
+            BatchOperationType::MigrateProcessInstance | BatchOperationType::ModifyProcessInstance
+        );
+    let key =
+        call(CreateBatchOperation { actor: actor(&context.principal), ..operation }, &context).await?.key;
+    let started = start(key, &selection, (!plan_only).then_some(pace), &context).await;
+    context.principal.audit(|target| target.key = key);
+    if let Err(problem) = started {
+        // It has not started, or its client does not know that it has. Otherwise it would expire as a plan.
+        let _ = call(ChangeBatchOperation { key, change: BatchChange::Cancel }, &context).await;
+        return Err(problem);
     }
-
-    fn new(
-        common: CommonOptions,
-        operation: CreateBatchOperation,
-        criteria: Criteria,
-        text: String,
-    ) -> ApiResult<Self> {
-        let parse = |entity, filter: &Filter, path| {
-            Query::with_filter(entity, &filter.clone().into(), path).map(|it| it.filter)
-        };
-        let entity = match criteria.operation {
-            BatchOperationType::DeleteDecisionInstance => &DECISION_INSTANCES,
-            BatchOperationType::UpdateJob => &JOBS,
-            _ => &PROCESS_INSTANCES,
-        };
-        let filters = [
-            parse(entity, &criteria.instances, "filter")?,
-            parse(&INCIDENTS, &criteria.incidents, "incidentFilter")?,
-        ];
-        check_criteria(&filters)?;
-        let filter = if text.len() <= FILTER_BYTES_MAX { text } else { String::new() };
-        Ok(Self {
-            operation: CreateBatchOperation {
-                filter,
-                operation_reference: common.operation_reference,
-                ..operation
-            },
-            criteria,
-            filters,
-            plan_only: common.plan_only.unwrap_or(false),
-            pace: common.pace.unwrap_or_default(),
-        })
-    }
-
-    async fn run(
-        self,
-        state: &RestState,
-        mut context: RequestContext,
-    ) -> ApiResult<Json<BatchCreationResponse>> {
-        let Self { operation, criteria, filters, plan_only, pace } = self;
-        pace.checked(0)?;
-        let keys: Vec<i64> = filters.iter().flat_map(Condition::required_keys).collect();
-        let tenants = match filters.iter().find_map(|filter| filter.required_value("tenantId")) {
-            Some(tidemill_search::Value::Text(tenant)) => Tenants::One(tenant),
-            _ => Tenants::None,
-        };
-        let topic_key = keys.iter().copied().find(|key| topics::of_key(&context.principal, *key).is_some());
-        let topic = topics::choose_own(&context, tenants, topic_key.unwrap_or(0))?;
-        let selection = select(state, criteria, searched_partitions(&context, &keys)?).await?;
-        selection.check_topic(&topic)?;
-        context.options.topic = Some(topic.name);
-        let pace = pace.checked(selection.largest_partition())?;
-        let batch_operation_type = operation.operation_type.name();
-        let has_dry_run = plan_only
-            && matches!(
-                operation.operation_type,
-                BatchOperationType::MigrateProcessInstance | BatchOperationType::ModifyProcessInstance
-            );
-        let key =
-            call(CreateBatchOperation { actor: actor(&context.principal), ..operation }, &context).await?.key;
-        let started = start(key, &selection, (!plan_only).then_some(pace), &context).await;
-        context.principal.audit(|target| target.key = key);
-        if let Err(problem) = started {
-            // It has not started, or its client does not know that it has. Otherwise it would expire as a plan.
-            let _ = call(ChangeBatchOperation { key, change: BatchChange::Cancel }, &context).await;
-            return Err(problem);
-        }
-        let plan = plan_only.then(|| selection.plan());
-        let dry_run = if has_dry_run { Some(BatchDryRun::of(key, &selection.items).await) } else { None };
-        Ok(Json(BatchCreationResponse {
-            batch_operation_key: Key(key),
-            batch_operation_type,
-            plan,
-            dry_run,
-            incomplete_partitions: selection
-                .incomplete_partitions
-                .iter()
-                .map(|partition| partition.get())
-                .collect(),
-        }))
-    }
+    let plan = plan_only.then(|| selection.plan());
+    let dry_run = if has_dry_run { Some(BatchDryRun::of(key, &selection.items).await) } else { None };
+    Ok(Json(BatchCreationResponse {
+        batch_operation_key: Key(key),
+        batch_operation_type,
+        plan,
+        dry_run,
+        incomplete_partitions: selection.incomplete_partitions.iter().map(|it| it.get()).collect(),
+    }))
 }
 
 /// Sends the items to their partitions. With a pace, also starts the operation.
