@@ -48,18 +48,14 @@ impl<S: Send + Sync, T: DeserializeOwned + Default> FromRequest<S> for Optional<
     }
 }
 
+/// Reads a body with a JSON media type and strips the byte-order mark that editors and shells add; `None` for no body.
 async fn read(request: Request) -> ApiResult<Option<Bytes>> {
     let (head, body) = request.into_parts();
-    json(&head.headers, body).await
-}
-
-/// Reads a body with a JSON media type and strips the byte-order mark that editors and shells add; `None` for no body.
-async fn json(headers: &HeaderMap, body: axum::body::Body) -> ApiResult<Option<Bytes>> {
     let bytes = body_bytes(body).await;
     if bytes.trim_ascii().is_empty() {
         return Ok(None);
     }
-    check_media_type(headers)?;
+    check_media_type(&head.headers)?;
     let bytes = if bytes.starts_with(b"\xef\xbb\xbf") { bytes.slice(3..) } else { bytes };
     check_encoding(&bytes)?;
     Ok(Some(bytes))

@@ -4,13 +4,13 @@
 //! so their responses also pass through this module. Callers without restrictions get them unchanged.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 use serde_json::Value;
-use serde_json::value::{RawValue, to_raw_value};
 use tidemill_cluster::Topic;
 use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::topics;
+
+use crate::admin::masking::replace_items;
 
 /// Replaces a name that the caller may not see.
 pub(crate) const HIDDEN_NAME: &str = "***";
@@ -65,18 +65,11 @@ pub(crate) fn filter_record_lines(principal: &Principal, lines: String) -> Strin
 
 /// Hides other tenants' topics in the response of `/records/tail`.
 pub(crate) fn filter_record_tail(principal: &Principal, json: String) -> String {
-    const VALID: &str = "the tail is a JSON object with a list of records";
     if !has_foreign_topics(principal, &json) {
         return json;
     }
-    let mut tail: BTreeMap<String, Box<RawValue>> = serde_json::from_str(&json).expect(VALID);
-    let records: Vec<&RawValue> = serde_json::from_str(tail["records"].get()).expect(VALID);
-    let redact = |record: &RawValue| {
-        RawValue::from_string(redact_topic(principal, record.get()).into_owned()).expect(VALID)
-    };
-    let records = to_raw_value(&records.into_iter().map(redact).collect::<Vec<_>>()).expect(VALID);
-    tail.insert("records".to_owned(), records);
-    serde_json::to_string(&tail).expect(VALID)
+    replace_items(&json, "records", |record| Ok(redact_topic(principal, record).into_owned()))
+        .expect("the tail is a JSON object with a list of records")
 }
 
 /// Occurs in every record of a topic, and in few others.

@@ -27,7 +27,12 @@ fn record(masks: &Masks, json: &str) -> Result<String> {
     })
 }
 
-fn replace_items(json: &str, list: &str, replace: impl Fn(&str) -> Result<String>) -> Result<String> {
+/// Replaces each item of a list that is a member of a JSON object.
+pub(crate) fn replace_items(
+    json: &str,
+    list: &str,
+    replace: impl Fn(&str) -> Result<String>,
+) -> Result<String> {
     replace_member(json, list, |items| {
         let items =
             serde_json::from_str::<Vec<&RawValue>>(items)?.into_iter().map(|item| replace(item.get()));

@@ -1,6 +1,6 @@
 //! Routes for operators, monitors and tests, outside Camunda's API. The broker adds its own, such as `/cluster`.
 
-mod masking;
+pub(crate) mod masking;
 pub(crate) mod probes;
 pub(crate) mod purge;
 pub(crate) mod records;

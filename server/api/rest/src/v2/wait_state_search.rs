@@ -11,9 +11,9 @@ use tidemill_dispatch::{RequestContext, query_key};
 use tidemill_record::query::GetElement;
 use tidemill_search::entity::WAIT_STATES;
 use tidemill_search::memory::{self, Collector};
-use tidemill_search::{self as search, Condition, Coverage, Page, Query, Request, Scope, Visibility};
+use tidemill_search::{self as search, Condition, Coverage, Page, Query, Request};
 
-use super::search::{Found, history, searched_partitions};
+use super::search::{Found, history, history_scope};
 use crate::Routes;
 use crate::blocking::Work;
 use crate::extract::Context;
@@ -156,11 +156,7 @@ async fn find(
 ) -> ApiResult<Page> {
     let body = json!({"filter": filter, "page": {"limit": ELEMENT_COUNT_MAX + 1}}).to_string();
     let request = Request::parse("POST", path, "", body.as_bytes())?;
-    let scope = Scope {
-        partitions: searched_partitions(context, &request.required_keys())?,
-        visibility: context.principal.allowed_ids().map(|ids| Visibility::Processes(ids.patterns)),
-        tenants: None,
-    };
+    let scope = history_scope(context, &request)?;
     let searcher = history(state)?;
     match state.helpers.run(Work::Search, move || searcher.search(&request, &scope)).await?? {
         search::Response::Page(page) if page.items.len() <= ELEMENT_COUNT_MAX && !page.page.is_truncated => {
