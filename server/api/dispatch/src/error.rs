@@ -303,22 +303,7 @@ pub fn rejection(answer: &AnswerFrame<'_>) -> ApiError {
 
 /// Formats an ISO 8601 duration as Java does: `PT1S`, `PT0.25S`, `PT1M30S`, `PT2H`.
 fn iso_duration(duration_ms: u64) -> String {
-    use std::fmt::Write;
-    let (hours, minutes) = (duration_ms / 3_600_000, duration_ms / 60_000 % 60);
-    let (seconds, millis) = (duration_ms / 1000 % 60, duration_ms % 1000);
-    let mut text = String::from("PT");
-    for (count, unit) in [(hours, 'H'), (minutes, 'M')] {
-        if count > 0 {
-            let _ = write!(text, "{count}{unit}");
-        }
-    }
-    if millis > 0 {
-        let fraction = format!("{millis:03}");
-        let _ = write!(text, "{seconds}.{}S", fraction.trim_end_matches('0'));
-    } else if seconds > 0 || text.len() == 2 {
-        let _ = write!(text, "{seconds}S");
-    }
-    text
+    jiff::SignedDuration::from_millis_i128(duration_ms.into()).to_string()
 }
 
 #[cfg(test)]

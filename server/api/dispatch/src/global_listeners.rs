@@ -9,10 +9,10 @@ use tidemill_record::query::ListGlobalListeners;
 use tidemill_record::value::{GlobalListenerBatchValue, GlobalListenerValue};
 use tidemill_record::{GlobalListenerBatchIntent, GlobalListenerIntent, ListBuffer, ValueType};
 
-use crate::commands::{Command, Header, Lane, Scratch, put_value};
+use crate::commands::{Command, Header, Scratch, put_value};
 use crate::error::invalid;
 use crate::route::Route;
-use crate::{ApiError, CallOptions, ErrorCode, RequestContext, call, query, topics};
+use crate::{ApiError, ErrorCode, RequestContext, call, query, topics};
 
 /// The definition of a global listener.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -111,7 +111,7 @@ impl Command for Change {
             listener.validate().map_err(|problem| invalid(format!("{problem}.")))?;
         }
         listener.with_value(|value| put_value(value, &mut scratch.value));
-        Ok(header(ValueType::GlobalListener, (*intent).into(), Route::Catalog))
+        Ok(Header::without_key(ValueType::GlobalListener, *intent, Route::Catalog))
     }
 }
 
@@ -121,9 +121,9 @@ struct Replace(u32, ListenerBatch);
 impl Command for Replace {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
         self.1.encode(&mut scratch.value);
-        Ok(header(
+        Ok(Header::without_key(
             ValueType::GlobalListenerBatch,
-            GlobalListenerBatchIntent::Configure.into(),
+            GlobalListenerBatchIntent::Configure,
             Route::Partition(self.0),
         ))
     }
@@ -136,12 +136,12 @@ impl Command for CopyToTopic {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
         let value = GlobalListenerBatchValue { first_partition: self.0 as i32, ..Default::default() };
         put_value(&value, &mut scratch.value);
-        Ok(header(ValueType::GlobalListenerBatch, GlobalListenerBatchIntent::Copy.into(), Route::Catalog))
+        Ok(Header::without_key(
+            ValueType::GlobalListenerBatch,
+            GlobalListenerBatchIntent::Copy,
+            Route::Catalog,
+        ))
     }
-}
-
-fn header(value_type: ValueType, intent: tidemill_record::Intent, route: Route) -> Header {
-    Header { value_type, intent, key: -1, operation_reference: -1, route, lane: Lane::Normal }
 }
 
 /// Creates, updates or deletes a listener in all topics. The caller must have checked the access to them.
@@ -185,7 +185,7 @@ async fn copy_to(others: &[Topic]) -> Result<(), ApiError> {
     let all = topics::all();
     let Some(default_topic) = all.first().filter(|_| !others.is_empty()) else { return Ok(()) };
     // The listeners also apply to a topic whose creator has no access to the default one.
-    let context = RequestContext { principal: Principal::unrestricted(), options: CallOptions::default() };
+    let context = RequestContext::unrestricted();
     let batch = read(&context.principal, default_topic).await?.stored;
     if batch.change_key == 0 {
         return Ok(());

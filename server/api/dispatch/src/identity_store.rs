@@ -68,8 +68,10 @@ impl Command for IdentityCommand {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
         scratch.value.extend_from_slice(&self.1);
         // It must be possible to lock out a client that overloads the broker.
-        let (value_type, route, lane) = (ValueType::Identity, Route::Catalog, Lane::Reserved);
-        Ok(Header { value_type, intent: self.0.into(), key: -1, operation_reference: -1, route, lane })
+        Ok(Header {
+            lane: Lane::Reserved,
+            ..Header::without_key(ValueType::Identity, self.0, Route::Catalog)
+        })
     }
 
     fn timeout_ms(&self) -> Option<u64> {

@@ -69,11 +69,11 @@ pub fn job_headers_text(job: &JobValue<'_>) -> String {
     text
 }
 
-#[cold]
 /// A MessagePack value as JSON text.
+#[cold]
 pub fn value_text(value: tidemill_record::PackedValue<'_>) -> String {
     let mut text = String::new();
-    tidemill_record::message_pack_to_json(value.0, &mut text);
+    message_pack_to_json(value.0, &mut text);
     text
 }
 

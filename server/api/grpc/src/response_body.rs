@@ -57,18 +57,9 @@ impl ResponseBody {
                 status(refusal).add_header(&mut trailers).map(|()| Part::Trailers(trailers)),
             ));
         }
-        if self.has_jobs {
-            // Jobs staged by an untracked call are in no chunk.
-            thread_local::with(|requests| requests.deliveries.forget_staged());
-        }
-        let polled = Pin::new(&mut self.inner).poll_frame(context);
-        let jobs = if self.has_jobs {
-            thread_local::with(|requests| requests.deliveries.take_staged())
-        } else {
-            None
-        };
-        // Without data, they are yielded.
-        let jobs = jobs.map(|jobs| JobsInFlight(Some(jobs)));
+        let mut poll = || Pin::new(&mut self.inner).poll_frame(context);
+        // Without data, the jobs are yielded.
+        let (polled, jobs) = if self.has_jobs { JobsInFlight::of(poll) } else { (poll(), None) };
         let Some(frame) = ready!(polled) else { return Poll::Ready(None) };
         Poll::Ready(Some(frame.map(|frame| match frame.into_data() {
             Ok(bytes) => Part::Data(bytes, jobs),

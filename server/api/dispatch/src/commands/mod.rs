@@ -189,7 +189,7 @@ impl Header {
         Self { key, lane, ..Self::without_key(value_type, intent, Route::Key(key)) }
     }
 
-    fn without_key(value_type: ValueType, intent: impl Into<Intent>, route: Route) -> Self {
+    pub(crate) fn without_key(value_type: ValueType, intent: impl Into<Intent>, route: Route) -> Self {
         Self {
             value_type,
             intent: intent.into(),
