@@ -4,9 +4,10 @@ use tidemill_record::frame::AnswerFrame;
 use tidemill_record::value::{
     JobBatchValue, JobValue, ProcessInstanceCreationValue, ProcessInstanceResultValue, Value,
 };
-use tidemill_record::{DEFAULT_TENANT, Intent, ValueType};
+use tidemill_record::{Intent, ValueType};
 
 use crate::error::{ApiError, unreadable};
+use crate::tenant::public_id;
 
 /// The event that a command caused.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,7 +57,7 @@ impl Event {
 
     /// The tenant that clients see. Inside a partition, every record belongs to the default tenant.
     pub fn tenant_id(&self) -> &str {
-        if self.tenant.is_empty() { DEFAULT_TENANT } else { &self.tenant }
+        public_id(&self.tenant)
     }
 
     /// The key of the entity that the command created, if any.

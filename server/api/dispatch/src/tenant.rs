@@ -41,6 +41,11 @@ impl<'a> Tenants<'a> {
     }
 }
 
+/// The id by which clients know the tenant of a topic. A topic without one belongs to the default tenant.
+pub fn public_id(tenant: &str) -> &str {
+    if tenant.is_empty() { DEFAULT_TENANT } else { tenant }
+}
+
 /// Whether an id means the default tenant. As in Zeebe, a blank one does.
 pub fn is_default(tenant_id: &str) -> bool {
     tenant_id.trim().is_empty() || tenant_id == DEFAULT_TENANT

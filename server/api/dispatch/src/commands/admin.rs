@@ -2,11 +2,12 @@
 
 use tidemill_cluster::{Policy, Topic};
 use tidemill_record::value::{ClockValue, PurgeValue, TopicValue};
-use tidemill_record::{ClockIntent, DEFAULT_TENANT, PurgeIntent, TopicIntent, ValueType};
+use tidemill_record::{ClockIntent, PurgeIntent, TopicIntent, ValueType};
 
 use super::{Command, Header, Scratch, check_name, put_value};
 use crate::ApiError;
 use crate::route::Route;
+use crate::tenant::public_id;
 
 /// The catalog assigns the topic's partitions.
 #[derive(Debug)]
@@ -100,8 +101,7 @@ pub struct Purge {
 
 impl Command for Purge {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
-        let tenant_id = if self.tenant.is_empty() { DEFAULT_TENANT } else { &self.tenant };
-        put_value(&PurgeValue { tenant_id }, &mut scratch.value);
+        put_value(&PurgeValue { tenant_id: public_id(&self.tenant) }, &mut scratch.value);
         Ok(Header::without_key(ValueType::Purge, PurgeIntent::Purge, Route::Partition(self.partition_id)))
     }
 }

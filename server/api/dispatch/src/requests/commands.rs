@@ -3,6 +3,7 @@
 use std::task::{Context, Poll};
 
 use crate::auth::Principal;
+use crate::tenant::public_id;
 use tidemill_cluster::OnlineSetting;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
@@ -10,7 +11,7 @@ use tidemill_record::frame::{CommandFrame, FrameKind, QueryFrame, encoded};
 use tidemill_record::query::{ListIdentityRows, Request};
 use tidemill_record::value::JobValue;
 use tidemill_record::value::Value;
-use tidemill_record::{DEFAULT_TENANT, JobIntent, ValueType, level_of_value, partition_of_key};
+use tidemill_record::{JobIntent, ValueType, level_of_value, partition_of_key};
 
 use super::open_requests::{OpenRequest, Outcome};
 use super::shard_link::{RESERVED, SendError};
@@ -82,7 +83,7 @@ impl PendingRequests {
                 }
                 context.principal.audit(|target| {
                     target.key = key.unwrap_or(target.key);
-                    if tenant.is_empty() { DEFAULT_TENANT } else { tenant }.clone_into(&mut target.tenant);
+                    public_id(tenant).clone_into(&mut target.tenant);
                 });
             }
             match self.submit(&header, partition_id, timeout_ms, now_ms) {

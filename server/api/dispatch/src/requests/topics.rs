@@ -15,7 +15,7 @@ use crate::commands::{ActivateJobs, Command};
 use crate::error::{ApiError, foreign_tenant, invalid, unknown_catalog, unknown_partition, unknown_topic};
 use crate::placement::{Placement, hash_of_variable};
 use crate::route::correlation_hash;
-use crate::tenant::{Tenants, check_tenant, check_tenants, is_default};
+use crate::tenant::{Tenants, check_tenant, check_tenants, is_default, public_id};
 
 /// A topic and this thread's state for it.
 #[derive(Debug)]
@@ -345,8 +345,7 @@ impl PendingRequests {
             ));
         }
         let part = |topic: usize| {
-            let tenant = &self.topic(topic).topic.tenant;
-            let tenant_ids = vec![if tenant.is_empty() { DEFAULT_TENANT.to_owned() } else { tenant.clone() }];
+            let tenant_ids = vec![public_id(&self.topic(topic).topic.tenant).to_owned()];
             (topic, ActivateJobs { tenant_ids, uses_assigned_tenants: false, ..request.clone() })
         };
         Ok(topics.into_iter().map(part).collect())

@@ -9,9 +9,8 @@ use tidemill_core::ids::PartitionId;
 use tidemill_core::limits::NAME_BYTES_MAX;
 use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::auth::declare::*;
-use tidemill_dispatch::tenant::Tenants;
+use tidemill_dispatch::tenant::{Tenants, public_id};
 use tidemill_dispatch::{CallOptions, RequestContext, query_page, topics};
-use tidemill_record::DEFAULT_TENANT;
 use tidemill_record::query::ListWebhooks;
 use tidemill_record::query::response::Webhook;
 
@@ -82,7 +81,7 @@ async fn list(Caller(principal): Caller, params: QueryParams) -> HttpResult {
             all.extend(found.into_iter().filter(is_catching).map(|it| Webhook { is_latest: false, ..it }));
         }
     }
-    let tenant_id = if topic.tenant.is_empty() { DEFAULT_TENANT } else { &topic.tenant };
+    let tenant_id = public_id(&topic.tenant);
     let webhooks = Vec::from_iter(select(all).into_iter().map(to_json));
     Ok(HttpResponse::json(&json!({"topic": topic.name, "tenantId": tenant_id, "webhooks": webhooks})))
 }

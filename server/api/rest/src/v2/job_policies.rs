@@ -13,9 +13,8 @@ use tidemill_core::ids::{Key, PartitionId};
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::{ChangeJobPolicy, PolicyChange};
 use tidemill_dispatch::error::excerpt;
-use tidemill_dispatch::tenant::Tenants;
+use tidemill_dispatch::tenant::{Tenants, public_id};
 use tidemill_dispatch::{RequestContext, call, query, topics};
-use tidemill_record::DEFAULT_TENANT;
 use tidemill_record::query::{GetJobHolds, ListJobPolicies, response};
 use tidemill_record::value::JobPolicyValue;
 use tidemill_search::Page;
@@ -148,7 +147,7 @@ async fn change(
     let topic = topic_of(context)?;
     context.principal.audit(|target| {
         target.name = Some(format!("job policy {}", excerpt(&job_type)));
-        if topic.tenant.is_empty() { DEFAULT_TENANT } else { &topic.tenant }.clone_into(&mut target.tenant);
+        public_id(&topic.tenant).clone_into(&mut target.tenant);
     });
     let event =
         call(ChangeJobPolicy { first_partition: topic.first_partition, job_type, change }, context).await?;

@@ -11,7 +11,7 @@ use tidemill_cluster::Topic;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::{ChangeClusterVariable, check_cluster_variable_name};
 use tidemill_dispatch::error::foreign_tenant;
-use tidemill_dispatch::tenant::{Tenants, check_tenant};
+use tidemill_dispatch::tenant::{Tenants, check_tenant, public_id};
 use tidemill_dispatch::variables::{document_text, value_text};
 use tidemill_dispatch::{RequestContext, call, query, topics};
 use tidemill_record::query::ListClusterVariables;
@@ -92,8 +92,7 @@ struct ClusterVariable {
 
 impl ClusterVariable {
     fn new(name: String, scope: Scope, tenant: &str, value: String, metadata: Box<RawValue>) -> Self {
-        let tenant = if tenant.is_empty() { DEFAULT_TENANT } else { tenant };
-        let tenant_id = (scope == Scope::Tenant).then(|| tenant.to_owned());
+        let tenant_id = (scope == Scope::Tenant).then(|| public_id(tenant).to_owned());
         Self { name, scope: scope.name().to_owned(), tenant_id, value, metadata, kind: "JSON".to_owned() }
     }
 }

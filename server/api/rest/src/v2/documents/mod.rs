@@ -11,6 +11,7 @@ use http::request::Parts;
 use serde::Serialize;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::error::{excerpt, foreign_tenant};
+use tidemill_dispatch::tenant::public_id;
 use tidemill_dispatch::{RequestContext, topics};
 use tidemill_documents::{DocumentError, Documents};
 
@@ -135,10 +136,7 @@ impl Scope {
                 }
             }
         };
-        principal.audit(|target| {
-            target.tenant =
-                if tenant.is_empty() { tidemill_record::DEFAULT_TENANT.to_owned() } else { tenant.clone() };
-        });
+        principal.audit(|target| public_id(&tenant).clone_into(&mut target.tenant));
         Ok(tenant)
     }
 
