@@ -9,40 +9,18 @@ use tidemill_feel::temporal::LocalDateTime;
 use tidemill_recovery::coordinator::{Coordinator, Refused};
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
+use crate::routes::{add_change, bind};
+
 /// Declares the routes.
+#[rustfmt::skip]
 pub fn declare(routes: &mut Routes, coordinator: &Arc<Coordinator>) {
-    let with = |handler: fn(&Arc<Coordinator>, &AdminRequest) -> HttpResult| {
-        let coordinator = coordinator.clone();
-        move |request: &AdminRequest| handler(&coordinator, request)
-    };
-    let details = with(|coordinator, _| {
-        Ok(HttpResponse::json(&json!({ "backups": coordinator.list().map_err(refusal)? })))
-    });
-    routes.add_blocking("GET /backups", Full(SystemRead), details, "List backups with their details");
+    let with = |handler| bind(coordinator, handler);
+    routes.add_blocking("GET /backups", Full(SystemRead), with(details), "List backups with their details");
     for root in ["/actuator/backups", "/actuator/backupRuntime"] {
-        let list = with(|coordinator, _| {
-            Ok(HttpResponse::json(&Value::from_iter(
-                coordinator.list().map_err(refusal)?.iter().map(described),
-            )))
-        });
-        routes.add_blocking(&format!("GET {root}"), Full(SystemRead), list, "List backups");
-        routes.add_blocking(
-            &format!("GET {root}/{{id}}"),
-            Full(SystemRead),
-            with(find),
-            "Get the state of a backup",
-        );
-        routes
-            .add_blocking(&format!("POST {root}"), Full(SystemChange), with(create), "Start a backup")
-            .audit(AuditKind::admin(Create));
-        routes
-            .add_blocking(
-                &format!("DELETE {root}/{{id}}"),
-                Full(SystemChange),
-                with(delete),
-                "Delete a backup, if it exists",
-            )
-            .audit(AuditKind::admin(Delete));
+        routes.add_blocking(&format!("GET {root}"), Full(SystemRead), with(list), "List backups");
+        routes.add_blocking(&format!("GET {root}/{{id}}"), Full(SystemRead), with(find), "Get the state of a backup");
+        add_change(routes, &format!("POST {root}"), Create, with(create), "Start a backup");
+        add_change(routes, &format!("DELETE {root}/{{id}}"), Delete, with(delete), "Delete a backup, if it exists");
     }
 }
 
@@ -93,6 +71,14 @@ fn requested_id(body: &[u8]) -> Result<BackupId, String> {
         other => other.to_string(),
     };
     id.parse()
+}
+
+fn details(coordinator: &Arc<Coordinator>, _: &AdminRequest) -> HttpResult {
+    Ok(HttpResponse::json(&json!({ "backups": coordinator.list().map_err(refusal)? })))
+}
+
+fn list(coordinator: &Arc<Coordinator>, _: &AdminRequest) -> HttpResult {
+    Ok(HttpResponse::json(&Value::from_iter(coordinator.list().map_err(refusal)?.iter().map(described))))
 }
 
 fn create(coordinator: &Arc<Coordinator>, request: &AdminRequest) -> HttpResult {

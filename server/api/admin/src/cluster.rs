@@ -16,6 +16,7 @@ use tidemill_net::gossip::MemberState;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
 use super::members::CATALOG_PARTITION;
+use super::routes::{add_change, bind, body};
 
 use tidemill_cluster::{ChangeRequest, ClusterView, ViewTopology};
 
@@ -221,108 +222,36 @@ impl ClusterRoutes {
         }
         json!({"moved": moved, "failed": failed})
     }
-}
 
-impl ClusterRoutes {
     /// Declares the routes.
+    #[rustfmt::skip]
     pub fn declare(self, routes: &mut Routes) {
-        type Handler = fn(&ClusterRoutes, &AdminRequest) -> HttpResult;
         let cluster = Arc::new(self);
         cluster.declare_failover(routes);
-        let mut add = |route, requirement, audit: Option<_>, handler: Handler, summary| {
-            let cluster = cluster.clone();
-            let route =
-                routes.add_blocking(route, requirement, move |request| handler(&cluster, request), summary);
-            audit.map(|operation| route.audit(AuditKind::admin(operation)));
-        };
-        add(
-            "GET /cluster",
-            Full(SystemRead),
-            None,
-            |cluster, _| respond(Ok(cluster.describe())),
-            "List brokers, partitions and leaders",
-        );
-        let transfer: Handler = |cluster, request| {
+        let with = |handler| bind(&cluster, handler);
+        routes.add_blocking("GET /cluster", Full(SystemRead), with(|cluster, _| respond(Ok(cluster.describe()))),
+            "List brokers, partitions and leaders");
+        let transfer = with(|cluster, request| {
             let (partition, to) = (request.query.required("partition")?, request.query.required("to")?);
             respond(cluster.transfer(partition, to).map(|()| json!({"partition": partition, "leader": to})))
-        };
-        add(
-            "POST /cluster/transfer",
-            Full(SystemChange),
-            Some(Update),
-            transfer,
-            "Transfer the leadership of a partition to a broker",
-        );
-        let rebalance: Handler = |cluster, _| respond(Ok(cluster.rebalance()));
-        add(
-            "POST /cluster/rebalance",
-            Full(SystemChange),
-            Some(Update),
-            rebalance,
-            "Transfer leadership to each partition's preferred leader",
-        );
-        let upgrade: Handler = |cluster, _| respond(cluster.finish_upgrade());
-        add(
-            "POST /cluster/upgrade",
-            Full(SystemChange),
-            Some(Update),
-            upgrade,
-            "Finish an upgrade by switching all brokers to the newest formats",
-        );
-        let change: Handler = |cluster, request| {
-            let change =
-                serde_json::from_slice(&request.body).map_err(|error| HttpResponse::error(400, error))?;
-            respond(cluster.change(&change))
-        };
-        add(
-            "POST /cluster/change",
-            Full(SystemChange),
-            Some(Update),
-            change,
-            "Change the brokers, partitions, replication factors or preferred zones",
-        );
-        let cancel: Handler = |cluster, request| {
-            let cancellation =
-                serde_json::from_slice(&request.body).map_err(|error| HttpResponse::error(400, error))?;
-            respond(cluster.cancel(&cancellation))
-        };
-        add(
-            "POST /cluster/change/cancel",
-            Full(SystemChange),
-            Some(Cancel),
-            cancel,
-            "Cancel an unfinished change",
-        );
-        let topology: Handler = |cluster, _| respond(Ok(cluster.scaling_topology()));
-        add(
-            "GET /actuator/cluster",
-            Full(SystemRead),
-            None,
-            topology,
-            "Show the placement and the progress of a change",
-        );
-        add(
-            "PATCH /actuator/cluster",
-            Full(SystemChange),
-            Some(Update),
-            Self::scale,
-            "Change the brokers, the partition count or the replication factor",
-        );
-        let add_node: Handler = |cluster, request| cluster.change_one(request, true);
-        add(
-            "POST /cluster/add-node",
-            Full(SystemChange),
-            Some(Create),
-            add_node,
-            "Add a broker and move partitions to it",
-        );
-        let remove_node: Handler = |cluster, request| cluster.change_one(request, false);
-        add(
-            "POST /cluster/remove-node",
-            Full(SystemChange),
-            Some(Delete),
-            remove_node,
-            "Remove a broker and move its partitions",
-        );
+        });
+        add_change(routes, "POST /cluster/transfer", Update, transfer, "Transfer the leadership of a partition to a broker");
+        add_change(routes, "POST /cluster/rebalance", Update, with(|cluster, _| respond(Ok(cluster.rebalance()))),
+            "Transfer leadership to each partition's preferred leader");
+        add_change(routes, "POST /cluster/upgrade", Update, with(|cluster, _| respond(cluster.finish_upgrade())),
+            "Finish an upgrade by switching all brokers to the newest formats");
+        add_change(routes, "POST /cluster/change", Update, with(|cluster, request| respond(cluster.change(&body(request)?))),
+            "Change the brokers, partitions, replication factors or preferred zones");
+        let cancel = with(|cluster, request| respond(cluster.cancel(&body(request)?)));
+        add_change(routes, "POST /cluster/change/cancel", Cancel, cancel, "Cancel an unfinished change");
+        let topology = with(|cluster, _| respond(Ok(cluster.scaling_topology())));
+        routes.add_blocking("GET /actuator/cluster", Full(SystemRead), topology,
+            "Show the placement and the progress of a change");
+        add_change(routes, "PATCH /actuator/cluster", Update, with(|cluster, request| cluster.scale(request)),
+            "Change the brokers, the partition count or the replication factor");
+        add_change(routes, "POST /cluster/add-node", Create, with(|cluster, request| cluster.change_one(request, true)),
+            "Add a broker and move partitions to it");
+        add_change(routes, "POST /cluster/remove-node", Delete, with(|cluster, request| cluster.change_one(request, false)),
+            "Remove a broker and move its partitions");
     }
 }

@@ -8,6 +8,7 @@ use tidemill_dispatch::auth::declare::*;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
 use crate::ClusterSettings;
+use crate::routes::add_change;
 
 /// The response to a change of the metadata store that has failed.
 pub(super) fn refusal(error: MetadataError) -> HttpResponse {
@@ -36,24 +37,11 @@ pub fn declare(routes: &mut Routes, settings: &Arc<ClusterSettings>) {
             Ok(HttpResponse::json(&settings.report()))
         }
     };
-    routes.add_blocking(
-        "GET /config",
-        Full(SystemRead),
-        with(|_, _| Ok(())),
-        "List the settings of all brokers",
-    );
-    routes
-        .add_blocking(
-            "PUT /config/{name}",
-            Full(SystemChange),
-            with(set),
-            "Override a setting on all brokers",
-        )
-        .audit(AuditKind::admin(Update));
+    let report = with(|_, _| Ok(()));
     let unset = with(|settings, request| settings.set(&request.parameter, None));
-    routes
-        .add_blocking("DELETE /config/{name}", Full(SystemChange), unset, "Remove the override of a setting")
-        .audit(AuditKind::admin(Delete));
+    routes.add_blocking("GET /config", Full(SystemRead), report, "List the settings of all brokers");
+    add_change(routes, "PUT /config/{name}", Update, with(set), "Override a setting on all brokers");
+    add_change(routes, "DELETE /config/{name}", Delete, unset, "Remove the override of a setting");
 }
 
 fn set(settings: &ClusterSettings, request: &AdminRequest) -> Result<(), MetadataError> {

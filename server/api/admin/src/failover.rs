@@ -4,7 +4,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tidemill_dispatch::auth::declare::*;
 use tidemill_rest::{AdminRequest, HttpResponse, Routes};
@@ -13,6 +12,7 @@ use tidemill_shard::{ClusterRequest, FailoverHandle, FailoverPhase, FailoverRequ
 use super::ClusterRoutes;
 use super::cluster::respond;
 use super::members::Change;
+use super::routes::{add_change, bind, body};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The checks of a failover normally take 150 polls.
@@ -28,10 +28,6 @@ struct FailbackRequest {
 
 /// The last failover that was started on this broker, except for dry runs.
 type LastFailover = Mutex<Option<FailoverHandle>>;
-
-fn body<T: DeserializeOwned>(request: &AdminRequest) -> Result<T, HttpResponse> {
-    serde_json::from_slice(&request.body).map_err(|error| HttpResponse::error(400, error))
-}
 
 impl ClusterRoutes {
     /// Starts a failover, and responds with its plan once it has passed the checks.
@@ -68,14 +64,8 @@ impl ClusterRoutes {
     pub(super) fn declare_failover(self: &Arc<Self>, routes: &mut Routes) {
         let last = Arc::new(LastFailover::default());
         let (cluster, started) = (self.clone(), last.clone());
-        routes
-            .add_blocking(
-                "POST /cluster/failover",
-                Full(SystemChange),
-                move |request| respond(cluster.fail_over(body(request)?, &started)),
-                "Continue without a lost zone",
-            )
-            .audit(AuditKind::admin(Update));
+        let fail_over = move |request: &AdminRequest| respond(cluster.fail_over(body(request)?, &started));
+        add_change(routes, "POST /cluster/failover", Update, fail_over, "Continue without a lost zone");
         routes.add_blocking(
             "GET /cluster/failover",
             Full(SystemRead),
@@ -85,14 +75,7 @@ impl ClusterRoutes {
             },
             "Show the progress of the last failover on this broker",
         );
-        let cluster = self.clone();
-        routes
-            .add_blocking(
-                "POST /cluster/failback",
-                Full(SystemChange),
-                move |request| respond(cluster.fail_back(body(request)?)),
-                "Restore a zone after a failover",
-            )
-            .audit(AuditKind::admin(Update));
+        let fail_back = bind(self, |cluster, request| respond(cluster.fail_back(body(request)?)));
+        add_change(routes, "POST /cluster/failback", Update, fail_back, "Restore a zone after a failover");
     }
 }

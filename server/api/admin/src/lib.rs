@@ -7,6 +7,7 @@ mod failover;
 pub mod health;
 mod members;
 mod records;
+mod routes;
 mod scaling_api;
 mod search;
 mod settings;

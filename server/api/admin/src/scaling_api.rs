@@ -8,6 +8,7 @@ use tidemill_rest::{AdminRequest, HttpResponse, HttpResult};
 
 use super::ClusterRoutes;
 use super::members::Change;
+use super::routes::body;
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -29,10 +30,6 @@ struct BrokersPatch {
 struct PartitionsPatch {
     count: Option<u32>,
     replication_factor: Option<u32>,
-}
-
-fn invalid(reason: impl std::fmt::Display) -> HttpResponse {
-    HttpResponse::error(400, reason)
 }
 
 impl ClusterRoutes {
@@ -57,7 +54,7 @@ impl ClusterRoutes {
         if request.query.flag("force")? {
             return Err(HttpResponse::error(501, "force is not supported; use `tidemill cluster force`"));
         }
-        let patch: Patch = serde_json::from_slice(&request.body).map_err(invalid)?;
+        let patch: Patch = body(request)?;
         let (brokers, partitions) = (patch.brokers.unwrap_or_default(), patch.partitions.unwrap_or_default());
         let (add, remove) = match brokers {
             BrokersPatch { count: None, add, remove } => {
@@ -71,9 +68,10 @@ impl ClusterRoutes {
                 )
             }
             BrokersPatch { count: Some(_), .. } => {
-                return Err(invalid(format!(
+                let text = format!(
                     "brokers.count must be between 1 and {BROKER_COUNT_MAX}, and cannot be combined with add or remove"
-                )));
+                );
+                return Err(HttpResponse::error(400, text));
             }
         };
         let (replication_factor, dry_run) = (partitions.replication_factor, request.query.flag("dryRun")?);

@@ -10,9 +10,12 @@ use tidemill_exporters::Exporters;
 use tidemill_history::History;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
+use crate::routes::add_change;
+
 const PAUSE_SECONDS_DEFAULT: u64 = 3600;
 
 /// Declares the routes.
+#[rustfmt::skip]
 pub fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Option<History>) {
     // Every route responds with the list.
     let with = |change: fn(&Exporters, &AdminRequest) -> Result<(), MetadataError>| {
@@ -29,53 +32,18 @@ pub fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Option<His
         }
     };
     routes.add_blocking("GET /sinks", Full(SystemRead), with(|_, _| Ok(())), "List sinks and their progress");
-    routes
-        .add_blocking(
-            "POST /sinks/{name}/pause",
-            Full(SystemChange),
-            with(pause),
-            "Pause a sink for at most a day",
-        )
-        .audit(AuditKind::admin(Suspend));
+    add_change(routes, "POST /sinks/{name}/pause", Suspend, with(pause), "Pause a sink for at most a day");
     let resume = with(|sinks, request| sinks.resume(&request.parameter));
-    routes
-        .add_blocking("POST /sinks/{name}/resume", Full(SystemChange), resume, "Resume a sink")
-        .audit(AuditKind::admin(Resume));
+    add_change(routes, "POST /sinks/{name}/resume", Resume, resume, "Resume a sink");
     let skip = with(|sinks, request| sinks.skip(&request.parameter));
-    routes
-        .add_blocking(
-            "POST /sinks/{name}/skip",
-            Full(SystemChange),
-            skip,
-            "Allow a sink to skip records instead of applying backpressure",
-        )
-        .audit(AuditKind::admin(Update));
+    add_change(routes, "POST /sinks/{name}/skip", Update, skip, "Allow a sink to skip records instead of applying backpressure");
     let remove = with(|sinks, request| sinks.remove(&request.parameter));
-    routes
-        .add_blocking(
-            "POST /sinks/{name}/remove",
-            Full(SystemChange),
-            remove,
-            "Remove a sink. Exported data is kept, but removing `history` deletes this broker's history",
-        )
-        .audit(AuditKind::admin(Delete));
-    routes
-        .add_blocking(
-            "POST /sinks/{name}",
-            Full(SystemChange),
-            with(|sinks, request| sinks.add(&request.parameter, settings(request)?)),
-            "Add a sink",
-        )
-        .audit(AuditKind::admin(Create));
+    add_change(routes, "POST /sinks/{name}/remove", Delete, remove,
+        "Remove a sink. Exported data is kept, but removing `history` deletes this broker's history");
+    let add = with(|sinks, request| sinks.add(&request.parameter, settings(request)?));
+    add_change(routes, "POST /sinks/{name}", Create, add, "Add a sink");
     let change = with(|sinks, request| sinks.change(&request.parameter, &settings(request)?));
-    routes
-        .add_blocking(
-            "POST /sinks/{name}/change",
-            Full(SystemChange),
-            change,
-            "Change the settings of a sink",
-        )
-        .audit(AuditKind::admin(Update));
+    add_change(routes, "POST /sinks/{name}/change", Update, change, "Change the settings of a sink");
     let own = |respond: fn(&Exporters, &AdminRequest) -> Result<Value, String>| {
         let sinks = Arc::clone(sinks);
         move |request: &AdminRequest| -> HttpResult {
@@ -85,42 +53,13 @@ pub fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Option<His
         }
     };
     let definition = own(|sinks, request| sinks.definition(&request.parameter));
-    routes
-        .add_blocking(
-            "GET /sinks/{name}/settings",
-            Full(SystemChange),
-            definition,
-            "Get the settings of a sink",
-        )
-        .dry_run();
+    routes.add_blocking("GET /sinks/{name}/settings", Full(SystemChange), definition, "Get the settings of a sink").dry_run();
     // A target's reasons may quote variables, which only those who can add a sink may see.
-    routes
-        .add_blocking(
-            "GET /sinks/{name}/dead-letters",
-            Full(SystemChange),
-            own(dead_letters),
-            "List the records that a sink's target has rejected",
-        )
-        .dry_run();
-    routes
-        .add_blocking(
-            "POST /sinks/{name}/replay",
-            Full(SystemChange),
-            own(replay),
-            "Send a sink's dead letters again",
-        )
-        .audit(AuditKind::admin(Update));
-    let test = own(|sinks, request| {
-        Ok(json!({"sink": request.parameter, "result": sinks.test(&request.parameter)?}))
-    });
-    routes
-        .add_blocking(
-            "POST /sinks/{name}/test",
-            Full(SystemChange),
-            test,
-            "Check the connection to a sink's target",
-        )
-        .audit(AuditKind::admin(Update));
+    routes.add_blocking("GET /sinks/{name}/dead-letters", Full(SystemChange), own(dead_letters),
+        "List the records that a sink's target has rejected").dry_run();
+    add_change(routes, "POST /sinks/{name}/replay", Update, own(replay), "Send a sink's dead letters again");
+    let test = own(|sinks, request| Ok(json!({"sink": request.parameter, "result": sinks.test(&request.parameter)?})));
+    add_change(routes, "POST /sinks/{name}/test", Update, test, "Check the connection to a sink's target");
 }
 
 fn settings(request: &AdminRequest) -> Result<Value, String> {

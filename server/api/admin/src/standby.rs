@@ -21,6 +21,8 @@ use tidemill_rest::{
     TextSource,
 };
 
+use crate::routes::{add_change, bind};
+
 const UNAVAILABLE: &str =
     "This broker is a standby and serves no clients until it is promoted; see `tidemill standby status`";
 /// How often a promoted broker checks whether all partitions have started.
@@ -90,22 +92,18 @@ fn routes(standby: &Arc<Standby>) -> Routes {
     let mut routes = Routes::without_clients(UNAVAILABLE);
     let own = Arc::clone(standby);
     declare_status(&mut routes, move || own.status());
-    let own = Arc::clone(standby);
     let check =
-        move |request: &AdminRequest| Ok(HttpResponse::json(&own.check(parsed(request)?).map_err(conflict)?));
+        bind(standby, |own, request| Ok(HttpResponse::json(&own.check(parsed(request)?).map_err(conflict)?)));
     routes.add_blocking(
         "POST /standby/check",
         Full(SystemRead),
         check,
         "Check a recovery point for a promotion",
     );
-    let own = Arc::clone(standby);
-    let accept = move |request: &AdminRequest| {
+    let accept = bind(standby, |own, request| {
         own.accept(&parsed(request)?).map_err(conflict).map(|()| HttpResponse::no_content())
-    };
-    routes
-        .add_blocking("PUT /standby/promotion", Full(SystemChange), accept, "Promote this standby broker")
-        .audit(AuditKind::admin(Update));
+    });
+    add_change(&mut routes, "PUT /standby/promotion", Update, accept, "Promote this standby broker");
     routes
 }
 

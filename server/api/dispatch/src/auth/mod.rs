@@ -31,5 +31,5 @@ pub mod declare {
     pub use tidemill_identity::Permission::*;
     pub use tidemill_identity::Requirement::*;
     pub use tidemill_identity::audit::OperationType::*;
-    pub use tidemill_identity::audit::{AuditKind, BatchType, EntityType};
+    pub use tidemill_identity::audit::{AuditKind, BatchType, EntityType, OperationType};
 }
