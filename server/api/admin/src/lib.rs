@@ -15,6 +15,8 @@ pub mod sinks;
 pub mod stages;
 pub mod standby;
 mod tail;
+#[cfg(test)]
+mod tests;
 mod trail;
 mod upgrade;
 

@@ -194,13 +194,12 @@ fn print_entry(
 mod tests {
     use std::path::Path;
 
-    use tidemill_core::ids::{BrokerId, Term};
+    use tidemill_core::ids::BrokerId;
     use tidemill_core::io::sim::SimDisk;
-    use tidemill_core::io::{Io, Token};
-    use tidemill_journal::{Identity, Journal, Options};
     use tidemill_net::gossip::{Member, MemberState};
 
     use super::*;
+    use crate::tests::{LOG_PATH, write_journal};
     use tidemill_cluster::{Distribution, PartitionMap};
 
     /// The view of the first of three brokers, with three partitions of two replicas each.
@@ -224,24 +223,9 @@ mod tests {
 
     /// A journal whose first entry was corrupted after it was written.
     fn corrupt_journal() -> JournalHandle {
-        let (disk, path) = (SimDisk::new(1), Path::new("/log"));
-        let options = Options::new(Identity { cluster: 1, partition: 1 }, Token::new(1, 0));
-        let mut io = disk.io(16);
-        let (mut journal, _) = Journal::open(&mut io, path, options.clone()).expect("an empty disk");
-        let mut completions = Vec::new();
-        for _ in 0..2 {
-            journal.append(Term::new(1), journal.next_position(), &[7; 100], 1).expect("room");
-            while !journal.is_idle() {
-                journal.submit(&mut io, 0).expect("submits");
-                io.wait(None, &mut completions).expect("no crash");
-                for completion in completions.drain(..) {
-                    journal.on_completion(&mut io, completion).expect("no fault");
-                }
-            }
-        }
-        drop(journal);
-        let (handle, _) = Journal::inspect(disk.io(16).files(), path, &options).expect("undamaged");
-        disk.corrupt(&path.join("0000000000000001.segment"), 4096 + 150, 1);
+        let disk = SimDisk::new(1);
+        let handle = write_journal(&disk, 2, |_, _| (vec![7; 100], 1));
+        disk.corrupt(&Path::new(LOG_PATH).join("0000000000000001.segment"), 4096 + 150, 1);
         handle
     }
 

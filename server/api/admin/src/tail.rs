@@ -123,34 +123,25 @@ fn print(partition: u32, record: &RecordView<'_>, json: &mut String) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
 
     use serde_json::Value as Json;
-    use tidemill_core::ids::Term;
     use tidemill_core::io::sim::SimDisk;
-    use tidemill_core::io::{Io, Token};
-    use tidemill_journal::{Identity, Journal, Options};
     use tidemill_record::value::{JobValue, Value};
     use tidemill_record::{
         Intent, JobIntent, RecordHeader, RecordType, RejectionType, ValueType, put_record,
     };
 
     use super::*;
+    use crate::tests::write_journal;
 
     /// A log with `count` entries of one job each; every tenth belongs to instance 7.
-    fn log(count: i64) -> JournalHandle {
-        let (disk, path) = (SimDisk::new(1), Path::new("/log"));
-        let options = Options::new(Identity { cluster: 1, partition: 1 }, Token::new(1, 0));
-        let mut io = disk.io(16);
-        let (mut journal, _) = Journal::open(&mut io, path, options.clone()).expect("an empty disk");
-        let mut completions = Vec::new();
-        for number in 0..count {
-            let position = journal.next_position();
+    fn log(count: u64) -> JournalHandle {
+        write_journal(&SimDisk::new(1), count, |number, position| {
             let header = RecordHeader {
-                position: position.get(),
-                key: position.get(),
+                position,
+                key: position,
                 source_position: -1,
-                timestamp: number,
+                timestamp: number as i64,
                 operation_reference: -1,
                 value_type: ValueType::Job,
                 intent: Intent::from(JobIntent::Created),
@@ -163,17 +154,8 @@ mod tests {
             let value = JobValue { process_instance_key, bpmn_process_id: "order", ..JobValue::default() };
             let mut bytes = Vec::new();
             put_record(&mut bytes, &header, "", |out| value.put(out));
-            journal.append(Term::new(1), position, &bytes, 1).expect("room");
-            while !journal.is_idle() {
-                journal.submit(&mut io, 0).expect("submits");
-                io.wait(None, &mut completions).expect("no crash");
-                for completion in completions.drain(..) {
-                    journal.on_completion(&mut io, completion).expect("no fault");
-                }
-            }
-        }
-        drop(journal);
-        Journal::inspect(disk.io(16).files(), path, &options).expect("undamaged").0
+            (bytes, 1)
+        })
     }
 
     fn look(journal: &JournalHandle, request: &TailRequest) -> Json {

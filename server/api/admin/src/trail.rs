@@ -248,12 +248,8 @@ fn is_end(item: &Json, instance: i64) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
 
-    use tidemill_core::ids::Term;
     use tidemill_core::io::sim::SimDisk;
-    use tidemill_core::io::{Io, Token};
-    use tidemill_journal::{Identity, Journal, Options};
     use tidemill_record::value::{ProcessInstanceValue, Value, VariableValue};
     use tidemill_record::{
         BpmnElementType, Intent, PackedValue, ProcessInstanceIntent, RecordHeader, RecordType, RejectionType,
@@ -261,6 +257,7 @@ mod tests {
     };
 
     use super::*;
+    use crate::tests::write_journal;
 
     const NAMES: [&str; 2] = ["iban", "total"];
 
@@ -283,20 +280,15 @@ mod tests {
 
     /// A log in which instances sequentially start, get two variables and complete; one entry per step.
     fn journal(instance_count: u64) -> JournalHandle {
-        let (disk, path) = (SimDisk::new(1), Path::new("/log"));
-        let options = Options::new(Identity { cluster: 1, partition: 1 }, Token::new(1, 0));
-        let mut io = disk.io(16);
-        let (mut journal, _) = Journal::open(&mut io, path, options.clone()).expect("an empty disk");
-        let mut completions = Vec::new();
         let instance = |number: u64| ProcessInstanceValue {
             process_instance_key: compose_key(1, number + 1),
             bpmn_element_type: BpmnElementType::Process,
             ..ProcessInstanceValue::default()
         };
-        for step in 0..instance_count + 3 {
+        write_journal(&SimDisk::new(1), instance_count + 3, |step, first_position| {
             let (mut bytes, mut count) = (Vec::new(), 0);
             for number in step.saturating_sub(3)..=step.min(instance_count - 1) {
-                let (key, position) = (compose_key(1, number + 1), journal.next_position().get() + count);
+                let (key, position) = (compose_key(1, number + 1), first_position + count);
                 let is_variable = [1, 2].contains(&(step - number));
                 if is_variable {
                     let header =
@@ -316,17 +308,8 @@ mod tests {
                 }
                 count += 1;
             }
-            journal.append(Term::new(1), journal.next_position(), &bytes, count as u32).expect("room");
-            while !journal.is_idle() {
-                journal.submit(&mut io, 0).expect("submits");
-                io.wait(None, &mut completions).expect("no crash");
-                for completion in completions.drain(..) {
-                    journal.on_completion(&mut io, completion).expect("no fault");
-                }
-            }
-        }
-        drop(journal);
-        Journal::inspect(disk.io(16).files(), path, &options).expect("undamaged").0
+            (bytes, count as u32)
+        })
     }
 
     #[test]
