@@ -152,14 +152,10 @@ struct RestoreArguments {
 
 impl Place {
     fn settings(&self) -> Result<StoreSettings, CliError> {
-        let missing = || CliError::Other("no backup store is specified; use --backup-store URL".to_owned());
+        let missing = || CliError::other("no backup store is specified; use --backup-store URL");
         let location = self.backup_store.clone().ok_or_else(missing)?;
         Ok(StoreSettings { location, key_file: self.backup_key_file.clone() })
     }
-}
-
-fn other(error: impl std::fmt::Display) -> CliError {
-    CliError::Other(error.to_string())
 }
 
 fn time(ms: &Value) -> String {
@@ -202,15 +198,16 @@ fn create(arguments: &Create) -> Result<(), CliError> {
 fn next_id(all: &Value) -> Result<BackupId, CliError> {
     let ids = json::items(&all["backups"]).iter().filter_map(|backup| backup["id"].as_u64());
     let number = id_of_now()?.get().max(ids.max().unwrap_or(0) + 1);
-    BackupId::new(number).ok_or_else(|| other("the newest backup already has the highest possible ID"))
+    BackupId::new(number)
+        .ok_or_else(|| CliError::other("the newest backup already has the highest possible ID"))
 }
 
 fn id_of_now() -> Result<BackupId, CliError> {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_err(other)?;
+    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_err(CliError::other)?;
     i64::try_from(now.as_millis())
         .ok()
         .and_then(BackupId::of_time)
-        .ok_or_else(|| other("the system clock is invalid"))
+        .ok_or_else(|| CliError::other("the system clock is invalid"))
 }
 
 /// From when to when one can go back to any moment, epoch ms: backups whose log leads to the next one belong together.
@@ -270,8 +267,8 @@ fn request_backups(place: &Place, connection: &Connection) -> Result<Value, CliE
     if place.backup_store.is_none() {
         return Ok(connection.get_json("/backups")?["backups"].take());
     }
-    let store = place.settings()?.open().map_err(other)?;
-    let backups: Vec<Overview> = list(&store).map_err(other)?;
+    let store = place.settings()?.open().map_err(CliError::other)?;
+    let backups: Vec<Overview> = list(&store).map_err(CliError::other)?;
     Ok(serde_json::to_value(backups).expect("plain data"))
 }
 
@@ -281,8 +278,8 @@ fn list_all(arguments: &List) -> Result<(), CliError> {
 }
 
 fn check(arguments: &Verify) -> Result<(), CliError> {
-    let verified =
-        verify_backup(arguments.place.settings()?, arguments.id, &Progress::default()).map_err(other)?;
+    let verified = verify_backup(arguments.place.settings()?, arguments.id, &Progress::default())
+        .map_err(CliError::other)?;
     if json::is_requested() {
         let (partitions, bytes) = (verified.partition_count, verified.bytes);
         let log_to_ms = verified.log_to_ms;
@@ -301,9 +298,11 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
     let wanted = match (arguments.to, arguments.id) {
         (Some(To::Time(ms)), id) => RestoreTarget::Time(ms, id),
         (Some(To::Latest), None) => RestoreTarget::Latest,
-        (Some(To::Latest), Some(_)) => return Err(other("a backup ID cannot be combined with --to latest")),
+        (Some(To::Latest), Some(_)) => {
+            return Err(CliError::other("a backup ID cannot be combined with --to latest"));
+        }
         (None, Some(id)) => RestoreTarget::Backup(id),
-        (None, None) => return Err(other("specify a backup ID or --to TIME")),
+        (None, None) => return Err(CliError::other("specify a backup ID or --to TIME")),
     };
     let restore = Restore {
         store: arguments.place.settings()?,
@@ -399,15 +398,15 @@ fn remove(arguments: &Delete) -> Result<(), CliError> {
         );
         output::note(&warning);
         if !arguments.yes && std::io::stdin().is_terminal() && !crate::bulk::is_agreed("delete it? [y/N] ") {
-            return Err(other("nothing was deleted"));
+            return Err(CliError::other("nothing was deleted"));
         }
     }
     if arguments.place.backup_store.is_none() {
         arguments.connection.delete(&format!("/actuator/backups/{id}"))?;
     } else {
-        let store = arguments.place.settings()?.open().map_err(other)?;
+        let store = arguments.place.settings()?.open().map_err(CliError::other)?;
         let who = format!("`tidemill backup delete` (process {})", std::process::id());
-        if !delete(&store, id, &who).map_err(other)? {
+        if !delete(&store, id, &who).map_err(CliError::other)? {
             return Err(CliError::Coded(tonic::Code::NotFound, format!("there is no backup {id}")));
         }
     }
@@ -419,7 +418,7 @@ fn remove(arguments: &Delete) -> Result<(), CliError> {
 }
 
 fn write_key(path: &Path) -> Result<(), CliError> {
-    let text = Key::generate().map_err(other)?;
+    let text = Key::generate().map_err(CliError::other)?;
     let told = |error: std::io::Error| CliError::Other(format!("{}: {error}", path.display()));
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).map_err(told)?;
     file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(told)?;

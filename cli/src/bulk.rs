@@ -48,8 +48,7 @@ pub struct Action<'a> {
 /// # Errors
 /// One of them is neither.
 pub fn filter(parts: &[String], all: bool) -> Result<Map<String, Value>, CliError> {
-    search::filter(all.then_some(r#"{"state": "ACTIVE"}"#), parts)
-        .map_err(|problem| CliError::Coded(tonic::Code::InvalidArgument, problem))
+    search::filter(all.then_some(r#"{"state": "ACTIVE"}"#), parts).map_err(CliError::invalid)
 }
 
 /// Finds the items, shows them, asks, and begins.

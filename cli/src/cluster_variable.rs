@@ -98,7 +98,7 @@ impl Set {
             let message = format!(
                 "the value is not valid JSON: {error}; a string needs double quotes, as in '\"text\"'"
             );
-            return Err(CliError::Coded(Code::InvalidArgument, message));
+            return Err(CliError::invalid(message));
         }
         let (stored, done) = match variable.send(Method::GET, String::new()) {
             Ok(found) => {

@@ -7,7 +7,7 @@ use clap::{Args, Command};
 use clap_complete::Shell;
 
 use super::help::reference;
-use super::{CliError, output};
+use super::{CliError, files, output};
 
 /// Command-line options of `completions`.
 #[derive(Args, Debug)]
@@ -47,7 +47,7 @@ pub fn write_manual(arguments: &ManualArguments, command: Command) -> Result<(),
                 .try_for_each(|(name, text)| std::fs::write(folder.join(name), text)),
             false => clap_mangen::generate_to(command, folder),
         })
-        .map_err(|error| CliError::Other(format!("cannot write to {}: {error}", folder.display())))
+        .map_err(files::failed("write to", folder))
 }
 
 #[cfg(test)]

@@ -73,9 +73,7 @@ pub struct Connection {
 /// Runs a future to completion.
 pub fn block_on<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime
-        .map_err(|error| CliError::Other(format!("cannot start the async runtime: {error}")))?
-        .block_on(work)
+    runtime.map_err(CliError::failed("cannot start the async runtime"))?.block_on(work)
 }
 
 /// Wraps a request so that the gateway adds hints for people to its errors; see `tidemill_grpc::metadata`.
@@ -167,7 +165,7 @@ fn bytes_of(body: impl Read) -> Result<Vec<u8>, CliError> {
 fn json_of(body: impl Read) -> Result<Value, CliError> {
     let bytes = bytes_of(body)?;
     serde_json::from_slice(if bytes.is_empty() { b"null" } else { &bytes })
-        .map_err(|error| CliError::Other(format!("the response is not valid JSON: {error}")))
+        .map_err(CliError::failed("the response is not valid JSON"))
 }
 
 /// The HTTP methods block, and may start a runtime to find the HTTP address. Do not call them from async code. All of them
@@ -217,11 +215,10 @@ impl Connection {
         let tls =
             if address.is_tls() { self.login.tls().map_err(CliError::Other)? } else { ClientTls::default() };
         let client = BlockingClient::new(Routing::Direct, tls);
-        let client =
-            client.map_err(|error| CliError::Other(format!("cannot create an HTTP client: {error}")))?;
-        let request = request.body(body.into()).map_err(|error| {
-            CliError::Coded(Code::InvalidArgument, format!("cannot build the HTTP request: {error}"))
-        })?;
+        let client = client.map_err(CliError::failed("cannot create an HTTP client"))?;
+        let request = request
+            .body(body.into())
+            .map_err(|error| CliError::invalid(format!("cannot build the HTTP request: {error}")))?;
         let is_get = request.method() == Method::GET;
         let options = RequestOptions::within(timeout.unwrap_or(NO_TIMEOUT), RESPONSE_BYTES_MAX);
         client

@@ -39,28 +39,24 @@ pub struct Arguments {
     connection: Connection,
 }
 
-fn other(error: impl ToString) -> CliError {
-    CliError::Other(error.to_string())
-}
-
 /// Runs the subcommand until the process receives a signal.
 pub fn run(arguments: Arguments) -> Result<(), CliError> {
     let Arguments { metrics_addr, time_zone, log_format, log, mut settings, secrets, connection } = arguments;
     settings.connectors.get_or_insert_with(|| vec![Kind::Rest]);
-    let config = settings.resolve().map_err(other)?;
+    let config = settings.resolve().map_err(CliError::other)?;
     if !config.is_enabled() {
-        return Err(other("no connector is enabled; set --connectors"));
+        return Err(CliError::other("no connector is enabled; set --connectors"));
     }
-    let zone = TimeZone::resolve(time_zone.as_deref()).map_err(other)?.zone;
+    let zone = TimeZone::resolve(time_zone.as_deref()).map_err(CliError::other)?.zone;
     let metrics_addr: Option<SocketAddr> =
-        metrics_addr.map(|address| address.resolve()).transpose().map_err(other)?;
-    let secrets = secrets.open().map_err(other)?;
-    tidemill_broker::start::install_log(&LogFilter::parse(&log).map_err(other)?, log_format)
-        .map_err(other)?;
+        metrics_addr.map(|address| address.resolve()).transpose().map_err(CliError::other)?;
+    let secrets = secrets.open().map_err(CliError::other)?;
+    tidemill_broker::start::install_log(&LogFilter::parse(&log).map_err(CliError::other)?, log_format)
+        .map_err(CliError::other)?;
     tidemill_core::descriptors::raise_limit();
 
     let (address, clock) = (connection.http_endpoint()?, Clock::system());
-    let tls = connection.login.tls().map_err(other)?;
+    let tls = connection.login.tls().map_err(CliError::other)?;
     let (login, url) = (connection.login.clone(), address.url());
     let authorization = Arc::new(move || login.authorization(&address));
     // Each runtime needs its own connections, so the check does not share a client with the connectors.
@@ -70,11 +66,11 @@ pub fn run(arguments: Arguments) -> Result<(), CliError> {
     };
     block_on(async { check_access(&broker()).await })?;
 
-    let signals = StopSignals::install().map_err(other)?;
+    let signals = StopSignals::install().map_err(CliError::other)?;
     let host = Host { broker: broker(), secrets, registry: Registry::new(), clock: clock.clone(), zone };
-    let connectors = Connectors::start(config, host).map_err(other)?;
+    let connectors = Connectors::start(config, host).map_err(CliError::other)?;
     if let Some(address) = metrics_addr {
-        connectors.serve_metrics(address).map_err(other)?;
+        connectors.serve_metrics(address).map_err(CliError::other)?;
     }
     tracing::info!(broker = %url, "ready");
     let signal = signals.wait();

@@ -1,8 +1,6 @@
 //! `tidemill deploy`: deploys BPMN, DMN and form files, or the directories that contain them.
 
 use std::fmt;
-use std::fs::File;
-use std::io::Read;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -116,10 +114,7 @@ pub fn deploy_files(
 pub fn read_resources(files: &[PathBuf]) -> Result<Vec<Resource>, CliError> {
     let (mut resources, mut bytes_left) = (Vec::new(), MESSAGE_BYTES_MAX);
     for path in files {
-        let mut content = Vec::new();
-        let read =
-            File::open(path).and_then(|file| file.take(bytes_left as u64 + 1).read_to_end(&mut content));
-        read.map_err(|error| files::unreadable(path, &error))?;
+        let content = files::read_start(path, bytes_left as u64 + 1)?;
         bytes_left = bytes_left.checked_sub(content.len()).ok_or_else(|| {
             CliError::Other(format!(
                 "cannot deploy: {} makes the deployment larger than the limit of {MESSAGE_BYTES_MAX} bytes",

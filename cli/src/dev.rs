@@ -103,8 +103,7 @@ fn apply_defaults(
         log: Some("warn".to_owned()),
         ..Settings::default()
     };
-    *settings =
-        settings.clone().with_file().map_err(|error| CliError::Other(error.to_string()))?.or(defaults);
+    *settings = settings.clone().with_file().map_err(CliError::other)?.or(defaults);
     if settings.connectors.webhook_addr.is_none() {
         let default = settings.connectors.webhook_addr();
         let is_in_use = !has_free_ports && TcpListener::bind(&default).is_err();

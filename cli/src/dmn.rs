@@ -8,7 +8,7 @@ use tidemill_dmn::{DecisionEvaluator, Program, report};
 use tidemill_feel::MessagePackMap;
 
 use super::feel::{Surroundings, answer_lines};
-use super::{CliError, json, output};
+use super::{CliError, files, json, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -58,8 +58,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
 
 fn evaluate(eval: &Eval) -> Result<(), CliError> {
     let name = eval.file.display().to_string();
-    let bytes =
-        std::fs::read(&eval.file).map_err(|error| CliError::Other(format!("cannot read {name}: {error}")))?;
+    let bytes = std::fs::read(&eval.file).map_err(files::failed("read", &eval.file))?;
     let graph = tidemill_model::read_dmn(&name, &bytes)
         .map_err(|violations| CliError::Other(tidemill_model::render(&name, &violations)))?;
     let program = Program::new(graph);

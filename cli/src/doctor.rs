@@ -13,7 +13,7 @@ use tidemill_core::limits::IO_DEPTH;
 use tidemill_journal::calibrate::{Calibration, FILE_NAME};
 
 use super::connection::Connection;
-use super::{CliError, json, output};
+use super::{CliError, files, json, output};
 use tidemill_broker::config::{IoChoice, Settings, core_count};
 
 /// The result of one look, and what to change.
@@ -42,7 +42,7 @@ pub struct Arguments {
 
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let config = arguments.settings.clone().resolve().map_err(|error| CliError::Other(error.to_string()))?;
+    let config = arguments.settings.clone().resolve().map_err(CliError::other)?;
     if let Some(path) = &arguments.bundle {
         return bundle::write(path, &config.data_dir, &arguments.connection);
     }
@@ -55,8 +55,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let kept = Kept::read(&config.data_dir)?;
     let findings: Vec<Finding> =
         machine::examine(&place).into_iter().chain(ports::examine(&config)).collect();
-    let mut diagnosis = tidemill_journal::doctor::examine(&place, choice)
-        .map_err(|error| CliError::Other(format!("cannot examine {}: {error}", place.display())))?;
+    let mut diagnosis =
+        tidemill_journal::doctor::examine(&place, choice).map_err(files::failed("examine", &place))?;
     if let Some(lack) = lack {
         diagnosis.advice.insert(0, lack);
     }
@@ -66,7 +66,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let environment = &diagnosis.calibration.environment;
     if json::is_requested() {
         let mut report: Value = serde_json::from_str(&diagnosis.to_json())
-            .map_err(|error| CliError::Other(format!("cannot format the report: {error}")))?;
+            .map_err(CliError::failed("cannot format the report"))?;
         report["kept"] = kept.to_json(environment);
         let found = |finding: &Finding| (finding.subject.to_owned(), Value::from(finding.found.as_str()));
         report["machine"] = Value::Object(findings.iter().map(found).collect());

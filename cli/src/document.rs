@@ -2,16 +2,15 @@
 
 use std::fs;
 use std::hash::{BuildHasher, RandomState};
-use std::io::{Read, Write};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use http::Method;
 use serde_json::{Value, json};
-use tonic::Code;
 
 use super::connection::{Connection, in_query};
-use super::{CliError, json, output};
+use super::{CliError, files, json, output};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -124,10 +123,6 @@ fn print_json(data: Value) {
     if json::is_envelope() { json::print_verbatim(data) } else { output::write_line(&data.to_string()) }
 }
 
-fn file_error(doing: &str, path: &Path, error: &std::io::Error) -> CliError {
-    CliError::Other(format!("cannot {doing} {}: {error}", path.display()))
-}
-
 /// A query string with the parameters that are set.
 fn query(parameters: [(&str, Option<&str>); 2]) -> String {
     let pairs =
@@ -153,13 +148,12 @@ fn media_type(path: &Path) -> &'static str {
 
 impl Upload {
     fn run(&self) -> Result<(), CliError> {
-        let mut content = Vec::new();
         let limit = tidemill_broker::config::DOCUMENT_BYTES_MAX;
-        let read = fs::File::open(&self.file).and_then(|file| file.take(limit + 1).read_to_end(&mut content));
-        if read.map_err(|error| file_error("read", &self.file, &error))? as u64 > limit {
+        let content = files::read_start(&self.file, limit + 1)?;
+        if content.len() as u64 > limit {
             let message =
                 format!("{} is larger than {limit} bytes, which no broker accepts", self.file.display());
-            return Err(CliError::Coded(Code::InvalidArgument, message));
+            return Err(CliError::invalid(message));
         }
         let metadata = json!({
             "fileName": self.file.file_name().map(|name| name.to_string_lossy()),
@@ -185,13 +179,12 @@ impl Upload {
 impl Target {
     fn reference(&self) -> Result<Value, CliError> {
         let text = match self.document.strip_prefix('@').map(Path::new) {
-            Some(path) => fs::read_to_string(path).map_err(|error| file_error("read", path, &error))?,
+            Some(path) => fs::read_to_string(path).map_err(files::failed("read", path))?,
             None if self.document.starts_with('{') => self.document.clone(),
             None => return Ok(json!({"documentId": self.document})),
         };
-        let parsed: Value = serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
-            CliError::Coded(Code::InvalidArgument, format!("the reference is not valid JSON: {error}"))
-        })?;
+        let parsed: Value = serde_json::from_str(text.trim_start_matches('\u{feff}'))
+            .map_err(|error| CliError::invalid(format!("the reference is not valid JSON: {error}")))?;
         // `upload --output json` prints the reference in an envelope.
         Ok(parsed.get("data").unwrap_or(&parsed).clone())
     }
@@ -200,9 +193,7 @@ impl Target {
     fn path(&self, suffix: &str, hash: Option<&str>) -> Result<(String, String), CliError> {
         let reference = self.reference()?;
         let id = reference["documentId"].as_str().filter(|id| !id.is_empty());
-        let id = id.ok_or_else(|| {
-            CliError::Coded(Code::InvalidArgument, "the reference has no documentId".to_owned())
-        })?;
+        let id = id.ok_or_else(|| CliError::invalid("the reference has no documentId"))?;
         let query = query([
             ("storeId", self.store_id.as_deref().or(reference["storeId"].as_str())),
             ("contentHash", hash.or(reference["contentHash"].as_str())),
@@ -215,20 +206,16 @@ impl Download {
     fn run(&self) -> Result<(), CliError> {
         let is_piped = self.file == Path::new("-");
         if is_piped && json::is_requested() {
-            return Err(CliError::Coded(
-                Code::InvalidArgument,
-                "JSON output requires a file to write to".to_owned(),
-            ));
+            return Err(CliError::invalid("JSON output requires a file to write to"));
         }
         let (id, path) = self.target.path("", self.hash.as_deref())?;
         let content = self.target.connection.get_bytes(&path)?;
         if is_piped {
             let mut out = std::io::stdout().lock();
             let written = out.write_all(&content).and_then(|()| out.flush());
-            return written
-                .map_err(|error| CliError::Other(format!("cannot write to standard output: {error}")));
+            return written.map_err(CliError::failed("cannot write to standard output"));
         }
-        fs::write(&self.file, &content).map_err(|error| file_error("write", &self.file, &error))?;
+        fs::write(&self.file, &content).map_err(files::failed("write", &self.file))?;
         let (file, size) = (self.file.to_string_lossy(), content.len());
         output::result(
             json!({"documentId": id, "file": file, "size": size}),

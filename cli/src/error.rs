@@ -1,5 +1,7 @@
 //! Errors of subcommands. Each has a message for people and a code for programs.
 
+use std::fmt::Display;
+
 use serde_json::Value;
 use thiserror::Error;
 use tidemill_dispatch::{REASON_HEADER, Reason};
@@ -44,6 +46,21 @@ pub enum CliError {
 }
 
 impl CliError {
+    /// An unclassified error with this message.
+    pub fn other(message: impl Display) -> Self {
+        Self::Other(message.to_string())
+    }
+
+    /// An error in the user's input.
+    pub fn invalid(message: impl Display) -> Self {
+        Self::Coded(Code::InvalidArgument, message.to_string())
+    }
+
+    /// Converts any error to an unclassified one, whose message starts with `prefix`.
+    pub fn failed<E: Display>(prefix: impl Display) -> impl FnOnce(E) -> Self {
+        move |error| Self::Other(format!("{prefix}: {error}"))
+    }
+
     /// The error of a failed query. `doing` describes the attempted action.
     pub fn refused(doing: impl Into<String>) -> impl FnOnce(Status) -> Self {
         let doing = doing.into();

@@ -65,7 +65,7 @@ impl Surroundings {
             Some(name) => {
                 Zone::parse(name).ok_or_else(|| CliError::Other(format!("unknown time zone '{name}'")))?
             }
-            None => TimeZone::resolve(None).map_err(|error| CliError::Other(error.to_string()))?.zone,
+            None => TimeZone::resolve(None).map_err(CliError::other)?.zone,
         };
         let now_ms = Clock::system().wall().ms();
         Ok(Environment { now_ms, zone, seed: now_ms as u64 })
@@ -77,8 +77,8 @@ impl Surroundings {
     /// The variables are not a JSON object, or they come from stdin and the expressions do as well.
     pub fn document(&self, is_stdin_taken: bool) -> Result<Vec<u8>, CliError> {
         if is_stdin_taken && self.variables == "-" {
-            return Err(CliError::Other(
-                "cannot read both the variables and the expressions from standard input".into(),
+            return Err(CliError::other(
+                "cannot read both the variables and the expressions from standard input",
             ));
         }
         variables::document_of(&self.variables)
@@ -97,8 +97,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
                 text => text.to_owned(),
             };
             let evaluated = evaluate(&text, &document, &environment);
-            let (text, value) =
-                evaluated.map_err(|problem| CliError::Coded(tonic::Code::InvalidArgument, problem))?;
+            let (text, value) = evaluated.map_err(CliError::invalid)?;
             match json::is_requested() {
                 true => json::print(serde_json::json!({"value": value, "text": text})),
                 false => output::line(&text),
@@ -135,9 +134,9 @@ fn evaluate(text: &str, document: &[u8], environment: &Environment) -> Result<(S
 fn text_of_stdin() -> Result<String, CliError> {
     let mut bytes = Vec::new();
     let read = io::stdin().lock().read_to_end(&mut bytes);
-    read.map_err(|error| CliError::Other(format!("cannot read stdin: {error}")))?;
+    read.map_err(CliError::failed("cannot read stdin"))?;
     let text = encoding::decode(&bytes);
-    text.map(Cow::into_owned).map_err(|error| CliError::Other(format!("stdin: {error}")))
+    text.map(Cow::into_owned).map_err(CliError::failed("stdin"))
 }
 
 fn run_repl(surroundings: &Surroundings) -> Result<(), CliError> {
@@ -150,7 +149,7 @@ fn run_repl(surroundings: &Surroundings) -> Result<(), CliError> {
     };
     prompt();
     for line in io::stdin().lock().lines() {
-        let line = line.map_err(|error| CliError::Other(format!("cannot read stdin: {error}")))?;
+        let line = line.map_err(CliError::failed("cannot read stdin"))?;
         if !line.trim().is_empty() {
             match evaluate(&line, &document, &environment) {
                 Ok((text, _)) => output::line(&text),
@@ -171,7 +170,7 @@ fn corpus() -> Result<(), CliError> {
 pub fn answer_lines(mut answer: impl FnMut(&str) -> String) -> Result<(), CliError> {
     let mut out = io::stdout().lock();
     for line in io::stdin().lock().split(b'\n') {
-        let line = line.map_err(|error| CliError::Other(format!("cannot read stdin: {error}")))?;
+        let line = line.map_err(CliError::failed("cannot read stdin"))?;
         let line = String::from_utf8_lossy(&line);
         match writeln!(out, "{}", answer(&line)).and_then(|()| out.flush()) {
             Ok(()) => {}

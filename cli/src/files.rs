@@ -1,6 +1,7 @@
 //! Finds, reads and writes the files that commands take as arguments.
 
 use std::collections::HashSet;
+use std::fmt::Display;
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -57,7 +58,7 @@ fn list(directory: &Path, entry_count_max: usize, is_wanted: Wanted<'_>) -> Resu
                     error.depth() == 0 || (!is_skipped(path) && (path.is_dir() || is_wanted(path)));
                 // Only a symbolic link loop has no I/O error.
                 match error.io_error().filter(|_| is_needed) {
-                    Some(cause) => return Err(unreadable(path, cause)),
+                    Some(cause) => return Err(failed("read", path)(cause)),
                     None => continue,
                 }
             }
@@ -89,9 +90,17 @@ pub fn is_resource(path: &Path) -> bool {
         .is_some_and(|extension| EXTENSIONS.iter().any(|known| extension.eq_ignore_ascii_case(known)))
 }
 
-/// The error for a file that cannot be read.
-pub fn unreadable(path: &Path, error: &std::io::Error) -> CliError {
-    CliError::Other(format!("cannot read {}: {error}", path.display()))
+/// Converts the error of an action on a file, such as `read`.
+pub fn failed<E: Display>(action: &str, path: &Path) -> impl FnOnce(E) -> CliError + use<E> {
+    CliError::failed(format!("cannot {action} {}", path.display()))
+}
+
+/// Reads at most `bytes_max` bytes of a file.
+pub fn read_start(path: &Path, bytes_max: u64) -> Result<Vec<u8>, CliError> {
+    let mut bytes = Vec::new();
+    let file = std::fs::File::open(path);
+    file.and_then(|file| file.take(bytes_max).read_to_end(&mut bytes)).map_err(failed("read", path))?;
+    Ok(bytes)
 }
 
 /// Whether the name of a file has this ending, in any case.
@@ -101,10 +110,8 @@ pub fn has_suffix(path: &Path, suffix: &str) -> bool {
 
 /// Reads a file that is small enough to be deployed.
 pub fn read_model(path: &Path) -> Result<tidemill_analysis::File, CliError> {
-    let (name, mut bytes) = (path.display().to_string(), Vec::new());
-    let read = std::fs::File::open(path)
-        .and_then(|file| file.take(MESSAGE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes));
-    if read.map_err(|error| unreadable(path, &error))? > MESSAGE_BYTES_MAX {
+    let (name, bytes) = (path.display().to_string(), read_start(path, MESSAGE_BYTES_MAX as u64 + 1)?);
+    if bytes.len() > MESSAGE_BYTES_MAX {
         return Err(CliError::Other(format!(
             "{name} is larger than the limit of a deployment, {MESSAGE_BYTES_MAX} bytes"
         )));
@@ -114,8 +121,7 @@ pub fn read_model(path: &Path) -> Result<tidemill_analysis::File, CliError> {
 
 /// Creates or replaces a file.
 pub fn write(path: &Path, text: &str) -> Result<(), CliError> {
-    std::fs::write(path, text)
-        .map_err(|error| CliError::Other(format!("cannot write {}: {error}", path.display())))
+    std::fs::write(path, text).map_err(failed("write", path))
 }
 
 #[cfg(test)]

@@ -37,15 +37,14 @@ pub struct Arguments {
 
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let other = |error: &dyn std::fmt::Display| CliError::Other(error.to_string());
-    let set = table_of(&arguments.settings.clone().with_file().map_err(|error| other(&error))?)?;
+    let set = table_of(&arguments.settings.clone().with_file().map_err(CliError::other)?)?;
     let mut text = render(&set);
     for table in set.into_iter().filter(|(_, value)| value.as_table().is_some_and(|table| !table.is_empty()))
     {
         text += &format!("\n{}", Table::from_iter([table]));
     }
-    let settings: Settings = toml::from_str(&text).map_err(|error| other(&error))?;
-    settings.resolve().map_err(|error| other(&error))?;
+    let settings: Settings = toml::from_str(&text).map_err(CliError::other)?;
+    settings.resolve().map_err(CliError::other)?;
     if arguments.file == Path::new("-") {
         output::line(text.trim_end());
         return Ok(());
@@ -65,7 +64,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
 }
 
 fn table_of(settings: &Settings) -> Result<Table, CliError> {
-    Table::try_from(settings).map_err(|error| CliError::Other(format!("cannot write the settings: {error}")))
+    Table::try_from(settings).map_err(CliError::failed("cannot write the settings"))
 }
 
 /// The file: every setting under its heading, and those of `set` in force.

@@ -122,7 +122,7 @@ impl JobType {
     fn change(&self, method: Method, action: &str, body: String) -> Result<(), CliError> {
         let job_type = &self.job_type;
         if job_type.is_empty() {
-            return Err(CliError::Coded(tonic::Code::InvalidArgument, "the job type is empty".to_owned()));
+            return Err(CliError::invalid("the job type is empty"));
         }
         let policy =
             self.connection.request_json(method, &format!("{ROUTE}/{}{action}", in_query(job_type)), body)?;

@@ -41,7 +41,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     };
     let report = run(&arguments.options)
         .or_else(|error| with_grpc_addresses(arguments).map_or(Err(error), |it| run(&it)));
-    let report = report.map_err(|error| CliError::Other(error.to_string()))?;
+    let report = report.map_err(CliError::other)?;
     if json::is_requested() {
         json::print(report.to_json());
     } else {

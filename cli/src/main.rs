@@ -270,7 +270,7 @@ fn exit_with_usage(error: &clap::Error) -> ! {
         let text = error.to_string();
         let first_paragraph = text.trim_start_matches("error: ").split("\n\n").next().unwrap_or_default();
         let message = first_paragraph.split_whitespace().collect::<Vec<_>>().join(" ");
-        json::finish(Some(&CliError::Coded(tonic::Code::InvalidArgument, message)));
+        json::finish(Some(&CliError::invalid(message)));
     }
     error.exit()
 }

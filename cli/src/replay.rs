@@ -164,9 +164,7 @@ fn show(report: &Report, problems: &[String]) {
 
 /// Runs `replay`.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let zone = TimeZone::resolve(arguments.time_zone.as_deref())
-        .map_err(|error| CliError::Other(error.to_string()))?
-        .zone;
+    let zone = TimeZone::resolve(arguments.time_zone.as_deref()).map_err(CliError::other)?.zone;
     let options = Options {
         zone,
         ignored_variables: arguments.ignore_variable.clone(),

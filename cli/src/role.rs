@@ -33,7 +33,7 @@ struct List {
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let Verb::List(arguments) = &arguments.verb;
     let directory = arguments.users_file.as_deref().map(Directory::read).transpose();
-    let directory = directory.map_err(|error| CliError::Other(error.to_string()))?.unwrap_or_default();
+    let directory = directory.map_err(CliError::other)?.unwrap_or_default();
     let built_in = directory.built_in_roles().map(|role| (role.name, role.effective_permissions()));
     let own = directory.custom_roles().map(|(name, allowance)| (name, allowance.clone()));
     let roles: Vec<(&str, EffectivePermissions)> = built_in.chain(own).collect();

@@ -142,7 +142,7 @@ struct Found {
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let filter = filter(arguments.filter.as_deref(), &arguments.conditions);
-    let filter = filter.map_err(|problem| CliError::Coded(tonic::Code::InvalidArgument, problem))?;
+    let filter = filter.map_err(CliError::invalid)?;
     let found = find(arguments, &filter)?;
     show(arguments, &found, &[]);
     let Some(seconds) = arguments.watch else { return Ok(()) };

@@ -196,7 +196,7 @@ fn status(brokers: &Brokers) -> Result<(), CliError> {
 /// Requests the status of one broker, which may not be a standby.
 pub fn request_status(connection: &Connection, timeout: Duration) -> Result<Status, CliError> {
     let response = connection.request_within(Method::GET, "/standby", String::new(), timeout)?;
-    serde_json::from_value(response).map_err(|error| CliError::Other(format!("unexpected response: {error}")))
+    serde_json::from_value(response).map_err(CliError::failed("unexpected response"))
 }
 
 /// Shows one standby broker for `tidemill status`. Fails if it has no recovery point, or reports a problem.
@@ -273,7 +273,7 @@ fn is_unreachable(error: &CliError) -> bool {
 
 /// Makes a plan. Right after the primary has failed, it waits until the brokers can confirm that.
 fn make_plan(arguments: &Promote, members: &mut [Remote]) -> Result<Plan, CliError> {
-    let random = restore_token().map_err(|error| CliError::Other(error.to_string()))?;
+    let random = restore_token().map_err(CliError::other)?;
     let mut plan = plan_when_reachable(members, random, Duration::from_secs(arguments.wait))?;
     let (started, started_ms) = (Instant::now(), plan.statuses.iter().map(|status| status.now_ms).max());
     let may_clear = |plan: &Plan| {

@@ -121,13 +121,9 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let (tests, models): (Vec<PathBuf>, Vec<PathBuf>) =
         paths.into_iter().partition(|path| files::has_suffix(path, ".json"));
     if models.is_empty() {
-        return Err(CliError::Other(
-            "the paths contain no models; also name the files that the cases use".to_owned(),
-        ));
+        return Err(CliError::other("the paths contain no models; also name the files that the cases use"));
     }
-    let zone = TimeZone::resolve(Some(&arguments.time_zone))
-        .map_err(|error| CliError::Other(error.to_string()))?
-        .zone;
+    let zone = TimeZone::resolve(Some(&arguments.time_zone)).map_err(CliError::other)?.zone;
     let models = models.iter().map(|path| files::read_model(path)).collect::<Result<_, _>>()?;
     let mut runner = Runner::new(models, zone, jiff::Timestamp::now().as_millisecond())
         .map_err(|rejection| CliError::Other(format!("cannot deploy the models: {rejection}")))?;

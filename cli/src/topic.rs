@@ -142,12 +142,12 @@ impl Delete {
         };
         if !self.dry_run && !self.yes {
             if !std::io::stdin().is_terminal() {
-                return Err(CliError::Other(
-                    "cannot ask for confirmation without a terminal; use --yes or --dry-run".to_owned(),
+                return Err(CliError::other(
+                    "cannot ask for confirmation without a terminal; use --yes or --dry-run",
                 ));
             }
             if !crate::bulk::is_agreed(&format!("delete {}? [y/N] ", describe(&request(true)?))) {
-                return Err(CliError::Other("nothing was deleted".to_owned()));
+                return Err(CliError::other("nothing was deleted"));
             }
         }
         let topic = request(self.dry_run)?;

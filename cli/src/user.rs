@@ -119,12 +119,10 @@ impl NewPassword {
     fn read(&self) -> Result<String, CliError> {
         let mut text = String::new();
         let read = std::io::stdin().take(STDIN_BYTES_MAX).read_to_string(&mut text);
-        read.map_err(|error| {
-            CliError::Other(format!("cannot read the password from standard input: {error}"))
-        })?;
+        read.map_err(CliError::failed("cannot read the password from standard input"))?;
         let password = text.lines().next().unwrap_or_default();
         let policy = PasswordPolicy { length_min: self.password_min_length };
-        policy.check(password).map_err(|error| CliError::Other(error.to_string()))?;
+        policy.check(password).map_err(CliError::other)?;
         if let Some(warning) = policy.warning(password) {
             output::note(&format!("warning: {warning}"));
         }
@@ -140,7 +138,7 @@ fn edit(
         change(&mut users)?;
         users.save()
     });
-    done.map_err(|error| CliError::Other(error.to_string()))
+    done.map_err(CliError::other)
 }
 
 /// A group does not have to be defined, because it may only be a candidate group of user tasks.
@@ -216,9 +214,9 @@ fn add(Add { name, role, group, tenant, password_stdin, password, target }: &Add
 
 fn list(target: &Target) -> Result<(), CliError> {
     let users: Vec<UserSummary> = match &target.users_file {
-        Some(path) => Directory::read(path).map_err(|error| CliError::Other(error.to_string()))?.summaries(),
+        Some(path) => Directory::read(path).map_err(CliError::other)?.summaries(),
         None => serde_json::from_value(target.connection.get_json("/users")?["users"].clone())
-            .map_err(|error| CliError::Other(format!("the response is not a list of users: {error}")))?,
+            .map_err(CliError::failed("the response is not a list of users"))?,
     };
     if json::is_requested() {
         json::print_either(json!(users), json!({ "users": users }));

@@ -7,7 +7,6 @@ use std::io::{self, Read};
 use tidemill_core::limits::MESSAGE_BYTES_MAX;
 use tidemill_model::encoding;
 use tidemill_record::message_pack::{EMPTY_DOCUMENT, NIL, is_document};
-use tonic::Code;
 
 use super::CliError;
 
@@ -40,7 +39,7 @@ fn read_checked(given: &str) -> Result<(String, Vec<u8>), CliError> {
         (text, None) => ("--variables".to_owned(), Ok(text.to_owned())),
     };
     let parsed = text.and_then(parse);
-    parsed.map_err(|problem| CliError::Coded(Code::InvalidArgument, format!("{source}: {problem}")))
+    parsed.map_err(|problem| CliError::invalid(format!("{source}: {problem}")))
 }
 
 /// Reads the output of a program. Blank output is an empty object.

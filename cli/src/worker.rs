@@ -102,8 +102,7 @@ struct StopSignals([Signal; 2]);
 
 impl StopSignals {
     fn new() -> Result<Self, CliError> {
-        let listen =
-            |kind| signal(kind).map_err(|error| CliError::Other(format!("cannot handle signals: {error}")));
+        let listen = |kind| signal(kind).map_err(CliError::failed("cannot handle signals"));
         Ok(Self([listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?]))
     }
 

@@ -91,7 +91,7 @@ async fn accept(listener: TcpListener, server: HealthServer<Bare>) -> Result<(),
     loop {
         let accepted =
             listener.accept().await.and_then(|(stream, _)| stream.set_nodelay(true).map(|()| stream));
-        let stream = accepted.map_err(|error| CliError::Other(error.to_string()))?;
+        let stream = accepted.map_err(CliError::other)?;
         let server = server.clone();
         let service = service_fn(move |request| server.clone().call(request));
         let connection =
@@ -119,8 +119,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     });
     run_local(async {
         let listener = TcpListener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await;
-        let listener = listener.map_err(|error| CliError::Other(format!("no port is free: {error}")))?;
-        let address = listener.local_addr().map_err(|error| CliError::Other(error.to_string()))?;
+        let listener = listener.map_err(CliError::failed("no port is free"))?;
+        let address = listener.local_addr().map_err(CliError::other)?;
         output::line(&address.to_string());
         let (writes, calls) = mpsc::channel(SHARED_MAX);
         tokio::select! {
@@ -154,7 +154,7 @@ impl BareServer {
     pub fn start(folder: &Path) -> Result<Self, CliError> {
         let arguments = ["bench", "bare-server", "--directory", &folder.display().to_string()];
         let mut process = Child::start(&arguments.map(str::to_owned))?;
-        let failed = || CliError::Other("the baseline gRPC server did not start".to_owned());
+        let failed = || CliError::other("the baseline gRPC server did not start");
         let address = process.first_line().ok_or_else(failed)?;
         let address = BrokerAddress::parse_grpc(&address).map_err(|_| failed())?;
         Ok(Self { process, address })

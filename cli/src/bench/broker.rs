@@ -33,7 +33,7 @@ pub fn free_addresses(count: usize) -> Result<Vec<[String; 4]>, CliError> {
     let bind = |_| TcpListener::bind("127.0.0.1:0").and_then(|held| Ok((held.local_addr()?, held)));
     // All ports stay bound until the last one is found, so that they differ.
     let bound: Result<Vec<_>, _> = (0..4 * count).map(bind).collect();
-    let bound = bound.map_err(|error| CliError::Other(format!("no port is free: {error}")))?;
+    let bound = bound.map_err(CliError::failed("no port is free"))?;
     let chunks = bound.as_chunks::<4>().0.iter();
     Ok(chunks.map(|broker| broker.each_ref().map(|(address, _)| address.to_string())).collect())
 }
@@ -120,7 +120,6 @@ impl Target {
                 processes: Vec::new(),
             });
         }
-        let mut ended = String::new();
         for attempt in 0..ATTEMPT_COUNT {
             match self.start(&folder.join(format!("broker-{attempt}")))? {
                 Ok(measured) => return Ok(measured),
@@ -130,9 +129,10 @@ impl Target {
                     return Err(CliError::Other(format!("the temporary broker exited with {code}")));
                 }
             }
-            ended = format!("its ports were in use in {} attempts", attempt + 1);
         }
-        Err(CliError::Other(format!("cannot start the temporary broker: {ended}")))
+        Err(CliError::Other(format!(
+            "cannot start the temporary broker: its ports were in use in {ATTEMPT_COUNT} attempts"
+        )))
     }
 
     /// Starts the brokers and waits until they are ready. The inner error is the exit code of one that has ended instead.
@@ -162,10 +162,8 @@ impl Target {
                 ]);
             }
             measured.processes.push(start_broker(&data.with_extension(node.to_string()), &flags, &settings)?);
-            measured
-                .addresses
-                .push(BrokerAddress::parse_grpc(grpc).map_err(|error| CliError::Other(error.to_string()))?);
-            measured.http_addresses.push(http_of(http)?);
+            measured.addresses.push(BrokerAddress::parse_grpc(grpc).map_err(CliError::other)?);
+            measured.http_addresses.push(BrokerAddress::parse_http(http).map_err(CliError::other)?);
         }
         let begin = Instant::now();
         // A broker is ready as soon as one partition has a leader, but the measurement needs all of them.
@@ -185,10 +183,6 @@ impl Target {
         }
         Ok(Ok(measured))
     }
-}
-
-fn http_of(address: &str) -> Result<BrokerAddress, CliError> {
-    BrokerAddress::parse_http(address).map_err(|error| CliError::Other(error.to_string()))
 }
 
 impl Measured {
@@ -228,7 +222,7 @@ impl Measured {
             let lags = |sink: &serde_json::Value| sink["sink"] == "history" && sink["lagRecords"] != 0;
             while connection.get_json("/sinks")?["sinks"].as_array().into_iter().flatten().any(lags) {
                 if start.elapsed() > timeout {
-                    return Err(CliError::Other("the history did not catch up with the log".to_owned()));
+                    return Err(CliError::other("the history did not catch up with the log"));
                 }
                 std::thread::sleep(LOOK_AGAIN);
             }

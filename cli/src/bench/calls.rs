@@ -25,8 +25,7 @@ pub const IN_FLIGHT_MAX: usize = 4_096;
 /// Those of the future; the system gives no runtime.
 pub fn run_local<T>(work: impl Future<Output = Result<T, CliError>>) -> Result<T, CliError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime =
-        runtime.map_err(|error| CliError::Other(format!("cannot start the async runtime: {error}")))?;
+    let runtime = runtime.map_err(CliError::failed("cannot start the async runtime"))?;
     LocalSet::new().block_on(&runtime, work)
 }
 

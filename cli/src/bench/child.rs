@@ -15,10 +15,6 @@ const VARIABLES: &str = "TIDEMILL_";
 const END_MAX: Duration = Duration::from_secs(60);
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
-fn failed(error: &std::io::Error) -> CliError {
-    CliError::Other(format!("cannot start a child process: {error}"))
-}
-
 /// Another process of this program.
 pub struct Child(Process);
 
@@ -28,14 +24,15 @@ impl Child {
     /// # Errors
     /// The system refuses.
     pub fn start(arguments: &[String]) -> Result<Self, CliError> {
-        let program = std::env::current_exe().map_err(|error| failed(&error))?;
+        const FAILURE: &str = "cannot start a child process";
+        let program = std::env::current_exe().map_err(CliError::failed(FAILURE))?;
         let mut command = Command::new(program);
         let variables = std::env::vars_os().map(|(name, _)| name);
         for name in variables.filter(|name| name.to_string_lossy().starts_with(VARIABLES)) {
             command.env_remove(name);
         }
         let command = command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped());
-        command.spawn().map(Self).map_err(|error| failed(&error))
+        command.spawn().map(Self).map_err(CliError::failed(FAILURE))
     }
 
     /// Its first line of output; `None` when it has ended without one.

@@ -80,7 +80,7 @@ pub fn run_load(broker: &Measured, options: &LoadOptions) -> Result<(load::Repor
         }
     };
     let report = load::run(options, &broker.login, &mut exclude_verification, std::future::pending());
-    let report = report.map_err(|error| CliError::Other(error.to_string()))?;
+    let report = report.map_err(CliError::other)?;
     let used = after.unwrap_or_else(|| broker.used())?.since(&before, report.acknowledged_count());
     Ok((report, used))
 }

@@ -20,10 +20,6 @@ pub struct Form {
 }
 
 impl Form {
-    fn failed(path: &std::path::Path, error: &std::io::Error) -> CliError {
-        CliError::Other(format!("--page {}: {error}", path.display()))
-    }
-
     /// Checks before the measurement that the page can be written.
     ///
     /// # Errors
@@ -31,7 +27,7 @@ impl Form {
     pub fn check(&self) -> Result<(), CliError> {
         let Some(path) = &self.page else { return Ok(()) };
         let opened = std::fs::File::options().create(true).append(true).open(path);
-        opened.map(drop).map_err(|error| Self::failed(path, &error))
+        opened.map(drop).map_err(CliError::failed(format!("--page {}", path.display())))
     }
 
     /// Prints the results and writes the page.
@@ -50,7 +46,8 @@ impl Form {
             version: format!("tidemill {VERSION}"),
             time: jiff::Timestamp::now().strftime("%Y-%m-%d %H:%M UTC").to_string(),
         };
-        std::fs::write(path, report.to_page(&origin)).map_err(|error| Self::failed(path, &error))
+        std::fs::write(path, report.to_page(&origin))
+            .map_err(CliError::failed(format!("--page {}", path.display())))
     }
 }
 

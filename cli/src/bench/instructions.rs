@@ -43,7 +43,7 @@ pub fn of_path(path: &str) -> Result<Option<f64>, CliError> {
     if !instructions::can_count() {
         return Ok(None);
     }
-    let program = std::env::current_exe().map_err(|error| CliError::Other(error.to_string()))?;
+    let program = std::env::current_exe().map_err(CliError::other)?;
     let counted = instructions::count(&program, &["bench", "walk", path]);
     counted.map(Some).map_err(CliError::Other)
 }
@@ -66,12 +66,11 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         output::line(&as_json);
         return Ok(());
     };
-    let failed = |error: &dyn std::fmt::Display| CliError::Other(format!("{}: {error}", file.display()));
     if arguments.renew {
-        return std::fs::write(file, as_json + "\n").map_err(|error| failed(&error));
+        return std::fs::write(file, as_json + "\n").map_err(CliError::failed(file.display()));
     }
-    let committed = std::fs::read_to_string(file).map_err(|error| failed(&error))?;
-    let committed: Counted = serde_json::from_str(&committed).map_err(|error| failed(&error))?;
+    let committed = std::fs::read_to_string(file).map_err(CliError::failed(file.display()))?;
+    let committed: Counted = serde_json::from_str(&committed).map_err(CliError::failed(file.display()))?;
     let (text, is_good) = instructions::compared(&counted, &committed);
     output::line(text.trim_end());
     if is_good {

@@ -189,7 +189,7 @@ impl Arguments {
             }
             rate = (rate * REDUCTION).floor();
         }
-        Err(CliError::Other("the broker did not sustain any rate".to_owned()))
+        Err(CliError::other("the broker did not sustain any rate"))
     }
 
     fn measure(&self, broker: &Measured, rate: f64, seconds: u32) -> Result<Run, CliError> {

@@ -139,7 +139,7 @@ impl Cluster {
             start_broker(&folder.join(format!("broker-{number}")), &flags, &[])
         };
         let processes = (0..count).map(broker).collect::<Result<_, CliError>>()?;
-        let peer_addr = Address::parse(client, None).map_err(|error| CliError::Other(error.to_string()))?;
+        let peer_addr = Address::parse(client, None).map_err(CliError::other)?;
         Ok(Self { contact_points: peers[..count as usize].to_vec(), peer_addr, processes })
     }
 
@@ -329,10 +329,10 @@ impl Client {
     fn take(&mut self, now_ns: u64, histogram: &Histogram, on: bool) -> Result<u64, CliError> {
         let mut answered = 0;
         while let Some(frame) = self.visitor.consumer.read() {
-            let bad = |error| CliError::Other(format!("cannot decode a response: {error}"));
+            let bad = CliError::failed("cannot decode a response");
             let (request_id, error) = match FrameKind::from_tag(frame.kind()) {
                 Some(FrameKind::Answer) => {
-                    let answer = AnswerFrame::take(&frame).map_err(|error| bad(error.to_string()))?;
+                    let answer = AnswerFrame::take(&frame).map_err(bad)?;
                     let wanted = match self.record {
                         Record::Append => RejectionType::NotFound,
                         Record::Message => RejectionType::NullVal,
@@ -341,7 +341,7 @@ impl Client {
                     (answer.request_id, rejected.then(|| answer.message.to_owned()))
                 }
                 Some(FrameKind::Refusal) => {
-                    let refusal = RefusalFrame::take(&frame).map_err(|error| bad(error.to_string()))?;
+                    let refusal = RefusalFrame::take(&frame).map_err(bad)?;
                     (refusal.request_id, Some(refusal.message.to_owned()))
                 }
                 _ => continue,
@@ -360,7 +360,7 @@ impl Client {
             }
         }
         if self.visitor.consumer.is_closed() {
-            return Err(CliError::Other("the client's shard has stopped".into()));
+            return Err(CliError::other("the client's shard has stopped"));
         }
         Ok(answered)
     }

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 
 use super::calls::run_local;
 use super::child::Child;
-use crate::{CliError, output};
+use crate::{CliError, files, output};
 
 /// Maximum time in which brokers that end may still write into the folder.
 const REMOVE_MAX: Duration = Duration::from_secs(30);
@@ -26,8 +26,7 @@ pub struct Arguments {
 /// Creates the folder, waits until standard input ends, and removes it.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let folder = &arguments.folder;
-    std::fs::create_dir(folder)
-        .map_err(|error| CliError::Other(format!("cannot create {}: {error}", folder.display())))?;
+    std::fs::create_dir(folder).map_err(files::failed("create", folder))?;
     run_local(async {
         // Ctrl-C is for all processes in front of the terminal. This one has work to do then.
         let caught = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()].map(signal);

@@ -17,6 +17,7 @@ use serde_json::json;
 use tidemill_cluster::BROKER_COUNT_MAX;
 use tidemill_core::time::Clock;
 
+use crate::files::failed;
 use crate::{CliError, output};
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -131,11 +132,6 @@ fn write_new(path: &Path, text: &str, mode: u32, created: &mut Vec<String>) -> R
     file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(failed("write", path))?;
     created.push(path.display().to_string());
     Ok(())
-}
-
-fn failed<E: std::fmt::Display>(action: &'static str, path: &Path) -> impl FnOnce(E) -> CliError + use<E> {
-    let path = path.display().to_string();
-    move |error| CliError::Other(format!("cannot {action} {path}: {error}"))
 }
 
 fn cannot_sign(error: impl std::fmt::Display) -> CliError {

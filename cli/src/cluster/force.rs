@@ -113,7 +113,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         })
         .collect();
     if plan.is_empty() {
-        return Err(CliError::Other("there is no such partition".to_owned()));
+        return Err(CliError::other("there is no such partition"));
     }
     let mut ordered = Vec::new();
     for item in plan.iter_mut().filter(|item| arguments.yes && item.verdict == Verdict::Force(own.broker)) {

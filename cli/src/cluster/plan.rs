@@ -67,8 +67,7 @@ impl Spread {
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let Arguments { brokers, partitions, replication_factor, ref zones, ref prefer_zones } = *arguments;
-    Distribution::new(brokers, partitions, replication_factor)
-        .map_err(|error| CliError::Other(error.to_string()))?;
+    Distribution::new(brokers, partitions, replication_factor).map_err(CliError::other)?;
     if !zones.is_empty() && zones.len() != brokers as usize {
         return Err(CliError::Other(format!("--zones must list one zone for each of the {brokers} brokers")));
     }

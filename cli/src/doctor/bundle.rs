@@ -14,7 +14,7 @@ use walkdir::WalkDir;
 
 use super::{machine, measuring_place};
 use crate::connection::Connection;
-use crate::{CliError, output};
+use crate::{CliError, files, output};
 
 /// The timeout of each request, because the broker may hang.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -57,8 +57,7 @@ pub(super) fn write(path: &Path, data_dir: &Path, connection: &Connection) -> Re
     }
     missing.lines().for_each(|line| output::note(&format!("not included: {}", output::escaped(line))));
     files.push(("missing.txt".to_owned(), missing.into_bytes()));
-    pack(path, &files)
-        .map_err(|error| CliError::Other(format!("cannot write {}: {error}", path.display())))?;
+    pack(path, &files).map_err(files::failed("write", path))?;
     let names = Vec::from_iter(files.iter().map(|(name, _)| name));
     output::result(
         json!({"path": path.to_string_lossy(), "files": names}),

@@ -173,20 +173,17 @@ impl Source {
             return read_broker(connection, &mut |partition, record| take(Item::Record(partition, record)));
         }
         let Some(location) = self.archive.clone() else { return self.read_files(take) };
-        let other = |error: tidemill_backup::BackupError| CliError::Other(error.to_string());
-        let store =
-            StoreSettings { location, key_file: self.backup_key_file.clone() }.open().map_err(other)?;
+        let store = StoreSettings { location, key_file: self.backup_key_file.clone() }
+            .open()
+            .map_err(CliError::other)?;
         let (mut problems, mut is_empty) = (Problems::default(), true);
         let gaps = read_archived_records(&store, &mut |partition, record| {
             is_empty = false;
             let _ = take(Item::Record(partition.get(), record));
         });
-        gaps.map_err(other)?.into_iter().for_each(|gap| problems.add(gap));
-        let empty = || {
-            CliError::Other(
-                "the store has no archived log; the brokers write one with --backup-log".to_owned(),
-            )
-        };
+        gaps.map_err(CliError::other)?.into_iter().for_each(|gap| problems.add(gap));
+        let empty =
+            || CliError::other("the store has no archived log; the brokers write one with --backup-log");
         if is_empty { Err(empty()) } else { Ok(problems) }
     }
 

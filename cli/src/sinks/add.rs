@@ -84,9 +84,7 @@ impl ChangeArguments {
     pub fn patch(&self) -> Result<Value, CliError> {
         let patch = self.settings.with(self.unset.iter().map(|key| (key.as_str(), Value::Null)))?;
         if patch == json!({}) {
-            return Err(CliError::Other(
-                "there is nothing to change; specify a setting or --unset".to_owned(),
-            ));
+            return Err(CliError::other("there is nothing to change; specify a setting or --unset"));
         }
         Ok(patch)
     }
@@ -110,8 +108,7 @@ impl Settings {
         let mut all: Vec<(&str, Value)> = flags.into_iter().filter(|(_, value)| !value.is_null()).collect();
         all.extend(more);
         for assignment in &self.set {
-            let (key, text) =
-                assignment.split_once('=').ok_or(CliError::Other("--set expects KEY=VALUE".to_owned()))?;
+            let (key, text) = assignment.split_once('=').ok_or(CliError::other("--set expects KEY=VALUE"))?;
             all.push((key, parse_value(text)));
         }
         let mut settings = Map::new();

@@ -15,7 +15,6 @@ use rustix::io::ioctl_fionbio;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tidemill_core::limits::MESSAGE_BYTES_MAX;
 use tidemill_grpc::proto::gateway::ActivatedJob;
-use tonic::Code;
 
 use crate::{CliError, variables};
 
@@ -100,7 +99,7 @@ impl Program {
                 }
                 _ => "there is no such program".to_owned(),
             };
-            return Err(CliError::Coded(Code::InvalidArgument, format!("cannot run '{shown}': {reason}")));
+            return Err(CliError::invalid(format!("cannot run '{shown}': {reason}")));
         };
         Ok(Self { name: shown, path, arguments: arguments.to_vec(), timeout })
     }
