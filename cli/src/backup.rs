@@ -185,12 +185,9 @@ fn create(arguments: &Create) -> Result<(), CliError> {
     let made = all["backups"].as_array().and_then(|all| all.iter().find(|backup| backup["id"] == json!(id)));
     let made =
         made.ok_or_else(|| CliError::Other(format!("backup {id} was deleted before the command finished")))?;
-    if json::is_requested() {
-        json::print(made.clone());
-    } else {
-        let (all, sent) = (output::cell(&made["bytes"]), output::cell(&made["sentBytes"]));
-        output::line(&format!("backup {id} is complete: {all} bytes of data, {sent} bytes uploaded"));
-    }
+    let (all, sent) = (output::cell(&made["bytes"]), output::cell(&made["sentBytes"]));
+    let text = format!("backup {id} is complete: {all} bytes of data, {sent} bytes uploaded");
+    output::text_or_json(&text, made.clone());
     Ok(())
 }
 
@@ -280,17 +277,13 @@ fn list_all(arguments: &List) -> Result<(), CliError> {
 fn check(arguments: &Verify) -> Result<(), CliError> {
     let verified = verify_backup(arguments.place.settings()?, arguments.id, &Progress::default())
         .map_err(CliError::other)?;
-    if json::is_requested() {
-        let (partitions, bytes) = (verified.partition_count, verified.bytes);
-        let log_to_ms = verified.log_to_ms;
-        let told =
-            json!({"id": arguments.id, "partitions": partitions, "bytes": bytes, "logToMs": log_to_ms});
-        json::print(told);
-    } else {
-        let (id, partitions, bytes) = (arguments.id, verified.partition_count, verified.bytes);
-        let log = verified.log_to_ms.map_or_else(String::new, |ms| format!(", log up to {}", time_text(ms)));
-        output::line(&format!("backup {id} is valid: {partitions} partition(s), {bytes} bytes{log}"));
-    }
+    let (id, partitions, bytes) = (arguments.id, verified.partition_count, verified.bytes);
+    let log = verified.log_to_ms.map_or_else(String::new, |ms| format!(", log up to {}", time_text(ms)));
+    let data = json!({"id": id, "partitions": partitions, "bytes": bytes, "logToMs": verified.log_to_ms});
+    output::text_or_json(
+        &format!("backup {id} is valid: {partitions} partition(s), {bytes} bytes{log}"),
+        data,
+    );
     Ok(())
 }
 

@@ -89,9 +89,7 @@ fn print(operations: &Value) {
     if json::is_requested() {
         return json::print(operations.clone());
     }
-    let operations = operations.as_array().map_or(&[][..], Vec::as_slice);
-    let row = |operation: &Value| COLUMNS.iter().map(|(_, field)| output::cell(&operation[*field])).collect();
-    output::table(&COLUMNS.map(|(head, _)| head), &operations.iter().map(row).collect::<Vec<_>>());
+    output::field_table(&COLUMNS, json::items(operations));
 }
 
 fn show(OneOperation { key, connection }: &OneOperation) -> Result<(), CliError> {
@@ -106,15 +104,11 @@ fn show(OneOperation { key, connection }: &OneOperation) -> Result<(), CliError>
         return Ok(());
     }
     print(&json!([operation]));
-    let failures = found["items"].as_array().map_or(&[][..], Vec::as_slice);
+    let failures = json::items(&found["items"]);
     if !failures.is_empty() {
         output::line("\nfailures");
         let fields = ["itemKey", "processInstanceKey", "state", "errorMessage"];
-        let row = |item: &Value| fields.iter().map(|field| output::cell(&item[*field])).collect();
-        output::table(
-            &["ITEM", "INSTANCE", "STATE", "MESSAGE"],
-            &failures.iter().map(row).collect::<Vec<_>>(),
-        );
+        output::table(&["ITEM", "INSTANCE", "STATE", "MESSAGE"], &output::rows(failures, &fields));
     }
     Ok(())
 }

@@ -124,13 +124,9 @@ fn show(plan: &Value, things: &str) {
         return json::print(plan.clone());
     }
     let fields = ["itemsCount", "processDefinitionId", "elementId", "errorType", "errorMessagePattern"];
-    let groups = plan["groups"].as_array().map_or(&[][..], Vec::as_slice);
-    let row = |group: &Value| fields.iter().map(|field| output::cell(&group[*field])).collect();
-    output::table(
-        &["COUNT", "PROCESS", "ELEMENT", "ERROR", "MESSAGE"],
-        &groups.iter().map(row).collect::<Vec<_>>(),
-    );
-    let examples = plan["examples"].as_array().map_or(&[][..], Vec::as_slice);
+    let rows = output::rows(json::items(&plan["groups"]), &fields);
+    output::table(&["COUNT", "PROCESS", "ELEMENT", "ERROR", "MESSAGE"], &rows);
+    let examples = json::items(&plan["examples"]);
     let keys: Vec<String> =
         examples.iter().take(5).map(|example| output::cell(&example["itemKey"])).collect();
     if !keys.is_empty() {

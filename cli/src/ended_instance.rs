@@ -117,9 +117,7 @@ pub fn show(instance: Value) {
             continue;
         }
         output::line(&format!("\n{name}"));
-        let row = |item: &Value| columns.iter().map(|(_, field)| output::cell(&item[*field])).collect();
-        let heads: Vec<&str> = columns.iter().map(|(head, _)| *head).collect();
-        output::table(&heads, &found.iter().map(row).collect::<Vec<_>>());
+        output::field_table(columns, found);
         if found.len() == LISTED_MAX {
             output::note(&format!(
                 "only the first {LISTED_MAX} {name} are shown; use the REST API to get all of them"

@@ -98,10 +98,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             };
             let evaluated = evaluate(&text, &document, &environment);
             let (text, value) = evaluated.map_err(CliError::invalid)?;
-            match json::is_requested() {
-                true => json::print(serde_json::json!({"value": value, "text": text})),
-                false => output::line(&text),
-            }
+            output::text_or_json(&text, serde_json::json!({"value": value, "text": text}));
             Ok(())
         }
         FeelVerb::Repl(repl) => run_repl(&repl.surroundings),

@@ -22,10 +22,6 @@ pub struct Arguments {
     connection: Connection,
 }
 
-fn rows(list: &Value, names: &[&str]) -> Vec<Vec<String>> {
-    items(list).iter().map(|item| names.iter().map(|name| output::cell(&item[*name])).collect()).collect()
-}
-
 fn section(title: &str, heads: &[&str], rows: &[Vec<String>]) {
     if !rows.is_empty() {
         output::line(&format!("\n{title}"));
@@ -76,13 +72,13 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     if let Some(stuck) = stuck(&instance) {
         output::line(&format!("stuck: {}", output::cell(&stuck["message"])));
     }
-    let mut elements =
-        rows(&instance["elements"], &["elementInstanceKey", "elementId", "bpmnElementType", "state"]);
+    let fields = ["elementInstanceKey", "elementId", "bpmnElementType", "state"];
+    let mut elements = output::rows(items(&instance["elements"]), &fields);
     for (row, element) in elements.iter_mut().zip(items(&instance["elements"])) {
         row.push(waits_for(items(&element["waitsFor"])));
     }
     section("elements", &["KEY", "ELEMENT", "TYPE", "STATE", "WAITS FOR"], &elements);
-    let mut variables = rows(&instance["variables"], &["name", "value", "scopeKey"]);
+    let mut variables = output::rows(items(&instance["variables"]), &["name", "value", "scopeKey"]);
     for (row, variable) in variables.iter_mut().zip(items(&instance["variables"])) {
         if variable["isTruncated"] == true {
             row[1] = format!("({} bytes, too large to show)", variable["valueBytes"]);

@@ -23,6 +23,11 @@ pub fn result(data: Value, text: &str) {
     }
 }
 
+/// Prints `text`, or `data` if JSON was requested. Unlike [`result`], it neither escapes the text nor repeats the keys.
+pub fn text_or_json(text: &str, data: Value) {
+    if json::is_requested() { json::print(data) } else { line(text) }
+}
+
 /// Prints a line of text. With `--output json` it goes to standard error, because standard output carries only envelopes.
 pub fn line(text: &str) {
     if json::is_envelope() { note(text) } else { write_line(text) }
@@ -77,6 +82,17 @@ pub fn escaped(text: &str) -> Cow<'_, str> {
 /// Prints a table.
 pub fn table(headers: &[&str], rows: &[Vec<String>]) {
     line(&format_table(headers, rows));
+}
+
+/// Prints a table with one row per JSON object. Each column is a header and the name of a field.
+pub fn field_table<'a>(columns: &[(&str, &str)], objects: impl IntoIterator<Item = &'a Value>) {
+    let (headers, fields): (Vec<&str>, Vec<&str>) = columns.iter().copied().unzip();
+    table(&headers, &rows(objects, &fields));
+}
+
+/// Formats these fields of each JSON object as a row of cells.
+pub fn rows<'a>(objects: impl IntoIterator<Item = &'a Value>, fields: &[&str]) -> Vec<Vec<String>> {
+    objects.into_iter().map(|object| fields.iter().map(|field| cell(&object[*field])).collect()).collect()
 }
 
 /// Formats a table, without a final newline. Each column is as wide as its widest cell, and long cells are truncated.

@@ -17,9 +17,7 @@ pub fn check(plan: &Value) -> Result<(), CliError> {
 /// Prints a list of a plan as a table, unless it is empty or JSON was requested.
 pub fn show(headers: [&str; 2], fields: [&str; 2], list: &[Value]) {
     if !json::is_requested() && !list.is_empty() {
-        let rows: Vec<_> =
-            list.iter().map(|item| fields.map(|field| output::cell(&item[field])).to_vec()).collect();
-        output::table(&headers, &rows);
+        output::table(&headers, &output::rows(list, &fields));
     }
 }
 

@@ -31,7 +31,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let Value::Array(mut definitions) = answer["items"].take() else { return Ok(()) };
     let request = json!({"page": {"limit": LISTED_MAX}});
     let running = connection.post_body("/v2/process-definitions/statistics/process-instances", &request)?;
-    let running = running["items"].as_array().map_or(&[][..], Vec::as_slice);
+    let running = json::items(&running["items"]);
     let running: HashMap<Option<&str>, &Value> =
         running.iter().map(|process| (process["processDefinitionId"].as_str(), process)).collect();
     let count = |definition: &Value, name: &str| {
@@ -51,16 +51,14 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         json::print(definitions.into());
         return Ok(());
     }
-    let fields = [
-        "processDefinitionKey",
-        "processDefinitionId",
-        "version",
-        "name",
-        "runningInstances",
-        "runningInstancesWithIncident",
+    let columns = [
+        ("KEY", "processDefinitionKey"),
+        ("PROCESS", "processDefinitionId"),
+        ("VERSION", "version"),
+        ("NAME", "name"),
+        ("ACTIVE", "runningInstances"),
+        ("WITH INCIDENT", "runningInstancesWithIncident"),
     ];
-    let row = |definition: &Value| fields.iter().map(|field| output::cell(&definition[*field])).collect();
-    let heads = ["KEY", "PROCESS", "VERSION", "NAME", "ACTIVE", "WITH INCIDENT"];
-    output::table(&heads, &definitions.iter().map(row).collect::<Vec<_>>());
+    output::field_table(&columns, &definitions);
     Ok(())
 }

@@ -202,9 +202,7 @@ fn limits(page: &Value) -> impl Iterator<Item = String> {
         ("completeSince", "the history is complete only for instances that started after {}"),
     ];
     let present = notes.into_iter().filter(|(field, _)| !page[*field].is_null());
-    present.map(|(field, note)| {
-        note.replace("{}", &page[field].as_str().map_or_else(|| page[field].to_string(), str::to_owned))
-    })
+    present.map(|(field, note)| note.replace("{}", &output::cell(&page[field])))
 }
 
 /// Prints the results as a table, or those that are new or changed as JSON lines.
@@ -221,9 +219,7 @@ fn show(arguments: &Arguments, found: &Found, before: &[Value]) {
         return;
     }
     let (_, columns) = arguments.kind.shown();
-    let row = |item: &Value| columns.iter().map(|(_, field)| output::cell(&item[*field])).collect();
-    let heads: Vec<&str> = columns.iter().map(|(head, _)| *head).collect();
-    output::table(&heads, &items.iter().map(row).collect::<Vec<_>>());
+    output::field_table(columns, items);
     if total.as_u64().is_some_and(|total| total > items.len() as u64) {
         output::note(&format!(
             "showing {} of at least {total} results; use --limit to see more",

@@ -9,6 +9,22 @@ use serde_json::Value;
 use super::connection::{Connection, in_query};
 use super::{CliError, json, output};
 
+const COLUMNS: [(&str, &str); 13] = [
+    ("SINK", "sink"),
+    ("TYPE", "type"),
+    ("PARTITION", "partition"),
+    ("BROKER", "broker"),
+    ("STATE", "state"),
+    ("LAG RECORDS", "lagRecords"),
+    ("LAG SECONDS", "lagSeconds"),
+    ("HELD LOG BYTES", "heldLogBytes"),
+    ("SKIPPED", "skippedRecords"),
+    ("ERRORS", "errors"),
+    ("DEAD LETTERS", "deadLetters"),
+    ("BACKPRESSURE", "appliesBackpressure"),
+    ("REASON", "reason"),
+];
+
 /// Command-line options.
 #[derive(Args, Debug)]
 // The connection options are accepted before and after a subcommand.
@@ -122,11 +138,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         Some(Verb::Replay { name }) => return dead_letters::replay(connection, name),
         Some(Verb::Test { name }) => {
             let response = test(connection, name)?;
-            if json::is_requested() {
-                json::print(response)
-            } else {
-                output::line(&output::cell(&response["result"]))
-            }
+            output::text_or_json(&output::cell(&response["result"]), response);
             return Ok(());
         }
         Some(Verb::Pause { name, seconds }) => {
@@ -140,37 +152,6 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         json::print_either(json::renamed(answer.clone(), &[("sinks", "items")]), answer);
         return Ok(());
     }
-    let fields = [
-        "sink",
-        "type",
-        "partition",
-        "broker",
-        "state",
-        "lagRecords",
-        "lagSeconds",
-        "heldLogBytes",
-        "skippedRecords",
-        "errors",
-        "deadLetters",
-        "appliesBackpressure",
-        "reason",
-    ];
-    let row = |sink: &Value| fields.iter().map(|field| output::cell(&sink[*field])).collect();
-    let heads = [
-        "SINK",
-        "TYPE",
-        "PARTITION",
-        "BROKER",
-        "STATE",
-        "LAG RECORDS",
-        "LAG SECONDS",
-        "HELD LOG BYTES",
-        "SKIPPED",
-        "ERRORS",
-        "DEAD LETTERS",
-        "BACKPRESSURE",
-        "REASON",
-    ];
-    output::table(&heads, &all_statuses(&answer).map(row).collect::<Vec<_>>());
+    output::field_table(&COLUMNS, all_statuses(&answer));
     Ok(())
 }

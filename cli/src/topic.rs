@@ -113,11 +113,7 @@ impl Create {
             path.push_str(&format!("&placement={}", value.get_name()));
         }
         let topic = self.connection.post_json(&path)?;
-        if json::is_requested() {
-            json::print(topic);
-        } else {
-            output::line(&format!("topic {name} has partitions {}", partitions_of(&topic)));
-        }
+        output::text_or_json(&format!("topic {name} has partitions {}", partitions_of(&topic)), topic);
         Ok(())
     }
 }
@@ -151,15 +147,8 @@ impl Delete {
             }
         }
         let topic = request(self.dry_run)?;
-        if json::is_requested() {
-            json::print(topic);
-        } else {
-            output::line(&format!(
-                "{} {}",
-                if self.dry_run { "would delete" } else { "deleted" },
-                describe(&topic)
-            ));
-        }
+        let done = if self.dry_run { "would delete" } else { "deleted" };
+        output::text_or_json(&format!("{done} {}", describe(&topic)), topic);
         Ok(())
     }
 }
@@ -180,8 +169,7 @@ impl List {
             json::print_either(document["topics"].clone(), document);
             return Ok(());
         }
-        let topics = document["topics"].as_array().map_or(&[][..], Vec::as_slice);
-        let rows = topics.iter().map(|topic| {
+        let rows = json::items(&document["topics"]).iter().map(|topic| {
             let cell = |name: &str| output::cell(&topic[name]);
             vec![
                 cell("name"),

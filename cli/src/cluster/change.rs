@@ -1,8 +1,8 @@
 //! `tidemill cluster transfer|rebalance`: moves leaders in a running cluster.
 
 use clap::Args;
-use serde_json::Value;
 
+use super::MOVE_COLUMNS;
 use crate::connection::Connection;
 use crate::{CliError, json, output};
 
@@ -30,11 +30,7 @@ pub struct Rebalance {
 pub fn transfer(arguments: &Transfer) -> Result<(), CliError> {
     let Transfer { partition, to, connection } = arguments;
     let done = connection.post_json(&format!("/cluster/transfer?partition={partition}&to={to}"))?;
-    if json::is_requested() {
-        json::print(done);
-    } else {
-        output::line(&format!("broker {to} is now the leader of partition {partition}"));
-    }
+    output::text_or_json(&format!("broker {to} is now the leader of partition {partition}"), done);
     Ok(())
 }
 
@@ -46,11 +42,7 @@ pub fn rebalance(arguments: &Rebalance) -> Result<(), CliError> {
     if json::is_requested() {
         json::print(done);
     } else {
-        let cells = |keys: [&'static str; 3]| {
-            move |item: &Value| keys.iter().map(|key| output::cell(&item[*key])).collect::<Vec<_>>()
-        };
-        let rows: Vec<_> = moved.iter().map(cells(["partition", "from", "to"])).collect();
-        output::table(&["PARTITION", "FROM", "TO"], &rows);
+        output::field_table(&MOVE_COLUMNS, &moved);
     }
     match failed.first() {
         None => Ok(()),

@@ -6,6 +6,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use tidemill_core::time::Clock;
 
+use super::MOVE_COLUMNS;
 use super::status::rows;
 use crate::connection::Connection;
 use crate::{CliError, json, output};
@@ -52,7 +53,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         output::table(&["PARTITION", "ACTION", "SURVIVORS", "REASON"], &partitions);
         output::line(&format!("remaining brokers: {}", output::cell(&plan["brokers"])));
         output::line("replicas afterward:");
-        output::table(&["PARTITION", "FROM", "TO"], &rows(&plan, "moves", &["partition", "from", "to"]));
+        output::field_table(&MOVE_COLUMNS, json::items(&plan["moves"]));
     }
     if *dry_run {
         print_progress("this was a dry run; nothing was changed");

@@ -7,6 +7,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use tidemill_core::time::Clock;
 
+use super::MOVE_COLUMNS;
 use crate::connection::Connection;
 use crate::{CliError, json, output};
 
@@ -109,11 +110,8 @@ fn cancel_change(options: &Options) -> Result<(), CliError> {
     let (is_cancelled, has_moves) =
         (response["cancelled"] == true, !json::items(&response["moves"]).is_empty());
     if !is_cancelled && !has_moves {
-        if json::is_requested() {
-            json::print(response);
-        } else {
-            output::line("there is nothing to cancel: the last change is finished or already cancelled");
-        }
+        let text = "there is nothing to cancel: the last change is finished or already cancelled";
+        output::text_or_json(text, response);
         return Ok(());
     }
     if !json::is_requested() {
@@ -143,39 +141,30 @@ fn finish(mut done: Value, arguments: &Options) -> Result<(), CliError> {
     }
     if waits {
         // The cluster goes on with an accepted change even if this command fails.
-        let later = |what: &str, error: CliError| error.context(what);
         wait(arguments)
-            .map_err(|error| later("the change was accepted and continues in the background", error))?;
+            .map_err(|error| error.context("the change was accepted and continues in the background"))?;
         let leaders = connection.post_json("/cluster/rebalance");
         let moved = "the partitions have moved, but rebalancing failed; run `tidemill cluster rebalance`";
-        done["leaders"] = leaders.map_err(|error| later(moved, error))?;
+        done["leaders"] = leaders.map_err(|error| error.context(moved))?;
     }
     done[if waits { "moved" } else { "moves" }] = planned.clone();
     if json::is_requested() {
         json::print(done);
         return Ok(());
     }
-    let rows = |list: &Value| -> Vec<Vec<String>> {
-        let items = list.as_array().map_or(&[][..], Vec::as_slice);
-        items
-            .iter()
-            .map(|it| ["partition", "from", "to"].map(|key| output::cell(&it[key])).to_vec())
-            .collect()
-    };
     output::line(&format!("brokers: {}", output::cell(&done["brokers"])));
     if let added @ [_, ..] = json::items(&done["newPartitions"]) {
         output::line(if waits { "partitions added:" } else { "partitions to add:" });
-        let cells = |it: &Value| ["partition", "replicas"].map(|key| output::cell(&it[key])).to_vec();
-        output::table(&["PARTITION", "REPLICAS"], &added.iter().map(cells).collect::<Vec<_>>());
+        output::field_table(&[("PARTITION", "partition"), ("REPLICAS", "replicas")], added);
     }
     output::line(if waits { "partitions moved:" } else { "partitions to move:" });
-    output::table(&["PARTITION", "FROM", "TO"], &rows(&planned));
+    output::field_table(&MOVE_COLUMNS, json::items(&planned));
     if arguments.dry_run {
         output::line("this was a dry run; nothing was changed");
     }
     if waits {
         output::line("leaders moved:");
-        output::table(&["PARTITION", "FROM", "TO"], &rows(&done["leaders"]["moved"]));
+        output::field_table(&MOVE_COLUMNS, json::items(&done["leaders"]["moved"]));
     }
     Ok(())
 }
@@ -202,8 +191,7 @@ fn progress(cluster: &Value) -> String {
 
 /// Describes the moves that are blocked, and why. Empty if there are none.
 fn held_up(moves: &Value) -> String {
-    let moves = moves.as_array().map_or(&[][..], Vec::as_slice);
-    let lacking = moves.iter().filter_map(|it| Some((&it["partition"], it["lacks"].as_str()?)));
+    let lacking = json::items(moves).iter().filter_map(|it| Some((&it["partition"], it["lacks"].as_str()?)));
     let told = lacking.map(|(partition, lacks)| format!("partition {partition} is waiting for {lacks}"));
     told.collect::<Vec<_>>().join(", ")
 }

@@ -13,6 +13,9 @@ use clap::{Args, Subcommand};
 
 use super::CliError;
 
+/// The columns of a table of replicas or leaders that move.
+const MOVE_COLUMNS: [(&str, &str); 3] = [("PARTITION", "partition"), ("FROM", "from"), ("TO", "to")];
+
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {

@@ -6,6 +6,17 @@ use serde_json::Value;
 use crate::connection::Connection;
 use crate::{CliError, json, output};
 
+const PARTITION_COLUMNS: [(&str, &str); 8] = [
+    ("PARTITION", "partition"),
+    ("TOPIC", "topic"),
+    ("LEADER", "leader"),
+    ("TERM", "term"),
+    ("PREFERRED", "preferredLeader"),
+    ("REPLICAS", "replicas"),
+    ("NOT FOLLOWING", "notFollowing"),
+    ("SURVIVES LOSING", "survives"),
+];
+
 /// Command-line options.
 #[derive(Args, Debug)]
 pub struct Arguments {
@@ -14,8 +25,7 @@ pub struct Arguments {
 }
 
 pub(super) fn rows(document: &Value, list: &str, columns: &[&str]) -> Vec<Vec<String>> {
-    let items = document[list].as_array().map_or(&[][..], Vec::as_slice);
-    items.iter().map(|item| columns.iter().map(|column| output::cell(&item[*column])).collect()).collect()
+    output::rows(json::items(&document[list]), columns)
 }
 
 /// Describes the `survives` field of a partition.
@@ -47,21 +57,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     for partition in document["partitions"].as_array_mut().into_iter().flatten() {
         partition["survives"] = survives(&partition["survives"]).into();
     }
-    let columns =
-        ["partition", "topic", "leader", "term", "preferredLeader", "replicas", "notFollowing", "survives"];
-    output::table(
-        &[
-            "PARTITION",
-            "TOPIC",
-            "LEADER",
-            "TERM",
-            "PREFERRED",
-            "REPLICAS",
-            "NOT FOLLOWING",
-            "SURVIVES LOSING",
-        ],
-        &rows(&document, "partitions", &columns),
-    );
+    output::field_table(&PARTITION_COLUMNS, json::items(&document["partitions"]));
     let preferred: Vec<String> = json::items(&document["preferredZones"]).iter().map(output::cell).collect();
     if !preferred.is_empty() {
         output::line("");

@@ -27,10 +27,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         json::print(cluster);
         return Ok(());
     }
-    let rows = cluster["brokers"].as_array().map_or(&[][..], Vec::as_slice).iter();
-    let rows =
-        rows.map(|it| ["nodeId", "state", "version", "formats"].map(|key| output::cell(&it[key])).to_vec());
-    output::table(&["NODE", "STATE", "RELEASE", "FORMATS"], &rows.collect::<Vec<_>>());
+    let columns = [("NODE", "nodeId"), ("STATE", "state"), ("RELEASE", "version"), ("FORMATS", "formats")];
+    output::field_table(&columns, json::items(&cluster["brokers"]));
     output::line("");
     output::line(&summary(&cluster["formats"]));
     Ok(())

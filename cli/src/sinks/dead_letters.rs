@@ -25,8 +25,7 @@ pub fn list(connection: &Connection, name: &str) -> Result<(), CliError> {
         return check(errors).map(|()| json::print(listing.clone()));
     }
     let fields = ["broker", "partition", "position", "valueType", "intent", "reason"];
-    let rows: Vec<_> =
-        items.iter().map(|item| fields.iter().map(|field| output::cell(&item[*field])).collect()).collect();
+    let rows = output::rows(items, &fields);
     output::table(&["BROKER", "PARTITION", "POSITION", "VALUE TYPE", "INTENT", "REASON"], &rows);
     if listing["total"] != items.len() {
         output::note(&format!("showing {} of {} dead letters", items.len(), listing["total"]));
@@ -57,10 +56,7 @@ pub fn replay(connection: &Connection, name: &str) -> Result<(), CliError> {
         );
         return Err(CliError::Coded(Code::FailedPrecondition, message));
     }
-    if json::is_requested() {
-        json::print(json!({"sink": name, "delivered": delivered}));
-    } else {
-        output::line(&format!("delivered {delivered} dead letters"));
-    }
+    let data = json!({"sink": name, "delivered": delivered});
+    output::text_or_json(&format!("delivered {delivered} dead letters"), data);
     Ok(())
 }
