@@ -11,6 +11,7 @@ use std::time::Duration;
 use clap::Args;
 use http::request::Builder;
 use http::{Method, Request};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use tidemill_core::address::BrokerAddress;
 use tidemill_grpc::Client;
@@ -120,15 +121,21 @@ pub async fn grpc_client(
 
 /// Percent-encodes a text for the query of a URL.
 pub fn in_query(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, ESCAPED).to_string()
+}
+
+/// The body of a request.
+struct Content<'a> {
+    media_type: &'a str,
+    bytes: Vec<u8>,
+}
+
+impl Content<'_> {
+    /// A JSON document, or no body if the text is empty.
+    fn json(text: String) -> Option<Self> {
+        (!text.is_empty()).then(|| Self { media_type: "application/json", bytes: text.into() })
     }
-    encoded
 }
 
 fn request(method: Method, address: &BrokerAddress, path: &str) -> Builder {
@@ -236,9 +243,13 @@ impl Connection {
         &self,
         address: &BrokerAddress,
         request: Builder,
-        body: Vec<u8>,
+        content: Option<Content<'_>>,
         timeout: Option<Duration>,
     ) -> Result<impl Read + use<>, CliError> {
+        let (request, body) = match content {
+            Some(Content { media_type, bytes }) => (request.header("content-type", media_type), bytes),
+            None => (request, Vec::new()),
+        };
         let (response, body) =
             self.exchange(address, self.with_credentials(address, request)?, body, timeout)?;
         if response.status.is_success() {
@@ -250,15 +261,30 @@ impl Connection {
         Err(CliError::with_reason(response.status.as_u16(), &String::from_utf8_lossy(&body), reason))
     }
 
-    fn send_empty(&self, method: Method, path: &str) -> Result<impl Read + use<>, CliError> {
-        let address = self.http_address(discovery::PROBE_TIMEOUT)?;
-        self.send(&address, request(method, &address, path), Vec::new(), None)
+    fn send_to_broker(
+        &self,
+        method: Method,
+        path: &str,
+        content: Option<Content<'_>>,
+        timeout: Option<Duration>,
+    ) -> Result<impl Read + use<>, CliError> {
+        let address = self.http_address(timeout.unwrap_or(discovery::PROBE_TIMEOUT))?;
+        self.send(&address, request(method, &address, path), content, timeout)
+    }
+
+    fn send_to_topic(
+        &self,
+        method: Method,
+        path: &str,
+        content: Option<Content<'_>>,
+    ) -> Result<impl Read + use<>, CliError> {
+        let address = self.http_endpoint()?;
+        self.send(&address, self.with_topic(request(method, &address, path)), content, None)
     }
 
     /// Sends a POST request without a body, and returns the JSON response.
     pub fn post_json(&self, path: &str) -> Result<Value, CliError> {
-        let address = self.http_address(discovery::PROBE_TIMEOUT)?;
-        json_of(self.send(&address, request(Method::POST, &address, path), Vec::new(), None)?)
+        json_of(self.send_to_broker(Method::POST, path, None, None)?)
     }
 
     /// Sends a JSON document to the topic in a POST request, and returns the JSON response.
@@ -272,63 +298,38 @@ impl Connection {
     }
 
     /// Like [`Self::post_body`], for any media type.
-    pub fn post_bytes(&self, path: &str, content_type: &str, body: Vec<u8>) -> Result<Value, CliError> {
-        let address = self.http_address(discovery::PROBE_TIMEOUT)?;
-        let request = self.with_topic(request(Method::POST, &address, path));
-        json_of(self.send(&address, request.header("content-type", content_type), body, None)?)
-    }
-
-    fn send_to_topic(&self, method: Method, path: &str) -> Result<impl Read + use<>, CliError> {
-        let address = self.http_address(discovery::PROBE_TIMEOUT)?;
-        self.send(&address, self.with_topic(request(method, &address, path)), Vec::new(), None)
+    pub fn post_bytes(&self, path: &str, media_type: &str, bytes: Vec<u8>) -> Result<Value, CliError> {
+        json_of(self.send_to_topic(Method::POST, path, Some(Content { media_type, bytes }))?)
     }
 
     /// Sends a GET request to the topic, and returns the body of the response.
     pub fn get_bytes(&self, path: &str) -> Result<Vec<u8>, CliError> {
-        bytes_of(self.send_to_topic(Method::GET, path)?)
+        bytes_of(self.send_to_topic(Method::GET, path, None)?)
     }
 
     /// Sends a GET request with a timeout, and returns the body of the response.
     pub fn get_bytes_within(&self, path: &str, timeout: Duration) -> Result<Vec<u8>, CliError> {
-        let address = self.http_address(timeout)?;
-        bytes_of(self.send(&address, request(Method::GET, &address, path), Vec::new(), Some(timeout))?)
+        bytes_of(self.send_to_broker(Method::GET, path, None, Some(timeout))?)
     }
 
     /// Sends a DELETE request to the topic.
     pub fn delete_in_topic(&self, path: &str) -> Result<(), CliError> {
-        self.send_to_topic(Method::DELETE, path).map(drop)
+        self.send_to_topic(Method::DELETE, path, None).map(drop)
     }
 
     /// Sends a request to the topic, with a JSON document unless `body` is empty. Returns the JSON response; null for none.
     pub fn request_json(&self, method: Method, path: &str, body: String) -> Result<Value, CliError> {
-        let address = self.http_address(discovery::PROBE_TIMEOUT)?;
-        let request = self.with_topic(request(method, &address, path));
-        let response = match body.is_empty() {
-            true => self.send(&address, request, Vec::new(), None)?,
-            false => {
-                self.send(&address, request.header("content-type", "application/json"), body.into(), None)?
-            }
-        };
-        json_of(response)
+        json_of(self.send_to_topic(method, path, Content::json(body))?)
     }
 
     /// Sends a JSON document in a POST request that does not depend on the topic and has no result.
     pub fn post_command(&self, path: &str, body: &Value) -> Result<(), CliError> {
-        let address = self.http_address(discovery::PROBE_TIMEOUT)?;
-        let request = request(Method::POST, &address, path).header("content-type", "application/json");
-        self.send(&address, request, body.to_string().into(), None).map(drop)
+        self.send_to_broker(Method::POST, path, Content::json(body.to_string()), None).map(drop)
     }
 
     /// Sends a JSON document in a PUT request, and returns the JSON response.
     pub fn put_body(&self, path: &str, body: &Value) -> Result<Value, CliError> {
-        let address = self.http_address(discovery::PROBE_TIMEOUT)?;
-        let request = self.with_topic(request(Method::PUT, &address, path));
-        json_of(self.send(
-            &address,
-            request.header("content-type", "application/json"),
-            body.to_string().into(),
-            None,
-        )?)
+        self.request_json(Method::PUT, path, body.to_string())
     }
 
     /// Sends a request with a timeout, and with a JSON document unless `body` is empty. Returns the JSON response.
@@ -339,22 +340,12 @@ impl Connection {
         body: String,
         timeout: Duration,
     ) -> Result<Value, CliError> {
-        let address = self.http_address(timeout)?;
-        let request = request(method, &address, path);
-        json_of(match body.is_empty() {
-            true => self.send(&address, request, Vec::new(), Some(timeout)),
-            false => self.send(
-                &address,
-                request.header("content-type", "application/json"),
-                body.into(),
-                Some(timeout),
-            ),
-        }?)
+        json_of(self.send_to_broker(method, path, Content::json(body), Some(timeout))?)
     }
 
     /// Sends a DELETE request.
     pub fn delete(&self, path: &str) -> Result<(), CliError> {
-        self.send_empty(Method::DELETE, path).map(drop)
+        self.send_to_broker(Method::DELETE, path, None, None).map(drop)
     }
 
     /// Requests an optional JSON document, whatever the status of the response. Returns `None` if there is no prompt
@@ -367,12 +358,12 @@ impl Connection {
 
     /// Sends a GET request and returns the JSON response.
     pub fn get_json(&self, path: &str) -> Result<Value, CliError> {
-        json_of(self.send_empty(Method::GET, path)?)
+        json_of(self.send_to_broker(Method::GET, path, None, None)?)
     }
 
     /// Sends a GET request and calls `each` with each line of the response.
     pub fn get_lines(&self, path: &str, mut each: impl FnMut(&str)) -> Result<(), CliError> {
-        let body = self.send_empty(Method::GET, path)?;
+        let body = self.send_to_broker(Method::GET, path, None, None)?;
         for line in std::io::BufReader::new(body).lines() {
             each(&line.map_err(interrupted)?);
         }

@@ -131,7 +131,7 @@ impl Connection {
 
     fn brokers_over_http(&self, address: &BrokerAddress, timeout: Duration) -> Result<Brokers, CliError> {
         let request = self.with_topic(request(Method::GET, address, "/v2/topology"));
-        let topology = json_of(self.send(address, request, Vec::new(), Some(timeout))?)?;
+        let topology = json_of(self.send(address, request, None, Some(timeout))?)?;
         let brokers = json::items(&topology["brokers"]).iter().filter_map(|broker| {
             Some((broker["host"].as_str()?.to_owned(), u16::try_from(broker["port"].as_u64()?).ok()?))
         });
