@@ -21,15 +21,9 @@ use moment::To;
 /// The time between two requests for the state of a running backup.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Command-line options.
-#[derive(Args, Debug)]
-pub struct Arguments {
-    #[command(subcommand)]
-    verb: Verb,
-}
-
+/// Subcommands.
 #[derive(Subcommand, Debug)]
-enum Verb {
+pub enum Verb {
     /// Back up all partitions of a running cluster
     ///
     /// The brokers must have been started with --backup-store. Backups are incremental: only data that is not yet in the
@@ -59,7 +53,7 @@ enum Verb {
 
 /// Options of `create`.
 #[derive(Args, Debug)]
-struct Create {
+pub struct Create {
     /// Numeric ID of the backup, greater than all earlier IDs [default: the current time, such as 20260131235959]
     id: Option<BackupId>,
     #[command(flatten)]
@@ -80,7 +74,7 @@ struct Place {
 
 /// Options of `list`.
 #[derive(Args, Debug)]
-struct List {
+pub struct List {
     #[command(flatten)]
     place: Place,
     #[command(flatten)]
@@ -89,7 +83,7 @@ struct List {
 
 /// Options of `verify`.
 #[derive(Args, Debug)]
-struct Verify {
+pub struct Verify {
     /// ID of the backup
     id: BackupId,
     #[command(flatten)]
@@ -98,7 +92,7 @@ struct Verify {
 
 /// Options of `delete`.
 #[derive(Args, Debug)]
-struct Delete {
+pub struct Delete {
     /// ID of the backup
     id: BackupId,
     /// Do not ask for confirmation
@@ -112,7 +106,7 @@ struct Delete {
 
 /// Options of `restore`.
 #[derive(Args, Debug)]
-struct RestoreArguments {
+pub struct RestoreArguments {
     /// ID of the backup. With --to, the default is the newest backup before that time
     #[arg(required_unless_present = "to")]
     id: Option<BackupId>,
@@ -424,8 +418,8 @@ fn write_key(path: &Path) -> Result<(), CliError> {
 }
 
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    match &arguments.verb {
+pub fn run(verb: &Verb) -> Result<(), CliError> {
+    match verb {
         Verb::Create(arguments) => create(arguments),
         Verb::List(arguments) => list_all(arguments),
         Verb::Verify(arguments) => check(arguments),

@@ -9,20 +9,11 @@ use super::{CliError, json, output};
 /// Maximum number of failed items that `show` lists.
 const FAILURES_SHOWN: usize = 20;
 
-/// Command-line options.
-#[derive(Args, Debug)]
-pub struct Arguments {
-    #[command(subcommand)]
-    verb: Verb,
-}
-
+/// Subcommands.
 #[derive(Subcommand, Debug)]
-enum Verb {
+pub enum Verb {
     /// List batch operations and their progress, newest first
-    List {
-        #[command(flatten)]
-        connection: Connection,
-    },
+    List(Connection),
     /// Show a batch operation and its failed and skipped items
     Show(OneOperation),
     /// Suspend a batch operation
@@ -40,7 +31,7 @@ enum Verb {
 }
 
 #[derive(Args, Debug)]
-struct OneOperation {
+pub struct OneOperation {
     /// Key of the batch operation
     key: i64,
     #[command(flatten)]
@@ -60,9 +51,9 @@ const COLUMNS: [(&str, &str); 9] = [
 ];
 
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    match &arguments.verb {
-        Verb::List { connection } => {
+pub fn run(verb: &Verb) -> Result<(), CliError> {
+    match verb {
+        Verb::List(connection) => {
             let request =
                 json!({"sort": [{"field": "batchOperationKey", "order": "DESC"}], "page": {"limit": 1_000}});
             let answer = connection.post_body("/v2/batch-operations/search", &request)?;

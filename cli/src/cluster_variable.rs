@@ -13,27 +13,21 @@ const PAGE_ITEMS: usize = 1_000;
 /// The length at which values in the table are cut, in characters.
 const SHOWN_CHARS_MAX: usize = 80;
 
-/// Command-line options.
-#[derive(Args, Debug)]
-pub struct Arguments {
-    #[command(subcommand)]
-    verb: Verb,
-}
-
+/// Subcommands.
 #[derive(Subcommand, Debug)]
-enum Verb {
+pub enum Verb {
     /// Create or update a cluster variable
     Set(Set),
     /// Print the value of a cluster variable
     Get(Variable),
     /// List the global variables and those of your tenants
-    List(List),
+    List(Connection),
     /// Delete a cluster variable
     Delete(Variable),
 }
 
 #[derive(Args, Debug)]
-struct Variable {
+pub struct Variable {
     /// Name of the variable
     name: String,
     /// Tenant that owns the variable, for example `<default>`. Without this option, the variable is global
@@ -44,7 +38,7 @@ struct Variable {
 }
 
 #[derive(Args, Debug)]
-struct Set {
+pub struct Set {
     #[command(flatten)]
     variable: Variable,
     /// The value as JSON. A string needs double quotes, as in '"text"'
@@ -52,17 +46,11 @@ struct Set {
     value: String,
 }
 
-#[derive(Args, Debug)]
-struct List {
-    #[command(flatten)]
-    connection: Connection,
-}
-
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    match &arguments.verb {
+pub fn run(verb: &Verb) -> Result<(), CliError> {
+    match verb {
         Verb::Set(set) => set.run(),
-        Verb::List(list) => list.run(),
+        Verb::List(connection) => list(connection),
         Verb::Get(variable) => {
             let found = variable.send(Method::GET, String::new())?;
             output::result(found.clone(), found["value"].as_str().unwrap_or_default());
@@ -116,32 +104,29 @@ impl Set {
     }
 }
 
-impl List {
-    fn run(&self) -> Result<(), CliError> {
-        let (mut variables, mut after) = (Vec::new(), Value::Null);
-        loop {
-            let body = json!({"sort": [{"field": "name"}], "page": {"limit": PAGE_ITEMS, "after": after}});
-            let page = self.connection.post_body(&format!("{ROUTE}/search?truncateValues=false"), &body)?;
-            let items = json::items(&page["items"]);
-            variables.extend_from_slice(items);
-            if items.len() < PAGE_ITEMS {
-                break;
-            }
-            after = page["page"]["endCursor"].clone();
+fn list(connection: &Connection) -> Result<(), CliError> {
+    let (mut variables, mut after) = (Vec::new(), Value::Null);
+    loop {
+        let body = json!({"sort": [{"field": "name"}], "page": {"limit": PAGE_ITEMS, "after": after}});
+        let page = connection.post_body(&format!("{ROUTE}/search?truncateValues=false"), &body)?;
+        let items = json::items(&page["items"]);
+        variables.extend_from_slice(items);
+        if items.len() < PAGE_ITEMS {
+            break;
         }
-        if json::is_requested() {
-            json::print(variables.into());
-            return Ok(());
-        }
-        let row = |variable: &Value| {
-            let value = variable["value"].as_str().unwrap_or_default();
-            let cut =
-                value.char_indices().nth(SHOWN_CHARS_MAX).map(|(end, _)| format!("{}...", &value[..end]));
-            let mut cells = ["name", "scope", "tenantId"].map(|name| output::cell(&variable[name])).to_vec();
-            cells.push(cut.unwrap_or_else(|| value.to_owned()));
-            cells
-        };
-        output::table(&["NAME", "SCOPE", "TENANT", "VALUE"], &variables.iter().map(row).collect::<Vec<_>>());
-        Ok(())
+        after = page["page"]["endCursor"].clone();
     }
+    if json::is_requested() {
+        json::print(variables.into());
+        return Ok(());
+    }
+    let row = |variable: &Value| {
+        let value = variable["value"].as_str().unwrap_or_default();
+        let cut = value.char_indices().nth(SHOWN_CHARS_MAX).map(|(end, _)| format!("{}...", &value[..end]));
+        let mut cells = ["name", "scope", "tenantId"].map(|name| output::cell(&variable[name])).to_vec();
+        cells.push(cut.unwrap_or_else(|| value.to_owned()));
+        cells
+    };
+    output::table(&["NAME", "SCOPE", "TENANT", "VALUE"], &variables.iter().map(row).collect::<Vec<_>>());
+    Ok(())
 }

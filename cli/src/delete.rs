@@ -1,21 +1,15 @@
 //! `tidemill delete`: deletes a deployed resource, or the history of a finished process instance.
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use serde_json::json;
 use tidemill_grpc::proto::gateway::DeleteResourceRequest;
 
 use super::connection::{Connection, block_on};
 use super::{CliError, output};
 
-/// Command-line options.
-#[derive(Args, Debug)]
-pub struct Arguments {
-    #[command(subcommand)]
-    target: Target,
-}
-
+/// Subcommands.
 #[derive(Subcommand, Debug)]
-enum Target {
+pub enum Verb {
     /// Delete one version of a process, DMN file or form
     ///
     /// Running instances of a process definition continue, but no new ones can be created. If you delete the latest version,
@@ -45,10 +39,10 @@ enum Target {
 }
 
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    match &arguments.target {
-        Target::Resource { key, history, connection } => delete_resource(connection, *key, *history),
-        Target::Instance { key, connection } => delete_instance(connection, *key),
+pub fn run(verb: &Verb) -> Result<(), CliError> {
+    match verb {
+        Verb::Resource { key, history, connection } => delete_resource(connection, *key, *history),
+        Verb::Instance { key, connection } => delete_instance(connection, *key),
     }
 }
 

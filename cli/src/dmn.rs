@@ -10,15 +10,9 @@ use tidemill_feel::MessagePackMap;
 use super::feel::{Surroundings, answer_lines};
 use super::{CliError, files, json, output};
 
-/// Command-line options.
-#[derive(Args, Debug)]
-pub struct Arguments {
-    #[command(subcommand)]
-    verb: DmnVerb,
-}
-
+/// Subcommands.
 #[derive(Subcommand, Debug)]
-enum DmnVerb {
+pub enum Verb {
     /// Evaluate a decision in a DMN file
     Eval(Eval),
     /// Evaluate conformance test cases from standard input, one per line
@@ -30,7 +24,7 @@ enum DmnVerb {
 }
 
 #[derive(Args, Debug)]
-struct Eval {
+pub struct Eval {
     /// DMN file
     #[arg(value_name = "FILE")]
     file: PathBuf,
@@ -42,10 +36,10 @@ struct Eval {
 }
 
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    match &arguments.verb {
-        DmnVerb::Eval(eval) => evaluate(eval),
-        DmnVerb::Corpus { root } => {
+pub fn run(verb: &Verb) -> Result<(), CliError> {
+    match verb {
+        Verb::Eval(eval) => evaluate(eval),
+        Verb::Corpus { root } => {
             let mut corpus = Corpus::new(|model: &str| {
                 let path = root.join(model);
                 let path = if path.exists() { path } else { root.join("dmn-tck").join(model) };

@@ -12,15 +12,9 @@ use serde_json::{Value, json};
 use super::connection::{Connection, in_query};
 use super::{CliError, files, json, output};
 
-/// Command-line options.
-#[derive(Args, Debug)]
-pub struct Arguments {
-    #[command(subcommand)]
-    verb: Verb,
-}
-
+/// Subcommands.
 #[derive(Subcommand, Debug)]
-enum Verb {
+pub enum Verb {
     /// Store a file, and print its reference as JSON
     ///
     /// Pass the reference to a process as a variable. It is also needed to download the document.
@@ -28,7 +22,7 @@ enum Verb {
     /// Save a document to a file
     Download(Download),
     /// List the documents of all your tenants, or of the topic's tenant
-    List(List),
+    List(Connection),
     /// Print a temporary download URL. This requires an S3 document store
     Link(Link),
     /// Delete a document
@@ -36,7 +30,7 @@ enum Verb {
 }
 
 #[derive(Args, Debug)]
-struct Upload {
+pub struct Upload {
     /// File to upload
     file: PathBuf,
     /// ID of the document [default: a random UUID]
@@ -56,7 +50,7 @@ struct Upload {
 }
 
 #[derive(Args, Debug)]
-struct Target {
+pub struct Target {
     /// ID of the document, its reference as JSON, or @FILE with the reference
     document: String,
     /// Store of the document, if you specify only its ID [default: the store of the topic's or the user's tenant]
@@ -67,7 +61,7 @@ struct Target {
 }
 
 #[derive(Args, Debug)]
-struct Download {
+pub struct Download {
     #[command(flatten)]
     target: Target,
     /// File to write, or - for standard output
@@ -78,7 +72,7 @@ struct Download {
 }
 
 #[derive(Args, Debug)]
-struct Link {
+pub struct Link {
     #[command(flatten)]
     target: Target,
     /// Content hash of the document, if you specify only its ID
@@ -89,18 +83,12 @@ struct Link {
     time_to_live: u32,
 }
 
-#[derive(Args, Debug)]
-struct List {
-    #[command(flatten)]
-    connection: Connection,
-}
-
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    match &arguments.verb {
+pub fn run(verb: &Verb) -> Result<(), CliError> {
+    match verb {
         Verb::Upload(upload) => upload.run(),
         Verb::Download(download) => download.run(),
-        Verb::List(list) => list.run(),
+        Verb::List(connection) => list(connection),
         Verb::Link(Link { target, hash, time_to_live }) => {
             let (_, path) = target.path("/links", hash.as_deref())?;
             let link = target
@@ -225,34 +213,32 @@ impl Download {
     }
 }
 
-impl List {
-    fn run(&self) -> Result<(), CliError> {
-        let (mut references, mut after) = (Vec::new(), Some(String::new()));
-        while let Some(cursor) = after {
-            let path = format!("/documents?after={}", in_query(&cursor));
-            let page = self.connection.request_json(Method::GET, &path, String::new())?;
-            references.extend_from_slice(json::items(&page["documents"]));
-            after = page["next"].as_str().map(str::to_owned);
-        }
-        if json::is_requested() {
-            print_json(json!({"items": references}));
-            return Ok(());
-        }
-        let row = |reference: &Value| {
-            let metadata = &reference["metadata"];
-            let cells = [
-                &reference["documentId"],
-                &reference["storeId"],
-                &metadata["fileName"],
-                &metadata["size"],
-                &metadata["expiresAt"],
-            ];
-            cells.map(output::cell).to_vec()
-        };
-        output::table(
-            &["DOCUMENT", "STORE", "FILE", "BYTES", "EXPIRES"],
-            &references.iter().map(row).collect::<Vec<_>>(),
-        );
-        Ok(())
+fn list(connection: &Connection) -> Result<(), CliError> {
+    let (mut references, mut after) = (Vec::new(), Some(String::new()));
+    while let Some(cursor) = after {
+        let path = format!("/documents?after={}", in_query(&cursor));
+        let page = connection.request_json(Method::GET, &path, String::new())?;
+        references.extend_from_slice(json::items(&page["documents"]));
+        after = page["next"].as_str().map(str::to_owned);
     }
+    if json::is_requested() {
+        print_json(json!({"items": references}));
+        return Ok(());
+    }
+    let row = |reference: &Value| {
+        let metadata = &reference["metadata"];
+        let cells = [
+            &reference["documentId"],
+            &reference["storeId"],
+            &metadata["fileName"],
+            &metadata["size"],
+            &metadata["expiresAt"],
+        ];
+        cells.map(output::cell).to_vec()
+    };
+    output::table(
+        &["DOCUMENT", "STORE", "FILE", "BYTES", "EXPIRES"],
+        &references.iter().map(row).collect::<Vec<_>>(),
+    );
+    Ok(())
 }

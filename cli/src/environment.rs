@@ -45,8 +45,7 @@ pub fn without_empty(verb: Command) -> Command {
         |argument: &Arg| argument.get_env().and_then(std::env::var_os).is_some_and(|value| value.is_empty());
     let verb =
         verb.mut_args(|argument| if is_empty(&argument) { argument.env(None::<&str>) } else { argument });
-    let below: Vec<String> = verb.get_subcommands().map(|verb| verb.get_name().to_owned()).collect();
-    below.into_iter().fold(verb, |verb, name| verb.mut_subcommand(name, without_empty))
+    verb.mut_subcommands(without_empty)
 }
 
 /// Environment variables of this process that are named like settings, but that no subcommand reads.

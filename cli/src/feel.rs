@@ -12,34 +12,22 @@ use tidemill_model::encoding;
 use super::{CliError, json, output, variables};
 use tidemill_broker::config::TimeZone;
 
-/// Command-line options.
-#[derive(Args, Debug)]
-pub struct Arguments {
-    #[command(subcommand)]
-    verb: FeelVerb,
-}
-
+/// Subcommands.
 #[derive(Subcommand, Debug)]
-enum FeelVerb {
+pub enum Verb {
     /// Evaluate one expression
     Eval(Eval),
     /// Evaluate expressions interactively, one per line
-    Repl(Repl),
+    Repl(Surroundings),
     /// Evaluate conformance test cases from standard input, one per line
     Corpus,
 }
 
 #[derive(Args, Debug)]
-struct Eval {
+pub struct Eval {
     /// Expression to evaluate, with or without a leading `=`, or `-` to read it from standard input
     #[arg(value_name = "EXPRESSION", allow_hyphen_values = true)]
     expression: String,
-    #[command(flatten)]
-    surroundings: Surroundings,
-}
-
-#[derive(Args, Debug)]
-struct Repl {
     #[command(flatten)]
     surroundings: Surroundings,
 }
@@ -86,9 +74,9 @@ impl Surroundings {
 }
 
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    match &arguments.verb {
-        FeelVerb::Eval(eval) => {
+pub fn run(verb: &Verb) -> Result<(), CliError> {
+    match verb {
+        Verb::Eval(eval) => {
             let is_from_stdin = eval.expression == "-";
             let environment = eval.surroundings.environment()?;
             let document = eval.surroundings.document(is_from_stdin)?;
@@ -101,8 +89,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             output::text_or_json(&text, serde_json::json!({"value": value, "text": text}));
             Ok(())
         }
-        FeelVerb::Repl(repl) => run_repl(&repl.surroundings),
-        FeelVerb::Corpus => corpus(),
+        Verb::Repl(surroundings) => run_repl(surroundings),
+        Verb::Corpus => answer_lines(tidemill_feel::corpus::answer_line),
     }
 }
 
@@ -156,10 +144,6 @@ fn run_repl(surroundings: &Surroundings) -> Result<(), CliError> {
         prompt();
     }
     Ok(())
-}
-
-fn corpus() -> Result<(), CliError> {
-    answer_lines(tidemill_feel::corpus::answer_line)
 }
 
 /// Answers each line of stdin with a line on stdout. Invalid UTF-8 is replaced, so that such lines get an answer as

@@ -10,22 +10,16 @@ use super::{CliError, json, output};
 
 const ROUTE: &str = "/v2/job-policies";
 
-/// Command-line options.
-#[derive(Args, Debug)]
-pub struct Arguments {
-    #[command(subcommand)]
-    verb: Verb,
-}
-
+/// Subcommands.
 #[derive(Subcommand, Debug)]
-enum Verb {
+pub enum Verb {
     /// Create or change the policy of a job type
     ///
     /// Settings that you do not specify keep their values, and the value `none` removes one. The command returns when all
     /// partitions enforce the policy. It also applies to jobs that already exist.
     Set(Box<Set>),
     /// List the policies of a topic, with the numbers of active and waiting jobs
-    List(List),
+    List(Connection),
     /// Remove the policy of a job type
     Remove(JobType),
     /// Stop giving the jobs of a type to workers. Activated jobs continue
@@ -35,7 +29,7 @@ enum Verb {
 }
 
 #[derive(Args, Debug)]
-struct JobType {
+pub struct JobType {
     /// Job type
     #[arg(value_name = "TYPE")]
     job_type: String,
@@ -44,13 +38,7 @@ struct JobType {
 }
 
 #[derive(Args, Debug)]
-struct List {
-    #[command(flatten)]
-    connection: Connection,
-}
-
-#[derive(Args, Debug)]
-struct Set {
+pub struct Set {
     #[command(flatten)]
     target: JobType,
     #[command(flatten)]
@@ -101,8 +89,8 @@ struct Settings {
 }
 
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    match &arguments.verb {
+pub fn run(verb: &Verb) -> Result<(), CliError> {
+    match verb {
         Verb::Set(set) => {
             let Ok(Value::Object(mut changes)) = serde_json::to_value(&set.settings) else {
                 unreachable!("it is a struct")
@@ -111,7 +99,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             changes.values_mut().filter(|value| **value == "none").for_each(|value| *value = Value::Null);
             set.target.change(Method::PATCH, "", Value::Object(changes).to_string())
         }
-        Verb::List(List { connection }) => list(connection),
+        Verb::List(connection) => list(connection),
         Verb::Remove(target) => target.change(Method::DELETE, "", String::new()),
         Verb::Pause(target) => target.change(Method::POST, "/pause", String::new()),
         Verb::Resume(target) => target.change(Method::POST, "/resume", String::new()),

@@ -7,21 +7,15 @@ use serde_json::json;
 
 use super::{CliError, json, output};
 
-/// Command-line options.
-#[derive(Args, Debug)]
-pub struct Arguments {
-    #[command(subcommand)]
-    verb: JournalVerb,
-}
-
+/// Subcommands.
 #[derive(Subcommand, Debug)]
-enum JournalVerb {
+pub enum Verb {
     /// Verify the journal of a partition and summarize its contents
     Inspect(Inspect),
 }
 
 #[derive(Args, Debug)]
-struct Inspect {
+pub struct Inspect {
     /// Data directory of the broker. The broker must be stopped
     #[arg(long, env = "TIDEMILL_DATA_DIR", default_value = "tidemill-data", value_name = "DIR")]
     data_dir: PathBuf,
@@ -34,13 +28,8 @@ struct Inspect {
 }
 
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    match &arguments.verb {
-        JournalVerb::Inspect(inspect) => run_inspect(inspect),
-    }
-}
-
-fn run_inspect(inspect: &Inspect) -> Result<(), CliError> {
+pub fn run(verb: &Verb) -> Result<(), CliError> {
+    let Verb::Inspect(inspect) = verb;
     let inspected = tidemill_directory::inspect_journal(&inspect.data_dir, inspect.partition, |line| {
         if inspect.records && json::is_envelope() {
             json::print_record(serde_json::from_str(line).unwrap_or_default());

@@ -140,7 +140,8 @@ enum Verb {
     /// Limit, pause or retry the jobs of a type
     ///
     /// A policy applies to one job type in one topic, across all partitions, brokers and workers.
-    JobPolicy(job_policy::Arguments),
+    #[command(subcommand)]
+    JobPolicy(job_policy::Verb),
     /// Complete a job or a user task
     Complete(complete::Arguments),
     /// Activate elements in an ad-hoc sub-process
@@ -155,9 +156,11 @@ enum Verb {
     /// Set, show and delete cluster variables
     ///
     /// Expressions read a cluster variable as `camunda.vars.env.NAME`. Running instances see a change immediately.
-    ClusterVariable(cluster_variable::Arguments),
+    #[command(subcommand)]
+    ClusterVariable(cluster_variable::Verb),
     /// Upload, download, list and delete documents
-    Document(document::Arguments),
+    #[command(subcommand)]
+    Document(document::Verb),
     /// Start the processes whose start conditions are true
     ///
     /// Evaluates the conditional start events of the latest process versions, and starts an instance for each true condition.
@@ -202,9 +205,11 @@ enum Verb {
     /// Cancel a process instance, or all instances that match a filter
     Cancel(cancel::Arguments),
     /// Delete a deployed resource or a finished process instance
-    Delete(delete::Arguments),
+    #[command(subcommand)]
+    Delete(delete::Verb),
     /// Monitor and control batch operations
-    Batch(batch::Arguments),
+    #[command(subcommand)]
+    Batch(batch::Verb),
     /// Show the health of the partitions, backups and sinks
     ///
     /// The command exits with status 1 if a partition is unhealthy, has no leader, or is missing a replica. Without --wait,
@@ -214,23 +219,28 @@ enum Verb {
     /// For a standby broker, it shows the recovery point, and fails if that broker is not ready for a promotion.
     Status(status::Arguments),
     /// Plan, inspect and change a cluster
-    Cluster(cluster::Arguments),
+    #[command(subcommand)]
+    Cluster(cluster::Verb),
     /// Show the settings of all brokers, or change one for the whole cluster
     Config(config::Arguments),
     /// Create, list and delete topics
-    Topic(topic::Arguments),
+    #[command(subcommand)]
+    Topic(topic::Verb),
     /// Manage the task listeners that apply to all user tasks
     Listeners(listeners::Arguments),
     /// Create, verify, restore and delete backups
-    Backup(backup::Arguments),
+    #[command(subcommand)]
+    Backup(backup::Verb),
     /// Show the lag of a standby cluster, or promote it
-    Standby(standby::Arguments),
+    #[command(subcommand)]
+    Standby(standby::Verb),
     /// Export records to other systems and manage the history
     Sinks(sinks::Arguments),
     /// Show or change the log levels of a running broker
     Log(log::Arguments),
     /// Inspect the journal of a stopped broker
-    Journal(journal::Arguments),
+    #[command(subcommand)]
+    Journal(journal::Verb),
     /// Log in with an OpenID Connect provider
     ///
     /// The token is stored next to the profile, and later commands use it automatically.
@@ -238,13 +248,17 @@ enum Verb {
     /// Log out and delete the stored token
     Logout(login::LogoutArguments),
     /// Manage users and passwords
-    User(user::Arguments),
+    #[command(subcommand)]
+    User(user::Verb),
     /// Show roles and their permissions
-    Role(role::Arguments),
+    #[command(subcommand)]
+    Role(role::Verb),
     /// Evaluate FEEL expressions without a broker
-    Feel(feel::Arguments),
+    #[command(subcommand)]
+    Feel(feel::Verb),
     /// Evaluate DMN decisions without a broker
-    Dmn(dmn::Arguments),
+    #[command(subcommand)]
+    Dmn(dmn::Verb),
     /// Generate load, and verify that every instance completes exactly once
     Load(load::Arguments),
     /// Benchmark a broker or one of its components
@@ -303,16 +317,16 @@ fn main() -> ExitCode {
         Verb::Connectors(arguments) => connectors::run(*arguments),
         Verb::Init(arguments) => init::run(&arguments),
         Verb::Status(arguments) => status::run(&arguments),
-        Verb::Cluster(arguments) => cluster::run(&arguments),
-        Verb::JobPolicy(arguments) => job_policy::run(&arguments),
-        Verb::ClusterVariable(arguments) => cluster_variable::run(&arguments),
-        Verb::Document(arguments) => document::run(&arguments),
-        Verb::Topic(arguments) => topic::run(&arguments),
+        Verb::Cluster(verb) => cluster::run(&verb),
+        Verb::JobPolicy(verb) => job_policy::run(&verb),
+        Verb::ClusterVariable(verb) => cluster_variable::run(&verb),
+        Verb::Document(verb) => document::run(&verb),
+        Verb::Topic(verb) => topic::run(&verb),
         Verb::Listeners(arguments) => listeners::run(&arguments),
         Verb::Login(arguments) => login::run(&arguments),
         Verb::Logout(arguments) => login::logout(&arguments),
-        Verb::User(arguments) => user::run(&arguments),
-        Verb::Role(arguments) => role::run(&arguments),
+        Verb::User(verb) => user::run(&verb),
+        Verb::Role(verb) => role::run(&verb),
         Verb::Check(arguments) => check::run(&arguments),
         Verb::Test(arguments) => test::run(&arguments),
         Verb::Replay(arguments) => replay::run(&arguments),
@@ -328,30 +342,30 @@ fn main() -> ExitCode {
         Verb::SetVariables(arguments) => set_variables::run(&arguments),
         Verb::Modify(arguments) => modify::run(&arguments),
         Verb::Migrate(arguments) => migrate::run(&arguments),
-        Verb::Delete(arguments) => delete::run(&arguments),
+        Verb::Delete(verb) => delete::run(&verb),
         Verb::Suspend(arguments) => suspend::suspend(&arguments),
         Verb::Resume(arguments) => suspend::resume(&arguments),
         Verb::Cancel(arguments) => cancel::run(&arguments),
         Verb::Resolve(arguments) => resolve::run(&arguments),
         Verb::Retry(arguments) => retry::run(&arguments),
-        Verb::Batch(arguments) => batch::run(&arguments),
+        Verb::Batch(verb) => batch::run(&verb),
         Verb::Instance(arguments) => instance::run(&arguments),
         Verb::Incidents(arguments) => incidents::run(&arguments),
         Verb::Search(arguments) => search::run(&arguments),
         Verb::Processes(arguments) => processes::run(&arguments),
-        Verb::Standby(arguments) => standby::run(&arguments),
-        Verb::Backup(arguments) => backup::run(&arguments),
+        Verb::Standby(verb) => standby::run(&verb),
+        Verb::Backup(verb) => backup::run(&verb),
         Verb::Config(arguments) => config::run(&arguments),
         Verb::Sinks(arguments) => sinks::run(&arguments),
         Verb::Records(arguments) => records::run(&arguments),
         Verb::Load(arguments) => load::run(&arguments),
-        Verb::Journal(arguments) => journal::run(&arguments),
+        Verb::Journal(verb) => journal::run(&verb),
         Verb::Doctor(arguments) => doctor::run(&arguments),
         Verb::Log(arguments) => log::run(&arguments),
         Verb::Bench(arguments) => bench::run(&arguments),
         Verb::Sim(arguments) => sim::run(&arguments),
-        Verb::Dmn(arguments) => dmn::run(&arguments),
-        Verb::Feel(arguments) => feel::run(&arguments),
+        Verb::Dmn(verb) => dmn::run(&verb),
+        Verb::Feel(verb) => feel::run(&verb),
         Verb::Completions(arguments) => completions::run(&arguments, help::command()),
         Verb::Manual(arguments) => completions::write_manual(&arguments, help::command()),
     };

@@ -91,9 +91,7 @@ pub fn apply(verb: Command, profile: &BTreeMap<String, String>) -> Command {
             None => argument,
         }
     };
-    let verb = verb.mut_args(told);
-    let below: Vec<String> = verb.get_subcommands().map(|verb| verb.get_name().to_owned()).collect();
-    below.into_iter().fold(verb, |verb, name| verb.mut_subcommand(name, |verb| apply(verb, profile)))
+    verb.mut_args(told).mut_subcommands(|verb| apply(verb, profile))
 }
 
 #[cfg(test)]

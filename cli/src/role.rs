@@ -9,29 +9,23 @@ use tidemill_identity::{EffectivePermissions, Permission};
 
 use super::{CliError, json, output};
 
-/// Command-line options.
-#[derive(Args, Debug)]
-pub struct Arguments {
-    #[command(subcommand)]
-    verb: Verb,
-}
-
+/// Subcommands.
 #[derive(Subcommand, Debug)]
-enum Verb {
+pub enum Verb {
     /// List roles with their permissions
     List(List),
 }
 
 #[derive(Args, Debug)]
-struct List {
+pub struct List {
     /// Also list the custom roles in this users file
     #[arg(long, env = "TIDEMILL_USERS_FILE", value_name = "FILE")]
     users_file: Option<PathBuf>,
 }
 
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let Verb::List(arguments) = &arguments.verb;
+pub fn run(verb: &Verb) -> Result<(), CliError> {
+    let Verb::List(arguments) = verb;
     let directory = arguments.users_file.as_deref().map(Directory::read).transpose();
     let directory = directory.map_err(CliError::other)?.unwrap_or_default();
     let built_in = directory.built_in_roles().map(|role| (role.name, role.effective_permissions()));

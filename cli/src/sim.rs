@@ -93,7 +93,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         Some(name) => vec![Some(find(name)?)],
         None => vec![None],
     };
-    let seeds = seeds_of(arguments)?;
+    let seeds = seeds_of(arguments);
     let brokers = arguments.brokers.or(arguments.full.then_some(3)).map(usize::from);
     #[cfg(feature = "sabotage")]
     let sabotage = arguments.planted()?;
@@ -168,7 +168,7 @@ fn find(name: &str) -> Result<&'static str, CliError> {
     })
 }
 
-fn seeds_of(arguments: &Arguments) -> Result<Vec<u64>, CliError> {
+fn seeds_of(arguments: &Arguments) -> Vec<u64> {
     let mut seeds: Vec<u64> = arguments.seed.into_iter().collect();
     if let Some((from, to)) = arguments.seeds {
         seeds.extend(from..to);
@@ -179,7 +179,7 @@ fn seeds_of(arguments: &Arguments) -> Result<Vec<u64>, CliError> {
     if seeds.is_empty() {
         seeds.push(fresh_seed());
     }
-    Ok(seeds)
+    seeds
 }
 
 /// A random seed. The standard library's hasher has random keys from the operating system.

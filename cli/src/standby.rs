@@ -26,15 +26,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(90);
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_millis(2 * PRIMARY_SILENCE_MS as u64);
 const RESUME: &str = "run the same command again to complete the promotion";
 
-/// Command-line options.
-#[derive(Args, Debug)]
-pub struct Arguments {
-    #[command(subcommand)]
-    verb: Verb,
-}
-
+/// Subcommands.
 #[derive(Subcommand, Debug)]
-enum Verb {
+pub enum Verb {
     /// Show the lag and the problems of the standby brokers
     ///
     /// The command fails if a broker is unavailable, reports a problem, or cannot be promoted yet.
@@ -47,7 +41,7 @@ enum Verb {
 }
 
 #[derive(Args, Debug)]
-struct Brokers {
+pub struct Brokers {
     /// HTTP addresses of all standby brokers, separated by commas. Use https:// for TLS
     #[arg(
         long,
@@ -64,7 +58,7 @@ struct Brokers {
 }
 
 #[derive(Args, Debug)]
-struct Promote {
+pub struct Promote {
     /// Show the plan without changing anything
     #[arg(long)]
     dry_run: bool,
@@ -382,8 +376,8 @@ fn wait_until_promoted(members: &mut [Remote], plan: &Plan, timeout: Duration) -
 }
 
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    match &arguments.verb {
+pub fn run(verb: &Verb) -> Result<(), CliError> {
+    match verb {
         Verb::Status(brokers) => status(brokers),
         Verb::Promote(arguments) => promote(arguments),
     }

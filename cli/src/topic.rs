@@ -10,15 +10,9 @@ use super::connection::Connection;
 use super::{CliError, json, output};
 use tidemill_broker::config::PlacementChoice;
 
-/// Command-line options.
-#[derive(Args, Debug)]
-pub struct Arguments {
-    #[command(subcommand)]
-    command: TopicCommand,
-}
-
+/// Subcommands.
 #[derive(Subcommand, Debug)]
-enum TopicCommand {
+pub enum Verb {
     /// Create a topic
     ///
     /// A topic has its own partitions, deployments, instances, messages and jobs. Clients select it with the `tidemill-topic`
@@ -26,7 +20,7 @@ enum TopicCommand {
     /// effect.
     Create(Create),
     /// List topics and their partitions
-    List(List),
+    List(Connection),
     /// Delete a topic and all its data
     ///
     /// This deletes the topic's deployments, instances, messages and history on all brokers, including records that sinks
@@ -35,7 +29,7 @@ enum TopicCommand {
 }
 
 #[derive(Args, Debug)]
-struct Delete {
+pub struct Delete {
     /// Name of the topic
     name: String,
     /// Show what would be deleted without deleting it
@@ -52,7 +46,7 @@ struct Delete {
 }
 
 #[derive(Args, Debug)]
-struct Create {
+pub struct Create {
     /// Name of the topic: up to 64 letters, digits, periods, underscores and hyphens
     name: String,
     /// Number of partitions
@@ -71,18 +65,12 @@ struct Create {
     connection: Connection,
 }
 
-#[derive(Args, Debug)]
-struct List {
-    #[command(flatten)]
-    connection: Connection,
-}
-
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    match &arguments.command {
-        TopicCommand::Create(create) => create.run(),
-        TopicCommand::List(list) => list.run(),
-        TopicCommand::Delete(delete) => delete.run(),
+pub fn run(verb: &Verb) -> Result<(), CliError> {
+    match verb {
+        Verb::Create(create) => create.run(),
+        Verb::List(connection) => list(connection),
+        Verb::Delete(delete) => delete.run(),
     }
 }
 
@@ -162,27 +150,19 @@ fn partitions_of(topic: &Value) -> String {
     ranges.collect::<Vec<_>>().join(", ")
 }
 
-impl List {
-    fn run(&self) -> Result<(), CliError> {
-        let document = self.connection.get_json("/topics")?;
-        if json::is_requested() {
-            json::print_either(document["topics"].clone(), document);
-            return Ok(());
-        }
-        let rows = json::items(&document["topics"]).iter().map(|topic| {
-            let cell = |name: &str| output::cell(&topic[name]);
-            vec![
-                cell("name"),
-                partitions_of(topic),
-                cell("replicationFactor"),
-                cell("tenant"),
-                cell("placement"),
-            ]
-        });
-        output::table(
-            &["TOPIC", "PARTITIONS", "REPLICATION FACTOR", "TENANT", "PLACEMENT"],
-            &rows.collect::<Vec<_>>(),
-        );
-        Ok(())
+fn list(connection: &Connection) -> Result<(), CliError> {
+    let document = connection.get_json("/topics")?;
+    if json::is_requested() {
+        json::print_either(document["topics"].clone(), document);
+        return Ok(());
     }
+    let rows = json::items(&document["topics"]).iter().map(|topic| {
+        let cell = |name: &str| output::cell(&topic[name]);
+        vec![cell("name"), partitions_of(topic), cell("replicationFactor"), cell("tenant"), cell("placement")]
+    });
+    output::table(
+        &["TOPIC", "PARTITIONS", "REPLICATION FACTOR", "TENANT", "PLACEMENT"],
+        &rows.collect::<Vec<_>>(),
+    );
+    Ok(())
 }

@@ -14,15 +14,9 @@ use crate::connection::{Connection, in_query};
 /// Maximum length of the input with a password. A longer one is refused as a password.
 const STDIN_BYTES_MAX: u64 = 64 * 1024;
 
-/// Command-line options.
-#[derive(Args, Debug)]
-pub struct Arguments {
-    #[command(subcommand)]
-    verb: Verb,
-}
-
+/// Subcommands.
 #[derive(Subcommand, Debug)]
-enum Verb {
+pub enum Verb {
     /// Add a user
     Add(Add),
     /// Reset any user's password
@@ -32,11 +26,11 @@ enum Verb {
     /// Remove a user
     Remove(Remove),
     /// List users with their roles, groups and tenants
-    List(List),
+    List(Target),
 }
 
 #[derive(Args, Debug)]
-struct Target {
+pub struct Target {
     /// Use this users file instead of connecting to a broker. `user add` creates it if it does not exist
     #[arg(long, env = "TIDEMILL_USERS_FILE", value_name = "FILE")]
     users_file: Option<PathBuf>,
@@ -45,7 +39,7 @@ struct Target {
 }
 
 #[derive(Args, Debug)]
-struct Add {
+pub struct Add {
     /// Name of the user
     name: String,
     /// Role to grant: admin, operator, worker, reader, or a custom role. Can be repeated
@@ -69,7 +63,7 @@ struct Add {
 }
 
 #[derive(Args, Debug)]
-struct SetPassword {
+pub struct SetPassword {
     /// Name of the user
     name: String,
     /// Read the new password from the first line of standard input
@@ -82,7 +76,7 @@ struct SetPassword {
 }
 
 #[derive(Args, Debug)]
-struct ChangePassword {
+pub struct ChangePassword {
     /// Read the new password from the first line of standard input
     #[arg(long, required = true)]
     password_stdin: bool,
@@ -93,15 +87,9 @@ struct ChangePassword {
 }
 
 #[derive(Args, Debug)]
-struct Remove {
+pub struct Remove {
     /// Name of the user
     name: String,
-    #[command(flatten)]
-    target: Target,
-}
-
-#[derive(Args, Debug)]
-struct List {
     #[command(flatten)]
     target: Target,
 }
@@ -153,8 +141,8 @@ fn confirm(name: &str, done: &str) -> Result<(), CliError> {
 }
 
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    match &arguments.verb {
+pub fn run(verb: &Verb) -> Result<(), CliError> {
+    match verb {
         Verb::Add(arguments) => add(arguments).and_then(|()| confirm(&arguments.name, "added user")),
         Verb::SetPassword(SetPassword { name, password, target, .. }) => {
             let password = Some(password.read()?);
@@ -183,7 +171,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             }
             confirm(name, "removed user")
         }
-        Verb::List(List { target }) => list(target),
+        Verb::List(target) => list(target),
     }
 }
 

@@ -19,13 +19,6 @@ pub struct Transfer {
     connection: Connection,
 }
 
-/// Options of `rebalance`.
-#[derive(Args, Debug)]
-pub struct Rebalance {
-    #[command(flatten)]
-    connection: Connection,
-}
-
 /// Transfers the leadership of a partition.
 pub fn transfer(arguments: &Transfer) -> Result<(), CliError> {
     let Transfer { partition, to, connection } = arguments;
@@ -35,8 +28,8 @@ pub fn transfer(arguments: &Transfer) -> Result<(), CliError> {
 }
 
 /// Moves the leadership of each partition to its preferred broker.
-pub fn rebalance(arguments: &Rebalance) -> Result<(), CliError> {
-    let done = arguments.connection.post_json("/cluster/rebalance")?;
+pub fn rebalance(connection: &Connection) -> Result<(), CliError> {
+    let done = connection.post_json("/cluster/rebalance")?;
     let list = |name: &str| done[name].as_array().cloned().unwrap_or_default();
     let (moved, failed) = (list("moved"), list("failed"));
     if json::is_requested() {

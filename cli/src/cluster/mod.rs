@@ -9,30 +9,25 @@ mod plan;
 mod status;
 mod upgrade;
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 
 use super::CliError;
+use super::connection::Connection;
 
 /// The columns of a table of replicas or leaders that move.
 const MOVE_COLUMNS: [(&str, &str); 3] = [("PARTITION", "partition"), ("FROM", "from"), ("TO", "to")];
 
-/// Command-line options.
-#[derive(Args, Debug)]
-pub struct Arguments {
-    #[command(subcommand)]
-    verb: Verb,
-}
-
+/// Subcommands.
 #[derive(Subcommand, Debug)]
-enum Verb {
+pub enum Verb {
     /// Preview how partitions would be distributed in a cluster of a given size
     Plan(plan::Arguments),
     /// Show the brokers and the leader of each partition
-    Status(status::Arguments),
+    Status(Connection),
     /// Transfer the leadership of a partition to another replica
     Transfer(change::Transfer),
     /// Transfer the leadership of each partition to its preferred broker
-    Rebalance(change::Rebalance),
+    Rebalance(Connection),
     /// Change the brokers, the replication factor or the preferred zones of a running cluster
     ///
     /// The new replication factor applies to the topic that you specify with --topic, and otherwise to all topics. Use
@@ -99,12 +94,12 @@ enum Verb {
 }
 
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    match &arguments.verb {
+pub fn run(verb: &Verb) -> Result<(), CliError> {
+    match verb {
         Verb::Plan(arguments) => plan::run(arguments),
-        Verb::Status(arguments) => status::run(arguments),
+        Verb::Status(connection) => status::run(connection),
         Verb::Transfer(arguments) => change::transfer(arguments),
-        Verb::Rebalance(arguments) => change::rebalance(arguments),
+        Verb::Rebalance(connection) => change::rebalance(connection),
         Verb::AddNode(arguments) => members::change_one("add-node", arguments),
         Verb::RemoveNode(arguments) => members::change_one("remove-node", arguments),
         Verb::Change(arguments) => members::change(arguments),

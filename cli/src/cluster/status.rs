@@ -1,6 +1,5 @@
 //! `tidemill cluster status`: shows the brokers and the leader of each partition.
 
-use clap::Args;
 use serde_json::Value;
 
 use crate::connection::Connection;
@@ -16,13 +15,6 @@ const PARTITION_COLUMNS: [(&str, &str); 8] = [
     ("NOT FOLLOWING", "notFollowing"),
     ("SURVIVES LOSING", "survives"),
 ];
-
-/// Command-line options.
-#[derive(Args, Debug)]
-pub struct Arguments {
-    #[command(flatten)]
-    connection: Connection,
-}
 
 pub(super) fn rows(document: &Value, list: &str, columns: &[&str]) -> Vec<Vec<String>> {
     output::rows(json::items(&document[list]), columns)
@@ -42,8 +34,8 @@ pub(super) fn survives(tolerance: &Value) -> String {
 }
 
 /// Runs the subcommand.
-pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let mut document = arguments.connection.get_json("/cluster")?;
+pub fn run(connection: &Connection) -> Result<(), CliError> {
+    let mut document = connection.get_json("/cluster")?;
     if json::is_requested() {
         json::print(document);
         return Ok(());
