@@ -37,8 +37,8 @@ pub struct Options {
 pub struct Action<'a> {
     /// The route that creates the batch operation.
     pub path: &'a str,
-    /// Its request.
-    pub request: Map<String, Value>,
+    /// Its request, a JSON object.
+    pub request: Value,
     /// For example `Cancel` and `process instances`.
     pub words: (&'a str, &'a str),
 }
@@ -64,8 +64,8 @@ pub fn run(connection: &Connection, options: &Options, action: Action<'_>) -> Re
         return Err(CliError::Other(text));
     }
     let mut request = action.request;
-    request.insert("planOnly".to_owned(), true.into());
-    let answer = connection.post_body(action.path, &Value::Object(request)).inspect_err(|error| {
+    request["planOnly"] = true.into();
+    let answer = connection.post_body(action.path, &request).inspect_err(|error| {
         if error.has_reason(tidemill_dispatch::Reason::EmptyFilter) {
             output::note(&format!("the filter is empty; use --all to select all {things}"));
         }

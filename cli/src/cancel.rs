@@ -1,7 +1,7 @@
 //! `tidemill cancel`: cancels a process instance, or all instances that match a filter.
 
 use clap::Args;
-use serde_json::{Map, Value, json};
+use serde_json::json;
 use tidemill_grpc::proto::gateway::CancelProcessInstanceRequest;
 
 use super::connection::{Connection, block_on};
@@ -35,7 +35,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let Some(key) = arguments.key else {
         let mut filter = bulk::filter(&arguments.filter, false)?;
         filter.extend(arguments.all.then(|| ("state".to_owned(), json!({"$in": ["ACTIVE", "SUSPENDED"]}))));
-        let request = Map::from_iter([("filter".to_owned(), Value::Object(filter))]);
+        let request = json!({ "filter": filter });
         let path = "/v2/process-instances/cancellation";
         let action = bulk::Action { path, request, words: ("Cancel", "process instances") };
         return bulk::run(&arguments.connection, &arguments.options, action);

@@ -1,7 +1,7 @@
 //! `tidemill retry`: resolves all incidents that match a filter. Jobs without retries get new ones first.
 
 use clap::Args;
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
 use super::connection::Connection;
 use super::{CliError, bulk};
@@ -31,11 +31,9 @@ pub struct Arguments {
 
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let mut request = Map::new();
-    request
-        .insert("incidentFilter".to_owned(), Value::Object(bulk::filter(&arguments.filter, arguments.all)?));
-    request.insert("filter".to_owned(), Value::Object(bulk::filter(&arguments.instances, false)?));
-    request.insert("retries".to_owned(), json!(arguments.retries));
+    let incidents = bulk::filter(&arguments.filter, arguments.all)?;
+    let instances = bulk::filter(&arguments.instances, false)?;
+    let request = json!({"incidentFilter": incidents, "filter": instances, "retries": arguments.retries});
     let path = "/v2/process-instances/incident-resolution";
     let action = bulk::Action { path, request, words: ("Retry", "incidents") };
     bulk::run(&arguments.connection, &arguments.options, action)

@@ -1,7 +1,7 @@
 //! `tidemill suspend` and `tidemill resume`: for one process instance, or for all instances that match a filter.
 
 use clap::Args;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::connection::Connection;
 use super::{CliError, bulk, output};
@@ -43,7 +43,7 @@ fn run(arguments: &Arguments, route: &str, state: &str, (verb, done): (&str, &st
     let Some(key) = arguments.key else {
         let mut filter = bulk::filter(&arguments.filter, false)?;
         filter.extend(arguments.all.then(|| ("state".to_owned(), Value::from(state))));
-        let request = Map::from_iter([("filter".to_owned(), Value::Object(filter))]);
+        let request = json!({ "filter": filter });
         let path = format!("/v2/process-instances/{route}");
         let action = bulk::Action { path: &path, request, words: (verb, "process instances") };
         return bulk::run(&arguments.connection, &arguments.options, action);
