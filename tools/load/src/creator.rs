@@ -7,7 +7,6 @@ use tidemill_grpc::proto::gateway::{
     CreateProcessInstanceRequest, CreateProcessInstanceResponse, CreateProcessInstanceWithResultRequest,
     CreateProcessInstanceWithResultResponse,
 };
-use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use super::calls::{Caller, method};
@@ -96,42 +95,20 @@ pub async fn closed(shared: Rc<Shared>, clients: Vec<Caller>, concurrency: usize
 /// latency.
 pub async fn open(shared: Rc<Shared>, clients: Vec<Caller>, rate: f64, seconds: f64, in_flight_max: usize) {
     let mut due_times = pacer::start(rate, seconds);
-    let room = Rc::new(Semaphore::new(in_flight_max));
     let mut tasks = JoinSet::new();
     let mut number = 0;
     while let Some(due) = due_times.recv().await {
-        let place = room.clone().acquire_owned_local().await;
+        while tasks.try_join_next().is_some() {}
+        if tasks.len() >= in_flight_max {
+            tasks.join_next().await;
+        }
         if shared.is_over() {
             break;
         }
         let shared = shared.clone();
         let mut client = clients[number % clients.len()].clone();
         number += 1;
-        tasks.spawn_local(async move {
-            create_one(&shared, &mut client, due).await;
-            drop(place);
-        });
-        while tasks.try_join_next().is_some() {}
+        tasks.spawn_local(async move { create_one(&shared, &mut client, due).await });
     }
     while tasks.join_next().await.is_some() {}
-}
-
-/// A permit of a semaphore within one thread.
-struct Permit(Rc<Semaphore>);
-
-impl Drop for Permit {
-    fn drop(&mut self) {
-        self.0.add_permits(1);
-    }
-}
-
-trait AcquireLocal {
-    async fn acquire_owned_local(self) -> Permit;
-}
-
-impl AcquireLocal for Rc<Semaphore> {
-    async fn acquire_owned_local(self) -> Permit {
-        self.acquire().await.expect("the semaphore stays open").forget();
-        Permit(self)
-    }
 }
