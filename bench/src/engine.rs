@@ -11,7 +11,7 @@ use tidemill_core::platform::process_cpu_ns;
 use tidemill_record::{HEADER_BYTES, RawRecord};
 
 use crate::lone_engine::{LoneEngine, completion, creation, task};
-use crate::report::{Figure, Group, Latency, Report, Row};
+use crate::report::{Figure, Group, Latency, Report, Row, median};
 
 const PROCESS: &str = "one_task";
 /// Entries of an instance: its creation, and the completion of its job.
@@ -172,10 +172,9 @@ pub fn run(settings: &Settings) -> Measured {
         }
     }
     assert_eq!(follower.engine.digest(), leader.alone.engine.digest(), "both end with the same state");
-    let timed = |figure: usize| {
-        let mut times: Vec<f64> = rounds.iter().map(|round| round[figure]).collect();
-        times.sort_by(f64::total_cmp);
-        Timed { cpu_us: times[times.len() / 2], latency: latencies[figure].clone() }
+    let timed = |figure: usize| Timed {
+        cpu_us: median(rounds.iter().map(|round| round[figure])),
+        latency: latencies[figure].clone(),
     };
     let instances = (settings.instance_count * (settings.round_count as u64 + 1)) as f64;
     Measured {

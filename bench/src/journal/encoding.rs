@@ -15,7 +15,7 @@ use tidemill_core::io::{
 use tidemill_journal::{Identity, Journal, Options};
 
 use super::load::{Payloads, fill_frames, frames_bytes};
-use crate::report::{Figure, Group, Load, Report, Row};
+use crate::report::{Figure, Group, Load, Report, Row, median};
 
 /// Size of the records in a round, about.
 const ROUND_BYTES: usize = 64 * 1024 * 1024;
@@ -224,6 +224,5 @@ fn record_ns(
             results.push(start.elapsed().as_nanos() as f64 / (batches * in_flight) as f64);
         }
     }
-    results.sort_by(f64::total_cmp);
-    Ok(results[results.len() / 2])
+    Ok(median(results.into_iter()))
 }

@@ -15,18 +15,14 @@ use super::{Subject, Work};
 pub const FILE_BYTES: u64 = 64 * 1024 * 1024;
 
 pub(crate) struct Raw {
-    name: String,
+    setup: Setup,
     ring: RawRing,
     file: File,
     buffer: AlignedBuffer,
     length: usize,
     offset: u64,
     work: Work,
-    filling: Filling,
     payloads: Payloads,
-    method: DurableMethod,
-    /// Number of concurrent writes. The records in flight are divided among them.
-    depth: usize,
     /// Number of records per write.
     count: usize,
 }
@@ -48,6 +44,7 @@ pub(crate) struct Setup {
     pub(crate) name: &'static str,
     pub(crate) filling: Filling,
     pub(crate) method: DurableMethod,
+    /// Number of concurrent writes. The records in flight are divided among them.
     pub(crate) depth: usize,
     /// Number of records per write; by default the records in flight divided by the depth.
     pub(crate) count: Option<usize>,
@@ -74,21 +71,7 @@ impl Raw {
         buffer.copy_from_slice(&random_bytes(length));
         let ring = RawRing::new().map_err(|error| error.to_string())?;
         let payloads = Payloads::new(work.record_bytes, work.in_flight);
-        let (name, work) = (name.to_owned(), work.clone());
-        Ok(Self {
-            name,
-            ring,
-            file,
-            buffer,
-            length,
-            offset: 0,
-            work,
-            filling,
-            payloads,
-            method,
-            depth,
-            count,
-        })
+        Ok(Self { setup, ring, file, buffer, length, offset: 0, work: work.clone(), payloads, count })
     }
 
     /// Copies each record to the position of its journal entry.
@@ -112,15 +95,15 @@ impl Raw {
     /// Measures a round with several concurrent writes.
     fn round_concurrent(&mut self, mut meter: Meter) -> Result<Round, String> {
         let count = self.count;
-        let mut sent = vec![Instant::now(); self.depth];
+        let mut sent = vec![Instant::now(); self.setup.depth];
         let mut written = 0;
         let (offset, length) = (&mut self.offset, self.length);
         let done = self.ring.write_overlapped(
             &self.file,
             &self.buffer,
             length,
-            self.method,
-            self.depth,
+            self.setup.method,
+            self.setup.depth,
             |finished| {
                 if let Some(number) = finished {
                     meter.acknowledged(sent[number], count);
@@ -163,25 +146,25 @@ pub fn create_zero_filled(path: &std::path::Path, options: OpenOptions) -> Resul
 
 impl Subject for Raw {
     fn name(&self) -> String {
-        self.name.clone()
+        self.setup.name.to_owned()
     }
 
     fn round(&mut self, time: Duration) -> Result<Round, String> {
         let mut meter = self.work.meter(time);
-        if self.depth > 1 {
+        if self.setup.depth > 1 {
             return self.round_concurrent(meter);
         }
         let mut written = 0;
         while !meter.is_over() {
             let sent = Instant::now();
             let offset = Self::next_offset(&mut self.offset, self.length);
-            match self.filling {
+            match self.setup.filling {
                 Filling::Prepared => {}
                 Filling::Copied => self.copy(),
                 Filling::Framed => fill_frames(&mut self.buffer, offset, &self.payloads, self.work.in_flight),
             }
             self.ring
-                .write(&self.file, offset, &self.buffer, self.length, self.method)
+                .write(&self.file, offset, &self.buffer, self.length, self.setup.method)
                 .map_err(|error| error.to_string())?;
             written += self.length as u64;
             meter.acknowledged(sent, self.count);

@@ -5,7 +5,7 @@ use tidemill_core::histogram::HistogramSnapshot;
 use tidemill_core::io::DurableMethod;
 
 use super::load::Round;
-use crate::report::{Figure, Group, Latency, Load, Report, Row};
+use crate::report::{Figure, Group, Latency, Load, Report, Row, median};
 
 /// The bare ring, with which all others are compared.
 const LIMIT: &str = "raw";
@@ -88,13 +88,6 @@ pub struct Comparisons {
     pub rounds: usize,
     /// The points.
     pub points: Vec<Point>,
-}
-
-fn median(values: impl Iterator<Item = f64>) -> f64 {
-    let mut values: Vec<f64> = values.collect();
-    assert!(!values.is_empty(), "the median of nothing");
-    values.sort_by(f64::total_cmp);
-    values[values.len() / 2]
 }
 
 fn rate(round: &Round) -> f64 {
