@@ -9,6 +9,7 @@ use tidemill_record::value::{DeploymentValue, ProcessInstanceCreationValue, Proc
 
 use super::client::is_open;
 use super::ledger::{InstanceState, JobState, Ledger, number_in};
+use super::report::Counts;
 use tidemill_checks::linear::{Action, EntityKind, Observed, Operation};
 
 /// A client's request.
@@ -139,20 +140,8 @@ pub struct History {
     pub operations: Vec<Operation>,
     /// Refused operations, which must not be executed.
     pub refused: BTreeSet<i64>,
-    /// Acknowledged commands.
-    pub acknowledged_count: u64,
-    /// Rejected commands.
-    pub rejected_count: u64,
-    /// Refused commands.
-    pub refused_count: u64,
-    /// Commands with an unknown outcome.
-    pub unknown_count: u64,
-    /// Answered queries.
-    pub answer_count: u64,
-    /// Commands whose processing failed on purpose.
-    pub poisoned_count: u64,
-    /// Jobs that clients received.
-    pub job_count: u64,
+    /// The numbers of responses by outcome, and of received jobs.
+    pub counts: Counts,
     /// Detected violations.
     pub violations: Vec<String>,
 }
@@ -180,9 +169,9 @@ impl History {
     /// Checks the answer to a client.
     pub fn answered(&mut self, request: &ClientRequest, reply: &Reply, ledger: &Ledger) {
         if let Reply::Query(_) = reply {
-            self.answer_count += 1;
+            self.counts.answers += 1;
         } else {
-            self.acknowledged_count += 1;
+            self.counts.acknowledged += 1;
         }
         let job = |key: &i64| ledger.jobs.get(key).map(|job| job.state);
         match (request, reply) {
@@ -318,7 +307,7 @@ impl History {
     pub fn failed(&mut self, request: &ClientRequest, error: &ApiError, ledger: &Ledger) {
         match error.code {
             ErrorCode::ResourceExhausted | ErrorCode::Unavailable => {
-                self.refused_count += 1;
+                self.counts.refused += 1;
                 if let ClientRequest::Create { operation }
                 | ClientRequest::CreateWithResult { operation }
                 | ClientRequest::Publish { operation, .. } = request
@@ -326,9 +315,9 @@ impl History {
                     self.refused.insert(*operation);
                 }
             }
-            ErrorCode::DeadlineExceeded | ErrorCode::Aborted => self.unknown_count += 1,
+            ErrorCode::DeadlineExceeded | ErrorCode::Aborted => self.counts.unknown += 1,
             ErrorCode::NotFound => {
-                self.rejected_count += 1;
+                self.counts.rejected += 1;
                 let wrong = match request {
                     ClientRequest::Complete { job }
                     | ClientRequest::Fail { job }
@@ -347,7 +336,7 @@ impl History {
                 });
             }
             ErrorCode::FailedPrecondition | ErrorCode::AlreadyExists => {
-                self.rejected_count += 1;
+                self.counts.rejected += 1;
                 if let ClientRequest::Publish { operation, id } = request {
                     self.refused.insert(*operation);
                     let is_right = error.code != ErrorCode::AlreadyExists || ledger.correlations.has_id(*id);
@@ -356,9 +345,9 @@ impl History {
                     });
                 }
             }
-            ErrorCode::InvalidArgument if *request == ClientRequest::Administer => self.rejected_count += 1,
+            ErrorCode::InvalidArgument if *request == ClientRequest::Administer => self.counts.rejected += 1,
             ErrorCode::Internal if matches!(request, ClientRequest::Poison { .. }) => {
-                self.poisoned_count += 1
+                self.counts.poisoned += 1
             }
             code => self.expect(false, request, || format!("{code:?}: {}", error.message)),
         }
@@ -366,7 +355,7 @@ impl History {
 
     /// Checks jobs that a client received.
     pub fn got_job(&mut self, key: i64, ledger: &Ledger) {
-        self.job_count += 1;
+        self.counts.jobs += 1;
         let known = ledger.jobs.get(&key).is_some_and(|job| job.activation_count > 0);
         self.expect(known, &ClientRequest::Complete { job: key }, || {
             "handed out, but not so on the log".to_owned()

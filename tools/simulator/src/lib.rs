@@ -196,13 +196,7 @@ fn run_world(mut world: World, run: impl FnOnce(&mut World) -> Result<(), String
         }
     };
     let mut counts = world.counts.clone();
-    counts.acknowledged += world.history.acknowledged_count;
-    counts.rejected += world.history.rejected_count;
-    counts.refused += world.history.refused_count;
-    counts.unknown += world.history.unknown_count;
-    counts.answers += world.history.answer_count;
-    counts.poisoned += world.history.poisoned_count;
-    counts.jobs += world.history.job_count;
+    counts.add(&world.history.counts);
     counts.instances += world.oracle.ledger.instances.len() as u64;
     counts.timers += world.oracle.ledger.fired_timer_count() as u64;
     world.oracle.ledger.correlations.add_to(&mut counts);

@@ -17,6 +17,7 @@ use tidemill_sinks::SinkPosition;
 use super::catalog::CommittedCatalog;
 use super::copies::Copies;
 use super::ledger::Ledger;
+use super::report::Counts;
 use super::swarm::Swarm;
 use tidemill_partition::Partition;
 
@@ -91,18 +92,12 @@ pub struct Oracle {
     copies: Copies,
     /// Chain values of last entries, by partition, index and term.
     ends: BTreeMap<(u32, u64, u64), u64>,
-    /// Number of elections won.
-    pub election_count: u64,
+    /// The numbers of elections, rollbacks, truncations and compared states.
+    pub counts: Counts,
     /// Number of term changes of replicas.
     pub term_count: u64,
-    /// How often a replica's state was rolled back.
-    pub undo_count: u64,
-    /// How often a log was truncated.
-    pub truncation_count: u64,
     /// State according to the records.
     pub ledger: Ledger,
-    /// How often a replica's state was compared with the replay.
-    pub digest_count: u64,
 }
 
 impl Oracle {
@@ -121,12 +116,9 @@ impl Oracle {
             leaders: BTreeMap::new(),
             copies: Copies::default(),
             ends: BTreeMap::new(),
-            election_count: 0,
+            counts: Counts::default(),
             term_count: 0,
-            undo_count: 0,
-            truncation_count: 0,
             ledger: Ledger::default(),
-            digest_count: 0,
         };
         (1..=partition_count).for_each(|it| oracle.add_log(EngineConfig::new(it, partition_count)));
         oracle
@@ -311,7 +303,7 @@ impl Oracle {
             return Ok(());
         }
         let Some(expected) = log.digests.get(applied as usize - 1) else { return Ok(()) };
-        self.digest_count += 1;
+        self.counts.digests += 1;
         let found = partition.engine().digest();
         if found == *expected {
             return Ok(());
@@ -373,8 +365,8 @@ impl Oracle {
             return told(format!("went back from {before:?} to {now:?}"));
         }
         self.term_count += u64::from(before.term > 0 && now.term > before.term);
-        self.undo_count += u64::from(now.applied < before.applied);
-        self.truncation_count += u64::from(now.last < before.last);
+        self.counts.undos += u64::from(now.applied < before.applied);
+        self.counts.truncations += u64::from(now.last < before.last);
         if now.leads && (!before.leads || now.term != before.term) {
             let first = *self.leaders.entry((id.get(), now.term)).or_insert(host);
             if first != host {
@@ -392,7 +384,7 @@ impl Oracle {
                     now.term, now.last
                 ));
             }
-            self.election_count += 1;
+            self.counts.elections += 1;
         }
         if now.last != before.last || now.term != before.term {
             let end = (id.get(), now.last, journal.last_term().get());

@@ -4,8 +4,6 @@ use std::collections::BTreeMap;
 
 use tidemill_core::exit::ExitCode;
 
-use super::shard_mailbox::ShardMailbox;
-
 macro_rules! counts {
     ($($(#[$meta:meta])* $name:ident),+ $(,)?) => {
         /// Counts of one or more runs.
@@ -199,13 +197,6 @@ impl Counts {
             ExitCode::Damage => self.damage_exits += 1,
             _ => {}
         }
-    }
-
-    /// Adds the counts of a process's mailbox.
-    pub fn add_mailbox(&mut self, mailbox: &ShardMailbox) {
-        self.repeated_messages += mailbox.repeated_count;
-        self.delayed_messages += mailbox.delayed_count;
-        self.lost_messages += mailbox.lost_count;
     }
 }
 

@@ -5,6 +5,7 @@ use tidemill_core::limits::{FRAME_BYTES_MAX, RING_BYTES};
 use tidemill_core::ring::{Consumer, Producer, ring};
 use tidemill_core::wake::waker_for_io;
 
+use super::report::Counts;
 use super::rng::Rng;
 use super::swarm::{MS_NS, Swarm};
 use tidemill_shard::PASSED_FRAME_KIND;
@@ -24,9 +25,7 @@ pub struct ShardMailbox {
     to: Vec<Producer>,
     delayed_frames: Vec<DelayedFrame>,
     /// Numbers of repeated, delayed and lost frames.
-    pub repeated_count: u64,
-    pub delayed_count: u64,
-    pub lost_count: u64,
+    pub counts: Counts,
 }
 
 impl ShardMailbox {
@@ -61,14 +60,14 @@ impl ShardMailbox {
                 // These frames include client requests for new partitions, which no connection repeats.
                 let calm = calm || (swarm.has_changes && frame.kind() == PASSED_FRAME_KIND);
                 if !calm && rng.permille(swarm.loss_permille) {
-                    self.lost_count += 1;
+                    self.counts.lost_messages += 1;
                     continue;
                 }
                 let copies = 1 + usize::from(!calm && rng.permille(swarm.repeat_permille));
-                self.repeated_count += copies as u64 - 1;
+                self.counts.repeated_messages += copies as u64 - 1;
                 for _ in 0..copies {
                     let late = !calm && rng.permille(swarm.delay_permille);
-                    self.delayed_count += u64::from(late);
+                    self.counts.delayed_messages += u64::from(late);
                     let delay_ns = if late { rng.between(MS_NS, 2_000 * MS_NS) } else { 0 };
                     let due_ns = now_ns + delay_ns;
                     self.delayed_frames.push(DelayedFrame {

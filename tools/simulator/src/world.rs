@@ -148,7 +148,7 @@ impl World {
     pub fn run_with_faults(&mut self) -> Result<(), String> {
         let end_ns = self.swarm.faults_ns;
         self.run_until(end_ns)?;
-        while self.history.acknowledged_count < self.swarm.pace && self.now_ns < 2 * end_ns {
+        while self.history.counts.acknowledged < self.swarm.pace && self.now_ns < 2 * end_ns {
             self.run_until(self.now_ns + SECOND_NS)?;
         }
         Ok(())
@@ -367,7 +367,7 @@ impl World {
             if let Some(kept) = process.membership.as_ref().and_then(Membership::take_kept) {
                 place.known = kept;
             }
-            self.counts.add_mailbox(&process.mailbox);
+            self.counts.add(&process.mailbox.counts);
             process.add_to(&mut self.counts);
             if began_wiped && process.is_whole() {
                 place.is_wiped = false;
@@ -385,7 +385,7 @@ impl World {
         for client in self.clients.iter_mut().filter(|client| client.host == host) {
             client.stream = None;
             if let Some((_, request)) = client.call.take() {
-                self.history.unknown_count += 1;
+                self.history.counts.unknown += 1;
                 self.history.note(&request, None, client.asked_ns, None);
                 let numbers = [client.number as i64, request.subject()];
                 self.trace.event(self.now_ns, "unknown", &numbers, || request.name().to_owned());

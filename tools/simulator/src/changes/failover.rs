@@ -241,14 +241,14 @@ impl Outage<'_, '_> {
 
     /// Checks that the survivors work alone, and then replaces some disks of the lost zone.
     fn run_without_zone(&mut self) -> Result<(), String> {
-        let acknowledged = self.operator.world.history.acknowledged_count;
+        let acknowledged = self.operator.world.history.counts.acknowledged;
         let survivors = &self.survivors;
         self.operator.wait_until("the surviving zone to work", |Operator { world, .. }| {
             let is_led = |it: &u32| world.leader_of(*it).is_some_and(|host| survivors.contains(&host));
             let mut replicas = survivors.iter().flat_map(|it| world.hosts[*it].replicas());
             world.oracle.catalog.partitions().iter().all(is_led)
                 && replicas.all(Partition::is_member)
-                && world.history.acknowledged_count > acknowledged + 5
+                && world.history.counts.acknowledged > acknowledged + 5
         })?;
         let world = &mut *self.operator.world;
         for &host in &self.lost {

@@ -7,7 +7,7 @@ impl World {
     fn think_ns(&self) -> u64 {
         let think_ns = self.swarm.think_ns;
         let wanted = u128::from(self.swarm.pace) * u128::from(self.now_ns) / u128::from(self.swarm.faults_ns);
-        let done = u128::from(self.history.acknowledged_count);
+        let done = u128::from(self.history.counts.acknowledged);
         match () {
             () if self.swarm.pace == 0 => think_ns,
             // The client is ahead of its aim by a second.
@@ -38,7 +38,7 @@ impl World {
             // The call has timed out.
             process.gateway.forget(call);
             self.history.note(&request, None, client.asked_ns, None);
-            self.history.unknown_count += 1;
+            self.history.counts.unknown += 1;
             self.counts.dropped_calls += 1;
             let numbers = [number as i64, request.subject()];
             self.trace.event(self.now_ns, "dropped", &numbers, || request.name().to_owned());

@@ -15,7 +15,7 @@ impl World {
         self.heal();
         // If clients could not complete their number of commands during the faults, they do so now.
         let end_ns = self.now_ns + CALM_NS_MAX / 10;
-        while self.history.acknowledged_count < self.swarm.pace && self.now_ns < end_ns {
+        while self.history.counts.acknowledged < self.swarm.pace && self.now_ns < end_ns {
             self.run_until(self.now_ns + SECOND_NS)?;
         }
         self.common.draining = true;
@@ -140,10 +140,7 @@ impl World {
         self.counts.lost_messages += lost;
         self.counts.corruptions += network.corruptions;
         self.counts.broken_connections += network.resets;
-        self.counts.elections += self.oracle.election_count;
-        self.counts.undos += self.oracle.undo_count;
-        self.counts.truncations += self.oracle.truncation_count;
-        self.counts.digests += self.oracle.digest_count;
+        self.counts.add(&self.oracle.counts);
         self.counts.records += self.oracle.ledger.record_count;
         self.counts.entries += self.oracle.entry_count();
         Ok(())
