@@ -190,9 +190,7 @@ impl World {
     pub fn leader_of(&self, partition: u32) -> Option<usize> {
         let members = self.hosts.iter().enumerate().filter(|(number, _)| !self.is_foreign(*number));
         let served = members.filter_map(|(number, host)| {
-            let shards = &host.process.as_ref()?.shards;
-            let mut all = shards.iter().flat_map(|run| run.shard.app().partitions());
-            let found = all.find(|one| one.id().get() == partition && one.is_serving())?;
+            let found = host.replicas().find(|one| one.id().get() == partition && one.is_serving())?;
             Some((found.leadership().term, number))
         });
         served.max().map(|(_, number)| number)
@@ -371,8 +369,7 @@ impl World {
             process.add_to(&mut self.counts);
             if began_wiped && process.is_whole() {
                 place.is_wiped = false;
-                let replicas = process.shards.iter().map(|run| run.shard.app().partitions().len());
-                self.counts.rejoined_replicas += replicas.sum::<usize>() as u64;
+                self.counts.rejoined_replicas += process.replicas().count() as u64;
             }
         }
         if power_lost {

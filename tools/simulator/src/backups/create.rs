@@ -136,7 +136,7 @@ impl Backups {
         creation.describe(&metadata)?;
         for (broker, cut) in cuts {
             let host = &world.hosts[broker.index()];
-            let replica = host.replicas().find(|replica| replica.id() == cut.partition);
+            let replica = host.replica(cut.partition.get());
             let replica = replica.ok_or_else(|| BackupError::Local("its leader has stopped".to_owned()))?;
             let manifest = host.disk.inspect(|| {
                 let snapshots = directory_of(cut.partition.get()).join("snapshots");

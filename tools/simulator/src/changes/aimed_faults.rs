@@ -116,7 +116,7 @@ impl AimedFaults {
 
 fn survives(world: &World, (partition, factor): (u32, u32), lost: usize) -> bool {
     let placement = &world.oracle.catalog.placement;
-    let replica = |host: usize| world.hosts[host].replicas().find(|replica| replica.id().get() == partition);
+    let replica = |host: usize| world.hosts[host].replica(partition);
     // A broker claims its replica of a new topic before it knows the topic.
     let is_needed =
         factor < 3 && placement.members(PartitionId::of(partition), factor).contains(&BrokerId(lost as u32));

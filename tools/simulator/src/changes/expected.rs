@@ -111,8 +111,7 @@ impl Expected {
 
     fn compare_group(&self, world: &World, partition: u32, factor: usize) -> Result<(), String> {
         world.leader_of(partition).ok_or("has no leader")?;
-        let replica =
-            |broker: BrokerId| world.hosts[broker.index()].replicas().find(|it| it.id().get() == partition);
+        let replica = |broker: BrokerId| world.hosts[broker.index()].replica(partition);
         let holders: Vec<BrokerId> =
             BrokerId::below(world.hosts.len() as u32).filter(|it| replica(*it).is_some()).collect();
         if holders.len() != factor || holders.iter().any(|broker| !self.brokers.contains(broker)) {

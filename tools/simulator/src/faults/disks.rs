@@ -4,7 +4,7 @@ use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::io::sim::SECTOR_BYTES;
 use tidemill_journal::Identity;
 
-use crate::host::{Host, directory_of};
+use crate::host::{Host, Process, directory_of};
 use crate::injected_damage::{damaged_block, has_witness, log_blocks, snapshots};
 use crate::sinks::SinkFolder;
 use crate::world::World;
@@ -93,7 +93,7 @@ impl World {
                 .rank(PartitionId::of(partition), BrokerId(other as u32))
                 .is_some()
             {
-                let replica = self.hosts[other].replicas().find(|one| one.id().get() == partition)?;
+                let replica = self.hosts[other].replica(partition)?;
                 let durable =
                     replica.journal().durable_index().get().max(replica.snapshot_status().newest_index);
                 last = last.min(replica.applied_index().min(replica.committed_index()).min(durable));
@@ -177,7 +177,7 @@ impl World {
         let disk = self.hosts[host].disk.clone();
         let mut found = snapshots(&disk, &directory_of(partition).join("snapshots"));
         found.retain(|path| disk.durable_content(path).is_some_and(|content| !content.is_empty()));
-        let replica = self.hosts[host].replicas().find(|one| one.id().get() == partition);
+        let replica = self.hosts[host].replica(partition);
         let begins = replica.is_some_and(|one| one.journal().first_index().get() == 1);
         let is_log_whole = begins && !self.injected_damage.had(host, partition);
         if found.is_empty() || self.injected_damage.has(host, partition) {
@@ -225,7 +225,11 @@ impl World {
 impl Host {
     /// The replicas of the process.
     pub fn replicas(&self) -> impl Iterator<Item = &Partition> {
-        let shards = self.process.iter().flat_map(|process| &process.shards);
-        shards.flat_map(|run| run.shard.app().partitions())
+        self.process.iter().flat_map(Process::replicas)
+    }
+
+    /// The process's replica of a partition.
+    pub fn replica(&self, partition: u32) -> Option<&Partition> {
+        self.replicas().find(|replica| replica.id().get() == partition)
     }
 }

@@ -85,6 +85,11 @@ impl Process {
         self.clock.wall().ms()
     }
 
+    /// The replicas of all its shards.
+    pub fn replicas(&self) -> impl Iterator<Item = &Partition> {
+        self.shards.iter().flat_map(|run| run.shard.app().partitions())
+    }
+
     /// Runs a shard's turn.
     ///
     /// # Errors
@@ -230,29 +235,20 @@ impl Process {
 
     /// Whether nothing is in flight.
     pub fn is_idle(&mut self) -> bool {
-        let quiet = |run: &ShardRun| {
-            run.shard
-                .app()
-                .partitions()
-                .iter()
-                .all(|partition| partition.is_idle() && !partition.engine().has_pending())
-        };
-        self.shards.iter().all(quiet)
+        self.replicas().all(|partition| partition.is_idle() && !partition.engine().has_pending())
             && self.gateway.call_count() == 0
             && self.mailbox.next_due_ns().is_none()
     }
 
     /// Whether it has opened all replicas that it should have. With an empty disk, it must find its cluster first.
     pub fn has_opened_all(&self) -> bool {
-        let count: usize = self.shards.iter().map(|run| run.shard.app().partitions().len()).sum();
-        count >= self.view.map().held_count()
+        self.replicas().count() >= self.view.map().held_count()
     }
 
     /// Whether every replica has applied all committed entries.
     pub fn has_all(&self, oracle: &Oracle) -> bool {
-        let partitions = self.shards.iter().flat_map(|run| run.shard.app().partitions());
         self.has_opened_all()
-            && partitions.into_iter().all(|partition| {
+            && self.replicas().all(|partition| {
                 let known = oracle.known(partition.id().get());
                 partition.committed_index() >= known && partition.applied_index() >= known
             })
@@ -260,9 +256,8 @@ impl Process {
 
     /// Whether every replica has stored all committed entries.
     pub fn stores_all(&self, oracle: &Oracle) -> bool {
-        let mut partitions = self.shards.iter().flat_map(|run| run.shard.app().partitions());
         self.has_opened_all()
-            && partitions.all(|partition| {
+            && self.replicas().all(|partition| {
                 let logged = partition.journal().durable_index().get();
                 logged.max(partition.snapshot_status().newest_index) >= oracle.known(partition.id().get())
             })
@@ -270,14 +265,12 @@ impl Process {
 
     /// Whether all replicas are voters with complete logs.
     pub fn is_whole(&self) -> bool {
-        let mut partitions = self.shards.iter().flat_map(|run| run.shard.app().partitions());
-        self.has_opened_all() && partitions.all(Partition::is_fully_replicated)
+        self.has_opened_all() && self.replicas().all(Partition::is_fully_replicated)
     }
 
     /// The partitions that this process serves.
     pub fn served(&self) -> impl Iterator<Item = u32> {
-        let partitions = self.shards.iter().flat_map(|run| run.shard.app().partitions());
-        partitions.filter(|partition| partition.is_serving()).map(|partition| partition.id().get())
+        self.replicas().filter(|partition| partition.is_serving()).map(|partition| partition.id().get())
     }
 
     /// Reads all logs again from their first entries.
@@ -290,26 +283,21 @@ impl Process {
         oracle: &mut Oracle,
         injected_damage: &InjectedDamage,
     ) -> Result<(), String> {
-        for run in &self.shards {
-            for partition in run.shard.app().partitions() {
-                if partition.snapshot_status().digest_mismatch_count > 0 {
-                    return Err(format!(
-                        "partition {}: a snapshot is not what the tables had",
-                        partition.id()
-                    ));
-                }
-                let mut follower = Follower::new(&partition.journal().handle());
-                follower.is_damaged = injected_damage.had(host, partition.id().get());
-                oracle.read_again(partition, &mut follower)?;
-                oracle.compare(partition)?;
+        for partition in self.replicas() {
+            if partition.snapshot_status().digest_mismatch_count > 0 {
+                return Err(format!("partition {}: a snapshot is not what the tables had", partition.id()));
             }
+            let mut follower = Follower::new(&partition.journal().handle());
+            follower.is_damaged = injected_damage.had(host, partition.id().get());
+            oracle.read_again(partition, &mut follower)?;
+            oracle.compare(partition)?;
         }
         Ok(())
     }
 
     /// Adds the counts of its partitions since the start.
     pub fn add_to(&self, counts: &mut Counts) {
-        for partition in self.shards.iter().flat_map(|run| run.shard.app().partitions()) {
+        for partition in self.replicas() {
             let status = partition.snapshot_status();
             counts.snapshots += status.taken_count;
             counts.installed_snapshots += status.installed_count;

@@ -66,7 +66,7 @@ impl World {
         let jobs = ledger.jobs.iter().filter(|(_, job)| job.instance == first).map(|job| format!("{job:?}"));
         let partition = u32::try_from(tidemill_record::partition_of_key(first)).unwrap_or(0);
         let leader = self.leader_of(partition).map(|leader| &self.hosts[leader]);
-        let replica = leader.and_then(|host| host.replicas().find(|replica| replica.id().get() == partition));
+        let replica = leader.and_then(|host| host.replica(partition));
         let state = replica
             .and_then(|replica| replica.engine().query_json(&GetInstance { key: first }))
             .unwrap_or_default();
