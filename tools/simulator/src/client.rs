@@ -18,6 +18,9 @@ use super::oracle::Oracle;
 use super::rng::Rng;
 use super::swarm::{MS_NS, Swarm};
 
+/// A call, and its description for the history.
+type Call = (ClientCall, ClientRequest);
+
 /// A job that a worker has received.
 #[derive(Clone, Debug)]
 pub struct HeldJob {
@@ -30,7 +33,7 @@ pub struct HeldJob {
 }
 
 /// One client.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Client {
     /// Number of the client.
     pub number: usize,
@@ -74,19 +77,27 @@ pub struct Common {
     pub version: u32,
 }
 
+impl Common {
+    /// The publication of a message with this id, as the next operation.
+    pub fn publish(&mut self, name: &str, correlation_key: String, time_to_live: i64, id: i64) -> Call {
+        let operation = self.next_operation;
+        self.next_operation += 1;
+        let request = commands::PublishMessage {
+            name: name.to_owned(),
+            correlation_key,
+            time_to_live,
+            message_id: id.to_string(),
+            variables: format!("{{\"paid_by\":{operation}}}"),
+            ..Default::default()
+        };
+        (ClientCall::from(request), ClientRequest::Publish { operation, id })
+    }
+}
+
 impl Client {
     /// A client of a machine's gateway.
     pub fn new(number: usize, host: usize) -> Self {
-        Self {
-            number,
-            host,
-            topic: 1,
-            call: None,
-            asked_ns: 0,
-            stream: None,
-            next_ns: 0,
-            jobs_held: VecDeque::new(),
-        }
+        Self { number, host, topic: 1, ..Self::default() }
     }
 
     fn worker(&self) -> String {
@@ -100,7 +111,7 @@ impl Client {
         common: &mut Common,
         oracle: &Oracle,
         rng: &mut Rng,
-    ) -> Option<(ClientCall, ClientRequest)> {
+    ) -> Option<Call> {
         let (ledger, topics) = (&oracle.ledger, &oracle.catalog.topics);
         self.topic = if topics.len() > 1 { topics[rng.below(topics.len())].first_partition } else { 1 };
         if !common.is_deployed || !(common.draining || common.deployed_topics.contains(&self.topic)) {
@@ -142,39 +153,25 @@ impl Client {
         }
     }
 
-    fn create(&self, swarm: &Swarm, common: &mut Common, rng: &mut Rng) -> (ClientCall, ClientRequest) {
+    fn create(&self, swarm: &Swarm, common: &mut Common, rng: &mut Rng) -> Call {
         let (model, variables, operation) = instance(swarm, self.topic, common, rng);
-        let request = commands::CreateProcessInstance {
-            bpmn_process_id: model.id().to_owned(),
-            version: -1,
-            variables,
-            ..Default::default()
-        };
-        (ClientCall::from(request), ClientRequest::Create { operation })
+        (ClientCall::from(creation(model, variables)), ClientRequest::Create { operation })
     }
 
-    fn create_with_result(
-        &self,
-        swarm: &Swarm,
-        common: &mut Common,
-        rng: &mut Rng,
-    ) -> (ClientCall, ClientRequest) {
+    fn create_with_result(&self, swarm: &Swarm, common: &mut Common, rng: &mut Rng) -> Call {
         let (model, variables, operation) = instance(swarm, self.topic, common, rng);
         let await_result = commands::AwaitResult {
             request_timeout: swarm.request_timeout_ms as i64,
             fetch_variables: vec!["op".to_owned()],
         };
         let request = commands::CreateProcessInstance {
-            bpmn_process_id: model.id().to_owned(),
-            version: -1,
-            variables,
             await_result: Some(await_result),
-            ..Default::default()
+            ..creation(model, variables)
         };
         (ClientCall::from(request), ClientRequest::CreateWithResult { operation })
     }
 
-    fn ask_for_jobs(&self, swarm: &Swarm, rng: &mut Rng, draining: bool) -> (ClientCall, ClientRequest) {
+    fn ask_for_jobs(&self, swarm: &Swarm, rng: &mut Rng, draining: bool) -> Call {
         let wait_ms = if draining { -1 } else { rng.pick(&[-1, -1, -1, 100, 500, 2_000]) };
         let request = commands::ActivateJobs {
             job_type: rng.pick(&JOB_TYPES).to_owned(),
@@ -187,7 +184,7 @@ impl Client {
         (ClientCall::Activate(request), ClientRequest::Activate)
     }
 
-    fn open_stream(&self, swarm: &Swarm, rng: &mut Rng) -> Option<(ClientCall, ClientRequest)> {
+    fn open_stream(&self, swarm: &Swarm, rng: &mut Rng) -> Option<Call> {
         if self.stream.is_some() {
             return None;
         }
@@ -201,7 +198,7 @@ impl Client {
     }
 
     /// Completes, fails or drops a job that the client holds.
-    fn work(&mut self, swarm: &Swarm, rng: &mut Rng) -> Option<(ClientCall, ClientRequest)> {
+    fn work(&mut self, swarm: &Swarm, rng: &mut Rng) -> Option<Call> {
         let held = self.jobs_held.pop_front()?;
         let mix = &swarm.mix;
         if rng.permille(mix.leave_permille) {
@@ -233,12 +230,7 @@ impl Client {
         Some(complete(held.key, rng))
     }
 
-    fn publish(
-        &self,
-        common: &mut Common,
-        oracle: &Oracle,
-        rng: &mut Rng,
-    ) -> Option<(ClientCall, ClientRequest)> {
+    fn publish(&self, common: &mut Common, oracle: &Oracle, rng: &mut Rng) -> Option<Call> {
         let order = if rng.permille(800) {
             let waiting = waiting_for_messages(oracle, self.topic);
             (!waiting.is_empty()).then(|| waiting[rng.below(waiting.len())])
@@ -251,14 +243,14 @@ impl Client {
         Some(publish(common, order_key(self.topic, order), model, rng.pick(&[0, 0, 1_000, 30_000])))
     }
 
-    fn cancel(&self, ledger: &Ledger, rng: &mut Rng) -> Option<(ClientCall, ClientRequest)> {
+    fn cancel(&self, ledger: &Ledger, rng: &mut Rng) -> Option<Call> {
         let instance = pick(ledger.active.iter().copied(), ledger.active.len(), rng)?;
         let request =
             commands::CancelProcessInstance { process_instance_key: instance, ..Default::default() };
         Some((ClientCall::from(request), ClientRequest::Cancel { instance }))
     }
 
-    fn query(&self, oracle: &Oracle, rng: &mut Rng) -> (ClientCall, ClientRequest) {
+    fn query(&self, oracle: &Oracle, rng: &mut Rng) -> Call {
         let (ledger, partition) = (&oracle.ledger, i64::from(rng.pick(&oracle.catalog.partitions())));
         if rng.permille(200) {
             let query =
@@ -281,7 +273,7 @@ impl Client {
     }
 
     /// Resolves an incident: first the variables or retries, then the incident itself.
-    fn repair(&self, ledger: &Ledger, rng: &mut Rng) -> Option<(ClientCall, ClientRequest)> {
+    fn repair(&self, ledger: &Ledger, rng: &mut Rng) -> Option<Call> {
         let open = ledger.incidents.keys().copied().filter(|key| !ledger.is_deleted(*key));
         let at = pick(open.clone(), open.count(), rng)?;
         let incident = ledger.incidents[&at];
@@ -311,7 +303,7 @@ impl Client {
         common: &mut Common,
         oracle: &Oracle,
         rng: &mut Rng,
-    ) -> Option<(ClientCall, ClientRequest)> {
+    ) -> Option<Call> {
         let ledger = &oracle.ledger;
         if let Some(held) = self.jobs_held.pop_front() {
             return Some(complete(held.key, rng));
@@ -384,7 +376,12 @@ fn instance(swarm: &Swarm, topic: u32, common: &mut Common, rng: &mut Rng) -> (M
     (model, variables, operation)
 }
 
-fn deploy(common: &mut Common, models: &[Model]) -> (ClientCall, ClientRequest) {
+fn creation(model: Model, variables: String) -> commands::CreateProcessInstance {
+    let bpmn_process_id = model.id().to_owned();
+    commands::CreateProcessInstance { bpmn_process_id, version: -1, variables, ..Default::default() }
+}
+
+fn deploy(common: &mut Common, models: &[Model]) -> Call {
     common.version += 1;
     let resource = |model: &Model| (format!("{}.bpmn", model.id()), model.xml(common.version).into_bytes());
     let request =
@@ -392,29 +389,14 @@ fn deploy(common: &mut Common, models: &[Model]) -> (ClientCall, ClientRequest) 
     (ClientCall::from(request), ClientRequest::Deploy)
 }
 
-fn complete(job: i64, rng: &mut Rng) -> (ClientCall, ClientRequest) {
+fn complete(job: i64, rng: &mut Rng) -> Call {
     let variables = format!("{{\"result\":{}}}", rng.below(1000));
     let request = commands::CompleteJob { job_key: job, variables, ..Default::default() };
     (ClientCall::from(request), ClientRequest::Complete { job })
 }
 
-fn publish(
-    common: &mut Common,
-    correlation_key: String,
-    model: Model,
-    time_to_live: i64,
-) -> (ClientCall, ClientRequest) {
-    let operation = common.next_operation;
-    common.next_operation += 1;
-    let request = commands::PublishMessage {
-        name: model.message().to_owned(),
-        correlation_key,
-        time_to_live,
-        message_id: operation.to_string(),
-        variables: format!("{{\"paid_by\":{operation}}}"),
-        ..Default::default()
-    };
-    (ClientCall::from(request), ClientRequest::Publish { operation, id: operation })
+fn publish(common: &mut Common, correlation_key: String, model: Model, time_to_live: i64) -> Call {
+    common.publish(model.message(), correlation_key, time_to_live, common.next_operation)
 }
 
 /// Instances of a topic that may be waiting for a message.

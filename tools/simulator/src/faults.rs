@@ -12,6 +12,8 @@ use super::world::World;
 
 /// Kinds of faults, in the order of their times.
 const KIND_COUNT: usize = 16;
+/// The error number of a failed disk operation.
+const EIO: i32 = 5;
 
 /// Time of the next fault of each kind.
 #[derive(Debug)]
@@ -116,7 +118,7 @@ impl World {
         let place = &mut self.hosts[host];
         place.io_error_asked = true;
         let at = place.disk.index() + self.rng.below(6) as u64;
-        let fault = if self.rng.permille(700) { Fault::Error(libc_eio()) } else { Fault::ShortWrite };
+        let fault = if self.rng.permille(700) { Fault::Error(EIO) } else { Fault::ShortWrite };
         place.disk.inject(at, fault);
     }
 
@@ -238,8 +240,3 @@ const NAMES: [&str; KIND_COUNT] = [
     "snapshot damage",
     "members",
 ];
-
-/// `EIO`.
-fn libc_eio() -> i32 {
-    5
-}

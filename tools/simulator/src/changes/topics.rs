@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use tidemill_cluster::{ChangeRequest, Topic};
-use tidemill_dispatch::commands::{CreateTopic, DeleteTopic, ExtendTopic, PublishMessage};
+use tidemill_dispatch::commands::{CreateTopic, DeleteTopic, ExtendTopic};
 use tidemill_record::TopicStage;
 
 use super::expected::ExpectedTopic;
@@ -127,20 +127,10 @@ pub fn extend_by(operator: &mut Operator<'_>, name: &str, count: u32) -> Result<
 fn publish_backlog(operator: &mut Operator<'_>, topic: &str, ids: Range<i64>) -> Result<(), String> {
     for id in ids {
         let world = &mut *operator.world;
-        let operation = world.common.next_operation;
-        world.common.next_operation += 1;
-        let message = PublishMessage {
-            name: "backlog".to_owned(),
-            correlation_key: id.to_string(),
-            time_to_live: FOREVER_MS,
-            message_id: id.to_string(),
-            variables: format!("{{\"paid_by\":{operation}}}"),
-            ..PublishMessage::default()
-        };
+        let (call, _) = world.common.publish("backlog", id.to_string(), FOREVER_MS, id);
         if let Some(process) = &mut world.hosts[world.rng.pick(&operator.expected.brokers).index()].process {
             process.gateway_ns = world.now_ns;
-            let _ =
-                process.gateway.start_call_in(Some(topic.to_owned()), message.into(), process.monotonic_ns());
+            let _ = process.gateway.start_call_in(Some(topic.to_owned()), call, process.monotonic_ns());
         }
         if id % 50 == 0 {
             operator.run_for(20 * MS_NS)?;

@@ -1,10 +1,7 @@
 //! A workload of messages that never expire, so that each one must be correlated exactly once. They share a few
 //! correlation keys, so that messages, subscriptions and start-event locks are always waiting for each other.
 
-use tidemill_dispatch::commands::{CreateProcessInstance, PublishMessage};
-use tidemill_dispatch::simulated::ClientCall;
-
-use super::{Client, Common};
+use super::{Call, Client, Common, creation};
 use crate::history::ClientRequest;
 use crate::messages::{Address, FOREVER_MS};
 use crate::models::Model;
@@ -20,8 +17,6 @@ pub struct Sent {
     address: Address,
     id: i64,
 }
-
-type Call = (ClientCall, ClientRequest);
 
 impl Client {
     /// Publishes a message, repeats the id of an earlier one, or creates an instance that receives messages.
@@ -89,30 +84,15 @@ impl Client {
     }
 
     fn publish_buffered(&mut self, common: &mut Common, Sent { address, id }: Sent) -> Call {
-        let operation = common.next_operation;
-        common.next_operation += 1;
         self.topic = address.topic;
-        let request = PublishMessage {
-            name: address.model.message().to_owned(),
-            correlation_key: address.correlation_key(),
-            time_to_live: FOREVER_MS,
-            message_id: id.to_string(),
-            variables: format!("{{\"paid_by\":{operation}}}"),
-            ..Default::default()
-        };
-        (request.into(), ClientRequest::Publish { operation, id })
+        common.publish(address.model.message(), address.correlation_key(), FOREVER_MS, id)
     }
 
     fn create_receiver(&mut self, common: &mut Common, address: Address) -> Call {
         let operation = common.next_operation;
         common.next_operation += 1;
         self.topic = address.topic;
-        let request = CreateProcessInstance {
-            bpmn_process_id: address.model.id().to_owned(),
-            version: -1,
-            variables: format!("{{\"op\":{operation},\"order\":\"{}\"}}", address.correlation_key()),
-            ..Default::default()
-        };
-        (request.into(), ClientRequest::Create { operation })
+        let variables = format!("{{\"op\":{operation},\"order\":\"{}\"}}", address.correlation_key());
+        (creation(address.model, variables).into(), ClientRequest::Create { operation })
     }
 }

@@ -4,15 +4,13 @@ use tidemill_dispatch::commands::{self, ChangeJobPolicy, PolicyChange};
 use tidemill_dispatch::simulated::ClientCall;
 use tidemill_record::{AutoMapping, partition_of_key};
 
-use super::{Client, Common, instance, pick};
+use super::{Call, Client, Common, creation, instance, pick};
 use crate::history::ClientRequest;
 use crate::models::{JOB_TYPES, Model};
 use crate::oracle::Oracle;
 use crate::policies::KEY;
 use crate::rng::Rng;
 use crate::swarm::Swarm;
-
-type Call = (ClientCall, ClientRequest);
 
 /// A request with an idempotency key, whatever its outcome was.
 #[derive(Debug)]
@@ -43,13 +41,7 @@ impl Client {
             }
             1 => {
                 let (model, variables, operation) = instance(swarm, self.topic, common, rng);
-                let bpmn_process_id = model.id().to_owned();
-                let request = commands::CreateProcessInstance {
-                    bpmn_process_id,
-                    version: -1,
-                    variables,
-                    ..Default::default()
-                };
+                let request = creation(model, variables);
                 common.keyed_creations.push(KeyedCreation { topic: self.topic, operation, request });
                 self.create_once(common.keyed_creations.last()?, oracle)
             }
