@@ -68,7 +68,6 @@ mod shard_mailbox;
 mod sinks;
 mod site;
 mod swarm;
-mod temporary_folder;
 mod trace;
 mod world;
 
@@ -93,6 +92,13 @@ pub fn note_panics() {
         let place = panic.location().map(ToString::to_string).unwrap_or_default();
         PANIC_PLACE.set(place);
     }));
+}
+
+/// A directory of the real filesystem, for components that cannot use a simulated disk: SQLite and backup stores.
+fn temporary_directory() -> tempfile::TempDir {
+    let created = std::fs::create_dir_all(std::env::temp_dir())
+        .and_then(|()| tempfile::TempDir::with_prefix("tidemill-sim-"));
+    created.expect("the machine has a folder for temporary files")
 }
 
 /// The parameters of a run.

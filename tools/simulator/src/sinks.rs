@@ -11,6 +11,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use tempfile::TempDir;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::io::sim::SimDisk;
 use tidemill_core::time::Clock;
@@ -24,7 +25,7 @@ use tidemill_sinks::{
 };
 
 use crate::swarm::{MS_NS, SECOND_NS};
-use crate::temporary_folder::TemporaryFolder;
+use crate::temporary_directory;
 use crate::world::World;
 
 /// Space for each history, bytes: nothing is thinned out.
@@ -194,13 +195,13 @@ impl Sink for NotedSink {
     }
 }
 
-fn history_settings(folder: &TemporaryFolder) -> Settings {
+fn history_settings(folder: &TempDir) -> Settings {
     Settings::new(folder.path(), Mode::Full, HISTORY_BYTES, 30, Masks::default())
 }
 
 /// What the sinks of a machine keep.
 pub struct SinkFolder {
-    folder: TemporaryFolder,
+    folder: TempDir,
     given: AllGiven,
 }
 
@@ -215,7 +216,7 @@ pub struct SinkRun {
 impl SinkFolder {
     /// With nothing in it.
     pub fn new() -> Self {
-        Self { folder: TemporaryFolder::new(), given: AllGiven::default() }
+        Self { folder: temporary_directory(), given: AllGiven::default() }
     }
 
     /// Follows these logs, as a process that has just started does.
@@ -332,7 +333,7 @@ impl World {
 
 /// The history of a log that nothing has disturbed.
 fn built_anew(partition: PartitionId, entries: &[(Vec<u8>, SinkPosition)]) -> Result<Contents, String> {
-    let folder = TemporaryFolder::new();
+    let folder = temporary_directory();
     let history = History::new(history_settings(&folder), Clock::system());
     let fill = || {
         let mut sink = history.open(partition)?;

@@ -18,13 +18,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use tempfile::TempDir;
 use tidemill_backup::log_archiver;
 use tidemill_backup::{BackupId, Location, RestorePoint, RestoreTarget, Store, StoreContents, delete};
 use tidemill_core::metrics::Registry;
 use tidemill_sinks::SinkRunner;
 
 use crate::oracle::Oracle;
-use crate::temporary_folder::TemporaryFolder;
+use crate::temporary_directory;
 use crate::world::World;
 
 /// Short enough that each call of [`Backups::archive_logs`] is a new round.
@@ -51,7 +52,7 @@ pub struct Backups {
     replaced: BTreeMap<u64, Oracle>,
     /// The state that the current cluster was restored to.
     origin: Option<RestorePoint>,
-    _folder: TemporaryFolder,
+    _folder: TempDir,
 }
 
 fn failed(error: impl std::fmt::Display) -> String {
@@ -65,7 +66,7 @@ fn committed(world: &World) -> Committed {
 impl Backups {
     /// Creates an empty store.
     pub fn new() -> Result<Self, String> {
-        let folder = TemporaryFolder::new();
+        let folder = temporary_directory();
         let store = Store::open(&Location::Folder(folder.path().to_owned()), None).map_err(failed)?;
         Ok(Self {
             store: Arc::new(store),

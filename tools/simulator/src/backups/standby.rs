@@ -9,6 +9,7 @@
 
 use std::sync::Arc;
 
+use tempfile::TempDir;
 use tidemill_backup::standby::{
     Layout, Member, Mirror, Plan, Promotion, RecoveryPoint, Status, Updater, common_point,
 };
@@ -16,7 +17,7 @@ use tidemill_backup::{BackupError, Location, Store};
 use tidemill_core::ids::BrokerId;
 
 use super::{Backups, failed};
-use crate::temporary_folder::TemporaryFolder;
+use crate::temporary_directory;
 use crate::world::World;
 
 /// The failure of a request whose broker has crashed.
@@ -34,12 +35,12 @@ pub(super) struct StandbyBroker {
     reported_ms: Option<i64>,
     /// It crashes after this many steps. A request has one step before its effect and one after.
     crash_in: Option<u64>,
-    folder: TemporaryFolder,
+    folder: TempDir,
 }
 
 impl StandbyBroker {
     fn new(node_id: BrokerId, broker_count: u32) -> Result<Self, String> {
-        let folder = TemporaryFolder::new();
+        let folder = temporary_directory();
         let mirror = Arc::new(Mirror::open(folder.path(), None).map_err(failed)?);
         let updater = Updater::new(Arc::clone(&mirror));
         Ok(Self {
