@@ -111,16 +111,15 @@ impl CliError {
             Self::Answered { reason, text, .. } => (reason.as_deref(), text.as_str()),
             _ => return false,
         };
-        // Brokers up to release 0.3 name no reasons. These are parts of their messages.
-        let released_text = match expected {
-            Reason::UnknownPartition => "either it does not exist, or the gateway is not yet aware of it",
-            Reason::InstanceNotRunning => "no process instance has",
-            Reason::WrongTopic => "topic",
-            Reason::EmptyFilter => "filter criteria",
-            Reason::HistoryDisabled => "--history",
-            Reason::AuthenticationDisabled => "--auth",
-        };
-        reason.map_or_else(|| message.contains(released_text), |reason| reason == expected.name())
+        match (reason, expected) {
+            (Some(reason), _) => reason == expected.name(),
+            // Brokers up to release 0.3 name no reasons. These are parts of their messages.
+            (None, Reason::UnknownPartition) => message.contains("the gateway is not yet aware of it"),
+            (None, Reason::InstanceNotRunning) => message.contains("no process instance has"),
+            (None, Reason::WrongTopic) => message.contains("topic"),
+            (None, Reason::EmptyFilter) => message.contains("filter criteria"),
+            (None, _) => false,
+        }
     }
 
     /// Whether the requested key does not exist. If it may belong to another topic, the broker's message is more helpful.

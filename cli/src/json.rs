@@ -8,10 +8,11 @@
 //! A command can fail after it has produced a result, so the envelope is printed only when the command has finished.
 //! `--json` prints the formats of releases 0.1 and 0.2, which differ between commands and must not change.
 
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock};
 
 use clap::{Arg, ArgAction, ArgMatches, Command, ValueEnum};
 use serde_json::{Map, Value, json};
+use tidemill_core::background::locked;
 use tidemill_record::{KEY_TEXT_SUFFIX, is_key_name};
 
 use crate::error::code_name;
@@ -45,7 +46,7 @@ static FORMAT: OnceLock<Format> = OnceLock::new();
 static PENDING: Mutex<Pending> = Mutex::new(Pending::Nothing);
 
 fn pending() -> MutexGuard<'static, Pending> {
-    PENDING.lock().unwrap_or_else(PoisonError::into_inner)
+    locked(&PENDING)
 }
 
 /// Adds `--output` and `--json` to a command that prints a result.

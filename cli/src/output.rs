@@ -17,9 +17,14 @@ pub fn complain(error: &CliError) -> ExitCode {
 
 /// Prints a result that is one line of text, or `data` if JSON was requested.
 pub fn result(data: Value, text: &str) {
+    result_lines(data, &[text]);
+}
+
+/// Like [`result`], for several lines.
+pub fn result_lines(data: Value, lines: &[impl AsRef<str>]) {
     match json::is_requested() {
         true => json::print_either(data.clone(), json::keyed(data)),
-        false => line(&escaped(text)),
+        false => lines.iter().for_each(|text| line(&escaped(text.as_ref()))),
     }
 }
 

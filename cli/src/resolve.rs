@@ -2,6 +2,7 @@
 
 use clap::Args;
 use serde_json::json;
+use tidemill_dispatch::{JOB_HEADER, REASON_HEADER};
 use tidemill_grpc::Client;
 use tidemill_grpc::proto::gateway::{ResolveIncidentRequest, UpdateJobRetriesRequest};
 use tonic::{Code, Status};
@@ -134,9 +135,11 @@ async fn set_retries(
     Ok(())
 }
 
-/// The job that a rejection names as having no retries. The message is stable because it matches Zeebe's. Unlike a lookup,
-/// reading it needs neither the history nor a list of all incidents.
+/// The job that must get retries before the incident can be resolved.
 fn job_without_retries(status: &Status) -> Option<i64> {
-    let (before, _) = status.message().split_once("' has no retries left")?;
-    before.rsplit_once("job with key '")?.1.parse().ok()
+    match status.metadata().contains_key(REASON_HEADER) {
+        true => status.metadata().get(JOB_HEADER)?.to_str().ok()?.parse().ok(),
+        // Brokers up to release 0.3 name it only in their message.
+        false => tidemill_dispatch::error::job_without_retries(status.message()),
+    }
 }

@@ -40,14 +40,10 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         instances.push(json!({"processDefinitionKey": process_definition_key, "processInstanceKey": process_instance_key}));
         lines.push(format!("started instance {process_instance_key} of definition {process_definition_key}"));
     }
-    let text = if lines.is_empty() {
-        "no condition is true; no instance was started".to_owned()
-    } else {
-        lines.join("\n")
-    };
-    output::result(
-        json!({"conditionalEvaluationKey": response.conditional_evaluation_key, "processInstances": instances}),
-        &text,
-    );
+    if lines.is_empty() {
+        lines.push("no condition is true; no instance was started".to_owned());
+    }
+    let key = response.conditional_evaluation_key;
+    output::result_lines(json!({"conditionalEvaluationKey": key, "processInstances": instances}), &lines);
     Ok(())
 }

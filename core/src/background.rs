@@ -1,6 +1,7 @@
-//! Background threads: their supervision, their priority, and the delay between their retries.
+//! Background threads: their supervision, their priority, their locks, and the delay between their retries.
 
 use std::io;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -20,6 +21,11 @@ pub fn spawn<R: Send + 'static>(
 #[cfg(loom)]
 pub(crate) fn spawn<R>(_name: &str, _body: impl FnOnce() -> R) -> io::Result<JoinHandle<R>> {
     Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Locks a mutex and ignores poisoning. A panic ends the process, unless it is caught as part of normal operation.
+pub fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The delay before a retry. It doubles with each failure, up to a limit.

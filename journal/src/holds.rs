@@ -6,7 +6,9 @@
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
+
+use tidemill_core::background::locked;
 
 use crate::shared::JournalHandle;
 
@@ -168,7 +170,7 @@ impl Default for Holds {
 
 impl Holds {
     fn lock(&self) -> std::sync::MutexGuard<'_, Vec<Weak<Hold>>> {
-        self.all.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.all)
     }
 
     /// Whether a hold protects the segment that ends with `last_index`. `bytes` is the length of the log from there on.
@@ -224,7 +226,7 @@ impl Holds {
 
     #[cold]
     pub(crate) fn note_jump(&self, positions: Range<i64>) {
-        *self.jump.lock().unwrap_or_else(PoisonError::into_inner) = positions;
+        *locked(&self.jump) = positions;
     }
 
     /// The number of records at these positions. A start within a jump counts as that far beyond the jump, so that a limit
@@ -234,7 +236,7 @@ impl Holds {
         if positions.is_empty() {
             return 0;
         }
-        let jump = self.jump.lock().unwrap_or_else(PoisonError::into_inner);
+        let jump = locked(&self.jump);
         let has_jump = positions.start < jump.end && jump.end <= positions.end;
         (positions.end - positions.start - if has_jump { jump.end - jump.start } else { 0 }).max(0)
     }

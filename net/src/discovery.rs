@@ -11,8 +11,9 @@
 //! This module only records these IDs. The broker decides whether to adopt one.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
 
 use crate::limits::PEER_COUNT_MAX;
@@ -41,7 +42,7 @@ impl Discovery {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.state)
     }
 
     /// The brokers of other clusters that were in contact since the last call, each with its cluster ID.

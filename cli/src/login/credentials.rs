@@ -4,7 +4,7 @@
 //! The last two yield tokens that are refreshed before they expire.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use base64::Engine;
@@ -13,6 +13,7 @@ use clap::Args;
 use oauth2::Scope;
 use serde::Deserialize;
 use tidemill_core::address::BrokerAddress;
+use tidemill_core::background::locked;
 use tidemill_grpc::{Authorization, InTopic};
 use tidemill_identity::oidc::{Endpoints, HttpClient, OAuthClient, OAuthError};
 
@@ -82,7 +83,7 @@ struct SessionState {
 
 impl Session {
     fn lock(&self) -> MutexGuard<'_, SessionState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

@@ -11,10 +11,11 @@ mod series_limit;
 pub use long_durations::LongDurations;
 pub use series_limit::SeriesLimit;
 
+use crate::background::locked;
 use crate::histogram::Histogram;
 use crossbeam_utils::CachePadded;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// A number that only grows. Clones share it. Each shard has its own counter, distinguished by a label.
 #[derive(Debug, Clone, Default)]
@@ -204,7 +205,7 @@ impl Registry {
 
     /// A panic of another thread ends the process. Only tests go on with a poisoned lock.
     fn lock(&self) -> MutexGuard<'_, Vec<Family>> {
-        self.families.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.families)
     }
 }
 

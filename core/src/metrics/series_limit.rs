@@ -1,7 +1,9 @@
 //! Limits the cardinality of a label whose values users choose, such as job types and process IDs.
 
 use std::collections::HashSet;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
+
+use crate::background::locked;
 
 /// Pairs of a partition and a value.
 type Pairs = HashSet<(u32, Box<str>)>;
@@ -31,7 +33,7 @@ impl SeriesLimit {
         if let Some(full) = self.full.get() {
             return if full.contains(&pair) { value } else { Self::OTHER };
         }
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = locked(&self.known);
         let has_series = known.contains(&pair) || known.len() < Self::COUNT_MAX && known.insert(pair);
         if known.len() == Self::COUNT_MAX {
             self.full.get_or_init(|| known.clone());

@@ -10,12 +10,12 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use crate::Topic;
+use tidemill_core::background::locked;
 use tidemill_core::invariant::{Violation, ensure};
 use tidemill_core::level::Level;
 use tidemill_record::value::{ClusterValue, MetadataValue, TopicValue, Value};
 
 use super::{ClusterRow, Metadata, ReplicaPlacement, SharedSettings};
-use crate::lock;
 
 /// Flag in the length of an encoded row: the row is a change of the cluster, not a topic.
 const CLUSTER_CHANGE_FLAG: u32 = 1 << 31;
@@ -79,7 +79,7 @@ impl Catalog {
     /// Notes that the catalog has caught up with the leader of partition 1, and whether that leader has a metadata store.
     pub fn confirm(&self, has_metadata: bool) {
         if !self.is_confirmed() || (has_metadata && !self.has_metadata()) {
-            let known = lock(&self.known);
+            let known = locked(&self.known);
             if has_metadata {
                 self.settings.learn(&known.metadata);
             }
@@ -96,7 +96,7 @@ impl Catalog {
 
     /// The metadata entries. They are empty or outdated until the catalog is confirmed.
     pub fn metadata(&self) -> Arc<Metadata> {
-        Arc::clone(&lock(&self.known).metadata)
+        Arc::clone(&locked(&self.known).metadata)
     }
 
     /// The settings, whose overrides follow the metadata once it is confirmed.
@@ -112,7 +112,7 @@ impl Catalog {
     /// Waits until the metadata is newer than `revision`, for at most `time`. Returns `false` if the broker stops.
     pub fn watch_metadata(&self, revision: u64, time: Duration) -> bool {
         let is_idle = |known: &mut Known| !known.is_closed && known.metadata.revision() <= revision;
-        let waited = self.grown.wait_timeout_while(lock(&self.known), time, is_idle);
+        let waited = self.grown.wait_timeout_while(locked(&self.known), time, is_idle);
         !waited.unwrap_or_else(PoisonError::into_inner).0.is_closed
     }
 
@@ -121,7 +121,7 @@ impl Catalog {
     pub fn learn_contents(&self, contents: CatalogContents) {
         self.learn_changes(contents.changes);
         if let Some(metadata) = contents.metadata {
-            let mut known = lock(&self.known);
+            let mut known = locked(&self.known);
             if metadata.revision() > known.metadata.revision() {
                 self.metadata_revision.store(metadata.revision(), Ordering::Release);
                 if self.has_metadata() {
@@ -146,12 +146,12 @@ impl Catalog {
 
     /// The known brokers and placement of partitions.
     pub fn placement(&self) -> ReplicaPlacement {
-        lock(&self.known).placement.clone()
+        locked(&self.known).placement.clone()
     }
 
     /// Adds committed changes of the cluster. Call this before adding topics that were created later.
     pub fn learn_changes(&self, rows: impl IntoIterator<Item = ClusterRow>) {
-        let mut known = lock(&self.known);
+        let mut known = locked(&self.known);
         if known.placement.learn(rows) {
             self.change.store(known.placement.change(), Ordering::Release);
             drop(known);
@@ -161,7 +161,7 @@ impl Catalog {
 
     /// Agrees on formats. They are used when the data directory knows of them.
     pub fn raise_level(&self, level: Level) {
-        if lock(&self.known).placement.raise_level(level) {
+        if locked(&self.known).placement.raise_level(level) {
             self.grown.notify_all();
         }
     }
@@ -171,7 +171,7 @@ impl Catalog {
     /// # Errors
     /// The first invariant that does not hold.
     pub fn validate(&self) -> Result<(), Violation> {
-        let known = lock(&self.known);
+        let known = locked(&self.known);
         ensure!(
             self.metadata_revision() == known.metadata.revision()
                 && self.change() == known.placement.change()
@@ -200,7 +200,7 @@ impl Catalog {
 
     /// Adds committed topics. `topics` contains all of them from the first one on, or fewer than are known.
     pub fn learn(&self, topics: impl Iterator<Item = Topic>) {
-        let mut guard = lock(&self.known);
+        let mut guard = locked(&self.known);
         let known = &mut *guard;
         for (place, topic) in topics.enumerate() {
             match known.topics.get_mut(place) {
@@ -230,12 +230,12 @@ impl Catalog {
 
     /// The id that the next partition will get.
     pub fn next_partition(&self) -> u32 {
-        lock(&self.known).end
+        locked(&self.known).end
     }
 
     /// All partition ranges except the initial one of the default topic, including added and deleted ones.
     pub fn topics(&self) -> Vec<Topic> {
-        lock(&self.known).topics.clone()
+        locked(&self.known).topics.clone()
     }
 
     /// Waits until the catalog differs from these topics, this placement, or this state of confirmation and metadata
@@ -251,25 +251,25 @@ impl Catalog {
                 && known.placement == *placement
                 && (self.is_confirmed(), known.metadata.revision()) == state
         };
-        let waited = self.grown.wait_timeout_while(lock(&self.known), time, is_idle);
+        let waited = self.grown.wait_timeout_while(locked(&self.known), time, is_idle);
         !waited.unwrap_or_else(PoisonError::into_inner).0.is_closed
     }
 
     /// Whether the broker stops.
     pub fn is_closed(&self) -> bool {
-        lock(&self.known).is_closed
+        locked(&self.known).is_closed
     }
 
     /// Ends all waits, because the broker stops.
     pub fn close(&self) {
-        lock(&self.known).is_closed = true;
+        locked(&self.known).is_closed = true;
         self.grown.notify_all();
     }
 
     /// Encodes the catalog for another broker: changes of the cluster, topics and metadata, each row after its length.
     pub fn encode(&self, level: Level) -> Vec<u8> {
         let mut bytes = Vec::new();
-        let known = lock(&self.known);
+        let known = locked(&self.known);
         for row in known.placement.rows() {
             put_behind_length(&mut bytes, CLUSTER_CHANGE_FLAG, |bytes| row.put(bytes));
         }

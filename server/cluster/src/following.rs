@@ -3,11 +3,11 @@
 //! reachable, and whether its replicas are healthy.
 
 use serde::Serialize;
+use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_net::gossip::{DiskHealth, RoleKind};
 
 use super::{ClusterView, Peer};
-use crate::lock;
 
 /// A replica that does not follow a leader on this broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ const SAYS_SO: &str = "it reports that it is not replicating; see that broker's 
 impl ClusterView {
     /// Stores the lagging replicas of a partition whose leader is on this broker.
     pub fn set_lagging_replicas(&self, partition: PartitionId, lagging: Vec<LaggingReplica>) {
-        let mut known = lock(&self.lagging_replicas);
+        let mut known = locked(&self.lagging_replicas);
         if lagging.is_empty() {
             known.remove(&partition.get());
         } else {
@@ -47,7 +47,7 @@ impl ClusterView {
     /// All replicas that do not follow. Partitions without a leader are left out.
     pub fn replicas_not_following(&self) -> Vec<ReplicaNotFollowing> {
         let (led, own) = (self.live_leaders(), self.own_roles());
-        let known = lock(&self.lagging_replicas).clone();
+        let known = locked(&self.lagging_replicas).clone();
         let peers = self.peers();
         let mut found = Vec::new();
         for partition in self.map().partitions().filter(|partition| led.contains_key(partition)) {

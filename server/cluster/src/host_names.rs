@@ -7,9 +7,8 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
 use tidemill_core::background;
+use tidemill_core::background::locked;
 use tidemill_net::limits::{ADDRESS_COUNT_MAX, PEER_COUNT_MAX};
-
-use crate::lock;
 
 /// Interval for resolving all names again.
 const RESOLVE_INTERVAL: Duration = Duration::from_secs(5);
@@ -44,7 +43,7 @@ impl HostNames {
         if let Ok(address) = text.parse() {
             return vec![address];
         }
-        let mut known = lock(&self.shared.known);
+        let mut known = locked(&self.shared.known);
         if let Some(addresses) = known.get(text) {
             return addresses.clone();
         }
@@ -58,15 +57,15 @@ impl HostNames {
 
 fn look_up(shared: &Shared) {
     loop {
-        let host_names: Vec<String> = lock(&shared.known).keys().cloned().collect();
+        let host_names: Vec<String> = locked(&shared.known).keys().cloned().collect();
         for name in host_names {
             if let Ok(found) = name.to_socket_addrs() {
                 let mut found: Vec<SocketAddr> = found.take(ADDRESS_COUNT_MAX).collect();
                 found.sort_unstable();
-                lock(&shared.known).insert(name, found);
+                locked(&shared.known).insert(name, found);
             }
         }
-        let known = lock(&shared.known);
+        let known = locked(&shared.known);
         let is_unknown = |known: &BTreeMap<String, Vec<SocketAddr>>| known.values().any(Vec::is_empty);
         let wait = if is_unknown(&known) { RESOLVE_INTERVAL / 10 } else { RESOLVE_INTERVAL };
         drop(shared.asked.wait_timeout(known, wait).unwrap_or_else(PoisonError::into_inner));

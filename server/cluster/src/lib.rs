@@ -42,8 +42,6 @@ pub mod topology;
 mod view;
 mod zone_changes;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 pub use cancellation::{CancelRequest, GrowthCancellation};
 pub use catalog::{Catalog, CatalogContents};
 pub use changes::{ChangeError, ChangeRequest};
@@ -75,9 +73,4 @@ pub(crate) use view::tests::peer as test_peer;
 /// The default ID for a cluster name. Candidates connect with it, and clusters that releases up to 0.3 founded have it.
 pub fn cluster_id_of(name: &str) -> u64 {
     twox_hash::XxHash3_64::oneshot(name.as_bytes())
-}
-
-/// Locks a mutex, even if a thread has panicked while holding it.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use crate::Topic;
+use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::limits::PARTITION_COUNT_MAX;
 
 use super::shard_assignment::ShardAssignment;
 use super::{Distribution, ReplicaPlacement};
-use crate::lock;
 
 /// The partition exists.
 const KNOWN: u64 = 1 << 63;
@@ -114,7 +114,7 @@ impl PartitionMap {
         // In order of rank. If another broker fails, the partitions that this one takes over are then on different
         // shards.
         held.sort_unstable();
-        let mut shard_assignment = lock(&self.shard_assignment);
+        let mut shard_assignment = locked(&self.shard_assignment);
         for (rank, partition) in &held {
             self.put(*partition, factor, shard_assignment.next(*rank, self.shard_count), HELD);
         }

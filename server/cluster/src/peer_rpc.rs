@@ -18,10 +18,10 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tidemill_core::background;
+use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
 use tidemill_core::wake::Waker;
 
-use crate::lock;
 use crate::peer_frames::PeerFrameKind;
 
 /// Requests that wait for the threads of one service.
@@ -158,7 +158,7 @@ impl PeerRpc {
     /// Sends a request without waiting for its response.
     pub fn call<R: PeerRequest>(&self, broker: BrokerId, request: &R) -> Call<'_, R> {
         let id = self.next_call.fetch_add(1, Ordering::Relaxed).to_le_bytes();
-        lock(&self.calls).insert(id, None);
+        locked(&self.calls).insert(id, None);
         let mut message = R::SERVICE.prefix().to_vec();
         request.encode(&mut message);
         if !self.send(broker, PeerFrameKind::Question, id, &message) {
@@ -177,12 +177,13 @@ impl PeerRpc {
         handler: impl Fn(R) -> Option<R::Response> + Clone + Send + 'static,
     ) -> std::io::Result<()> {
         let (sender, queue) = sync_channel::<Inbound>(INBOUND_COUNT_MAX);
-        let replaced = lock(&self.services).as_mut().and_then(|services| services.insert(R::SERVICE, sender));
+        let replaced =
+            locked(&self.services).as_mut().and_then(|services| services.insert(R::SERVICE, sender));
         assert!(replaced.is_none(), "a service has one handler");
         let queue = Arc::new(Mutex::new(queue));
         for _ in 0..thread_count {
             let (rpc, queue, handler) = (self.clone(), queue.clone(), handler.clone());
-            let next = move || lock(&queue).recv().ok();
+            let next = move || locked(&queue).recv().ok();
             background::spawn(&format!("rpc-{:?}", R::SERVICE).to_lowercase(), move || {
                 while let Some((broker, id, request)) = next() {
                     let response = R::decode(&request).and_then(&handler);
@@ -203,7 +204,7 @@ impl PeerRpc {
 
     fn complete(&self, id: CallId, response: &[u8]) {
         // The caller may have timed out.
-        if let Some(call) = lock(&self.calls).get_mut(&id) {
+        if let Some(call) = locked(&self.calls).get_mut(&id) {
             *call = Some(response.to_vec());
         }
         self.responded.notify_all();
@@ -219,7 +220,7 @@ impl<R: PeerRequest> Call<'_, R> {
         let waited = self
             .rpc
             .responded
-            .wait_timeout_while(lock(&self.rpc.calls), timeout, |calls| calls[&self.id].is_none());
+            .wait_timeout_while(locked(&self.rpc.calls), timeout, |calls| calls[&self.id].is_none());
         let response = waited.unwrap_or_else(PoisonError::into_inner).0.remove(&self.id).flatten();
         match response.ok_or(CallError::TimedOut)? {
             bytes if bytes.is_empty() => Err(CallError::Refused),
@@ -230,7 +231,7 @@ impl<R: PeerRequest> Call<'_, R> {
 
 impl<R> Drop for Call<'_, R> {
     fn drop(&mut self) {
-        lock(&self.rpc.calls).remove(&self.id);
+        locked(&self.rpc.calls).remove(&self.id);
     }
 }
 
@@ -252,7 +253,7 @@ impl PeerRpcPort {
         let Some((id, message)) = frame.split_first_chunk() else { return };
         let service = ServiceId::of(message);
         let request = (broker, *id, message[service.prefix().len()..].to_vec());
-        let services = lock(&self.rpc.services);
+        let services = locked(&self.rpc.services);
         if services.as_ref().and_then(|services| services.get(&service)?.try_send(request).ok()).is_none() {
             self.rpc.send(broker, PeerFrameKind::Reply, *id, &[]);
         }
@@ -268,7 +269,7 @@ impl PeerRpcPort {
 
 impl Drop for PeerRpcPort {
     fn drop(&mut self) {
-        lock(&self.rpc.services).take();
+        locked(&self.rpc.services).take();
     }
 }
 
@@ -306,6 +307,6 @@ mod tests {
         client_port.on_send_failure(&client_port.outbound.recv().unwrap());
         assert_eq!(call.wait(LONG), Err(CallError::Refused));
         assert_eq!(client.call(BrokerId(1), &Double(1)).wait(Duration::ZERO), Err(CallError::TimedOut));
-        assert!(lock(&client.calls).is_empty());
+        assert!(locked(&client.calls).is_empty());
     }
 }

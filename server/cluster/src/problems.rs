@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use crate::lock;
+use tidemill_core::background::locked;
 
 /// The kinds of problems. A broker has at most one of each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,7 +57,7 @@ pub struct Problems(Mutex<BTreeMap<Problem, String>>);
 impl Problems {
     /// Sets or clears a problem, and logs the change. The message should not change while its cause lasts.
     pub fn set(&self, problem: Problem, message: Option<String>) {
-        let (mut problems, kind) = (lock(&self.0), problem.name());
+        let (mut problems, kind) = (locked(&self.0), problem.name());
         match message {
             Some(message) if problems.get(&problem) != Some(&message) => {
                 tracing::warn!(problem = kind, "{message}");
@@ -70,6 +70,6 @@ impl Problems {
 
     /// The problems with their messages.
     pub fn list(&self) -> BTreeMap<Problem, String> {
-        lock(&self.0).clone()
+        locked(&self.0).clone()
     }
 }

@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
 use tidemill_record::value::JOB_POLICY_ENTRIES;
 
-use crate::{ClusterView, Metadata, lock};
+use crate::{ClusterView, Metadata};
 
 /// Values by the names of their flags.
 pub type SettingValues = BTreeMap<String, String>;
@@ -68,22 +69,22 @@ pub struct SharedSettings {
 impl SharedSettings {
     /// The values from this broker's configuration.
     pub fn own(&self) -> SettingValues {
-        lock(&self.own).clone()
+        locked(&self.own).clone()
     }
 
     /// Sets this broker's values, at its start.
     pub fn set_own(&self, values: SettingValues) {
-        *lock(&self.own) = values;
+        *locked(&self.own) = values;
     }
 
     /// The overrides. Until the catalog is confirmed, they are those that the data directory has stored.
     pub fn overrides(&self) -> SettingValues {
-        lock(&self.overrides).clone()
+        locked(&self.overrides).clone()
     }
 
     /// Replaces the overrides.
     pub fn set_overrides(&self, values: SettingValues) {
-        let mut overrides = lock(&self.overrides);
+        let mut overrides = locked(&self.overrides);
         if *overrides != values {
             *overrides = values;
             self.version.fetch_add(1, Ordering::Release);
@@ -109,7 +110,7 @@ impl SharedSettings {
 
     /// The override of a setting.
     pub fn override_of(&self, setting: OnlineSetting) -> Option<String> {
-        lock(&self.overrides).get(setting.name()).cloned()
+        locked(&self.overrides).get(setting.name()).cloned()
     }
 
     /// The override of a setting that is `true` or `false`.
@@ -119,7 +120,7 @@ impl SharedSettings {
 
     /// The effective value of a setting.
     pub fn get(&self, setting: OnlineSetting) -> Option<String> {
-        self.override_of(setting).or_else(|| lock(&self.own).get(setting.name()).cloned())
+        self.override_of(setting).or_else(|| locked(&self.own).get(setting.name()).cloned())
     }
 
     /// The effective value of a number of seconds; `None` for 0, which turns its feature off.

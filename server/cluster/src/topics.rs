@@ -9,6 +9,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
+use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_core::limits::PARTITION_COUNT_MAX;
@@ -16,7 +17,6 @@ use tidemill_record::value::TopicValue;
 use tidemill_record::{TopicStage, partition_of_key, slots};
 
 use crate::SharedSettings;
-use crate::lock;
 
 /// The topic for clients that name none.
 pub const DEFAULT_TOPIC: &str = "default";
@@ -265,7 +265,7 @@ impl TopicDirectory {
         if range.is_deleted() {
             range.range().for_each(|id| self.deleted[id as usize].store(true, Ordering::Release));
         }
-        let mut topics = lock(&self.topics);
+        let mut topics = locked(&self.topics);
         let mut changed = Vec::clone(&topics);
         let siblings = match range.extends {
             None => &mut changed,
@@ -299,7 +299,7 @@ impl TopicDirectory {
 
     /// Updates the replication factors. `factor` returns the one of a partition.
     pub fn set_replication_factors(&self, factor: impl Fn(u32) -> u32) {
-        let mut topics = lock(&self.topics);
+        let mut topics = locked(&self.topics);
         if topics.iter().any(|topic| topic.replication_factor != factor(topic.first_partition)) {
             for topic in Arc::make_mut(&mut topics) {
                 topic.replication_factor = factor(topic.first_partition);
@@ -310,7 +310,7 @@ impl TopicDirectory {
 
     /// All topics, in order of partitions.
     pub fn topics(&self) -> Arc<Vec<Topic>> {
-        lock(&self.topics).clone()
+        locked(&self.topics).clone()
     }
 
     /// Whether a key belongs to a deleted topic. Unlike a partition that is not known here yet, it will never be found.

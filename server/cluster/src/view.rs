@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::topology::{Broker, Health, Replica, Role, Topology, TopologySource};
-use crate::{Topic, TopicDirectory, lock};
+use crate::{Topic, TopicDirectory};
+use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_core::limits::{PARTITION_COUNT_MAX, PARTITIONS_PER_SHARD_MAX};
@@ -163,17 +164,17 @@ impl ClusterView {
 
     /// This broker's announcement, while it belongs to no cluster.
     pub fn candidate(&self) -> Option<Announcement> {
-        *lock(&self.candidate)
+        *locked(&self.candidate)
     }
 
     /// Sets the announcement of a candidate.
     pub fn announce(&self, announcement: Announcement) {
-        *lock(&self.candidate) = Some(announcement);
+        *locked(&self.candidate) = Some(announcement);
     }
 
     /// Makes a candidate a member of a cluster.
     pub fn adopt_cluster_id(&self, id: u64) {
-        let mut candidate = lock(&self.candidate);
+        let mut candidate = locked(&self.candidate);
         assert!(candidate.take().is_some(), "a member never changes its cluster");
         self.cluster_id.store(id, Ordering::Release);
         self.discovery.adopt(id);
@@ -186,14 +187,14 @@ impl ClusterView {
 
     /// The identity of the cluster, unless this broker is a candidate.
     pub fn lineage(&self) -> Option<Lineage> {
-        let stored = lock(&self.lineage).clone();
+        let stored = locked(&self.lineage).clone();
         self.member_of().map(|id| stored.unwrap_or_else(|| Lineage::of_log(id, false)))
     }
 
     /// Sets the identity that the data directory has recorded.
     pub fn set_lineage(&self, lineage: Lineage) {
         assert_eq!(lineage.log_id, self.cluster_id(), "a member never changes its cluster");
-        *lock(&self.lineage) = Some(lineage);
+        *locked(&self.lineage) = Some(lineage);
     }
 
     /// The settings that must be the same on all brokers.
@@ -257,7 +258,7 @@ impl ClusterView {
     }
 
     pub(super) fn locked(&self) -> MutexGuard<'_, Vec<Peer>> {
-        lock(&self.peers)
+        locked(&self.peers)
     }
 
     /// The other brokers.

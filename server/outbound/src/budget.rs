@@ -1,8 +1,9 @@
 //! Limits the number of large bodies in memory, and keeps one slow destination from using the whole limit.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
+use tidemill_core::background::locked;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::Destination;
@@ -41,7 +42,7 @@ impl BodyBudget {
     }
 
     fn share_of(&self, destination: &Destination) -> Arc<Semaphore> {
-        let mut shares = self.shares.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shares = locked(&self.shares);
         shares.get(destination).and_then(Weak::upgrade).unwrap_or_else(|| {
             shares.retain(|_, share| share.strong_count() > 0);
             let share = Arc::new(Semaphore::new(self.per_destination));

@@ -1,8 +1,9 @@
 //! Idle connections, for reuse by later requests.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
+use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 
 use crate::Destination;
@@ -33,7 +34,7 @@ impl Pool {
     /// Takes the most recently used connection for a key, and closes the expired ones.
     pub(crate) fn take(&self, key: &PoolKey) -> Option<Connection> {
         let oldest_ns = self.clock.monotonic_ns().saturating_sub(IDLE_CONNECTION_TIME_MAX.as_nanos() as u64);
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = locked(&self.idle);
         while idle.front().is_some_and(|entry| entry.since_ns < oldest_ns) {
             idle.pop_front();
         }
@@ -46,7 +47,7 @@ impl Pool {
         if connection.is_closed() {
             return;
         }
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = locked(&self.idle);
         if idle.len() >= self.count_max {
             idle.pop_front();
         }

@@ -2,9 +2,10 @@
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, ready};
 
+use tidemill_core::background::locked;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::limits::RESPONSE_HEADER_BYTES_MAX;
@@ -38,7 +39,7 @@ fn respelled(bytes: &[u8], names: &[String]) -> Vec<u8> {
 
 impl Spelling {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 
     /// Starts recording. Call it before a request is sent, with the names whose spelling it must keep.

@@ -11,6 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::peer_rpc::{CallError, PeerRequest, PeerRpc, ServiceId};
+use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
 use tidemill_core::task::{Next, Task};
@@ -19,8 +20,6 @@ use tidemill_directory::HISTORY;
 use tidemill_history::{Cluster, Export, History, HistoryFile, Replica, Status};
 use tidemill_search::limits::SEARCH_WAIT_MAX;
 use tidemill_sinks::{OpenSink, Sinks};
-
-use crate::locked;
 
 /// The size of one response's data. Raft's messages share the connection.
 const CHUNK_BYTES: u64 = 256 << 10;

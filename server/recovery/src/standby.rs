@@ -9,12 +9,13 @@ use std::time::Duration;
 use tidemill_backup::standby::{Layout, Mirror, Promotion, RecoveryPoint, Status, Updater};
 use tidemill_backup::{BackupError, Location, Progress, RestorePoint, Store, StoreContents, time_text};
 use tidemill_core::background::Backoff;
+use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
 use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
 use tidemill_shard::disk_space::free_bytes;
 
-use crate::{Restore, StoreSettings, locked, require_empty};
+use crate::{Restore, StoreSettings, require_empty};
 
 /// The pause between two updates of a mirror that is up to date.
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);

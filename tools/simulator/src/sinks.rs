@@ -8,10 +8,11 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use tempfile::TempDir;
+use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::io::sim::SimDisk;
 use tidemill_core::time::Clock;
@@ -104,7 +105,7 @@ fn hash_of(record: &RecordView<'_>) -> u64 {
 type AllGiven = Arc<Mutex<BTreeMap<PartitionId, Given>>>;
 
 fn lock(given: &AllGiven) -> MutexGuard<'_, BTreeMap<PartitionId, Given>> {
-    given.lock().unwrap_or_else(PoisonError::into_inner)
+    locked(&given)
 }
 
 /// Opens the history, and notes what it is given.

@@ -1,9 +1,10 @@
 //! `/cluster`: the state of the cluster, leader transfers, membership changes and upgrades.
 
 use std::sync::mpsc::SyncSender;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::time::Clock;
 use tidemill_shard::ClusterRequest;
@@ -58,12 +59,12 @@ impl ClusterRoutes {
 
     /// Whether the broker is standalone.
     pub(super) fn is_alone(&self) -> bool {
-        self.shards.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
+        locked(&self.shards).is_empty()
     }
 
     /// Sends a cluster change to the local shard responsible for the catalog.
     pub(super) fn send_request(&self, request: ClusterRequest) -> Result<(), String> {
-        let shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
+        let shards = locked(&self.shards);
         let shard = shards
             .get(self.view.map().shard_of(CATALOG_PARTITION))
             .ok_or("this broker is not part of a cluster")?;
@@ -139,7 +140,7 @@ impl ClusterRoutes {
     }
 
     fn ask(&self, partition: PartitionId, node: BrokerId) -> Result<(), String> {
-        let shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
+        let shards = locked(&self.shards);
         let shard = self.view.map().shard_of(partition);
         let shard =
             shards.get(shard).ok_or("cannot transfer leadership: this broker is not part of a cluster")?;

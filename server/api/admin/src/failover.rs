@@ -1,10 +1,11 @@
 //! `/cluster/failover` and `/cluster/failback`.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tidemill_core::background::locked;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_rest::{AdminRequest, HttpResponse, Routes};
 use tidemill_shard::{ClusterRequest, FailoverHandle, FailoverPhase, FailoverRequest};
@@ -37,7 +38,7 @@ impl ClusterRoutes {
         let (dry_run, handle) = (request.dry_run, FailoverHandle::new(request));
         self.send_request(ClusterRequest::Failover(handle.clone()))?;
         if !dry_run {
-            *last.lock().unwrap_or_else(PoisonError::into_inner) = Some(handle.clone());
+            *locked(&last) = Some(handle.clone());
         }
         for _ in (0..POLL_COUNT_MAX).take_while(|_| handle.phase() == FailoverPhase::Checking) {
             std::thread::sleep(POLL_INTERVAL);
@@ -69,7 +70,7 @@ impl ClusterRoutes {
         routes.add_blocking(
             "GET /cluster/failover",
             Full(SystemRead),
-            move |_| match &*last.lock().unwrap_or_else(PoisonError::into_inner) {
+            move |_| match &*locked(&last) {
                 Some(handle) => respond(Ok(json!(handle.status()))),
                 None => Err(HttpResponse::error(404, "no failover was requested since this broker started")),
             },

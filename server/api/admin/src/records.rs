@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
+use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::{Counter, Registry};
 use tidemill_journal::{DamagedRange, JournalHandle, ReadError};
@@ -37,7 +38,7 @@ struct CorruptionLog {
 impl CorruptionLog {
     /// Logs each range only once, because readers retry.
     fn note(&self, partition: PartitionId, range: &DamagedRange) {
-        let mut ranges = self.ranges.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ranges = locked(&self.ranges);
         let is_known = ranges.iter().any(|(path, offset)| *path == range.segment && *offset == range.offset);
         if is_known || ranges.len() == CORRUPT_RANGES_MAX {
             return;

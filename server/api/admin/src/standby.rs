@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
@@ -10,6 +10,7 @@ use serde_json::json;
 use tidemill_backup::standby::{Mirror, Phase, Status};
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::topology::{Topology, TopologySource};
+use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::metrics::Registry;
 use tidemill_core::task::{Next, Task};
@@ -123,7 +124,7 @@ fn health(standby: Arc<Standby>) -> TextSource<HealthStatus> {
 fn metrics(standby: Arc<Standby>, registry: Registry) -> TextSource<()> {
     let (started_ms, registry) = (standby.status().now_ms, Mutex::new(registry));
     Arc::new(move |out| {
-        let registry = registry.lock().unwrap_or_else(PoisonError::into_inner);
+        let registry = locked(&registry);
         let status = standby.status();
         let set = |name: &str, value: i64, help: &str| registry.gauge(name, help, &[]).set(value);
         set(

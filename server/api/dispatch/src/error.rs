@@ -67,10 +67,14 @@ impl From<RejectionType> for ErrorCode {
 
 /// The HTTP header and gRPC trailer that contains the [`Reason`] of an error.
 pub const REASON_HEADER: &str = "tidemill-reason";
+/// The header and trailer that contains the key of a job whose lack of retries blocks the resolution of an incident.
+pub const JOB_HEADER: &str = "tidemill-job-key";
 
 /// Distinguishes errors with the same status that clients handle differently. The names are stable, unlike the messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
+    /// The status is all that a client needs. Brokers send it, so that clients can tell them from earlier releases.
+    Unspecified,
     /// A key refers to a partition that does not exist.
     UnknownPartition,
     /// No running process instance has the key.
@@ -89,6 +93,7 @@ impl Reason {
     /// The value of the header.
     pub fn name(self) -> &'static str {
         match self {
+            Self::Unspecified => "UNSPECIFIED",
             Self::UnknownPartition => "UNKNOWN_PARTITION",
             Self::InstanceNotRunning => "INSTANCE_NOT_RUNNING",
             Self::WrongTopic => "WRONG_TOPIC",
@@ -105,25 +110,28 @@ impl Reason {
 pub struct ApiError {
     /// The class of the error.
     pub code: ErrorCode,
-    /// The specific cause, if clients need it.
-    pub reason: Option<Reason>,
+    /// The specific cause.
+    pub reason: Reason,
     /// The text for the client.
     pub message: String,
     /// The errors of single partitions, if all of them refused the command.
     pub causes: Vec<ApiError>,
     /// The process instance that was created although the request failed.
     pub instance_key: Option<i64>,
+    /// The job that needs retries before the request can succeed.
+    pub job_key: Option<i64>,
 }
 
 impl ApiError {
     /// An error without causes.
     #[cold]
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        Self { code, reason: None, message: message.into(), causes: Vec::new(), instance_key: None }
+        let (reason, message) = (Reason::Unspecified, message.into());
+        Self { code, reason, message, causes: Vec::new(), instance_key: None, job_key: None }
     }
 
     fn because(self, reason: Reason) -> Self {
-        Self { reason: Some(reason), ..self }
+        Self { reason, ..self }
     }
 }
 
@@ -298,7 +306,16 @@ pub fn rejection(answer: &AnswerFrame<'_>) -> ApiError {
     );
     // A rejected creation has created an instance only if its result was awaited.
     let is_created = answer.value_type == ValueType::ProcessInstanceCreation && answer.key > 0;
-    ApiError { instance_key: is_created.then_some(answer.key), ..ApiError::new(code, text) }
+    let job_key =
+        (answer.value_type == ValueType::Incident).then(|| job_without_retries(answer.message)).flatten();
+    ApiError { instance_key: is_created.then_some(answer.key), job_key, ..ApiError::new(code, text) }
+}
+
+/// The job that the rejection of an incident's resolution names. The text is stored in the log and equals Zeebe's, so it
+/// cannot change.
+pub fn job_without_retries(rejection: &str) -> Option<i64> {
+    let (before, _) = rejection.split_once("' has no retries left")?;
+    before.rsplit_once("job with key '")?.1.parse().ok()
 }
 
 /// Formats an ISO 8601 duration as Java does: `PT1S`, `PT0.25S`, `PT1M30S`, `PT2H`.

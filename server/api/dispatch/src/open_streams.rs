@@ -2,10 +2,11 @@
 //! when a stream opens or closes, never per job.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use crate::auth::Principal;
 use serde::Serialize;
+use tidemill_core::background::locked;
 
 use crate::commands::ActivateJobs;
 
@@ -50,11 +51,11 @@ impl OpenStreams {
         };
         let consumers = vec![StreamConsumer { id: id.to_string(), receiver: "gateway" }];
         let info = StreamInfo { tenant, job_type: request.job_type.clone(), metadata, consumers };
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(id, info);
+        locked(&self.0).insert(id, info);
     }
 
     pub(crate) fn closed(&self, id: i64) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
+        locked(&self.0).remove(&id);
     }
 
     /// The streams of the caller's tenants. A job type can belong to any process, so callers who are limited to some
@@ -63,7 +64,7 @@ impl OpenStreams {
         if principal.readable_processes().is_some() {
             return Vec::new();
         }
-        let streams = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let streams = locked(&self.0);
         streams.values().filter(|stream| principal.may_act_for(&stream.tenant)).cloned().collect()
     }
 }

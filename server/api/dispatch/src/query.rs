@@ -4,10 +4,8 @@ use std::marker::PhantomData;
 
 use serde::de::DeserializeOwned;
 use tidemill_core::ids::{Key, PartitionId};
-use tidemill_record::frame::QueryFrame;
 use tidemill_record::partition_of_key;
 use tidemill_record::query::Request;
-use tidemill_record::value::Value;
 
 use crate::auth::Principal;
 use crate::call::PendingReply;
@@ -75,13 +73,12 @@ pub async fn query_key<Q: Request>(
     principal: &Principal,
     request: &Q,
 ) -> Result<QueryResponse<Q::Response>, ApiError> {
-    let frame = request.encode(-1);
-    let key = QueryFrame::take(&frame).expect("it was just encoded").key;
+    let key = request.key();
     if thread_local::with(|requests| requests.is_key_deleted(key)) {
         return Err(unknown_key(key));
     }
     let partition = Key::from_raw(key).partition().ok_or_else(|| unknown_partition(partition_of_key(key)))?;
-    send(principal, partition, &frame).await
+    query_page(principal, partition, request, -1).await
 }
 
 pub(crate) async fn send<T>(

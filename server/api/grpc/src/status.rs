@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message;
-use tidemill_dispatch::{ApiError, ErrorCode};
+use tidemill_dispatch::{ApiError, ErrorCode, JOB_HEADER, REASON_HEADER};
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
@@ -41,7 +41,7 @@ struct Any {
 /// The status for an error.
 #[cold]
 pub(crate) fn status(error: impl Into<ApiError>) -> Status {
-    let ApiError { code, reason, message, causes, instance_key } = error.into();
+    let ApiError { code, reason, message, causes, instance_key, job_key } = error.into();
     let (code, message) = (code as i32, shortened(message));
     let details = RpcStatus { code, message: message.clone(), details: causes.iter().map(cause).collect() }
         .encode_to_vec();
@@ -50,13 +50,12 @@ pub(crate) fn status(error: impl Into<ApiError>) -> Status {
     let details_fit = text_bytes + details.len().div_ceil(3) * 4 <= TEXT_HEADER_BYTES_MAX;
     let details = if details_fit { details.into() } else { Bytes::new() };
     let mut status = Status::with_details(Code::from_i32(code), message, details);
-    if let Some(reason) = reason {
-        status
-            .metadata_mut()
-            .insert(tidemill_dispatch::REASON_HEADER, MetadataValue::from_static(reason.name()));
-    }
-    if let Some(key) = instance_key {
-        status.metadata_mut().insert(INSTANCE_METADATA, key.into());
+    let metadata = status.metadata_mut();
+    metadata.insert(REASON_HEADER, MetadataValue::from_static(reason.name()));
+    for (name, key) in [(INSTANCE_METADATA, instance_key), (JOB_HEADER, job_key)] {
+        if let Some(key) = key {
+            metadata.insert(name, key.into());
+        }
     }
     status
 }

@@ -2,8 +2,10 @@
 //! call, so calls allocate none, and a late wake-up only causes a spurious poll.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::{Wake, Waker};
+
+use tidemill_core::background::locked;
 
 /// The wakers of the calls of one connection.
 #[derive(Default)]
@@ -37,7 +39,7 @@ impl Wake for CallSlot {
         if self.is_woken.swap(true, Ordering::AcqRel) {
             return;
         }
-        let mut list = self.list.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut list = locked(&self.list);
         list.woken.push(self.index);
         if let Some(task) = list.task.take() {
             task.wake();
@@ -59,7 +61,7 @@ impl CallWakers {
     /// Returns the slots woken since the last call, and registers the task's waker.
     pub(crate) fn take(&mut self, task: &Waker) -> Vec<usize> {
         let mut woken = std::mem::take(&mut self.woken);
-        let mut list = self.list.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut list = locked(&self.list);
         std::mem::swap(&mut woken, &mut list.woken);
         if !list.task.as_ref().is_some_and(|known| known.will_wake(task)) {
             list.task = Some(task.clone());

@@ -6,18 +6,25 @@ use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request};
 use serde_json::{Value, json};
+use tidemill_dispatch::JOB_HEADER;
 use tidemill_dispatch::auth::Client;
 use tower_service::Service;
 
 use crate::limits::MCP_RESULT_BYTES_MAX;
 
-/// A failed tool call, as a problem details object of the REST API.
+/// A failed tool call.
 #[derive(Debug)]
-pub(crate) struct Problem(pub(crate) Value);
+pub(crate) struct Problem {
+    /// A problem details object of the REST API.
+    pub(crate) details: Value,
+    /// The job that needs retries before the call can succeed.
+    pub(crate) job_key: Option<i64>,
+}
 
 impl Problem {
     fn new(status: u16, title: &str, detail: &str) -> Self {
-        Self(json!({"type": "about:blank", "title": title, "status": status, "detail": detail}))
+        let details = json!({"type": "about:blank", "title": title, "status": status, "detail": detail});
+        Self { details, job_key: None }
     }
 
     pub(crate) fn invalid(detail: String) -> Self {
@@ -56,6 +63,7 @@ impl Api {
         let mut router = self.router.clone();
         let Ok(response) = router.call(request).await;
         let status = response.status();
+        let job_key = response.headers().get(JOB_HEADER).and_then(|key| key.to_str().ok()?.parse().ok());
         let Ok(body) = to_bytes(response.into_body(), MCP_RESULT_BYTES_MAX).await else {
             let detail = format!(
                 "The request was processed, but its result is larger than {MCP_RESULT_BYTES_MAX} bytes. \
@@ -67,7 +75,9 @@ impl Api {
         if status.is_success() {
             return Ok(text);
         }
-        Err(serde_json::from_str(&text)
-            .map_or_else(|_| Problem::new(status.as_u16(), "Error", &text), Problem))
+        Err(serde_json::from_str(&text).map_or_else(
+            |_| Problem::new(status.as_u16(), "Error", &text),
+            |details| Problem { details, job_key },
+        ))
     }
 }

@@ -20,9 +20,9 @@ pub(crate) async fn call(tool: &Tool, arguments: Result<Arguments, Problem>, api
             result.structured_content = structured;
             result
         }
-        Err(Problem(problem)) => {
+        Err(problem) => {
             tool.errors.increment();
-            CallToolResult::structured_error(problem)
+            CallToolResult::structured_error(problem.details)
         }
     }
 }
@@ -50,13 +50,13 @@ async fn run(tool: &Tool, mut arguments: Arguments, api: &Api) -> Result<String,
         }
         Kind::Status => match api.send(method, &path, Vec::new()).await {
             Ok(_) => Ok("HEALTHY".to_owned()),
-            Err(Problem(problem)) if problem["status"] == 503 => Ok("UNHEALTHY".to_owned()),
+            Err(problem) if problem.details["status"] == 503 => Ok("UNHEALTHY".to_owned()),
             Err(problem) => Err(problem),
         },
         Kind::Resolution => {
             let body = arguments.into_body();
             let result = api.send(method.clone(), &path, body.clone()).await;
-            let Some(job_key) = result.as_ref().err().and_then(job_without_retries) else { return result };
+            let Err(Problem { job_key: Some(job_key), .. }) = result else { return result };
             let one_retry = br#"{"changeset":{"retries":1}}"#.to_vec();
             api.send(Method::PATCH, &format!("/v2/jobs/{job_key}"), one_retry).await?;
             api.send(method, &path, body).await
@@ -71,11 +71,4 @@ async fn run(tool: &Tool, mut arguments: Arguments, api: &Api) -> Result<String,
             api.send(method, &path, arguments.into_body()).await
         }
     }
-}
-
-/// The job that prevents the resolution of an incident. The engine's rejection is used because, unlike the history, it is
-/// always current and available.
-fn job_without_retries(Problem(problem): &Problem) -> Option<i64> {
-    let (_, rest) = problem["detail"].as_str()?.split_once("job with key '")?;
-    rest.split_once("' has no retries left")?.0.parse().ok()
 }

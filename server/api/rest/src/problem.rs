@@ -5,7 +5,7 @@ use axum::http::StatusCode;
 use axum::http::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
-use tidemill_dispatch::{ApiError, ErrorCode, REASON_HEADER, Reason};
+use tidemill_dispatch::{ApiError, ErrorCode, JOB_HEADER, REASON_HEADER, Reason};
 use tidemill_record::COMPATIBLE_VERSION;
 use tidemill_search::SearchError;
 
@@ -17,7 +17,8 @@ pub(crate) struct Problem {
     pub(crate) status: u16,
     pub(crate) title: &'static str,
     pub(crate) detail: String,
-    pub(crate) reason: Option<Reason>,
+    pub(crate) reason: Reason,
+    pub(crate) job_key: Option<i64>,
     /// The value of the header `Retry-After`.
     pub(crate) retry_seconds: Option<u64>,
 }
@@ -35,12 +36,19 @@ struct ProblemDetail<'a> {
 impl Problem {
     pub(crate) fn new(status: u16, title: &'static str, detail: impl Into<String>) -> Self {
         assert!((400..600).contains(&status), "a problem is an error");
-        Self { status, title, detail: detail.into(), reason: None, retry_seconds: None }
+        Self {
+            status,
+            title,
+            detail: detail.into(),
+            reason: Reason::Unspecified,
+            job_key: None,
+            retry_seconds: None,
+        }
     }
 
     /// The request needs a feature that this broker was started without.
     pub(crate) fn disabled(reason: Reason, detail: &str) -> Self {
-        Self { reason: Some(reason), ..Self::new(403, "FORBIDDEN", detail) }
+        Self { reason, ..Self::new(403, "FORBIDDEN", detail) }
     }
 
     /// The final status of a response, which is its problem's if it has one.
@@ -92,6 +100,7 @@ impl From<ApiError> for Problem {
         };
         Self {
             reason: error.reason,
+            job_key: error.job_key,
             ..Self::new(code, title, error.message.replace("handle gRPC request", "handle request"))
         }
     }
@@ -116,21 +125,22 @@ impl IntoResponse for Problem {
     }
 }
 
-pub(crate) fn add_reason(response: &mut Response, reason: Option<Reason>) {
-    if let Some(reason) = reason {
-        response.headers_mut().insert(REASON_HEADER, HeaderValue::from_static(reason.name()));
-    }
+pub(crate) fn add_reason(response: &mut Response, reason: Reason) {
+    response.headers_mut().insert(REASON_HEADER, HeaderValue::from_static(reason.name()));
 }
 
 /// Adds the body to problems, and the version header to all responses.
 pub(crate) fn finish(path: &str, mut response: Response) -> Response {
     if let Some(problem) = response.extensions_mut().remove::<Problem>() {
-        let Problem { status, title, detail, reason, retry_seconds } = &problem;
+        let Problem { status, title, detail, reason, job_key, retry_seconds } = &problem;
         let body = ProblemDetail { r#type: "about:blank", title, status: *status, detail, instance: path };
         response = Json(body).into_response();
         *response.status_mut() = StatusCode::from_u16(*status).expect("a problem has a status");
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
         response.headers_mut().extend(retry_seconds.map(|seconds| (RETRY_AFTER, seconds.into())));
+        response
+            .headers_mut()
+            .extend(job_key.map(|key| (http::HeaderName::from_static(JOB_HEADER), key.into())));
         add_reason(&mut response, *reason);
     }
     response.headers_mut().insert("camunda-version", HeaderValue::from_static(COMPATIBLE_VERSION));

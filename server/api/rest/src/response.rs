@@ -16,7 +16,7 @@ pub struct HttpResponse {
     /// The body.
     pub body: String,
     /// The reason of an error.
-    pub reason: Option<Reason>,
+    pub reason: Reason,
 }
 
 /// A successful response or an error response.
@@ -35,7 +35,7 @@ impl HttpResponse {
 
     /// 200 with any text.
     pub fn ok(content_type: &'static str, body: String) -> Self {
-        Self { status: 200, content_type, body, reason: None }
+        Self { status: 200, content_type, body, reason: Reason::Unspecified }
     }
 
     /// 204.
@@ -59,7 +59,9 @@ impl IntoResponse for HttpResponse {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status).expect("handlers use valid statuses");
         let mut response = (status, [(CONTENT_TYPE, self.content_type)], self.body).into_response();
-        crate::problem::add_reason(&mut response, self.reason);
+        if self.status >= 400 {
+            crate::problem::add_reason(&mut response, self.reason);
+        }
         response
     }
 }

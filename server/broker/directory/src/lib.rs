@@ -20,10 +20,11 @@ mod stored_level;
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
+use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_shard::partition_path;
 
@@ -435,7 +436,7 @@ impl DataDirectory {
     /// # Errors
     /// The disk fails.
     pub fn update(&self, change: impl FnOnce(&mut Identity)) -> Result<(), DataDirectoryError> {
-        let mut stored = self.stored.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut stored = locked(&self.stored);
         let mut identity = stored.clone();
         change(&mut identity);
         Self::write(&self.path, &identity).map(|()| *stored = identity)

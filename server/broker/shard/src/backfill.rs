@@ -1,9 +1,10 @@
 //! Backfills sinks that have missed a part of the log. The state is read from snapshots, so no shard is involved.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use tidemill_cluster::ClusterView;
+use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::io::Files;
 use tidemill_journal::Identity;
@@ -85,7 +86,7 @@ impl OpenSink for BackfillingSink {
         take: &mut dyn FnMut(&mut dyn BackfillSource) -> Result<(), Failure>,
     ) -> Result<bool, Failure> {
         let (directory, identity) = self.snapshot_location(partition);
-        let _guard = self.load_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _guard = locked(&self.load_lock);
         let cold = SpillSettings::for_readers(&directory, HOT_BYTES_MAX);
         let loaded = StoredState::load(&*self.files, (&directory, identity), place.index, &cold);
         let Some(state) = loaded.map_err(Failure::of)? else { return Ok(false) };

@@ -2,8 +2,9 @@
 //! one process, and would spend a tenth of their time on zeroing new ones.
 
 use std::ops::{Deref, DerefMut};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
+use tidemill_core::background::locked;
 use tidemill_core::limits::BATCH_BYTES_MAX;
 
 /// The most buffers that the pool retains.
@@ -15,7 +16,7 @@ static IDLE: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
 pub struct Scratch(Vec<u8>);
 
 fn idle() -> MutexGuard<'static, Vec<Vec<u8>>> {
-    IDLE.lock().unwrap_or_else(PoisonError::into_inner)
+    locked(&IDLE)
 }
 
 impl Scratch {

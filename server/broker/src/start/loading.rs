@@ -14,6 +14,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tidemill_admin::Records;
+use tidemill_core::background::locked;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::shard::spawn_pinned;
@@ -108,7 +109,7 @@ impl Loading {
     }
 
     fn pending(&self) -> MutexGuard<'_, Vec<PendingPartition>> {
-        self.0.pending.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0.pending)
     }
 
     fn work(
@@ -117,7 +118,7 @@ impl Loading {
         receivers: &Receivers,
         (machine, clock): (&Machine, &Clock),
     ) -> Result<(), Fatal> {
-        let next = || tasks.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+        let next = || locked(&tasks).pop_front();
         let io = machine.io.open_small().map_err(|error| Fatal::new(ExitCode::Machine, error))?;
         let files = io.files();
         while let Some(Task { shard, settings, is_small }) = next() {

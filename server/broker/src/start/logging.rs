@@ -1,8 +1,9 @@
 //! Structured logging to stderr, with a filter that can change at run time.
 
 use std::fmt;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, OnceLock};
 
+use tidemill_core::background::locked;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::format::{Format, Full, Writer};
@@ -30,7 +31,7 @@ pub(crate) fn levels() -> Option<&'static LogLevels> {
 
 impl LogLevels {
     pub(crate) fn filter(&self) -> LogFilter {
-        self.filter.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        locked(&self.filter).clone()
     }
 
     /// Replaces the filter with the result of `change`.
@@ -41,7 +42,7 @@ impl LogLevels {
         &self,
         change: impl FnOnce(&LogFilter) -> Result<LogFilter, String>,
     ) -> Result<(), String> {
-        let mut filter = self.filter.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut filter = locked(&self.filter);
         let changed = change(&filter)?;
         (self.apply)(parsed(&changed)?)?;
         tracing::info!(from = filter.as_str(), to = changed.as_str(), "log levels changed");

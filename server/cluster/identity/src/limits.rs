@@ -39,7 +39,8 @@ pub const ACCESS_ENTRY_COUNT_MAX: usize = 50_000;
 pub const IDENTITY_NAME_CHARS_MAX: usize = 256;
 /// The maximum length of a display name, description or other text field.
 pub const IDENTITY_TEXT_CHARS_MAX: usize = 1_000;
-/// The maximum number of id patterns for one permission of a caller. They are sent along with its requests.
+/// The maximum number of id patterns for one permission of a user. They are sent along with its requests. The roles that
+/// a token selects are bounded only by the size of the access configuration.
 pub const ID_PATTERN_COUNT_MAX: usize = 100;
 /// The maximum length of an id pattern.
 pub const ID_PATTERN_BYTES_MAX: usize = 256;

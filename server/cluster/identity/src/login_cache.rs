@@ -2,9 +2,10 @@
 
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
+use tidemill_core::background::locked;
+
 use crate::access::Directory;
 use crate::expiring_map::{ExpiringMap, Mac};
-use crate::identity::locked;
 use crate::limits::{VERIFIED_LOGIN_COUNT_MAX, VERIFIED_LOGIN_NS_MAX};
 use crate::{Caller, CallerKind};
 

@@ -12,13 +12,13 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::time_provider::TimeProvider;
 use rustls::{RootCertStore, ServerConfig, ServerConnection};
 use thiserror::Error;
+use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 use tidemill_net::tls::read_private_key;
 use tokio_rustls::TlsAcceptor;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
 use crate::files::{Stamp, watch};
-use crate::identity::locked;
 
 const DAY_SECONDS: i64 = 86_400;
 /// A warning is logged if a certificate expires within this many days of being loaded.

@@ -18,15 +18,8 @@ mod runtime;
 mod settings;
 mod webhook;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 pub use broker::{Broker, BrokerError, Topic, Transport, TransportFuture};
 pub use remote::{AuthorizationSource, RemoteTransport};
 pub use runtime::{Connectors, Context, Host};
 pub use settings::{Config, Kind, Settings};
 pub use webhook::WebhookConfig;
-
-/// Locks a mutex, even if a thread has panicked while it held the lock.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

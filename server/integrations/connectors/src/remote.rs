@@ -5,12 +5,12 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use http::header::AUTHORIZATION;
 use http::{HeaderValue, Request, Response};
+use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 use tidemill_outbound::{ClientTls, HttpClient, RequestOptions, Routing};
 
 use crate::broker::{Transport, TransportFuture};
 use crate::limits::{BROKER_RESPONSE_TIMEOUT, CONNECTOR_RESPONSE_BYTES_MAX, IDLE_CONNECTION_COUNT_MAX};
-use crate::locked;
 
 /// How long an `Authorization` header is used before its source is called again.
 const AUTHORIZATION_REUSE_NS: u64 = 1_000_000_000;

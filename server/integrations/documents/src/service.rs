@@ -2,12 +2,13 @@
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use ring::rand::{SecureRandom, SystemRandom};
 use tidemill_cluster::{ClusterView, Lineage, Problem};
+use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
 use tidemill_core::level::Level;
 use tidemill_core::metrics::{Gauge, Registry};
@@ -66,10 +67,6 @@ pub struct Documents {
     sharing: Mutex<HashSet<BrokerId>>,
     count_gauge: Gauge,
     bytes_gauge: Gauge,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn random<const N: usize>() -> Result<[u8; N], DocumentError> {
@@ -152,7 +149,7 @@ impl Documents {
     /// It is not the store of the other running brokers, so it may lack their documents.
     pub fn store(&self) -> Result<&DocumentStore, DocumentError> {
         self.check_owner()?;
-        lock(&self.sharing).clear();
+        locked(&self.sharing).clear();
         self.check_sharing(&self.peers()).map(|()| &self.store)
     }
 
@@ -168,19 +165,19 @@ impl Documents {
     fn check_owner(&self) -> Result<(), DocumentError> {
         let no_cluster = || DocumentError::Unavailable("this broker belongs to no cluster yet".to_owned());
         let lineage = self.view.lineage().ok_or_else(no_cluster)?;
-        if self.settings.is_in_data_directory || lock(&self.claimed).as_ref() == Some(&lineage) {
+        if self.settings.is_in_data_directory || locked(&self.claimed).as_ref() == Some(&lineage) {
             return Ok(());
         }
         let result = self.store.claim(&lineage);
         let refusal = result.as_ref().err().filter(|it| matches!(it, DocumentError::Foreign { .. }));
         self.view.problems().set(Problem::DocumentStore, refusal.map(ToString::to_string));
-        result.map(|()| *lock(&self.claimed) = Some(lineage))
+        result.map(|()| *locked(&self.claimed) = Some(lineage))
     }
 
     /// A store that is half full is swept often, because sweeps also find the uploads of the other brokers.
     fn sweep_interval(&self) -> Duration {
         let (stored, is_bucket) =
-            (lock(&self.ledger).stored, matches!(self.settings.location, Location::Bucket { .. }));
+            (locked(&self.ledger).stored, matches!(self.settings.location, Location::Bucket { .. }));
         let factor = if is_bucket && stored.bytes < self.settings.quota_bytes / 2 { stored.count } else { 0 };
         SWEEP_INTERVAL * (factor.min(DOCUMENT_COUNT_MAX) / SWEPT_DOCUMENTS_PER_INTERVAL).max(1) as u32
     }
@@ -198,7 +195,7 @@ impl Documents {
     }
 
     fn update_ledger<T>(&self, update: impl FnOnce(&mut Ledger) -> T) -> T {
-        let mut ledger = lock(&self.ledger);
+        let mut ledger = locked(&self.ledger);
         let result = update(&mut ledger);
         self.count_gauge.set(ledger.stored.count as i64);
         self.bytes_gauge.set(ledger.stored.bytes as i64);
@@ -209,7 +206,7 @@ impl Documents {
         &self,
         list: fn(&DocumentStore, i64) -> Result<Usage, DocumentError>,
     ) -> Result<(), DocumentError> {
-        let uploaded = lock(&self.ledger).uploaded;
+        let uploaded = locked(&self.ledger).uploaded;
         let usage = list(&self.store, self.now_ms())?;
         self.update_ledger(|ledger| ledger.set_measured(usage, uploaded));
         self.listed_ns.store(self.clock.monotonic_ns(), Ordering::Relaxed);
@@ -233,14 +230,14 @@ impl Documents {
 
     fn check_sharing(&self, peers: &[BrokerId]) -> Result<(), DocumentError> {
         for peer in peers.iter().filter(|peer| self.view.is_reachable_broker(**peer)) {
-            let is_known = lock(&self.sharing).contains(peer);
+            let is_known = locked(&self.sharing).contains(peer);
             if !is_known && self.store.objects.find(&self.registration(*peer))?.is_none() {
                 return Err(DocumentError::Unavailable(format!(
                     "broker {peer} has not registered in it; all brokers need the same --document-store, and a directory \
                      must be shared between their machines"
                 )));
             }
-            lock(&self.sharing).insert(*peer);
+            locked(&self.sharing).insert(*peer);
         }
         Ok(())
     }
@@ -255,10 +252,10 @@ impl Documents {
             || self.clock.monotonic_ns() < self.listed_ns.load(Ordering::Relaxed) + LISTING_AGE_MAX_NS;
         let is_certain = || {
             (broker_count == 1 || is_recent())
-                && lock(&self.ledger).is_certain(bytes, quota_bytes, broker_count)
+                && locked(&self.ledger).is_certain(bytes, quota_bytes, broker_count)
         };
         if !is_certain() {
-            let _listing = lock(&self.listing);
+            let _listing = locked(&self.listing);
             let start_ns = self.clock.monotonic_ns();
             if start_ns >= self.next_listing_ns.load(Ordering::Relaxed) && !is_certain() {
                 self.list_with(DocumentStore::measure)?;
@@ -268,7 +265,7 @@ impl Documents {
                 }
             }
         }
-        let mut ledger = lock(&self.ledger);
+        let mut ledger = locked(&self.ledger);
         if !ledger.has_space(bytes, quota_bytes) {
             return Err(DocumentError::Full(format!(
                 "The document store is full: its limits are {quota_bytes} bytes and {DOCUMENT_COUNT_MAX} documents. Delete \

@@ -1,6 +1,6 @@
 //! Reads and writes the objects of single documents. Limits and the quota are enforced by the caller.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -82,7 +82,7 @@ impl DocumentStore {
     fn lock(&self, name: &str) -> MutexGuard<'_, ()> {
         let shard =
             SHARDS.iter().position(|shard| name.starts_with(shard)).expect("names start with their shard");
-        self.removals[shard].lock().unwrap_or_else(PoisonError::into_inner)
+        tidemill_core::background::locked(&self.removals[shard])
     }
 
     /// Removes the document with this description if `condition` holds for it, and returns it.

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
 use tidemill_cluster::{ClusterView, Topic};
+use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
 use tidemill_history::{History, Masks};
@@ -13,7 +14,6 @@ use tidemill_sinks::{Batch, Duty, Failure, Gap, OpenSink, Sink, SinkPosition, Si
 use crate::dead_letters::{DeadLetterStore, DeadLetters};
 use crate::definition::{Definition, Start};
 use crate::exporter::{Context, Exporter};
-use crate::locked;
 use crate::peers::Peers;
 use crate::rejections::Streak;
 use crate::state::{Checkpoint, Item, SharedState};

@@ -37,14 +37,7 @@ mod replay;
 mod state;
 mod targets;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 pub use changes::{Author, SinkChange, SinkCommand};
 pub use manager::{Exporters, Settings, SinkListing, SinkReport, validate};
 pub use replay::{LetterListing, ListedLetter, ReplayStep};
 pub use state::{Entries, Entry, SINKS_ENTRY, SharedState};
-
-/// Locks a mutex, even if a thread has panicked while it held the lock.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

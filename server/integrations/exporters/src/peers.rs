@@ -9,14 +9,15 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::peer_rpc::{CallError, PeerRequest, PeerRpc, ServiceId};
+use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::time::Clock;
 use tidemill_sinks::{Batch, Failure, SinkPosition, SinkStatus, Sinks, oldest_position, read_batch};
 
+use crate::Exporters;
 use crate::limits::REQUEST_TIMEOUT;
 use crate::replay::{LetterListing, ReplayStep};
 use crate::state::{Item, SharedState};
-use crate::{Exporters, locked};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a listing waits for all peers together. `tidemill status` gives up after twice this time.

@@ -10,13 +10,13 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tidemill_cluster::ClusterView;
+use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::io::{Files, IoError, OpenOptions, replace_file};
 use tidemill_core::level::Level;
 use tidemill_sinks::SinkPosition;
 
 use crate::limits::TOMBSTONE_COUNT_MAX;
-use crate::locked;
 
 /// The version of the file's format.
 const FORMAT: u32 = 1;

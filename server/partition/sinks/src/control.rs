@@ -3,6 +3,8 @@
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use tidemill_core::background::locked;
+
 use crate::{Duty, Gap, SinkPosition, SinkState};
 
 /// Shared between the runner's thread, the registry and readers that wait for the sink.
@@ -71,7 +73,7 @@ impl Control {
     }
 
     pub fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.state)
     }
 
     /// Modifies the state and wakes all waiting threads.

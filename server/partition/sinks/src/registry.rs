@@ -2,12 +2,13 @@
 
 use std::cell::Cell;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use thiserror::Error;
 use tidemill_core::background;
+use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::Registry;
 use tidemill_core::task::{Next, Task};
@@ -290,7 +291,7 @@ impl Sinks {
 
 impl Inner {
     fn lock(&self) -> MutexGuard<'_, Running> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.running)
     }
 
     fn start_runner(

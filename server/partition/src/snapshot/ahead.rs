@@ -2,8 +2,9 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use tidemill_core::background::locked;
 use tidemill_core::io::Files;
 
 use super::SnapshotSettings;
@@ -50,7 +51,7 @@ impl LoadAhead {
     }
 
     fn state(&self) -> MutexGuard<'_, Option<Loaded>> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0.state)
     }
 
     /// Takes the preloaded state if it is the snapshot of entry `index`.

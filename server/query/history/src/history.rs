@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 
+use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
@@ -97,7 +98,7 @@ impl History {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<PartitionId, Arc<Gate>>> {
-        self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.partitions)
     }
 
     pub(crate) fn gates(&self) -> Vec<(PartitionId, Arc<Gate>)> {

@@ -1,9 +1,10 @@
 //! Metrics by process ID. The history provides them, because the engine does not store when an instance has started.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::{Counter, Gauge, LongDurations, Registry, SeriesLimit};
 use tidemill_core::task::Next;
@@ -31,7 +32,7 @@ pub struct Activity {
 impl Gate {
     /// Adds the activity of a write, by definition.
     pub(crate) fn add_activity(&self, new: &KeyMap<Activity>) {
-        let mut all = self.activity.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = locked(&self.activity);
         for (definition, new) in new {
             let sum = all.entry(*definition).or_default();
             sum.started += new.started;
@@ -42,7 +43,7 @@ impl Gate {
     }
 
     fn take_activity(&self) -> KeyMap<Activity> {
-        std::mem::take(&mut self.activity.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut locked(&self.activity))
     }
 }
 

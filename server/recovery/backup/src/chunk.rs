@@ -8,11 +8,12 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Mutex, PoisonError};
 
 use tidemill_core::background::give_way;
+use tidemill_core::background::locked;
 
 use crate::key::content_hash;
 use crate::limits::{CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, CHUNK_EXTRA_BYTES_MEAN, SENDER_COUNT};
 use crate::manifest::Chunk;
-use crate::{BackupError, Store, locked};
+use crate::{BackupError, Store};
 
 /// Progress counters and the cancellation flag of a backup or restore.
 #[derive(Debug, Default)]

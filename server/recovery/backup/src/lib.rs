@@ -48,8 +48,6 @@ mod store;
 mod upload;
 mod verify;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 pub use archive::{
     ARCHIVE_INTERVAL, ArchiveGaps, LogStream, Mark, StoreContents, load_marks, log_archiver,
     read_archived_records, save_marks,
@@ -66,8 +64,3 @@ pub use store::Store;
 pub use tidemill_objects::Location;
 pub use upload::{Progress, Source, upload};
 pub use verify::{Verified, verify};
-
-/// Locks a mutex, even if a thread has panicked while it held the lock.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

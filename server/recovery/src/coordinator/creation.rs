@@ -10,6 +10,7 @@ use tidemill_cluster::cut::{CLOCK_DIFFERENCE_MS_MAX, CutStep, LeaderStatus};
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_cluster::{ClusterView, Lineage};
 use tidemill_core::background;
+use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::metrics::Registry;
 use tidemill_shard::reconciler::is_recovered;
@@ -17,7 +18,6 @@ use tidemill_shard::reconciler::is_recovered;
 use super::Participant;
 use super::messages::{BackupRequest, BackupResponse};
 use super::monitor::Monitor;
-use crate::locked;
 use crate::restore::stored_topic;
 
 /// The timeout of requests to other brokers.

@@ -12,13 +12,12 @@ use std::time::Duration;
 
 use tidemill_backup::{BackupError, PartitionManifest, Progress, RestorePoint, Source, Store};
 use tidemill_core::background;
+use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_directory::{AUDIT, HISTORY};
 use tidemill_history::audit::{self, AuditReplication};
 use tidemill_history::{Export, History, HistoryFile, Import};
-
-use crate::locked;
 
 /// The partition whose manifest also has the audit log.
 const AUDIT_PARTITION: PartitionId = PartitionId::FIRST;

@@ -8,11 +8,11 @@ use std::time::Duration;
 use serde::Serialize;
 use tidemill_backup::{BackupError, BackupId, StoreContents, time_text};
 use tidemill_cluster::{OnlineSetting, Problem};
+use tidemill_core::background::locked;
 use tidemill_core::metrics::{Counter, Registry};
 use tidemill_core::task::{Next, Task};
 
 use super::Coordinator;
-use crate::locked;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The time between two reads of the store.

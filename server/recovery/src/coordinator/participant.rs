@@ -13,6 +13,7 @@ use tidemill_cluster::ClusterView;
 use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_core::background;
+use tidemill_core::background::locked;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::io::{BackendChoice, Files, open_io};
@@ -24,8 +25,8 @@ use tidemill_shard::{OrderSender, ShardOrder};
 
 use super::HistoryBackup;
 use super::messages::{BackupRequest, BackupResponse};
+use crate::StoreSettings;
 use crate::documents::{MaybeDocuments, back_up};
-use crate::{StoreSettings, locked};
 
 /// How long to wait for a shard to run a step. The partitions of a slower shard are left out of the response.
 const STEP_TIMEOUT: Duration = Duration::from_secs(1);

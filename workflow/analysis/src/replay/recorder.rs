@@ -564,8 +564,6 @@ impl Recorder {
                 || Request::new(ValueType::Incident, IncidentIntent::Resolve, &IncidentValue::default());
             // The engine resolves the incidents of an element that ends. The next steps still follow from the earlier input.
             self.input(element_key, (Target::Incident, key), None, is_follow_up, request);
-            // The lookup notes the flaw if this input has made the recording too large.
-            self.find(element_key);
         }
     }
 

@@ -1,11 +1,12 @@
 //! Creates the rings of all shards before the first shard starts. A limit on locked memory is thus noticed in time. If
 //! shards created their own rings, registered buffers of the first ones could use up the memory of the last one.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use super::setup::{Issuer, Ring, build, entries_for};
 use super::{UringIo, failed, open_uring};
+use crate::background::locked;
 use crate::io::{BackendError, Io};
 use crate::platform::RingShortage;
 
@@ -59,7 +60,7 @@ impl PreparedRings {
     /// The system provides no eventfd, thread or ring.
     pub(crate) fn open(&self) -> Result<Box<dyn Io>, BackendError> {
         assert!(self.depth_max > 0, "rings were prepared");
-        let ring = self.rings.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        let ring = locked(&self.rings).pop();
         let Some(ring) = ring else { return open_uring(self.depth_max) };
         let enabled = ring.ring.submitter().register_enable_rings();
         enabled.map_err(|error| failed("io_uring_register", &error))?;

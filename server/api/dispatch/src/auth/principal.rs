@@ -1,7 +1,8 @@
 //! The caller of a request, as handlers see it.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use tidemill_core::background::locked;
 use tidemill_identity::access::Directory;
 use tidemill_identity::audit::{EntityType, Location};
 use tidemill_identity::{Caller, IdPatterns, Identity, Permission};
@@ -116,7 +117,7 @@ impl Principal {
     /// Updates the target of the audit entry. Does nothing if the request is not logged.
     pub fn audit(&self, update: impl FnOnce(&mut AuditTarget)) {
         if let Some(target) = self.0.as_ref().and_then(|admitted| admitted.audit.as_ref()) {
-            update(&mut target.lock().unwrap_or_else(PoisonError::into_inner));
+            update(&mut locked(&target));
         }
     }
 }

@@ -65,7 +65,7 @@ async fn instance(
         check_partition(&principal, topic, u32::try_from(partition_of_key(key)).unwrap_or(0))?;
     }
     let not_found = || HttpResponse {
-        reason: Some(tidemill_dispatch::Reason::InstanceNotRunning),
+        reason: tidemill_dispatch::Reason::InstanceNotRunning,
         ..HttpResponse::error(404, format_args!("no process instance has the key {key}"))
     };
     let response = query_key(&principal, &GetInstance { key }).await?;

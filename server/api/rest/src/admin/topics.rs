@@ -44,7 +44,7 @@ pub(super) fn check_partition(
         return Ok(found);
     }
     let text = format!("topic '{topic}' has no partition {partition}; see `tidemill topic list`");
-    Err(HttpResponse { reason: Some(Reason::WrongTopic), ..HttpResponse::error(404, text) })
+    Err(HttpResponse { reason: Reason::WrongTopic, ..HttpResponse::error(404, text) })
 }
 
 fn describe(topic: &Topic) -> Value {

@@ -4,9 +4,10 @@
 //! sessions therefore stay valid, and a new session is *local*: it exists only in this broker's memory.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 use tidemill_identity::Identity;
 use tidemill_identity::replication::{StoreError, StoredSession};
@@ -65,10 +66,6 @@ pub(super) struct LockedSession {
     store: Arc<SessionStore>,
     ticket: Ticket,
     cached: OwnedMutexGuard<Cached>,
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn seal(ticket: &Ticket, session: &Session, revision: i64) -> StoredSession {

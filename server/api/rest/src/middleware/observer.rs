@@ -1,11 +1,12 @@
 //! Counts and times requests by route. Only declared routes become labels, so clients cannot create new series.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
+use tidemill_core::background::locked;
 use tidemill_core::histogram::Histogram;
 use tidemill_core::metrics::{Counter, Registry};
 use tidemill_dispatch::thread_local;
@@ -34,7 +35,7 @@ impl Observer {
         let (method, label) =
             route.map_or(("", "other"), |route| (route.operation.method.as_str(), &route.metric_label));
         let labels = [("method", method), ("route", label), ("status", &status.to_string())];
-        let mut routes = self.routes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut routes = locked(&self.routes);
         let metrics = routes.entry((method.to_owned(), label.to_owned())).or_insert_with(|| {
             let help = "Time from receiving the headers of an HTTP request to sending the response headers.";
             let seconds = self.registry.histogram("tidemill_http_request_seconds", help, &labels[..2]);

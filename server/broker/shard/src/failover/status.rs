@@ -1,8 +1,9 @@
 //! The request for a failover and its progress, shared by the requester and the coordinating shard.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
 
 /// An operator's request to continue without a zone.
@@ -99,7 +100,7 @@ impl FailoverHandle {
     }
 
     pub(super) fn locked(&self) -> MutexGuard<'_, FailoverStatus> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 
     pub(super) fn fail(&self, reason: String) {

@@ -16,9 +16,9 @@ use std::collections::VecDeque;
 use std::sync::Mutex;
 
 use serde_json::{Value, json};
+use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 
-use crate::identity::locked;
 use crate::limits::RECENT_CHANGE_COUNT_MAX;
 use crate::{Caller, CallerKind, Permission};
 

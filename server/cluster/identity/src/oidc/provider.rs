@@ -9,6 +9,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use thiserror::Error;
 use tidemill_core::background;
+use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 use tidemill_outbound::{ClientTls, Trust};
 use tokio::sync::watch;
@@ -19,7 +20,6 @@ use super::keys::{CLOCK_SKEW_S, Keys};
 use super::token_kind::TokenKind;
 use super::{claim, signature};
 use crate::CallerKind;
-use crate::identity::locked;
 use crate::limits::TOKEN_GROUP_COUNT_MAX;
 use crate::tls::{EndpointTlsError, certificates};
 

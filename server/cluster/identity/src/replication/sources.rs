@@ -5,13 +5,13 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 
 use super::rows::{Entries, Rows, Snapshot, document_of, entries_of};
 use super::{LocalCopy, merge, revocation};
 use crate::access::{AccessError, AccessFile, Directory};
 use crate::files::Stamp;
-use crate::identity::locked;
 use crate::login_cache::LoginCache;
 
 /// How long the users file must stay unchanged before its edits are committed. A file that is rewritten in place is

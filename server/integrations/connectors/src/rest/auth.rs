@@ -9,6 +9,7 @@ use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderName, HeaderValue, Method, Request};
 use serde_json::Value;
+use tidemill_core::background::locked;
 use tidemill_outbound::limits::SMALL_BODY_BYTES_MAX;
 use tidemill_outbound::{ClientTls, Destination, HttpResponse, RequestOptions};
 use tidemill_secrets::Resolver;
@@ -18,8 +19,8 @@ use url::Url;
 use super::failure::Failure;
 use super::input::{Field, as_text};
 use super::response;
+use crate::Context;
 use crate::limits::OAUTH_TOKEN_COUNT_MAX;
-use crate::{Context, locked};
 
 /// The assumed lifetime of a token without `expires_in`, in seconds.
 const LIFETIME_DEFAULT_S: f64 = 300.0;

@@ -7,12 +7,12 @@ use ring::digest::{SHA256, digest};
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use tidemill_core::background::locked;
 use tidemill_outbound::{ClientTls, Trust};
 use tokio::sync::OnceCell;
 
 use super::private_key;
 use crate::limits::CLIENT_TLS_COUNT_MAX;
-use crate::locked;
 
 /// The PEM texts of the input `clientTls`.
 #[derive(Default)]

@@ -8,12 +8,12 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 use crate::limits::{DEFERRAL_MAX, DESTINATION_WAIT_MAX};
-use crate::locked;
 use tidemill_outbound::Destination;
 
 /// How often a waiting job estimates its remaining wait.

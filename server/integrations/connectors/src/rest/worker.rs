@@ -7,6 +7,7 @@ use std::time::Duration;
 use http::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tidemill_core::background::locked;
 use tidemill_core::histogram::Histogram;
 use tidemill_core::metrics::{Counter, Gauge, Registry};
 use tidemill_model::input_branches::REST_JOB_TYPE;
@@ -26,7 +27,7 @@ use super::slots::Slots;
 use crate::limits::{
     CACHED_ELEMENT_COUNT_MAX, REST_ACTIVATION_COUNT_MAX, REST_JOB_TIMEOUT, REST_POLL_COUNT_MAX,
 };
-use crate::{BrokerError, Context, Topic, locked};
+use crate::{BrokerError, Context, Topic};
 
 /// How long an activation waits for jobs. It is below the idle timeouts of common proxies.
 const LONG_POLL_MS: u64 = 30_000;

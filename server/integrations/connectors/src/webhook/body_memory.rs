@@ -6,8 +6,9 @@
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard};
 
+use tidemill_core::background::locked;
+
 use super::address::Address;
-use crate::locked;
 
 pub struct BodyMemory(Mutex<Usage>);
 

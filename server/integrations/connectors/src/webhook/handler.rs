@@ -9,6 +9,7 @@ use bytes::Bytes;
 use http::header::ALLOW;
 use http::{Method, Response, StatusCode};
 use serde_json::{Value, json};
+use tidemill_core::background::locked;
 use tidemill_model::webhook::SignatureScheme;
 
 use super::address::Address;
@@ -18,8 +19,8 @@ use super::rate::RateLimits;
 use super::request::Received;
 use super::response::Refusal;
 use super::{authentication, delivery, signature};
+use crate::Context;
 use crate::expression::type_name;
-use crate::{Context, locked};
 
 const VERIFICATION: &str = "inbound.verificationExpression";
 

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::Request;
+use tidemill_core::background::locked;
 use tidemill_identity::oidc::SigningKeys;
 
+use crate::Context;
 use crate::limits::{
     WEBHOOK_KEY_FETCH_INTERVAL, WEBHOOK_KEY_FETCH_TIMEOUT, WEBHOOK_KEY_SET_AGE_MAX,
     WEBHOOK_KEY_SET_COUNT_MAX, WEBHOOK_KEY_SET_REFRESH_AGE,
 };
-use crate::{Context, locked};
 use tidemill_outbound::RequestOptions;
 
 /// The key sets by URL.

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use ring::hmac;
 use serde::Deserialize;
 use serde_json::Value;
+use tidemill_core::background::locked;
 use tidemill_core::size::{ByteCount, Size};
 use tidemill_core::time::Clock;
 use tidemill_outbound::HttpResponse;
@@ -21,7 +22,6 @@ use crate::documents::{self, BatchSize, Document, DocumentExporter, Header, Writ
 use crate::exporter::{Context, Exporter, Replay, Target};
 use crate::filter::Filter;
 use crate::http::{Client, Endpoint, excerpt, retry_at_ms};
-use crate::locked;
 use crate::rejections::{Rejection, WriteError};
 
 #[derive(Deserialize)]
@@ -85,8 +85,6 @@ impl Target for Webhook {
         documents::replay(Sender::new(self, id_prefix, true)?, replay)
     }
 }
-
-impl Webhook {}
 
 struct Sender {
     webhook: Webhook,

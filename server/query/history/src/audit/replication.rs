@@ -1,10 +1,11 @@
 //! Replicates the audit log. Each broker fetches from each other one the entries that have arrived there since last time.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tidemill_cluster::peer_rpc::{PeerRequest, ServiceId};
+use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
 use tidemill_core::level::Level;
 use tidemill_core::task::{Next, Task};
@@ -75,7 +76,7 @@ impl AuditReplication {
         if view.level().get() < Level::RELEASE_0_3 {
             return None;
         }
-        let _round = self.round.lock().unwrap_or_else(PoisonError::into_inner);
+        let _round = locked(&self.round);
         let deadline_ns = self.peers.deadline_ns();
         let mut pending: Vec<BrokerId> = view.map().placement().brokers_in_use(view.map().factors());
         pending.retain(|broker| *broker != view.broker_id());

@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use rusqlite::Connection;
+use tidemill_core::background::locked;
 use tidemill_search::Visibility;
 
 use super::functions::Session;
@@ -83,7 +84,7 @@ fn in_memory() -> rusqlite::Result<Connection> {
 
 impl Connections {
     fn lock(&self) -> MutexGuard<'_, Vec<Lent>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.kept)
     }
 
     /// An idle or a new connection.

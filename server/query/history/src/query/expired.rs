@@ -6,9 +6,10 @@
 
 use std::cell::{Cell, OnceCell};
 use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 
+use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_search::{SearchError, Value};
 
@@ -289,7 +290,7 @@ impl Sources {
             .expired
             .as_ref()
             .filter(|it| it.is_enabled.get() && it.boundary > 0 && !it.has_failed.get())?;
-        let cache = || view.gate.external_since.lock().unwrap_or_else(PoisonError::into_inner);
+        let cache = || locked(&view.gate.external_since);
         // A search that has not needed the store does not contact it just for this value.
         let cached = *cache();
         if let Some((boundary, since_ms)) = cached

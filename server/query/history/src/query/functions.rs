@@ -1,10 +1,11 @@
 //! The SQL functions of searches.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::{Connection, ffi};
+use tidemill_core::background::locked;
 use tidemill_record::pattern::matches_until;
 
 use super::reader::Limits;
@@ -34,7 +35,7 @@ fn timed_out() -> rusqlite::Error {
 
 impl Session {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 
     /// Starts a statement, or ends the search with `None`.

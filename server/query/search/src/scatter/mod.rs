@@ -5,11 +5,12 @@ mod history;
 mod messages;
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::peer_rpc::{CallError, PeerRequest, PeerRpc};
+use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
 use tidemill_core::time::Clock;
 
@@ -46,7 +47,7 @@ impl PeerClient {
     }
 
     fn is_available(&self, broker: BrokerId) -> bool {
-        let backoff = self.backoff.lock().unwrap_or_else(PoisonError::into_inner);
+        let backoff = locked(&self.backoff);
         let is_skipped = backoff.get(&broker).is_some_and(|end_ns| self.clock.monotonic_ns() < *end_ns);
         self.rpc.is_some() && !is_skipped && self.view.is_reachable_broker(broker)
     }
@@ -71,7 +72,7 @@ impl PeerClient {
                 Err(CallError::TimedOut) => {
                     tracing::info!(%broker, "search on a peer timed out; skipping it for 10 s");
                     let end_ns = self.clock.monotonic_ns() + BACKOFF_NS;
-                    self.backoff.lock().unwrap_or_else(PoisonError::into_inner).insert(broker, end_ns);
+                    locked(&self.backoff).insert(broker, end_ns);
                 }
             }
             None

@@ -14,6 +14,7 @@ use std::time::Duration;
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::cut::CLOCK_DIFFERENCE_MS_MAX;
 use tidemill_core::background::Backoff;
+use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::{Gauge, Registry};
 use tidemill_core::time::Clock;
@@ -23,7 +24,7 @@ use tidemill_sinks::{
 };
 
 use crate::limits::ARCHIVE_LOG_BYTES_MAX;
-use crate::{BackupError, LogStream, Mark, Progress, Store, StoreContents, load_marks, locked, save_marks};
+use crate::{BackupError, LogStream, Mark, Progress, Store, StoreContents, load_marks, save_marks};
 
 /// The length of a round. If a cluster is destroyed, this much of its log may be lost.
 pub const ARCHIVE_INTERVAL: Duration = Duration::from_secs(5);

@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
 use tidemill_core::io::{RealFiles, replace_file};
 
@@ -21,7 +22,7 @@ use super::{Phase, Promotion, RecoveryPoint, Status};
 use crate::archive::Archive;
 use crate::manifest::{read, write};
 use crate::restore_point::LogReplay;
-use crate::{BackupError, Key, Location, RestorePoint, Store, locked, save_marks, time_text};
+use crate::{BackupError, Key, Location, RestorePoint, Store, save_marks, time_text};
 
 const STORE: &str = "store";
 const STATE: &str = "mirror";

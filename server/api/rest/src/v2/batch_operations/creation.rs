@@ -296,7 +296,8 @@ fn check_criteria(filters: &[Condition; 2]) -> ApiResult<()> {
     if filters.iter().any(Condition::has_empty_alternative) {
         checks.fail("Each alternative of $or requires at least one criterion".to_owned());
     }
-    checks.finish().map_err(|problem| Problem { reason: is_empty.then_some(Reason::EmptyFilter), ..problem })
+    let reason = if is_empty { Reason::EmptyFilter } else { Reason::Unspecified };
+    checks.finish().map_err(|problem| Problem { reason, ..problem })
 }
 
 /// Parses and checks the filters of instances and incidents.

@@ -13,6 +13,7 @@ use kafka_protocol::messages::{ApiVersionsRequest, RequestHeader};
 use kafka_protocol::protocol::{Decodable, Encodable};
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
+use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 
 use super::messages::{Call, is_well_formed};
@@ -20,7 +21,6 @@ use super::sasl::Login;
 use crate::access::Secret;
 use crate::http::{client_tls, trust};
 use crate::limits::{REQUEST_TIMEOUT, RESPONSE_BYTES_MAX};
-use crate::locked;
 
 /// The timeout for connecting to an address, and again for the TLS and SASL handshakes together.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

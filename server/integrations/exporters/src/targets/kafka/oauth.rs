@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 use tidemill_identity::oidc::HttpClient;
 use tidemill_outbound::{ClientTls, Trust};
 
 use crate::access::Secret;
 use crate::http::trust;
-use crate::locked;
 
 /// It is below the timeout of the handshake, during which the token is requested.
 const TOKEN_TIMEOUT: Duration = Duration::from_secs(4);

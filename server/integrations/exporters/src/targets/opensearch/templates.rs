@@ -5,6 +5,7 @@ use std::num::NonZeroU16;
 use std::sync::Mutex;
 
 use serde_json::{Value, json};
+use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 use tidemill_record::{RECORD_FORMAT_VERSION, ValueType};
 use tidemill_sinks::Failure;
@@ -13,7 +14,6 @@ use super::api::Api;
 use super::mappings;
 use super::retention::Retention;
 use crate::documents::Header;
-use crate::locked;
 
 /// A write checks that the templates still exist if the last check is older than this, in nanoseconds.
 const CHECK_INTERVAL_NS: u64 = 1_000_000_000;

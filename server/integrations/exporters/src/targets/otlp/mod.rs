@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex};
 
 use serde::Deserialize;
 use serde_json::Value;
+use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::size::{ByteCount, Size};
 use tidemill_sinks::{Batch, Failure, SinkPosition};
@@ -31,7 +32,6 @@ use crate::documents::BatchSize;
 use crate::exporter::{Context, Exporter, Replay, Target};
 use crate::filter::Filter;
 use crate::http::Endpoint;
-use crate::locked;
 use crate::pipeline::Pipeline;
 
 #[derive(Deserialize)]

@@ -11,13 +11,13 @@ use http::{HeaderName, HeaderValue};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use prost::Message;
 use serde::Deserialize;
+use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 use tidemill_outbound::HttpResponse;
 use tidemill_sinks::Failure;
 
 use crate::access::{Secret, SecretSource};
 use crate::http::{Client, Endpoint, excerpt, retry_at_ms};
-use crate::locked;
 use crate::targets::Environment;
 
 const PROTOBUF: &str = "application/x-protobuf";

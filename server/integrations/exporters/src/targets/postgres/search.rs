@@ -10,6 +10,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use serde_json::{Map, Value};
+use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
 use tidemill_history::external::{Chunk, Day, Inventory, Sample, Scan, ScanPage, TABLES, ValueRef};
@@ -23,7 +24,6 @@ use super::query::{Query, columns};
 use super::schema::{SCHEMA, VERSION};
 use super::store::{DAY_NUMBER, Position, array, date_array, read_bounds};
 use crate::exporter::{Exported, HistoryReader};
-use crate::locked;
 
 /// The timeout of each call. It is below that of a search, so a dead server leaves time for an incomplete response.
 const TIMEOUT: Duration = Duration::from_millis(1_500);
