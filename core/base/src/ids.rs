@@ -49,6 +49,12 @@ impl PartitionId {
     }
 }
 
+impl Default for PartitionId {
+    fn default() -> Self {
+        Self::FIRST
+    }
+}
+
 impl TryFrom<u32> for PartitionId {
     type Error = &'static str;
 
@@ -60,6 +66,12 @@ impl TryFrom<u32> for PartitionId {
 impl From<PartitionId> for u32 {
     fn from(id: PartitionId) -> Self {
         id.get()
+    }
+}
+
+impl From<PartitionId> for i32 {
+    fn from(id: PartitionId) -> Self {
+        id.0.into()
     }
 }
 
