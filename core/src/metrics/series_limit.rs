@@ -4,9 +4,10 @@ use std::collections::HashSet;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use crate::background::locked;
+use crate::ids::PartitionId;
 
 /// Pairs of a partition and a value.
-type Pairs = HashSet<(u32, Box<str>)>;
+type Pairs = HashSet<(PartitionId, Box<str>)>;
 
 /// The values that have their own series, over all partitions of a broker. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -25,7 +26,7 @@ impl SeriesLimit {
     pub const OTHER: &str = "other";
 
     /// The label for a value on a partition.
-    pub fn label<'a>(&self, partition: u32, value: &'a str) -> &'a str {
+    pub fn label<'a>(&self, partition: PartitionId, value: &'a str) -> &'a str {
         if value.len() > Self::BYTES_MAX {
             return Self::OTHER;
         }

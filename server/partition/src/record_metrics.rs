@@ -171,7 +171,7 @@ impl RecordMetrics {
         // Job types beyond the series limit are not stored either, which bounds the map.
         let label = match self.jobs.contains_key(job_type) {
             true => job_type,
-            false => self.job_types.label(self.partition.get(), job_type),
+            false => self.job_types.label(self.partition, job_type),
         };
         self.last_job = match self.jobs.get(label) {
             Some(known) => *known,
@@ -275,6 +275,9 @@ mod tests {
         let others = others.filter(|line| line.contains("type=\"other\""));
         let counts = others.map(|line| line.rsplit_once(' ').unwrap().1.parse::<usize>().unwrap());
         assert_eq!(counts.sum::<usize>(), SeriesLimit::COUNT_MAX);
-        assert_eq!(types.label(1, &"x".repeat(SeriesLimit::BYTES_MAX + 1)), SeriesLimit::OTHER);
+        assert_eq!(
+            types.label(PartitionId::FIRST, &"x".repeat(SeriesLimit::BYTES_MAX + 1)),
+            SeriesLimit::OTHER
+        );
     }
 }

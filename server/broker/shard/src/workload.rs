@@ -275,7 +275,7 @@ impl WaitingJobs {
             return false;
         }
         let state = partition.engine().state();
-        let counted = self.count(state, |job_type| metrics.1.label(partition.id().get(), job_type).into());
+        let counted = self.count(state, |job_type| metrics.1.label(partition.id(), job_type).into());
         match counted {
             Ok(false) => {}
             Ok(true) => self.publish(partition.id(), metrics.0, now_ns),

@@ -135,7 +135,7 @@ impl ProcessMetrics {
         };
         let (all, mut gauges) = (self.series.entry(partition).or_default(), HashMap::<&str, [i64; 3]>::new());
         for (definition, backlog) in &backlogs {
-            let label = self.limit.label(partition.get(), &backlog.process_id);
+            let label = self.limit.label(partition, &backlog.process_id);
             let series = all
                 .entry(label.to_owned())
                 .or_insert_with(|| Series::register(&self.registry, partition, label));

@@ -44,10 +44,10 @@ pub struct PageInfo {
 #[serde(rename_all = "camelCase")]
 pub struct Coverage {
     /// No broker responded for these partitions.
-    #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "numbers")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_partitions: Vec<PartitionId>,
     /// The history of these partitions lags or has a gap.
-    #[serde(skip_serializing_if = "Vec::is_empty", serialize_with = "numbers")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub incomplete_partitions: Vec<PartitionId>,
     /// The completeness of the history; `None` for other stores.
     #[serde(flatten, serialize_with = "completeness")]
@@ -103,10 +103,6 @@ fn completeness<S: Serializer>(history: &Option<Completeness>, serializer: S) ->
         }
     }
     map.end()
-}
-
-fn numbers<S: Serializer>(partitions: &[PartitionId], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_seq(partitions.iter().map(|partition| partition.get()))
 }
 
 impl Page {
