@@ -68,7 +68,7 @@ pub fn completion(variables: &[u8]) -> Vec<u8> {
 impl LoneEngine {
     /// An engine with these processes, and a stream for jobs of one type.
     pub fn new(processes: &[(&str, String)], job_type: &str) -> Self {
-        let engine = Engine::new(EngineConfig::new(1, 1));
+        let engine = Engine::new(EngineConfig::single());
         let mut alone = Self {
             engine,
             out: vec![0; 4 << 20],

@@ -32,7 +32,7 @@ use super::scratch::Scratch;
 use crate::{CliError, json, output};
 
 /// The partition under load. With a single partition, messages without a correlation key go there.
-const PARTITION: u32 = 1;
+const PARTITION: PartitionId = PartitionId::FIRST;
 /// Number of low bits of a request id that hold its slot among the requests in flight.
 const SLOT_BITS: u32 = 16;
 /// Maximum time until the cluster answers the first command.
@@ -47,7 +47,7 @@ const REPLICA_COUNT: usize = 3;
 const SILENCE_NS_MAX: u64 = 15_000_000_000;
 
 /// A key of the partition that no job will ever have.
-const NO_JOB: i64 = ((PARTITION as i64) << 51) | ((1 << 51) - 1);
+const NO_JOB: i64 = ((PARTITION.get() as i64) << 51) | ((1 << 51) - 1);
 
 /// The kind of command that each log entry holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -263,7 +263,7 @@ impl Client {
                 return Ok(());
             }
             if now > until {
-                let leader = self.visitor.leader(PartitionId::of(PARTITION));
+                let leader = self.visitor.leader(PARTITION);
                 return Err(CliError::Other(format!(
                     "no response from the cluster (partition leader: {leader:?}): {}",
                     self.last_error
@@ -305,7 +305,7 @@ impl Client {
             frame.clear();
             let command = CommandFrame {
                 request_id: (self.count << SLOT_BITS) as i64 | slot as i64,
-                partition_id: PARTITION as i32,
+                partition_id: PARTITION.into(),
                 value_type,
                 intent: i32::from(intent.0),
                 key,
@@ -454,7 +454,7 @@ impl Client {
             "peer": "tidemill", "record": format!("{:?}", self.record), "in_flight": in_flight,
             "size": self.bytes, "records": records, "records_per_s": per_second, "p50_us": us(0.5),
             "p99_us": us(0.99), "max_us": latency.max_ns() as f64 / 1e3, "errors": self.errors,
-            "last_error": self.last_error, "leader": self.visitor.leader(PartitionId::of(PARTITION)),
+            "last_error": self.last_error, "leader": self.visitor.leader(PARTITION),
         });
         let each = |sum: f64| (!cluster.processes.is_empty() && records > 0).then(|| sum / records as f64);
         let mut rows = vec![Row {

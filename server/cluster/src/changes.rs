@@ -85,7 +85,7 @@ impl ClusterView {
             return Ok(None);
         }
         let deleted: Vec<Topic> = self.catalog().topics().into_iter().filter(Topic::is_deleted).collect();
-        layout.factors.retain(|(first, ..)| !deleted.iter().any(|topic| topic.contains(*first)));
+        layout.factors.retain(|(first, ..)| !deleted.iter().any(|topic| topic.range().contains(first)));
         let is_growing_from_one = self.map().distribution().broker_count() == 1;
         if self.level().get() < Level::RELEASE_0_3 && (is_growing_from_one || !layout.is_default()) {
             return Err(ChangeError::Invalid(
@@ -95,7 +95,7 @@ impl ClusterView {
         }
         for topic in &topics {
             let (name, count) = (&topic.name, brokers.len());
-            let factor = layout.factor(topic.first_partition, topic.replication_factor);
+            let factor = layout.factor(topic.first(), topic.replication_factor);
             if factor as usize > count {
                 return Err(ChangeError::Invalid(format!(
                     "the cluster would have {count} broker(s), fewer than the replication factor of the topic '{name}' \
@@ -131,7 +131,7 @@ impl ClusterView {
     /// Warnings about partitions that survive fewer losses after a change.
     pub fn change_warnings(&self, before: &ReplicaPlacement, after: &ReplicaPlacement) -> Vec<String> {
         let (mut warnings, topics) = (Vec::new(), self.created_topics());
-        let factor = |topic: &Topic| after.layout().factor(topic.first_partition, topic.replication_factor);
+        let factor = |topic: &Topic| after.layout().factor(topic.first(), topic.replication_factor);
         if topics.iter().any(|topic| factor(topic) > factor(&topics[0])) {
             warnings.push(
                 "the default topic stores the list of brokers, but has fewer replicas than another topic"
@@ -255,8 +255,8 @@ impl ClusterView {
         row: &ClusterRow,
     ) -> Result<(), ChangeError> {
         for (partition, initial) in self.map().factors() {
-            let factor = row.layout.factor(partition.get(), initial);
-            if factor >= placement.layout().factor(partition.get(), initial) {
+            let factor = row.layout.factor(partition, initial);
+            if factor >= placement.layout().factor(partition, initial) {
                 continue;
             }
             let wanted = row.layout.distribute(&row.brokers, partition, factor);

@@ -38,9 +38,9 @@ impl ClusterView {
     pub fn set_lagging_replicas(&self, partition: PartitionId, lagging: Vec<LaggingReplica>) {
         let mut known = locked(&self.lagging_replicas);
         if lagging.is_empty() {
-            known.remove(&partition.get());
+            known.remove(&partition);
         } else {
-            known.insert(partition.get(), lagging);
+            known.insert(partition, lagging);
         }
     }
 
@@ -52,7 +52,7 @@ impl ClusterView {
         let mut found = Vec::new();
         for partition in self.map().partitions().filter(|partition| led.contains_key(partition)) {
             for broker in self.map().members(partition) {
-                let mut lagging = known.get(&partition.get()).into_iter().flatten();
+                let mut lagging = known.get(&partition).into_iter().flatten();
                 let reason = if let Some(replica) = lagging.find(|replica| replica.broker == broker) {
                     Some(reason_of_leader(replica))
                 } else if broker == self.broker_id() {

@@ -62,7 +62,7 @@ impl ClusterView {
         let added = Topic {
             first_partition,
             partition_count,
-            replication_factor: placement.layout().factor(topic.first_partition, topic.replication_factor),
+            replication_factor: placement.layout().factor(topic.first(), topic.replication_factor),
             extends: Some(topic.first_partition),
             stage: TopicStage::Creating,
             ..topic.clone()
@@ -93,7 +93,7 @@ impl ClusterView {
     /// The range that the topic of a partition was created with.
     pub fn initial_range(&self, partition: PartitionId) -> Topic {
         let (initial, default) = (self.map().initial_partition(partition), self.map().distribution());
-        let found = self.catalog().topics().into_iter().find(|range| range.contains(initial.get()));
+        let found = self.catalog().topics().into_iter().find(|range| range.contains(initial));
         found.unwrap_or_else(|| Topic::default_one(default.partition_count(), default.replication_factor()))
     }
 }

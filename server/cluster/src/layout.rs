@@ -55,8 +55,8 @@ impl Layout {
     }
 
     /// The replication factor of a partition that was created with the factor `initial`.
-    pub fn factor(&self, partition: u32, initial: u32) -> u32 {
-        let range = self.factors.iter().find(|(first, last, _)| (*first..=*last).contains(&partition));
+    pub fn factor(&self, partition: PartitionId, initial: u32) -> u32 {
+        let range = self.factors.iter().find(|(first, last, _)| (*first..=*last).contains(&partition.get()));
         range.map_or(initial, |(_, _, factor)| *factor)
     }
 

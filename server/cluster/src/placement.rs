@@ -320,7 +320,7 @@ impl ReplicaPlacement {
 
     /// The desired members of a partition with the current brokers.
     pub fn wanted(&self, partition: PartitionId, factor: u32) -> Vec<BrokerId> {
-        self.layout().distribute(self.brokers(), partition, self.layout().factor(partition.get(), factor))
+        self.layout().distribute(self.brokers(), partition, self.layout().factor(partition, factor))
     }
 
     /// All necessary moves of these partitions, given with their replication factors.

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use tidemill_core::background::locked;
-use tidemill_core::ids::PartitionId;
+use tidemill_core::ids::{Key, PartitionId};
 use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_core::limits::PARTITION_COUNT_MAX;
 use tidemill_record::value::TopicValue;
@@ -140,13 +140,14 @@ impl Topic {
     }
 
     /// The partition for a message with this hash. While slots move, it is the previous owner, which redirects the message.
-    pub fn message_partition(&self, hash: i32) -> u32 {
-        slots::owner_of(slots::slot_of(hash, self.partition_count), self.ranges(TopicStage::Settling))
+    pub fn message_partition(&self, hash: i32) -> PartitionId {
+        let slot = slots::slot_of(hash, self.partition_count);
+        PartitionId::of(slots::owner_of(slot, self.ranges(TopicStage::Settling)))
     }
 
     /// The partition that keeps a business id with this hash unique.
-    pub fn business_id_partition(&self, hash: i32) -> u32 {
-        slots::owner_of(slots::slot_of(hash, self.partition_count), Some(self.range()))
+    pub fn business_id_partition(&self, hash: i32) -> PartitionId {
+        PartitionId::of(slots::owner_of(slots::slot_of(hash, self.partition_count), Some(self.range())))
     }
 
     /// The id after the last one of this range.
@@ -168,9 +169,14 @@ impl Topic {
             .into_iter()
     }
 
+    /// Whether a key belongs to a partition of this range or of an added one.
+    pub fn contains_key(&self, key: i64) -> bool {
+        Key::from_raw(key).partition().is_some_and(|partition| self.contains(partition))
+    }
+
     /// Whether a partition belongs to this range or to an added one.
-    pub fn contains(&self, partition: u32) -> bool {
-        self.ranges(TopicStage::Creating).any(|range| range.contains(&partition))
+    pub fn contains(&self, partition: PartitionId) -> bool {
+        self.ranges(TopicStage::Creating).any(|range| range.contains(&partition.get()))
     }
 }
 
@@ -298,11 +304,11 @@ impl TopicDirectory {
     }
 
     /// Updates the replication factors. `factor` returns the one of a partition.
-    pub fn set_replication_factors(&self, factor: impl Fn(u32) -> u32) {
+    pub fn set_replication_factors(&self, factor: impl Fn(PartitionId) -> u32) {
         let mut topics = locked(&self.topics);
-        if topics.iter().any(|topic| topic.replication_factor != factor(topic.first_partition)) {
+        if topics.iter().any(|topic| topic.replication_factor != factor(topic.first())) {
             for topic in Arc::make_mut(&mut topics) {
-                topic.replication_factor = factor(topic.first_partition);
+                topic.replication_factor = factor(topic.first());
             }
             self.version.fetch_add(1, Ordering::AcqRel);
         }
@@ -325,22 +331,22 @@ impl TopicDirectory {
     }
 
     /// Every shard writes its slots in each loop iteration, so consecutive partitions use different cache lines.
-    fn load_slot(&self, partition: u32) -> Option<&AtomicU32> {
+    fn load_slot(&self, partition: PartitionId) -> Option<&AtomicU32> {
         const SLOTS_PER_LINE: usize = 128 / size_of::<AtomicU32>();
         const { assert!((PARTITION_COUNT_MAX + 1).is_multiple_of(SLOTS_PER_LINE)) };
-        let (lines, partition) = (self.loads.as_chunks::<SLOTS_PER_LINE>().0, partition as usize);
+        let (lines, partition) = (self.loads.as_chunks::<SLOTS_PER_LINE>().0, partition.get() as usize);
         lines[partition % lines.len()].get(partition / lines.len())
     }
 
     /// Sets the number of unfinished entries of a local partition.
-    pub fn set_load(&self, partition: u32, entries: u32) {
+    pub fn set_load(&self, partition: PartitionId, entries: u32) {
         if let Some(load) = self.load_slot(partition) {
             load.store(entries, Ordering::Relaxed);
         }
     }
 
     /// Number of unfinished entries of a partition, as far as known.
-    pub fn load(&self, partition: u32) -> u32 {
+    pub fn load(&self, partition: PartitionId) -> u32 {
         self.load_slot(partition).map_or(0, |load| load.load(Ordering::Relaxed))
     }
 }
@@ -352,9 +358,8 @@ mod tests {
     #[test]
     fn each_partition_has_its_own_load() {
         let (directory, last) = (TopicDirectory::new(Topic::default_one(3, 1)), PARTITION_COUNT_MAX as u32);
-        (0..=last + 1).for_each(|partition| directory.set_load(partition, partition));
-        assert!((0..=last).all(|partition| directory.load(partition) == partition));
-        assert_eq!(directory.load(last + 1), 0);
+        PartitionId::up_to(last).for_each(|partition| directory.set_load(partition, partition.get()));
+        assert!(PartitionId::up_to(last).all(|partition| directory.load(partition) == partition.get()));
     }
 
     #[test]
@@ -378,7 +383,8 @@ mod tests {
             directory.put(range(4, None, TopicStage::Active))
                 && !directory.put(range(4, None, TopicStage::Active))
         );
-        assert!(directory.put(range(6, Some(1), TopicStage::Creating)) && directory.topics()[0].contains(7));
+        assert!(directory.put(range(6, Some(1), TopicStage::Creating)));
+        assert!(directory.topics()[0].contains(PartitionId::of(7)));
         assert_eq!(partitions(), [vec![1, 2, 3], vec![4, 5]]);
         assert!(
             directory.put(range(6, Some(1), TopicStage::Moving))

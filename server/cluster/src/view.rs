@@ -60,7 +60,7 @@ pub struct ClusterView {
     /// Role and condition of each local replica, indexed by partition - 1; see [`pack`].
     roles: Vec<AtomicU8>,
     /// Replicas that do not follow a leader here, by partition.
-    pub(super) lagging_replicas: Mutex<BTreeMap<u32, Vec<LaggingReplica>>>,
+    pub(super) lagging_replicas: Mutex<BTreeMap<PartitionId, Vec<LaggingReplica>>>,
     roles_version: AtomicU64,
     ready: AtomicBool,
     disk_full: AtomicBool,
@@ -101,7 +101,7 @@ impl ClusterView {
     /// The view of a broker that knows no other one yet.
     pub fn new(gateway_address: String, map: PartitionMap) -> Self {
         let (default, shards) = (*map.distribution(), map.shard_count() as u32);
-        let factor = map.placement().layout().factor(1, default.replication_factor());
+        let factor = map.placement().layout().factor(PartitionId::FIRST, default.replication_factor());
         let topic = Topic::default_one(default.partition_count(), factor);
         let room = shards.saturating_mul(SHARD_PARTITION_COUNT_MAX).min(PARTITION_COUNT_MAX as u32);
         let placement = map.placement().clone();
@@ -205,7 +205,7 @@ impl ClusterView {
     /// The labels of a partition's metrics.
     pub fn metric_labels(&self, partition: PartitionId) -> [(&'static str, String); 2] {
         let topics = self.catalog.topics();
-        let topic = topics.iter().find(|topic| topic.contains(partition.get()));
+        let topic = topics.iter().find(|topic| topic.contains(partition));
         let name = topic.map_or(crate::DEFAULT_TOPIC, |topic| &topic.name).to_owned();
         [("partition", partition.to_string()), ("topic", name)]
     }
@@ -430,7 +430,9 @@ impl TopologySource for ViewTopology {
             brokers,
             cluster_size: placement.brokers().len() as u32,
             partition_count: view.topic_directory.topics()[0].partitions().count() as u32,
-            replication_factor: placement.layout().factor(1, distribution.replication_factor()),
+            replication_factor: placement
+                .layout()
+                .factor(PartitionId::FIRST, distribution.replication_factor()),
             cluster_id: view
                 .member_of()
                 .filter(|id| *id != 0)

@@ -84,7 +84,7 @@ impl ClusterView {
 }
 
 pub(crate) fn factor_of(layout: &Layout, topic: &Topic) -> u32 {
-    layout.factor(topic.first_partition, topic.replication_factor)
+    layout.factor(topic.first(), topic.replication_factor)
 }
 
 pub(crate) fn set_factor(layout: &mut Layout, topic: &Topic, factor: u32) {
@@ -161,6 +161,9 @@ mod tests {
         };
         placement.preview(view.plan_change(&placement, &request).unwrap().unwrap(), 2);
         let row = view.plan_failback(&placement, "b").unwrap().unwrap();
-        assert_eq!((row.brokers.len(), row.layout.factor(1, 4), row.layout.preferred_zones.len()), (4, 1, 0));
+        assert_eq!(
+            (row.brokers.len(), row.layout.factor(PartitionId::FIRST, 4), row.layout.preferred_zones.len()),
+            (4, 1, 0)
+        );
     }
 }

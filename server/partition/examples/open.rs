@@ -44,7 +44,7 @@ fn settings(directory: &Path, cluster: u64, partition: PartitionId, count: u32) 
             checkpoints: CheckpointSettings::DEFAULT,
         },
         helper: Helper::inline(),
-        engine: EngineConfig::new(partition.get(), count),
+        engine: EngineConfig::new(partition, count),
         directory,
         journal,
         consensus: ConsensusSettings::alone(),

@@ -87,7 +87,7 @@ impl Cluster for HistoryPeers {
         let topics = self.view.topic_directory().topics();
         topics
             .iter()
-            .find(|topic| topic.contains(partition.get()) && !topic.tenant.is_empty())
+            .find(|topic| topic.contains(partition) && !topic.tenant.is_empty())
             .map(|topic| topic.tenant.clone())
     }
 

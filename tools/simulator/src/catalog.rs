@@ -1,6 +1,7 @@
 //! The topics and the placement of partitions according to the committed log. The view of a broker may lag behind it.
 
 use tidemill_cluster::{ClusterRow, ReplicaPlacement, Topic};
+use tidemill_core::ids::PartitionId;
 use tidemill_engine::Engine;
 
 use crate::swarm::Swarm;
@@ -46,18 +47,18 @@ impl CommittedCatalog {
     }
 
     /// All partitions in order, each with the replication factor that it was created with.
-    pub fn factors(&self) -> Vec<(u32, u32)> {
+    pub fn factors(&self) -> Vec<(PartitionId, u32)> {
         let ranges = self.topics[..1].iter().chain(&self.rows).filter(|row| !row.is_deleted());
-        ranges.flat_map(|row| row.range().map(|partition| (partition, row.replication_factor))).collect()
+        ranges.flat_map(|row| row.ids().map(|partition| (partition, row.replication_factor))).collect()
     }
 
     /// All partitions in order.
-    pub fn partitions(&self) -> Vec<u32> {
+    pub fn partitions(&self) -> Vec<PartitionId> {
         self.factors().into_iter().map(|(partition, _)| partition).collect()
     }
 
     /// The topic that a key belongs to.
     pub fn topic_of_key(&self, key: i64) -> Option<&Topic> {
-        self.topics.iter().find(|topic| topic.contains(tidemill_record::partition_of_key(key) as u32))
+        self.topics.iter().find(|topic| topic.contains_key(key))
     }
 }

@@ -5,7 +5,7 @@ mod policies;
 
 use std::collections::{BTreeSet, VecDeque};
 
-use tidemill_core::ids::PartitionId;
+use tidemill_core::ids::{Key, PartitionId};
 use tidemill_dispatch::commands;
 use tidemill_dispatch::simulated::{CallId, ClientCall};
 use tidemill_record::query::{GetDigest, GetInstance, ListIncidents, Request};
@@ -40,7 +40,7 @@ pub struct Client {
     /// The machine whose gateway it calls.
     pub host: usize,
     /// The first partition of the topic of its latest call.
-    pub topic: u32,
+    pub topic: PartitionId,
     /// The call in flight.
     pub call: Option<(CallId, ClientRequest)>,
     /// Time of the call, ns.
@@ -64,7 +64,7 @@ pub struct Common {
     /// Whether the process models are deployed to the default topic.
     pub is_deployed: bool,
     /// The first partitions of the topics to which they are deployed.
-    pub deployed_topics: BTreeSet<u32>,
+    pub deployed_topics: BTreeSet<PartitionId>,
     /// The messages that never expire, whatever the outcome of their publication.
     pub buffered_messages: Vec<buffered_messages::Sent>,
     /// The requests with an idempotency key.
@@ -97,7 +97,7 @@ impl Common {
 impl Client {
     /// A client of a machine's gateway.
     pub fn new(number: usize, host: usize) -> Self {
-        Self { number, host, topic: 1, ..Self::default() }
+        Self { number, host, topic: PartitionId::FIRST, ..Self::default() }
     }
 
     fn worker(&self) -> String {
@@ -113,7 +113,8 @@ impl Client {
         rng: &mut Rng,
     ) -> Option<Call> {
         let (ledger, topics) = (&oracle.ledger, &oracle.catalog.topics);
-        self.topic = if topics.len() > 1 { topics[rng.below(topics.len())].first_partition } else { 1 };
+        self.topic =
+            if topics.len() > 1 { topics[rng.below(topics.len())].first() } else { PartitionId::FIRST };
         if !common.is_deployed || !(common.draining || common.deployed_topics.contains(&self.topic)) {
             let receivers = if swarm.mix.buffered_messages > 0 { &Model::RECEIVERS[..] } else { &[] };
             return Some(deploy(common, &[&Model::ALL, receivers].concat()));
@@ -251,23 +252,20 @@ impl Client {
     }
 
     fn query(&self, oracle: &Oracle, rng: &mut Rng) -> Call {
-        let (ledger, partition) = (&oracle.ledger, i64::from(rng.pick(&oracle.catalog.partitions())));
+        let (ledger, partition) = (&oracle.ledger, rng.pick(&oracle.catalog.partitions()));
         if rng.permille(200) {
             let query =
                 if rng.pick(&[true, false]) { ListIncidents {}.encode(-1) } else { GetDigest {}.encode(-1) };
-            return (ClientCall::Query(query, partition_id(partition)), ClientRequest::Look);
+            return (ClientCall::Query(query, partition), ClientRequest::Look);
         }
         let count = ledger.instances.len();
         let Some(instance) = pick(ledger.instances.keys().copied(), count, rng) else {
-            return (
-                ClientCall::Query(ListIncidents {}.encode(-1), partition_id(partition)),
-                ClientRequest::Look,
-            );
+            return (ClientCall::Query(ListIncidents {}.encode(-1), partition), ClientRequest::Look);
         };
         let had_ended = ledger.has_ended(instance);
-        let partition = tidemill_record::partition_of_key(instance);
+        let partition = Key::from_raw(instance).partition().expect("clients query valid partitions");
         (
-            ClientCall::Query(GetInstance { key: instance }.encode(-1), partition_id(partition)),
+            ClientCall::Query(GetInstance { key: instance }.encode(-1), partition),
             ClientRequest::Query { instance, had_ended },
         )
     }
@@ -352,11 +350,15 @@ fn pick(mut keys: impl Iterator<Item = i64>, count: usize, rng: &mut Rng) -> Opt
 }
 
 /// The correlation key of the instance that an operation creates in a topic.
-fn order_key(topic: u32, operation: i64) -> String {
-    if topic == 1 { format!("order-{operation}") } else { format!("order-{topic}-{operation}") }
+fn order_key(topic: PartitionId, operation: i64) -> String {
+    if topic == PartitionId::FIRST {
+        format!("order-{operation}")
+    } else {
+        format!("order-{topic}-{operation}")
+    }
 }
 
-fn instance(swarm: &Swarm, topic: u32, common: &mut Common, rng: &mut Rng) -> (Model, String, i64) {
+fn instance(swarm: &Swarm, topic: PartitionId, common: &mut Common, rng: &mut Rng) -> (Model, String, i64) {
     let operation = common.next_operation;
     common.next_operation += 1;
     let (model, order) = (rng.pick(&Model::ALL), order_key(topic, operation));
@@ -400,10 +402,9 @@ fn publish(common: &mut Common, correlation_key: String, model: Model, time_to_l
 }
 
 /// Instances of a topic that may be waiting for a message.
-fn waiting_for_messages(oracle: &Oracle, topic: u32) -> Vec<(i64, Model)> {
+fn waiting_for_messages(oracle: &Oracle, topic: PartitionId) -> Vec<(i64, Model)> {
     let ledger = &oracle.ledger;
-    let is_in_topic =
-        |key: &&i64| oracle.catalog.topic_of_key(**key).is_some_and(|it| it.first_partition == topic);
+    let is_in_topic = |key: &&i64| oracle.catalog.topic_of_key(**key).is_some_and(|it| it.first() == topic);
     let instances = ledger.active.iter().filter(is_in_topic).filter_map(|key| ledger.instances.get(key));
     let waiting = instances.filter_map(|instance| {
         let model = instance.model.filter(|model| model.waits_for_message())?;
@@ -418,8 +419,4 @@ pub fn is_open(ledger: &Ledger, job: i64) -> bool {
         !ledger.instances.get(&job.instance).is_some_and(|of| of.is_quarantined)
             && matches!(job.state, JobState::Activatable | JobState::Activated | JobState::Waiting)
     })
-}
-
-fn partition_id(number: i64) -> PartitionId {
-    u32::try_from(number).ok().and_then(PartitionId::new).expect("clients query valid partitions")
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_core::ids::BrokerId;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_journal::EntryHeader;
 use tidemill_raft::{Configuration, NodeId};
 
@@ -17,25 +17,25 @@ type Holder = (usize, Option<u64>);
 pub struct Copies {
     /// By partition and index. A machine counts even if it has lost its disk since, because its acknowledgement may be
     /// in transit.
-    had: BTreeMap<(u32, u64), Vec<Holder>>,
+    had: BTreeMap<(PartitionId, u64), Vec<Holder>>,
     /// Last recorded entry, by machine and partition.
-    noted: BTreeMap<(usize, u32), u64>,
+    noted: BTreeMap<(usize, PartitionId), u64>,
     /// The group's configuration as each replica knows it, now and before its latest turn, in which it may have
     /// changed. The flag is set while the replica is recovering and accepts no commands.
-    groups: BTreeMap<(usize, u32), [(Configuration, bool); 2]>,
+    groups: BTreeMap<(usize, PartitionId), [(Configuration, bool); 2]>,
 }
 
 impl Copies {
     /// Records the durable entries of a machine after the first `known` ones, which are committed.
     pub fn note(&mut self, host: usize, partition: &Partition, known: u64) {
         let now = (*partition.configuration(), partition.is_recovering());
-        let group = self.groups.entry((host, partition.id().get())).or_insert_with(|| [now; 2]);
+        let group = self.groups.entry((host, partition.id())).or_insert_with(|| [now; 2]);
         group[0] = std::mem::replace(&mut group[1], now);
         let durable = partition.journal().durable_index().get();
-        let noted = self.noted.insert((host, partition.id().get()), durable).unwrap_or(0);
+        let noted = self.noted.insert((host, partition.id()), durable).unwrap_or(0);
         for index in noted.max(known) + 1..=durable {
             let chain = partition.recent_entry(index).map(|bytes| EntryHeader::read(bytes).checksum);
-            self.had.entry((partition.id().get(), index)).or_default().push((host, chain));
+            self.had.entry((partition.id(), index)).or_default().push((host, chain));
         }
     }
 
@@ -50,14 +50,14 @@ impl Copies {
         index: u64,
         chain: u64,
     ) -> Result<(), String> {
-        let copies = self.had.remove(&(partition.id().get(), index)).unwrap_or_default();
+        let copies = self.had.remove(&(partition.id(), index)).unwrap_or_default();
         let has = |node: NodeId| {
             let is_same = |one: &Holder| {
                 node.broker() == Some(BrokerId(one.0 as u32)) && one.1.is_none_or(|it| it == chain)
             };
             copies.iter().any(is_same)
         };
-        let groups = &self.groups[&(host, partition.id().get())];
+        let groups = &self.groups[&(host, partition.id())];
         if groups.iter().any(|group| is_quorum(group, has)) {
             return Ok(());
         }

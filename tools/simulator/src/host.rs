@@ -117,12 +117,16 @@ impl Host {
     }
 
     /// Gives access to the files of a replica while no process runs.
-    pub fn with_replica<T>(&self, partition: u32, access: impl FnOnce(&StoppedReplica<'_>) -> T) -> T {
+    pub fn with_replica<T>(
+        &self,
+        partition: PartitionId,
+        access: impl FnOnce(&StoppedReplica<'_>) -> T,
+    ) -> T {
         access(&StoppedReplica {
             files: self.disk.files(),
             directory: &directory_of(partition),
-            identity: Identity { cluster: self.site.cluster_id, partition },
-            founders: Bootstrap::default().consensus(&self.site.view(), PartitionId::of(partition)).founders,
+            identity: Identity { cluster: self.site.cluster_id, partition: partition.get() },
+            founders: Bootstrap::default().consensus(&self.site.view(), partition).founders,
         })
     }
 
@@ -139,11 +143,10 @@ impl Host {
         let mailbox = ShardMailbox::between(&mut shard_sides);
         let (mut membership, mut parts) = (None, Vec::new().into_iter());
         let view = self.site.view();
-        obsolete_partitions(view.map()).into_iter().for_each(|it| remove_replica(&self.disk, it.get()));
+        obsolete_partitions(view.map()).into_iter().for_each(|it| remove_replica(&self.disk, it));
         let paths = self.disk.paths();
-        let has_files = |partition: &PartitionId| {
-            paths.iter().any(|path| path.starts_with(directory_of(partition.get())))
-        };
+        let has_files =
+            |partition: &PartitionId| paths.iter().any(|path| path.starts_with(directory_of(*partition)));
         let bootstrap = Bootstrap {
             record: self.site.bootstrap.clone(),
             joined: self.site.joined,
@@ -276,7 +279,7 @@ fn partition_settings(swarm: &Swarm, site: &Site, replica: ReplicaSpec, seed: u6
     consensus.snapshot_chunk_bytes = swarm.piece_bytes;
     consensus.compare_every = swarm.compare_every;
     let snapshots = SnapshotSettings {
-        directory: directory_of(partition.get()).join("snapshots"),
+        directory: directory_of(partition).join("snapshots"),
         identity,
         token_base: Token::new(tenant, SNAPSHOT_TOKENS),
         direct: true,
@@ -300,7 +303,7 @@ fn partition_settings(swarm: &Swarm, site: &Site, replica: ReplicaSpec, seed: u6
             ),
             ..engine
         },
-        directory: directory_of(partition.get()),
+        directory: directory_of(partition),
         journal,
         consensus,
         stages: StageHistograms::register(&Registry::default(), &[]),
@@ -315,7 +318,7 @@ fn partition_settings(swarm: &Swarm, site: &Site, replica: ReplicaSpec, seed: u6
 }
 
 /// Deletes the files of a replica. As in a broker, the deletion is not flushed, so a power loss can bring some back.
-fn remove_replica(disk: &SimDisk, partition: u32) {
+fn remove_replica(disk: &SimDisk, partition: PartitionId) {
     let (files, directory) = (disk.files(), directory_of(partition));
     for path in disk.paths().iter().filter(|path| path.starts_with(&directory)) {
         // A failed disk ends the process.
@@ -324,6 +327,6 @@ fn remove_replica(disk: &SimDisk, partition: u32) {
 }
 
 /// Directory of a partition.
-pub fn directory_of(partition: u32) -> PathBuf {
+pub fn directory_of(partition: PartitionId) -> PathBuf {
     Path::new("/data/partitions").join(partition.to_string())
 }

@@ -12,6 +12,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::sim::SimDisk;
 use tidemill_journal::{BlockInfo, Identity, Journal};
 
@@ -28,7 +29,7 @@ pub struct DamagedRegion {
     /// The machine.
     pub host: usize,
     /// The partition.
-    pub partition: u32,
+    pub partition: PartitionId,
     /// First unreadable entry.
     pub first: u64,
     pub last: u64,
@@ -47,7 +48,7 @@ pub struct InjectedDamage {
     open_count_max: usize,
     /// Machines and partitions whose logs may permanently lack entries, because a segment was rebuilt without those
     /// that a snapshot covers.
-    once_damaged: BTreeSet<(usize, u32)>,
+    once_damaged: BTreeSet<(usize, PartitionId)>,
     /// Damaged regions of logs that no longer exist.
     pub closed_count: u64,
 }
@@ -92,12 +93,12 @@ impl InjectedDamage {
     }
 
     /// Whether the log or a snapshot of a replica is damaged.
-    pub fn has(&self, host: usize, partition: u32) -> bool {
+    pub fn has(&self, host: usize, partition: PartitionId) -> bool {
         self.open.iter().any(|region| (region.host, region.partition) == (host, partition))
     }
 
     /// Whether the log of a replica is damaged, or was and may have gaps.
-    pub fn had(&self, host: usize, partition: u32) -> bool {
+    pub fn had(&self, host: usize, partition: PartitionId) -> bool {
         self.once_damaged.contains(&(host, partition)) || self.has(host, partition)
     }
 
@@ -107,7 +108,7 @@ impl InjectedDamage {
     }
 
     /// Whether these entries of a machine may be damaged, considering other damage.
-    pub fn allow(&self, host: usize, partition: u32, entries: (u64, u64)) -> bool {
+    pub fn allow(&self, host: usize, partition: PartitionId, entries: (u64, u64)) -> bool {
         let of = |region: &&DamagedRegion| region.partition == partition;
         let elsewhere = |region: &DamagedRegion| {
             region.host != host && region.first <= entries.1 && entries.0 <= region.last
@@ -120,7 +121,7 @@ impl InjectedDamage {
     pub fn inject(
         &mut self,
         disk: &SimDisk,
-        (host, partition): (usize, u32),
+        (host, partition): (usize, PartitionId),
         (first, last): (u64, u64),
         (path, offset, bytes): (&Path, usize, Vec<u8>),
     ) {

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tidemill_core::ids::{Key, PartitionId};
 use tidemill_record::value::{
     ErrorValue, IncidentValue, JobBatchValue, JobValue, MessageSubscriptionValue, MessageValue,
     ProcessInstanceCreationValue, ProcessInstanceValue, ProcessMessageSubscriptionValue, TimerValue,
@@ -98,7 +99,7 @@ enum TimerState {
 #[derive(Debug, Default)]
 pub struct Ledger {
     /// Value type and partition of the entity with each key.
-    keys: BTreeMap<i64, (ValueType, u32)>,
+    keys: BTreeMap<i64, (ValueType, PartitionId)>,
     /// Keys that clusters generated before the last restore.
     earlier_keys: BTreeSet<i64>,
     /// Keys of elements whose activation is in the log as a command, and has not been processed.
@@ -123,7 +124,7 @@ pub struct Ledger {
     subscriptions_done: BTreeSet<(i64, String)>,
     subscriptions_open: BTreeSet<(i64, String)>,
     /// Keys of deployed processes, with their partition.
-    pub processes: BTreeSet<(u32, i64)>,
+    pub processes: BTreeSet<(PartitionId, i64)>,
     /// Keys of commands that set variables.
     pub documents: BTreeSet<i64>,
     /// Instances whose processing has failed.
@@ -133,11 +134,11 @@ pub struct Ledger {
     /// The job policies, and what they limit.
     pub policies: Policies,
     /// Name and partition of new events that are steps of a change of the cluster or its topics.
-    pub change_events: Vec<(String, u32)>,
+    pub change_events: Vec<(String, PartitionId)>,
     /// New records as JSON, if the trace is printed.
     pub printed: Option<Vec<String>>,
     /// The partitions of deleted topics.
-    pub deleted: BTreeSet<u32>,
+    pub deleted: BTreeSet<PartitionId>,
     /// Number of records.
     pub record_count: u64,
     /// Detected violations.
@@ -145,7 +146,7 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    fn violate(&mut self, partition: u32, record: &RecordView<'_>, what: &str) {
+    fn violate(&mut self, partition: PartitionId, record: &RecordView<'_>, what: &str) {
         let header = &record.header;
         self.violations.push(format!(
             "partition {partition} position {} {} {} key {}: {what}",
@@ -156,14 +157,14 @@ impl Ledger {
         ));
     }
 
-    fn expect(&mut self, holds: bool, partition: u32, record: &RecordView<'_>, what: &str) {
+    fn expect(&mut self, holds: bool, partition: PartitionId, record: &RecordView<'_>, what: &str) {
         if !holds {
             self.violate(partition, record, what);
         }
     }
 
     /// Handles a committed record of a partition.
-    pub fn take(&mut self, partition: u32, record: &RecordView<'_>) {
+    pub fn take(&mut self, partition: PartitionId, record: &RecordView<'_>) {
         self.record_count += 1;
         if let Some(printed) = &mut self.printed {
             let mut line = "record ".to_owned();
@@ -216,7 +217,7 @@ impl Ledger {
         }
     }
 
-    fn on_change(&mut self, partition: u32, record: &RecordView<'_>) {
+    fn on_change(&mut self, partition: PartitionId, record: &RecordView<'_>) {
         let (value_type, intent) = (record.header.value_type, record.header.intent);
         let mut step = intent.name(value_type);
         if value_type == ValueType::Topic {
@@ -224,7 +225,7 @@ impl Ledger {
             if intent == TopicIntent::Updated.into() {
                 step = topic.stage.name();
             } else if intent == TopicIntent::Deleted.into() {
-                self.deleted.extend(topic.partitions());
+                self.deleted.extend(topic.partitions().filter_map(PartitionId::new));
                 self.abandon_deleted();
             }
         }
@@ -233,13 +234,14 @@ impl Ledger {
 
     /// The instances and messages of deleted topics do not have to finish.
     fn abandon_deleted(&mut self) {
-        self.active.retain(|key| !self.deleted.contains(&(partition_of_key(*key) as u32)));
+        self.active
+            .retain(|key| Key::from_raw(*key).partition().is_none_or(|it| !self.deleted.contains(&it)));
         self.correlations.abandon(&self.deleted);
     }
 
     /// Whether a key belongs to a deleted topic.
     pub fn is_deleted(&self, key: i64) -> bool {
-        self.deleted.contains(&(partition_of_key(key) as u32))
+        Key::from_raw(key).partition().is_some_and(|it| self.deleted.contains(&it))
     }
 
     /// From now on, no key that `before` has seen may be generated. An element whose activation is pending in the restored
@@ -250,7 +252,7 @@ impl Ledger {
     }
 
     /// Records a new key.
-    fn name(&mut self, partition: u32, record: &RecordView<'_>) {
+    fn name(&mut self, partition: PartitionId, record: &RecordView<'_>) {
         let key = record.header.key;
         let before = self.keys.insert(key, (record.header.value_type, partition));
         if let Some((other, where_)) = before {
@@ -262,7 +264,7 @@ impl Ledger {
         self.expect(partition_of_key(key) == i64::from(partition), partition, record, "a foreign key");
     }
 
-    fn on_element(&mut self, partition: u32, record: &RecordView<'_>) {
+    fn on_element(&mut self, partition: PartitionId, record: &RecordView<'_>) {
         let Some(intent) = ProcessInstanceIntent::from_intent(record.header.intent) else { return };
         if intent == ProcessInstanceIntent::ElementActivating {
             self.pending_elements.remove(&record.header.key);
@@ -295,7 +297,7 @@ impl Ledger {
         }
     }
 
-    fn end(&mut self, partition: u32, record: &RecordView<'_>, state: InstanceState) {
+    fn end(&mut self, partition: PartitionId, record: &RecordView<'_>, state: InstanceState) {
         let Some(instance) = self.instances.get_mut(&record.header.key) else {
             return self.violate(partition, record, "the end of an instance that never began");
         };
@@ -304,7 +306,7 @@ impl Ledger {
         self.expect(before == InstanceState::Active, partition, record, "a second end of an instance");
     }
 
-    fn on_creation(&mut self, partition: u32, record: &RecordView<'_>) {
+    fn on_creation(&mut self, partition: PartitionId, record: &RecordView<'_>) {
         if record.header.intent != ProcessInstanceCreationIntent::Created.into() {
             return;
         }
@@ -325,7 +327,7 @@ impl Ledger {
         instance.operation = operation;
     }
 
-    fn on_job(&mut self, partition: u32, record: &RecordView<'_>) {
+    fn on_job(&mut self, partition: PartitionId, record: &RecordView<'_>) {
         use JobState::*;
         let Some(intent) = JobIntent::from_intent(record.header.intent) else { return };
         let value = JobValue::take(record.body).expect("committed records can be read");
@@ -365,7 +367,7 @@ impl Ledger {
         self.expect(!held || before == Activated, partition, record, "no worker had the job");
     }
 
-    fn on_batch(&mut self, partition: u32, record: &RecordView<'_>) {
+    fn on_batch(&mut self, partition: PartitionId, record: &RecordView<'_>) {
         if record.header.intent != JobBatchIntent::Activated.into() {
             return;
         }
@@ -386,7 +388,7 @@ impl Ledger {
         }
     }
 
-    fn on_timer(&mut self, partition: u32, record: &RecordView<'_>) {
+    fn on_timer(&mut self, partition: PartitionId, record: &RecordView<'_>) {
         let key = record.header.key;
         match TimerIntent::from_intent(record.header.intent) {
             Some(TimerIntent::Created) => {
@@ -411,7 +413,7 @@ impl Ledger {
         }
     }
 
-    fn on_error(&mut self, partition: u32, record: &RecordView<'_>) {
+    fn on_error(&mut self, partition: PartitionId, record: &RecordView<'_>) {
         let value = ErrorValue::take(record.body).expect("committed records can be read");
         if let Some(instance) = self.instances.get_mut(&value.process_instance_key) {
             instance.is_quarantined = true;
@@ -423,7 +425,7 @@ impl Ledger {
         ));
     }
 
-    fn on_incident(&mut self, partition: u32, record: &RecordView<'_>) {
+    fn on_incident(&mut self, partition: PartitionId, record: &RecordView<'_>) {
         let key = record.header.key;
         match IncidentIntent::from_intent(record.header.intent) {
             Some(IncidentIntent::Created) => {
@@ -450,7 +452,7 @@ impl Ledger {
         }
     }
 
-    fn on_message(&mut self, partition: u32, record: &RecordView<'_>) {
+    fn on_message(&mut self, partition: PartitionId, record: &RecordView<'_>) {
         if record.header.intent != MessageIntent::Published.into() {
             return;
         }
@@ -460,7 +462,7 @@ impl Ledger {
         self.messages.insert(record.header.key, operation);
     }
 
-    fn on_message_subscription(&mut self, partition: u32, record: &RecordView<'_>) {
+    fn on_message_subscription(&mut self, partition: PartitionId, record: &RecordView<'_>) {
         if record.header.intent != MessageSubscriptionIntent::Correlated.into() {
             return;
         }
@@ -469,7 +471,7 @@ impl Ledger {
         self.expect(once, partition, record, "a message correlates twice to one process");
     }
 
-    fn on_process_subscription(&mut self, partition: u32, record: &RecordView<'_>) {
+    fn on_process_subscription(&mut self, partition: PartitionId, record: &RecordView<'_>) {
         let is_created = record.header.intent == ProcessMessageSubscriptionIntent::Created.into();
         let value =
             ProcessMessageSubscriptionValue::take(record.body).expect("committed records can be read");

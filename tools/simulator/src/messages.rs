@@ -10,6 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tidemill_core::ids::PartitionId;
 use tidemill_record::value::{
     MessageStartEventSubscriptionValue, MessageValue, ProcessMessageSubscriptionValue, Value,
 };
@@ -29,7 +30,7 @@ pub const FOREVER_MS: i64 = 365 * 24 * 3_600_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Address {
     /// The first partition of the topic.
-    pub topic: u32,
+    pub topic: PartitionId,
     pub key: usize,
     pub model: Model,
 }
@@ -42,7 +43,11 @@ impl Address {
 
     fn parse(message_name: &str, correlation_key: &str) -> Option<Self> {
         let (topic, key) = correlation_key.split_once('/')?;
-        Some(Self { topic: topic.parse().ok()?, key: key.parse().ok()?, model: Model::of_id(message_name)? })
+        Some(Self {
+            topic: PartitionId::new(topic.parse().ok()?)?,
+            key: key.parse().ok()?,
+            model: Model::of_id(message_name)?,
+        })
     }
 }
 
@@ -69,7 +74,7 @@ pub struct Correlations {
     /// For the correlation key of each open subscription of [`Model::Message`]: the messages since it was opened.
     since_opening: BTreeMap<String, Vec<i64>>,
     /// Partitions with a message start event.
-    start_events: BTreeSet<u32>,
+    start_events: BTreeSet<PartitionId>,
     started_count: u64,
     duplicate_count: u64,
 }
@@ -79,7 +84,7 @@ impl Correlations {
     ///
     /// # Errors
     /// A violation.
-    pub fn take(&mut self, partition: u32, record: &RecordView<'_>) -> Result<(), String> {
+    pub fn take(&mut self, partition: PartitionId, record: &RecordView<'_>) -> Result<(), String> {
         let (header, invalid) = (&record.header, "committed records can be read");
         if header.record_type != RecordType::Event {
             let is_duplicate = header.value_type == ValueType::Message
@@ -202,7 +207,7 @@ impl Correlations {
     }
 
     /// Stops waiting for the messages and instances of the topics with these partitions.
-    pub fn abandon(&mut self, deleted: &BTreeSet<u32>) {
+    pub fn abandon(&mut self, deleted: &BTreeSet<PartitionId>) {
         self.undelivered.retain(|(_, address)| !deleted.contains(&address.topic));
         self.receivers.retain(|_, address| !deleted.contains(&address.topic));
     }
@@ -223,7 +228,7 @@ impl Correlations {
     }
 
     /// Whether a process with a message start event is deployed to a partition.
-    pub fn has_start_event(&self, partition: u32) -> bool {
+    pub fn has_start_event(&self, partition: PartitionId) -> bool {
         self.start_events.contains(&partition)
     }
 

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use tidemill_core::ids::BrokerId;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_engine::positions::is_recovery;
 use tidemill_engine::{Engine, EngineConfig};
 use tidemill_journal::{ENTRY_HEADER_BYTES, EntryHeader, JournalHandle, ReadError, Reader};
@@ -23,7 +23,7 @@ use tidemill_partition::Partition;
 
 /// The committed log of one partition.
 struct CommittedLog {
-    partition: u32,
+    partition: PartitionId,
     /// Chain value of each entry, starting at index 1.
     chains: Vec<u64>,
     /// Digest of the state after each entry.
@@ -34,7 +34,7 @@ struct CommittedLog {
     /// Whether the records of all entries are kept.
     keeps_entries: bool,
     entries: Vec<(Vec<u8>, SinkPosition)>,
-    commit_order: Rc<RefCell<Vec<u32>>>,
+    commit_order: Rc<RefCell<Vec<PartitionId>>>,
 }
 
 /// Reads the journal of one replica.
@@ -74,24 +74,24 @@ struct Seen {
 
 /// Observes all partitions.
 pub struct Oracle {
-    logs: BTreeMap<u32, CommittedLog>,
+    logs: BTreeMap<PartitionId, CommittedLog>,
     /// Whether each partition has a single replica throughout the run.
     is_unreplicated: bool,
     keeps_entries: bool,
     /// The partition of each kept entry, in the order in which the entries were committed.
-    pub commit_order: Rc<RefCell<Vec<u32>>>,
+    pub commit_order: Rc<RefCell<Vec<PartitionId>>>,
     /// The wall time at which each of these entries was seen to be committed, epoch ms.
     commit_times_ms: Vec<i64>,
     max_commands_in_batch: usize,
     /// The topics and the placement according to the log of partition 1.
     pub catalog: CommittedCatalog,
     /// By machine and partition, since the start of the process.
-    seen: BTreeMap<(usize, u32), Seen>,
+    seen: BTreeMap<(usize, PartitionId), Seen>,
     /// The leader of each term of each partition.
-    leaders: BTreeMap<(u32, u64), usize>,
+    leaders: BTreeMap<(PartitionId, u64), usize>,
     copies: Copies,
     /// Chain values of last entries, by partition, index and term.
-    ends: BTreeMap<(u32, u64, u64), u64>,
+    ends: BTreeMap<(PartitionId, u64, u64), u64>,
     /// The numbers of elections, rollbacks, truncations and compared states.
     pub counts: Counts,
     /// Number of term changes of replicas.
@@ -120,7 +120,8 @@ impl Oracle {
             term_count: 0,
             ledger: Ledger::default(),
         };
-        (1..=partition_count).for_each(|it| oracle.add_log(EngineConfig::new(it, partition_count)));
+        PartitionId::up_to(partition_count)
+            .for_each(|it| oracle.add_log(EngineConfig::new(it, partition_count)));
         oracle
     }
 
@@ -145,16 +146,16 @@ impl Oracle {
     }
 
     /// Updates the catalog, and returns the events of changes that were committed since the last call.
-    pub fn take_change_events(&mut self) -> Vec<(String, u32)> {
+    pub fn take_change_events(&mut self) -> Vec<(String, PartitionId)> {
         let events = std::mem::take(&mut self.ledger.change_events);
         if !events.is_empty() {
-            self.catalog.read(&self.logs[&1].shadow);
+            self.catalog.read(&self.logs[&PartitionId::FIRST].shadow);
         }
         events
     }
 
     /// Number of known committed entries of a partition.
-    pub fn known(&self, partition: u32) -> u64 {
+    pub fn known(&self, partition: PartitionId) -> u64 {
         self.logs.get(&partition).map_or(0, |log| log.chains.len() as u64)
     }
 
@@ -162,7 +163,7 @@ impl Oracle {
     ///
     /// # Panics
     /// When they are not kept.
-    pub fn entries(&self, partition: u32) -> &[(Vec<u8>, SinkPosition)] {
+    pub fn entries(&self, partition: PartitionId) -> &[(Vec<u8>, SinkPosition)] {
         let log = &self.logs[&partition];
         assert!(log.keeps_entries, "the run keeps entries");
         &log.entries
@@ -174,27 +175,27 @@ impl Oracle {
     }
 
     /// The number of kept entries of a partition that were committed before a time.
-    pub fn committed_before(&self, partition: u32, time_ms: i64) -> u64 {
+    pub fn committed_before(&self, partition: PartitionId, time_ms: i64) -> u64 {
         let count = self.commit_times_ms.partition_point(|ms| *ms < time_ms);
         self.commit_order.borrow()[..count].iter().filter(|other| **other == partition).count() as u64
     }
 
     /// The state of partition 1 after a replay of its committed log.
     pub fn catalog_engine(&self) -> &Engine {
-        &self.logs[&1].shadow
+        &self.logs[&PartitionId::FIRST].shadow
     }
 
     /// Adds an entry that a restore has brought back, before any replica is observed.
     ///
     /// # Errors
     /// A violation.
-    pub fn add_restored(&mut self, partition: u32, chain: u64, records: &[u8]) -> Result<(), String> {
+    pub fn add_restored(&mut self, partition: PartitionId, chain: u64, records: &[u8]) -> Result<(), String> {
         let index = self.known(partition) + 1;
         self.logs.get_mut(&partition).expect("it is observed").append(index, chain, records, &mut self.ledger)
     }
 
     /// Number of known committed records of a partition. A leader's first entry has none.
-    pub fn record_count(&self, partition: u32) -> u64 {
+    pub fn record_count(&self, partition: PartitionId) -> u64 {
         self.logs[&partition].next_position as u64 - 1
     }
 
@@ -225,15 +226,15 @@ impl Oracle {
         partition: &Partition,
         follower: &mut Follower,
     ) -> Result<(), String> {
-        let before = self.known(partition.id().get());
+        let before = self.known(partition.id());
         self.read_on(partition, follower)?;
-        let new = &self.logs[&partition.id().get()].chains[before as usize..];
+        let new = &self.logs[&partition.id()].chains[before as usize..];
         let mut numbered = (before + 1..).zip(new);
         numbered.try_for_each(|(index, chain)| self.copies.check(host, partition, index, *chain))
     }
 
     fn read_on(&mut self, partition: &Partition, follower: &mut Follower) -> Result<(), String> {
-        let log = self.logs.get_mut(&partition.id().get()).expect("it is observed");
+        let log = self.logs.get_mut(&partition.id()).expect("it is observed");
         let gone = partition.journal().first_index().get() > follower.seen + 1;
         if gone || follower.seen == 0 && !log.chains.is_empty() {
             if partition.journal().first_index().get() > log.chains.len() as u64 + 1 {
@@ -251,7 +252,7 @@ impl Oracle {
     }
 
     fn reading_again(&mut self, partition: &Partition, follower: &mut Follower) -> Result<(), String> {
-        let log = self.logs.get_mut(&partition.id().get()).expect("it is observed");
+        let log = self.logs.get_mut(&partition.id()).expect("it is observed");
         while follower.seen < partition.committed_index() {
             let next = follower.seen + 1;
             let told = |error| format!("partition {}: cannot read what is committed: {error}", log.partition);
@@ -298,7 +299,7 @@ impl Oracle {
     /// The states differ.
     pub fn compare(&mut self, partition: &Partition) -> Result<(), String> {
         let (committed, applied) = (partition.committed_index(), partition.applied_index());
-        let log = &self.logs[&partition.id().get()];
+        let log = &self.logs[&partition.id()];
         if applied > committed || applied == 0 {
             return Ok(());
         }
@@ -323,7 +324,7 @@ impl Oracle {
             // The group may have continued without this replica.
             return Ok(());
         }
-        let known = self.known(partition.id().get());
+        let known = self.known(partition.id());
         let last = partition.journal().last_index().get();
         if last >= known {
             return Ok(());
@@ -348,7 +349,7 @@ impl Oracle {
     /// # Errors
     /// A violation.
     pub fn watch(&mut self, host: usize, partition: &Partition) -> Result<(), String> {
-        self.copies.note(host, partition, self.known(partition.id().get()));
+        self.copies.note(host, partition, self.known(partition.id()));
         let (id, journal, leadership) = (partition.id(), partition.journal(), partition.leadership());
         let now = Seen {
             term: leadership.term.get(),
@@ -358,7 +359,7 @@ impl Oracle {
             committed: partition.committed_index(),
             beginnings: partition.restart_count(),
         };
-        let before = self.seen.insert((host, id.get()), now);
+        let before = self.seen.insert((host, id), now);
         let before = before.filter(|before| before.beginnings == now.beginnings).unwrap_or_default();
         let told = |what: String| Err(format!("partition {id} on machine {host}: {what}"));
         if now.committed < before.committed || now.term < before.term {
@@ -368,15 +369,13 @@ impl Oracle {
         self.counts.undos += u64::from(now.applied < before.applied);
         self.counts.truncations += u64::from(now.last < before.last);
         if now.leads && (!before.leads || now.term != before.term) {
-            let first = *self.leaders.entry((id.get(), now.term)).or_insert(host);
+            let first = *self.leaders.entry((id, now.term)).or_insert(host);
             if first != host {
                 return told(format!("leads in term {}, as machine {first} does", now.term));
             }
-            let is_latest = self
-                .leaders
-                .range((id.get(), 0)..=(id.get(), u64::MAX))
-                .all(|((_, term), _)| *term <= now.term);
-            let log = &self.logs[&id.get()];
+            let is_latest =
+                self.leaders.range((id, 0)..=(id, u64::MAX)).all(|((_, term), _)| *term <= now.term);
+            let log = &self.logs[&id];
             let known = log.chains.len() as u64;
             if is_latest && now.last < known {
                 return told(format!(
@@ -387,7 +386,7 @@ impl Oracle {
             self.counts.elections += 1;
         }
         if now.last != before.last || now.term != before.term {
-            let end = (id.get(), now.last, journal.last_term().get());
+            let end = (id, now.last, journal.last_term().get());
             let chain = *self.ends.entry(end).or_insert(journal.last_chain());
             if now.last > 0 && chain != journal.last_chain() {
                 return told(format!("entry {} of term {} is another one elsewhere", end.1, end.2));
@@ -403,7 +402,7 @@ impl Oracle {
     pub fn watch_view(
         &self,
         host: usize,
-        partition: u32,
+        partition: PartitionId,
         told: Option<(BrokerId, u64)>,
     ) -> Result<(), String> {
         let Some((leader, term)) = told else { return Ok(()) };

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tidemill_core::ids::PartitionId;
 use tidemill_record::value::{
     CommandDistributionValue, ErrorValue, JobBatchValue, JobPolicy, JobPolicyValue, JobValue,
     ProcessInstanceCreationValue, ProcessValue, TopicValue, Value,
@@ -56,7 +57,7 @@ struct PolicyList {
 
 #[derive(Debug)]
 struct ActiveJob {
-    topic: u32,
+    topic: PartitionId,
     job_type: String,
     instance: i64,
     /// `None` if a message has started its instance.
@@ -67,18 +68,18 @@ struct ActiveJob {
 #[derive(Debug, Default)]
 pub struct Policies {
     /// The first partition of the topic of each partition, except for the initial ones of the default topic.
-    topics: BTreeMap<u32, u32>,
-    lists: BTreeMap<u32, PolicyList>,
+    topics: BTreeMap<PartitionId, PartitionId>,
+    lists: BTreeMap<PartitionId, PolicyList>,
     /// The partitions that have had a policy or a job.
-    partitions: BTreeSet<u32>,
+    partitions: BTreeSet<PartitionId>,
     /// The last list of each topic, and whether all partitions have acknowledged it and it has policies.
-    latest: BTreeMap<u32, (i64, bool)>,
+    latest: BTreeMap<PartitionId, (i64, bool)>,
     /// The types that the last list of each topic pauses.
-    pub paused: BTreeMap<u32, Vec<String>>,
+    pub paused: BTreeMap<PartitionId, Vec<String>>,
     /// Suspended instances.
     pub suspended: BTreeSet<i64>,
     /// The latest definition of each process, by partition.
-    pub definitions: BTreeMap<(u32, String), i64>,
+    pub definitions: BTreeMap<(PartitionId, String), i64>,
     operations: BTreeMap<i64, i64>,
     active: BTreeMap<i64, ActiveJob>,
     /// The sorted times of the activations, by limit and key.
@@ -87,8 +88,8 @@ pub struct Policies {
 }
 
 impl Policies {
-    fn topic_of(&self, partition: u32) -> u32 {
-        self.topics.get(&partition).copied().unwrap_or(1)
+    fn topic_of(&self, partition: PartitionId) -> PartitionId {
+        self.topics.get(&partition).copied().unwrap_or(PartitionId::FIRST)
     }
 
     fn count(&mut self, name: &'static str) {
@@ -104,7 +105,7 @@ impl Policies {
     ///
     /// # Errors
     /// A violation.
-    pub fn take(&mut self, partition: u32, record: &RecordView<'_>) -> Result<(), String> {
+    pub fn take(&mut self, partition: PartitionId, record: &RecordView<'_>) -> Result<(), String> {
         let (header, body) = (&record.header, record.body);
         if header.record_type != RecordType::Event {
             return Ok(());
@@ -113,7 +114,8 @@ impl Policies {
             ValueType::Topic => {
                 let range = TopicValue::take(body).expect(VALID);
                 let first = if range.extends > 0 { range.extends } else { range.first_partition };
-                self.topics.extend(range.partitions().map(|partition| (partition, first as u32)));
+                let ids = range.partitions().filter_map(PartitionId::new);
+                self.topics.extend(ids.filter_map(|id| Some((id, PartitionId::new(first as u32)?))));
             }
             ValueType::Process => {
                 let process = ProcessValue::take(body).expect(VALID);
@@ -167,7 +169,7 @@ impl Policies {
         Ok(())
     }
 
-    fn on_list(&mut self, partition: u32, body: &[u8]) {
+    fn on_list(&mut self, partition: PartitionId, body: &[u8]) {
         let JobPolicyValue { change_key, policies, .. } = Value::take(body).expect(VALID);
         let policy = |policy: JobPolicy<'_>| {
             let limits = [
@@ -188,25 +190,22 @@ impl Policies {
         }
         if record.header.intent == CommandDistributionIntent::Started.into() {
             let list = JobPolicyValue::take(value.command_value).expect(VALID);
+            let Some(topic) = PartitionId::new(list.first_partition as u32) else { return };
             let paused = list.policies.iter().filter(|policy| policy.setting("paused").is_some());
-            self.paused.insert(
-                list.first_partition as u32,
-                paused.map(|policy| policy.job_type.to_owned()).collect(),
-            );
-            self.latest
-                .insert(list.first_partition as u32, (if list.policies.is_empty() { 0 } else { key }, false));
+            self.paused.insert(topic, paused.map(|policy| policy.job_type.to_owned()).collect());
+            self.latest.insert(topic, (if list.policies.is_empty() { 0 } else { key }, false));
         } else if record.header.intent == CommandDistributionIntent::Finished.into() {
             self.latest.values_mut().filter(|(latest, _)| *latest == key).for_each(|latest| latest.1 = true);
         }
     }
 
-    fn policy(&self, partition: u32, job_type: &str) -> Policy {
+    fn policy(&self, partition: PartitionId, job_type: &str) -> Policy {
         self.lists.get(&partition).and_then(|list| list.by_type.get(job_type)).copied().unwrap_or_default()
     }
 
     fn on_activation(
         &mut self,
-        partition: u32,
+        partition: PartitionId,
         time_ms: i64,
         job_key: i64,
         job: &JobValue<'_>,

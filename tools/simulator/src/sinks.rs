@@ -292,16 +292,15 @@ impl World {
             }
             self.run_until(self.now_ns + 100 * MS_NS)?;
         }
-        for partition in 1..=self.swarm.partition_count {
+        for partition in PartitionId::up_to(self.swarm.partition_count) {
             let log = CommittedRecords::of(self.oracle.entries(partition));
-            let whole = built_anew(PartitionId::of(partition), self.oracle.entries(partition))?;
+            let whole = built_anew(partition, self.oracle.entries(partition))?;
             for (number, host) in self.hosts.iter().enumerate() {
                 let Some(folder) = &host.sinks else { continue };
                 let all = lock(&folder.given);
-                let Some(given) = all.get(&PartitionId::of(partition)) else { continue };
+                let Some(given) = all.get(&partition) else { continue };
                 let history = History::new(history_settings(&folder.folder), Clock::system());
-                let found =
-                    history.contents(PartitionId::of(partition)).map_err(|error| error.to_string())?;
+                let found = history.contents(partition).map_err(|error| error.to_string())?;
                 self.counts.sink_records += given.records.len() as u64;
                 self.counts.sink_gaps += given.gaps.len() as u64;
                 self.counts.sink_restarts += given.restart_count;
@@ -319,7 +318,7 @@ impl World {
         for (number, host) in self.hosts.iter().enumerate() {
             for SinkRun { partition, follower, .. } in host.process.iter().flat_map(|process| &process.sinks)
             {
-                let (has, known) = (follower.acknowledged().index, self.oracle.known(partition.get()));
+                let (has, known) = (follower.acknowledged().index, self.oracle.known(*partition));
                 if has < known {
                     let reason = follower.failure();
                     return Some(format!(

@@ -7,6 +7,7 @@ mod settle;
 use std::collections::BTreeMap;
 
 use tidemill_core::exit::{ExitCode, Fatal};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::sim::{SimDisk, SimIo, SimNetwork, SimTime};
 use tidemill_dispatch::simulated::{CallId, CallResult, ClientCall};
 
@@ -51,7 +52,7 @@ pub struct World {
     pub counts: Counts,
     pub trace: Trace,
     /// Last traced state of each replica, by machine and partition.
-    traced_replicas: BTreeMap<(usize, u32), String>,
+    traced_replicas: BTreeMap<(usize, PartitionId), String>,
     pub faults: FaultPlan,
     /// The steps of cluster changes, at which faults are aimed.
     pub steps: Steps,
@@ -187,10 +188,10 @@ impl World {
     }
 
     /// The machine that leads a partition; if several claim it, the one with the latest term.
-    pub fn leader_of(&self, partition: u32) -> Option<usize> {
+    pub fn leader_of(&self, partition: PartitionId) -> Option<usize> {
         let members = self.hosts.iter().enumerate().filter(|(number, _)| !self.is_foreign(*number));
         let served = members.filter_map(|(number, host)| {
-            let found = host.replicas().find(|one| one.id().get() == partition && one.is_serving())?;
+            let found = host.replicas().find(|one| one.id() == partition && one.is_serving())?;
             Some((found.leadership().term, number))
         });
         served.max().map(|(_, number)| number)

@@ -90,7 +90,7 @@ pub(crate) struct Sandbox {
 impl Sandbox {
     pub(crate) fn new(zone: Zone) -> Self {
         Self {
-            engine: Engine::new(EngineConfig { zone, ..EngineConfig::new(1, 1) }),
+            engine: Engine::new(EngineConfig { zone, ..EngineConfig::single() }),
             now_ms: 1,
             entry_index: 0,
             kept_index: 0,

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use tidemill_base::ids::PartitionId;
 use tidemill_base::level::AgreedLevel;
 use tidemill_feel::Zone;
 use tidemill_record::slots;
@@ -12,9 +13,9 @@ use crate::limits;
 #[derive(Clone, Debug)]
 pub struct EngineConfig {
     /// Id of the partition, unique over all topics.
-    pub partition_id: u32,
+    pub partition_id: PartitionId,
     /// The first partition of the topic.
-    pub first_partition: u32,
+    pub first_partition: PartitionId,
     /// The number of partitions that the topic was created with.
     pub partition_count: u32,
     /// The maximal number of commands in a batch.
@@ -63,13 +64,18 @@ pub struct Overrides {
 }
 
 impl EngineConfig {
+    /// The defaults for the only partition of the first topic.
+    pub fn single() -> Self {
+        Self::new(PartitionId::FIRST, 1)
+    }
+
     /// The defaults for a partition of the first topic.
-    pub fn new(partition_id: u32, partition_count: u32) -> Self {
-        Self::in_topic(partition_id, 1, partition_count)
+    pub fn new(partition_id: PartitionId, partition_count: u32) -> Self {
+        Self::in_topic(partition_id, PartitionId::FIRST, partition_count)
     }
 
     /// The defaults for a partition of a topic with `partition_count` partitions from `first_partition` on.
-    pub fn in_topic(partition_id: u32, first_partition: u32, partition_count: u32) -> Self {
+    pub fn in_topic(partition_id: PartitionId, first_partition: PartitionId, partition_count: u32) -> Self {
         Self {
             partition_id,
             first_partition,
@@ -94,7 +100,8 @@ impl EngineConfig {
 
     /// The partitions that the topic was created with. The state has those that were added later.
     pub fn initial_partitions(&self) -> Range<u32> {
-        self.first_partition..self.first_partition + self.partition_count
+        let first = self.first_partition.get();
+        first..first + self.partition_count
     }
 
     /// The message slot of a correlation key.

@@ -308,7 +308,7 @@ impl Context<'_, '_, '_> {
         }
         let frame = AnswerFrame {
             request_id: self.header.request_id,
-            partition_id: self.config.partition_id as i32,
+            partition_id: self.config.partition_id.into(),
             rejection_type,
             message,
             value_type: self.header.value_type,
@@ -362,7 +362,7 @@ impl Context<'_, '_, '_> {
         };
         let frame = AnswerFrame {
             request_id: awaiting.request_id,
-            partition_id: self.config.partition_id as i32,
+            partition_id: self.config.partition_id.into(),
             value_type,
             intent: i32::from(intent.0),
             key,
@@ -391,7 +391,7 @@ impl Context<'_, '_, '_> {
         let mut scratch = Vec::new();
         let frame = AnswerFrame {
             request_id,
-            partition_id: self.config.partition_id as i32,
+            partition_id: self.config.partition_id.into(),
             value_type: record.header.value_type,
             intent: i32::from(record.header.intent.0),
             key: record.header.key,
@@ -409,6 +409,6 @@ impl Context<'_, '_, '_> {
 
     /// Whether this is the engine's own partition.
     pub fn is_own_partition(&self, partition_id: i32) -> bool {
-        partition_id == self.config.partition_id as i32
+        partition_id == i32::from(self.config.partition_id)
     }
 }

@@ -4,6 +4,7 @@
 //! many: the same backup may have been restored before, and that cluster has skipped keys too. So the counter moves to
 //! a value that follows from the wall clock, and that grows faster than any partition generates keys.
 
+use tidemill_base::ids::PartitionId;
 use tidemill_record::compose_key;
 
 /// The time at which the clock-based counter is 0: 2023-01-01T00:00:00Z, epoch ms.
@@ -18,7 +19,7 @@ const FALLBACK_GAP: i64 = 1 << 32;
 /// Generates the keys of a partition.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyGenerator {
-    partition_id: u32,
+    partition_id: PartitionId,
     last: i64,
     /// The next counter is above this one, too. It only becomes part of the state when a key is generated.
     floor: i64,
@@ -28,7 +29,7 @@ pub struct KeyGenerator {
 
 impl KeyGenerator {
     /// Creates a generator that continues after the counter `last`. `now_ms` is the wall clock of the machine.
-    pub fn new(partition_id: u32, last: i64, now_ms: i64) -> Self {
+    pub fn new(partition_id: PartitionId, last: i64, now_ms: i64) -> Self {
         assert!(last >= 0, "the counter of keys starts at 0");
         Self { partition_id, last, floor: 0, now_ms }
     }
@@ -36,12 +37,12 @@ impl KeyGenerator {
     /// Generates a key. A record of this entry must have it or a later one, because a replay restores the counter from records.
     pub fn next_key(&mut self) -> i64 {
         self.last = self.last.max(self.floor) + 1;
-        compose_key(self.partition_id, self.last as u64)
+        compose_key(self.partition_id.get(), self.last as u64)
     }
 
     /// A key that is above all generated ones, and not above any later one. It does not advance the counter.
     pub fn upper_bound(&self) -> i64 {
-        compose_key(self.partition_id, self.last as u64 + 1)
+        compose_key(self.partition_id.get(), self.last as u64 + 1)
     }
 
     /// Skips all keys that lost entries of this partition may have contained.
@@ -69,7 +70,7 @@ mod tests {
 
     #[test]
     fn keys_count_up_within_their_partition() {
-        let mut keys = KeyGenerator::new(1, 0, 0);
+        let mut keys = KeyGenerator::new(PartitionId::FIRST, 0, 0);
         assert_eq!((keys.next_key(), keys.next_key()), (2_251_799_813_685_249, 2_251_799_813_685_250));
         assert_eq!(keys.last(), 2);
     }
@@ -77,7 +78,7 @@ mod tests {
     const NOW_MS: i64 = 1_800_000_000_000;
 
     fn counter_after_recovery(last: i64, now_ms: i64) -> i64 {
-        let mut keys = KeyGenerator::new(1, last, now_ms);
+        let mut keys = KeyGenerator::new(PartitionId::FIRST, last, now_ms);
         keys.skip_lost();
         assert_eq!(keys.last(), last, "replay only sees generated keys");
         keys.next_key();

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
+use tidemill_base::ids::PartitionId;
 use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 
@@ -254,8 +255,12 @@ fn running(cluster: &Cluster) -> BTreeMap<String, BTreeSet<(usize, i64)>> {
 fn ids_stay_unique_across_partitions_and_every_message_gets_its_turn() {
     for seed in 1..=6 {
         let mut cluster = Cluster::new(3, 1);
-        let partition =
-            |id| Harness::with(EngineConfig { has_unique_business_ids: true, ..EngineConfig::new(id, 3) });
+        let partition = |id| {
+            Harness::with(EngineConfig {
+                has_unique_business_ids: true,
+                ..EngineConfig::new(PartitionId::of(id), 3)
+            })
+        };
         cluster.partitions = (1..=3).map(partition).collect();
         cluster.random = crate::common::random_numbers::Random::new(seed);
         cluster.partitions[0].deploy_bytes(&[started_by_message()]);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use tidemill_base::ids::PartitionId;
 use tidemill_engine::EngineConfig;
 use tidemill_engine::limits::CLUSTER_VARIABLE_BYTES_MAX;
 
@@ -130,7 +131,9 @@ fn all_partitions_agree_although_commands_are_lost_repeated_and_reordered() {
     for seed in 1..=20 {
         let mut cluster = Cluster::new(4, 1);
         cluster.partitions = [(1, 1), (2, 1), (3, 3), (4, 3)]
-            .map(|(id, first)| Harness::with(EngineConfig::in_topic(id, first, 2)))
+            .map(|(id, first)| {
+                Harness::with(EngineConfig::in_topic(PartitionId::of(id), PartitionId::of(first), 2))
+            })
             .into();
         (cluster.lost_percent, cluster.doubled_percent, cluster.recorded) = (30, 20, Some(Vec::new()));
         cluster.random = Random::new(seed);

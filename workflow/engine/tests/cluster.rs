@@ -1,6 +1,7 @@
 //! The catalog of brokers, moved partitions and metadata entries.
 
 use crate::common::harness::{Cause, Harness, TestCommand};
+use tidemill_base::ids::PartitionId;
 use tidemill_engine::EngineConfig;
 use tidemill_record::frame::encoded;
 use tidemill_record::limits::METADATA_ENTRY_BYTES_MAX;
@@ -85,7 +86,7 @@ fn row(
 
 #[test]
 fn changes_of_brokers_and_placements_are_numbered() {
-    let mut catalog = Catalog::new(EngineConfig::new(1, 3));
+    let mut catalog = Catalog::new(EngineConfig::new(PartitionId::FIRST, 3));
     assert_eq!(catalog.change(0, "0,1,2,3"), row(1, 0, "0,1,2,3", "", 4));
     assert_eq!(catalog.move_partition((1, 2), "1,2,3", "1,2,0"), row(2, 2, "1,2,3", "0", 0));
     // The partition is moved again before it has arrived. All brokers that may have it are former ones.
@@ -99,7 +100,7 @@ fn changes_of_brokers_and_placements_are_numbered() {
 
 #[test]
 fn invalid_and_outdated_changes_are_rejected() {
-    let mut catalog = Catalog::new(EngineConfig::new(1, 3));
+    let mut catalog = Catalog::new(EngineConfig::new(PartitionId::FIRST, 3));
     let check_rejected = |answer: Result<Row, (RejectionType, String)>, expected: &str| {
         let (_, reason) = answer.expect_err("refused");
         assert!(reason.contains(expected), "{reason}");
@@ -122,14 +123,14 @@ fn invalid_and_outdated_changes_are_rejected() {
     check_rejected(catalog.arrive(1, 1), "but it does not");
     assert_eq!(catalog.arrive(2, 1), row(3, 1, "1", "", 0));
     check_rejected(catalog.arrive(3, 1), "but it does not");
-    let mut other = Catalog::new(EngineConfig::new(2, 3));
+    let mut other = Catalog::new(EngineConfig::new(PartitionId::of(2), 3));
     check_rejected(other.change(0, "0,1"), "on partition 1, which keeps the catalog");
     catalog.harness.check_replay();
 }
 
 #[test]
 fn a_move_that_only_adds_replicas_is_incomplete_until_they_have_arrived() {
-    let mut catalog = Catalog::new(EngineConfig::new(1, 3));
+    let mut catalog = Catalog::new(EngineConfig::new(PartitionId::FIRST, 3));
     let layout = |change, zones, factors| ClusterValue {
         change,
         brokers: "0,1,2",
@@ -155,7 +156,7 @@ fn a_move_that_only_adds_replicas_is_incomplete_until_they_have_arrived() {
 #[test]
 fn recovery_leaves_a_gap_in_the_keys() {
     let counters_at = |now_ms| {
-        let mut catalog = Catalog::new(EngineConfig::new(2, 3));
+        let mut catalog = Catalog::new(EngineConfig::new(PartitionId::of(2), 3));
         catalog.harness.now_ms = now_ms;
         catalog.run(ValueType::Cluster, ClusterIntent::Recover.into(), encoded(&ClusterValue::default()));
         catalog.run(ValueType::Cluster, ClusterIntent::Recover.into(), encoded(&ClusterValue::default()));
@@ -170,7 +171,8 @@ fn recovery_leaves_a_gap_in_the_keys() {
 
 #[test]
 fn a_new_partition_of_a_restored_cluster_skips_the_first_keys() {
-    let mut catalog = Catalog::new(EngineConfig { is_restored: true, ..EngineConfig::new(1, 3) });
+    let mut catalog =
+        Catalog::new(EngineConfig { is_restored: true, ..EngineConfig::new(PartitionId::FIRST, 3) });
     catalog.harness.now_ms = 1_800_000_000_000;
     // An entry without a new key leaves the counter alone, as its replay does.
     assert!(catalog.arrive(3, 1).is_err());
@@ -183,7 +185,7 @@ fn a_new_partition_of_a_restored_cluster_skips_the_first_keys() {
 
 #[test]
 fn a_metadata_entry_changes_only_at_the_expected_revision() {
-    let mut catalog = Catalog::new(EngineConfig::new(1, 3));
+    let mut catalog = Catalog::new(EngineConfig::new(PartitionId::FIRST, 3));
     let entry = |revision: i64, content: &str| Some((revision, content.to_owned()));
     assert_eq!(catalog.put("a", 1, "early"), None);
     assert_eq!(catalog.put("a", 0, "first"), entry(1, "first"));
@@ -198,8 +200,8 @@ fn a_metadata_entry_changes_only_at_the_expected_revision() {
 
 #[test]
 fn the_metadata_store_is_bounded_and_only_in_partition_1() {
-    assert_eq!(Catalog::new(EngineConfig::new(2, 3)).put("a", 0, "x"), None);
-    let mut catalog = Catalog::new(EngineConfig::new(1, 3));
+    assert_eq!(Catalog::new(EngineConfig::new(PartitionId::of(2), 3)).put("a", 0, "x"), None);
+    let mut catalog = Catalog::new(EngineConfig::new(PartitionId::FIRST, 3));
     assert_eq!(catalog.put("", 0, "x"), None);
     assert_eq!(catalog.put("a", 0, &"x".repeat(METADATA_ENTRY_BYTES_MAX)), None);
     let large = "x".repeat(METADATA_ENTRY_BYTES_MAX - 1_000);
@@ -212,7 +214,7 @@ fn the_metadata_store_is_bounded_and_only_in_partition_1() {
 
 #[test]
 fn a_recovery_skips_the_revisions_that_may_be_lost() {
-    let mut catalog = Catalog::new(EngineConfig::new(1, 3));
+    let mut catalog = Catalog::new(EngineConfig::new(PartitionId::FIRST, 3));
     catalog.harness.now_ms = 1_800_000_000_000;
     catalog.run(ValueType::Cluster, ClusterIntent::Recover.into(), encoded(&ClusterValue::default()));
     assert!(catalog.put("a", 0, "x").is_some_and(|(revision, _)| revision > 1 << 32));
@@ -221,7 +223,7 @@ fn a_recovery_skips_the_revisions_that_may_be_lost() {
 
 #[test]
 fn only_a_recovery_skips_positions() {
-    let mut catalog = Catalog::new(EngineConfig::new(1, 3));
+    let mut catalog = Catalog::new(EngineConfig::new(PartitionId::FIRST, 3));
     catalog.harness.now_ms = 1_800_000_000_000;
     catalog.put("a", 0, "x");
     catalog.run(ValueType::Cluster, ClusterIntent::Recover.into(), encoded(&ClusterValue::default()));

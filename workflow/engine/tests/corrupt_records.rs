@@ -21,6 +21,6 @@ fn a_corrupt_value_is_an_error() {
     };
     let mut bytes = Vec::new();
     put_record(&mut bytes, &header, "", |out| out.extend_from_slice(&[0xff; 40]));
-    let error = Engine::new(EngineConfig::new(1, 1)).apply(1, &bytes).unwrap_err();
+    let error = Engine::new(EngineConfig::single()).apply(1, &bytes).unwrap_err();
     assert!(matches!(error, ApplyError::Value { position: 1, .. }), "{error}");
 }

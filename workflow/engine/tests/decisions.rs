@@ -55,7 +55,7 @@ fn a_decision_is_deployed_and_evaluated() {
 /// Without a cache each definition is compiled again for each use.
 #[test]
 fn definitions_evicted_from_the_cache_are_compiled_again() {
-    let mut harness = Harness::with(EngineConfig { compiled_bytes_max: 1, ..EngineConfig::new(1, 1) });
+    let mut harness = Harness::with(EngineConfig { compiled_bytes_max: 1, ..EngineConfig::single() });
     harness.deploy_bytes(&[model("g", &literal("one", "a + 1")), model("h", &literal("two", "a + 2"))]);
     harness.deploy(&["one_task.bpmn"]);
     for at in 0..3 {

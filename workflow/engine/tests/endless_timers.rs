@@ -6,6 +6,7 @@ use crate::common::cluster::Cluster;
 use crate::common::harness::{Cause, Harness};
 use crate::common::paths::{element, file, message, path, task, timer};
 use serde_json::json;
+use tidemill_base::ids::PartitionId;
 use tidemill_engine::EngineConfig;
 
 /// The number of records in two seconds with a sweep every millisecond, as on an idle broker.
@@ -97,7 +98,8 @@ fn a_banned_instance_does_not_block_messages() {
     let event = boundary("b", "a", false, &message("m", "=k"), "end");
     let mut cluster = Cluster::new(3, 1);
     let failing_on = Some(b"break it".as_slice());
-    cluster.partitions[0] = Harness::with(EngineConfig { failing_on, ..EngineConfig::new(1, 3) });
+    cluster.partitions[0] =
+        Harness::with(EngineConfig { failing_on, ..EngineConfig::new(PartitionId::FIRST, 3) });
     cluster.partitions[0].deploy_bytes(&[file("p", &[path("start a end"), task("a", ""), event])]);
     cluster.deliver();
     let broken = cluster.partitions[0].create("p", json!({"k": "k-1"}));

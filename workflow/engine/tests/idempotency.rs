@@ -176,7 +176,7 @@ fn a_repetition_awaits_or_repeats_the_result() {
 
 #[test]
 fn spilled_keys_are_found_and_expire_in_batches_and_new_ones_read_no_disk() {
-    let mut harness = Harness::with(EngineConfig { idempotency_ms: 60_000, ..EngineConfig::new(1, 1) });
+    let mut harness = Harness::with(EngineConfig { idempotency_ms: 60_000, ..EngineConfig::single() });
     harness.deploy_bytes(&[process("p", &[start()])]);
     let count = IDEMPOTENCY_KEYS_EXPIRED_MAX + 64 * 3;
     let instances: Vec<_> =

@@ -4,6 +4,7 @@ use crate::common::cluster::Cluster;
 use crate::common::harness::Answer;
 use crate::common::paths::{element, file, message, path, task};
 use serde_json::{Value, json};
+use tidemill_base::ids::PartitionId;
 use tidemill_record::RejectionType;
 use tidemill_record::value::{MessageCorrelationValue, Value as _};
 
@@ -100,8 +101,9 @@ fn a_message_that_was_not_taken_is_another_ones_or_nobodys() {
     for others in 0..2 {
         let mut cluster = cluster(1, &[waits_for_message("p")]);
         // The message's partition is another one than the instances'.
-        let key =
-            ["k-1", "k-2"].into_iter().find(|key| cluster.of_correlation_key(key).config.partition_id != 1);
+        let key = ["k-1", "k-2"]
+            .into_iter()
+            .find(|key| cluster.of_correlation_key(key).config.partition_id != PartitionId::FIRST);
         let key = key.expect("keys have different partitions");
         let first = cluster.partitions[0].create("p", json!({"k": key}));
         cluster.deliver();

@@ -9,7 +9,7 @@ use tidemill_model::timer::parse_date_time;
 
 fn in_zone(name: &str) -> Harness {
     let zone = Zone::parse(name).expect("it exists");
-    Harness::with(EngineConfig { zone, ..EngineConfig::new(1, 1) })
+    Harness::with(EngineConfig { zone, ..EngineConfig::single() })
 }
 
 fn process(content: &str) -> (String, Vec<u8>) {

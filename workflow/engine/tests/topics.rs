@@ -1,6 +1,7 @@
 //! The catalog of topics: partitions are assigned in order. Repeated commands change nothing.
 
 use crate::common::harness::{Cause, Harness, TestCommand};
+use tidemill_base::ids::PartitionId;
 use tidemill_engine::EngineConfig;
 use tidemill_record::frame::encoded;
 use tidemill_record::value::TopicValue;
@@ -43,7 +44,7 @@ fn topic(name: &str, partition_count: i32) -> TopicValue<'_> {
 
 #[test]
 fn partitions_are_assigned_in_order() {
-    let mut catalog = Catalog::new(EngineConfig::new(1, 2));
+    let mut catalog = Catalog::new(EngineConfig::new(PartitionId::FIRST, 2));
     assert_eq!(catalog.create(&topic("a", 3)), Ok(3));
     assert_eq!(catalog.create(&topic("b", 1)), Ok(6));
     assert_eq!(catalog.create(&topic("a", 3)), Ok(3), "the same again changes nothing");
@@ -63,7 +64,7 @@ fn partitions_are_assigned_in_order() {
 
 #[test]
 fn invalid_topics_are_rejected() {
-    let mut catalog = Catalog::new(EngineConfig::new(1, 1));
+    let mut catalog = Catalog::new(EngineConfig::single());
     let long = "x".repeat(65);
     let mut check = |value: TopicValue<'_>, expected: &str| {
         let (_, reason) = catalog.create(&value).unwrap_err();
@@ -82,6 +83,6 @@ fn invalid_topics_are_rejected() {
     assert_eq!((catalog.create(&bound), catalog.create(&bound)), (Ok(2), Ok(2)));
     let (_, reason) = catalog.create(&TopicValue { name: "b", ..bound }).unwrap_err();
     assert_eq!(reason, "Expected to bind tenant 'acme', but its topic is 'a'");
-    let mut other = Catalog::new(EngineConfig::new(2, 2));
+    let mut other = Catalog::new(EngineConfig::new(PartitionId::of(2), 2));
     assert!(other.create(&topic("a", 1)).unwrap_err().1.contains("on partition 1"));
 }

@@ -1,5 +1,7 @@
 //! Formats records as the JSON lines of Zeebe's exporters.
 
+use tidemill_base::ids::PartitionId;
+
 use crate::value::{self, Value};
 use crate::{
     DEFAULT_TENANT, Field, Intent, KeyForm, Malformed, RECORD_FORMAT_VERSION, RecordView, ValueType,
@@ -113,7 +115,11 @@ fn print_distribution(body: &[u8], form: KeyForm, out: &mut String) -> Result<()
 ///
 /// # Errors
 /// [`Malformed`] when the value's bytes do not match the header.
-pub fn print_record(partition_id: u32, record: &RecordView<'_>, out: &mut String) -> Result<(), Malformed> {
+pub fn print_record(
+    partition_id: PartitionId,
+    record: &RecordView<'_>,
+    out: &mut String,
+) -> Result<(), Malformed> {
     print_record_keys(partition_id, record, KeyForm::Numbers, out)
 }
 
@@ -122,7 +128,7 @@ pub fn print_record(partition_id: u32, record: &RecordView<'_>, out: &mut String
 /// # Errors
 /// See [`print_record`].
 pub fn print_record_keys(
-    partition_id: u32,
+    partition_id: PartitionId,
     record: &RecordView<'_>,
     form: KeyForm,
     out: &mut String,

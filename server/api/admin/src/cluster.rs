@@ -118,7 +118,7 @@ impl ClusterRoutes {
         let partitions = map.partitions().map(|partition| {
             let leader = leaders.get(&partition);
             let members = map.members(partition);
-            let topic = topics.iter().find(|topic| topic.contains(partition.get()));
+            let topic = topics.iter().find(|topic| topic.contains(partition));
             let leaving: Vec<_> =
                 placement.former(partition).iter().filter(|it| !members.contains(it)).collect();
             json!({

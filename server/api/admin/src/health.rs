@@ -33,7 +33,7 @@ fn leaderless(view: &ClusterView) -> (Vec<PartitionId>, usize) {
 /// The local replicas of all topics whose journals cannot create their next segment.
 fn without_disk_space(view: &ClusterView, registry: &Registry) -> Vec<PartitionId> {
     let held = view.map().partitions().filter(|partition| view.map().is_held(*partition));
-    held.filter(|partition| journal_lacks_space(registry, partition.get()).get() != 0).collect()
+    held.filter(|partition| journal_lacks_space(registry, *partition).get() != 0).collect()
 }
 
 /// A one-word status and the resulting health. A restart fixes neither missing leaders nor a full disk, and could cost other
@@ -152,7 +152,7 @@ mod tests {
         let topic =
             Topic { first_partition: 2, partition_count: 2, replication_factor: 1, ..Topic::default() };
         view.map().add(&topic);
-        journal_lacks_space(&registry, 3).set(1);
+        journal_lacks_space(&registry, PartitionId::of(3)).set(1);
         assert_eq!(without_disk_space(&view, &registry), [PartitionId::of(3)]);
     }
 

@@ -184,7 +184,7 @@ fn print_entry(
     for record in tidemill_record::records(records) {
         let record = record.map_err(|error| format!("partition {partition_id}: {error}"))?;
         if record.header.position >= from {
-            print_record_keys(partition_id.get(), &record, keys, lines).map_err(|error| error.to_string())?;
+            print_record_keys(partition_id, &record, keys, lines).map_err(|error| error.to_string())?;
             lines.push('\n');
         }
     }

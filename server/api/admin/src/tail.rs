@@ -25,7 +25,7 @@ pub(super) struct Tail<'a> {
     /// JSON fragments that identify the requested process and instance.
     wanted: Vec<String>,
     /// The newest records that match: time, partition and bytes.
-    records: VecDeque<(i64, u32, Vec<u8>)>,
+    records: VecDeque<(i64, PartitionId, Vec<u8>)>,
     /// Buffer for the current record's JSON.
     scratch: String,
     left_out: u64,
@@ -65,7 +65,7 @@ impl<'a> Tail<'a> {
                 next_position.map_or(0, |expected| (entry.header.first_position - expected).max(0));
             next_position = entry.header.next_position();
             while let Ok((record, length)) = RecordView::read(rest) {
-                self.look(partition.get(), &record, &rest[..length]);
+                self.look(partition, &record, &rest[..length]);
                 rest = &rest[length..];
             }
         }
@@ -74,7 +74,7 @@ impl<'a> Tail<'a> {
         Ok(())
     }
 
-    fn look(&mut self, partition: u32, record: &RecordView<'_>, bytes: &[u8]) {
+    fn look(&mut self, partition: PartitionId, record: &RecordView<'_>, bytes: &[u8]) {
         let header = &record.header;
         let is_type = self.request.value_type.is_none_or(|wanted| wanted == header.value_type);
         let is_intent =
@@ -117,7 +117,7 @@ impl<'a> Tail<'a> {
 }
 
 /// Appends a record's JSON. Returns `false` if its value cannot be decoded.
-fn print(partition: u32, record: &RecordView<'_>, json: &mut String) -> bool {
+fn print(partition: PartitionId, record: &RecordView<'_>, json: &mut String) -> bool {
     print_record_keys(partition, record, KeyForm::NumbersAndTexts, json).is_ok()
 }
 

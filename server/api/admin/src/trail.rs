@@ -163,7 +163,7 @@ fn read_entry(bytes: &[u8], query: &RecordsQuery, context: &Instance<'_>) -> Vec
     let (mut items, mut names_it) = (Vec::new(), false);
     for record in records(bytes).map_while(Result::ok) {
         let mut text = String::new();
-        if print_record_keys(context.partition.get(), &record, KeyForm::NumbersAndTexts, &mut text).is_err() {
+        if print_record_keys(context.partition, &record, KeyForm::NumbersAndTexts, &mut text).is_err() {
             continue;
         }
         let masked = (!context.masks.is_empty()).then(|| {

@@ -23,7 +23,7 @@ pub(crate) async fn check_no_instances(resource_key: i64, context: &RequestConte
     let topic = topics::choose_own(context, Tenants::None, resource_key).ok();
     let found = topic.zip(Key::from_raw(resource_key).partition());
     // Otherwise the command itself fails, with the proper error.
-    let Some((topic, own)) = found.filter(|(topic, own)| topic.contains(own.get())) else { return Ok(()) };
+    let Some((topic, own)) = found.filter(|(topic, own)| topic.contains(*own)) else { return Ok(()) };
     for partition in topic.partitions().filter(|partition| *partition != own) {
         let response =
             query(&context.principal, partition, &HasInstances { definition_key: resource_key }).await?;

@@ -4,6 +4,7 @@
 use crate::auth::Principal;
 use serde::{Deserialize, Serialize};
 use tidemill_cluster::Topic;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_record::query::ListGlobalListeners;
 use tidemill_record::value::{GlobalListenerBatchValue, GlobalListenerValue};
@@ -116,7 +117,7 @@ impl Command for Change {
 }
 
 #[derive(Debug)]
-struct Replace(u32, ListenerBatch);
+struct Replace(PartitionId, ListenerBatch);
 
 impl Command for Replace {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
@@ -130,11 +131,11 @@ impl Command for Replace {
 }
 
 #[derive(Debug)]
-struct CopyToTopic(u32);
+struct CopyToTopic(PartitionId);
 
 impl Command for CopyToTopic {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
-        let value = GlobalListenerBatchValue { first_partition: self.0 as i32, ..Default::default() };
+        let value = GlobalListenerBatchValue { first_partition: self.0.into(), ..Default::default() };
         put_value(&value, &mut scratch.value);
         Ok(Header::without_key(
             ValueType::GlobalListenerBatch,
@@ -177,7 +178,7 @@ pub async fn await_copy(topic: &Topic) -> Result<(), ApiError> {
     if topics::agreed_level() < Level::RELEASE_0_4 {
         return copy_to(std::slice::from_ref(topic)).await;
     }
-    call(CopyToTopic(topic.first_partition), &RequestContext::unrestricted()).await.map(drop)
+    call(CopyToTopic(topic.first()), &RequestContext::unrestricted()).await.map(drop)
 }
 
 /// Copies the listeners of the default topic to other topics, unless they have them already.
@@ -192,7 +193,7 @@ async fn copy_to(others: &[Topic]) -> Result<(), ApiError> {
     }
     let mut outcome = Ok(());
     for topic in others {
-        match call(Replace(topic.first_partition, batch.clone()), &context).await {
+        match call(Replace(topic.first(), batch.clone()), &context).await {
             Err(error) if error.code != ErrorCode::AlreadyExists => outcome = Err(error),
             _ => {}
         }

@@ -20,7 +20,6 @@ pub async fn is_message_unknown(message: &PublishMessage, context: &RequestConte
         return false;
     }
     let partition = topic.message_partition(correlation_hash(&message.correlation_key));
-    let partition = PartitionId::new(partition).expect("the catalog assigns valid partitions");
     let request = IsMessageAwaited { name: &message.name, correlation_key: &message.correlation_key };
     let response = query(&context.principal, partition, &request).await.and_then(|it| it.parse());
     matches!(response, Ok(Some(it)) if !it.is_awaited)

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use crate::auth::Principal;
 use tidemill_cluster::TopicDirectory;
-use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_identity::replication::{Page, Store, StoreError, StoreFuture, StoredSession, Write};
 use tidemill_record::frame::encoded;
@@ -46,13 +45,9 @@ impl StoreGateway for Arc<TopicDirectory> {
 
     async fn read(&self, frame: Vec<u8>) -> Result<QueryResponse, StoreError> {
         let response =
-            timeout(READ_TIMEOUT, query::send(&Principal::unrestricted(), store_partition(), &frame)).await;
+            timeout(READ_TIMEOUT, query::send(&Principal::unrestricted(), CATALOG_PARTITION, &frame)).await;
         response.map_err(|_| unavailable("its leader does not respond"))?.map_err(unavailable)
     }
-}
-
-pub(crate) fn store_partition() -> PartitionId {
-    PartitionId::new(CATALOG_PARTITION).expect("it is a valid id")
 }
 
 /// An intent and an encoded `IdentityValue`.

@@ -1,5 +1,7 @@
 //! Routes commands to partitions.
 
+use tidemill_core::ids::PartitionId;
+
 pub use tidemill_record::slots::correlation_hash;
 
 /// How a command's partition is chosen.
@@ -14,7 +16,7 @@ pub enum Route {
     /// The cluster's first partition, which stores cluster-wide state.
     Catalog,
     /// The partition with this id.
-    Partition(u32),
+    Partition(PartitionId),
     /// The partition of the hash of a business id. Unless ids are unique, that is only the preferred one.
     BusinessId(i32),
     /// The initial partition of the hash of an idempotency key. It may redirect the command.
@@ -24,4 +26,4 @@ pub enum Route {
 }
 
 /// The partition that stores the topic catalog.
-pub const CATALOG_PARTITION: u32 = 1;
+pub const CATALOG_PARTITION: PartitionId = PartitionId::FIRST;

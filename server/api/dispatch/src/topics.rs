@@ -56,7 +56,7 @@ pub fn named(principal: &Principal, name: &str) -> Result<Topic, ApiError> {
 
 /// The topic of a key, if the caller may use it.
 pub fn of_key(principal: &Principal, key: i64) -> Option<Topic> {
-    let partition = Key::from_raw(key).partition()?.get();
+    let partition = Key::from_raw(key).partition()?;
     let is_match = |topic: &&Topic| topic.contains(partition) && principal.may_act_for(&topic.tenant);
     thread_local::with(|requests| requests.topics().find(is_match).cloned())
 }

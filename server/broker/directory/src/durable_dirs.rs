@@ -43,7 +43,7 @@ pub fn create_partition_dirs(
     directory: &Path,
     partition_ids: &[PartitionId],
 ) -> Result<(), DataDirectoryError> {
-    let paths = || partition_ids.iter().map(|partition_id| partition_path(directory, partition_id.get()));
+    let paths = || partition_ids.iter().map(|partition_id| partition_path(directory, *partition_id));
     for path in paths().map(|path| path.join("journal")) {
         fs::create_dir_all(&path).map_err(unusable("create", &path))?;
         // In a new data directory, it has already inherited the flag.

@@ -50,7 +50,7 @@ pub fn inspect_journal(path: &Path, number: u32, mut f: impl FnMut(&str)) -> Res
         for record in tidemill_record::records(&compact::expand(entry.records())) {
             let record = record.map_err(|error| format!("entry {}: {error}", entry.header.index))?;
             line.clear();
-            print_record(partition.get(), &record, &mut line).map_err(|error| error.to_string())?;
+            print_record(partition, &record, &mut line).map_err(|error| error.to_string())?;
             f(&line);
             found.record_count += 1;
         }

@@ -464,7 +464,7 @@ impl DataDirectory {
 
     /// The directory of a partition's files.
     pub fn partition_path(&self, partition_id: PartitionId) -> PathBuf {
-        partition_path(&self.path, partition_id.get())
+        partition_path(&self.path, partition_id)
     }
 }
 

@@ -212,6 +212,6 @@ fn stored_topics_are_loaded_with_the_directory() {
     topics_file::save(&path, std::slice::from_ref(&topic)).unwrap();
     let again = open(&path, None, 2, 7).unwrap();
     assert_eq!((again.hosted(), again.topics()), (PartitionId::up_to(4).collect(), &[topic][..]));
-    assert!(partition_path(&path, 4).join("journal").is_dir());
+    assert!(partition_path(&path, PartitionId::of(4)).join("journal").is_dir());
     fs::remove_dir_all(&path).unwrap();
 }

@@ -40,7 +40,7 @@ impl BackfillingSink {
 
     fn snapshot_location(&self, partition: PartitionId) -> (PathBuf, Identity) {
         let identity = Identity { cluster: self.view.cluster_id(), partition: partition.get() };
-        (partition_path(&self.data_dir, partition.get()).join("snapshots"), identity)
+        (partition_path(&self.data_dir, partition).join("snapshots"), identity)
     }
 }
 

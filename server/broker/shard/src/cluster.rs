@@ -130,7 +130,7 @@ impl BrokerShard {
                 (false, false) => Condition::Unhealthy,
             };
             view.set_role(partition.id(), role, condition);
-            view.topic_directory().set_load(partition.id().get(), partition.uncommitted_entry_count());
+            view.topic_directory().set_load(partition.id(), partition.uncommitted_entry_count());
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::limits::DISK_FREE_BYTES_MIN;
 use tidemill_core::metrics::{Gauge, Registry};
 
@@ -53,7 +54,7 @@ impl DiskGauges {
 }
 
 /// The gauge that a partition's journal sets while the disk has no space for its next segment.
-pub fn journal_lacks_space(registry: &Registry, partition: u32) -> Gauge {
+pub fn journal_lacks_space(registry: &Registry, partition: PartitionId) -> Gauge {
     registry.gauge(
         "tidemill_journal_lacks_space",
         "1 while the disk has no space for the next segment of the journal.",

@@ -72,7 +72,7 @@ const UNAVAILABLE: i32 = 14;
 const INTERNAL: i32 = 13;
 
 /// The directory of a partition within a data directory.
-pub fn partition_path(directory: &Path, partition_id: u32) -> PathBuf {
+pub fn partition_path(directory: &Path, partition_id: PartitionId) -> PathBuf {
     directory.join("partitions").join(partition_id.to_string())
 }
 

@@ -95,7 +95,7 @@ impl MemoryGauges {
             ),
             by_use: USES.map(of_use),
             other: of_use("other"),
-            cold: Engine::new(EngineConfig::new(1, 1))
+            cold: Engine::new(EngineConfig::single())
                 .cold_tables()
                 .map(|(table, _)| {
                     let help = "Size of a table's rows that have been evicted from memory to disk.";

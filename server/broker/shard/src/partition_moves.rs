@@ -152,7 +152,7 @@ impl BrokerShard {
             arrived.filter_map(|it| placement.moving(it.id()).map(|change| (it.id(), change))).collect()
         };
         for (partition, change) in arrived {
-            let (change, partition) = (change as i64, partition.get() as i32);
+            let (change, partition) = (change as i64, i32::from(partition));
             let value = ClusterValue { change, partition, ..ClusterValue::default() };
             // Repeated until the catalog has recorded it.
             self.submit_value(context, ClusterIntent::Arrive, &value);
@@ -205,7 +205,7 @@ impl BrokerShard {
         let Some((partition, to, from)) = next else { return };
         tracing::info!(partition = partition.get(), ?from, ?to, "moving the partition");
         let (brokers, former) = (joined(&to), joined(&from));
-        let (change, partition) = (known as i64, partition.get() as i32);
+        let (change, partition) = (known as i64, i32::from(partition));
         let value =
             ClusterValue { change, partition, brokers: &brokers, former: &former, ..ClusterValue::default() };
         self.submit_value(context, ClusterIntent::Move, &value);

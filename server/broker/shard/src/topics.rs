@@ -189,7 +189,7 @@ impl BrokerShard {
     #[cold]
     #[inline(never)]
     fn open(&mut self, context: &mut Context<'_>, settings: PartitionSettings) -> Result<OpenedLog, Fatal> {
-        let id = PartitionId::of(settings.engine.partition_id);
+        let id = settings.engine.partition_id;
         let known = self.retired.iter().position(|partition| partition.id() == id);
         let mut partition = match known {
             // It resumes as a former member, with its old log.

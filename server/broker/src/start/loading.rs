@@ -90,7 +90,7 @@ impl Loading {
         let mut tasks: Vec<Task> = partitions.into_iter().map(task).collect();
         tasks.sort_by_key(|task| (!task.is_small, task.settings.engine.partition_id));
         let pending = |task: &Task| PendingPartition {
-            partition: PartitionId::of(task.settings.engine.partition_id),
+            partition: task.settings.engine.partition_id,
             is_small: task.is_small,
             ahead: task.settings.snapshots.ahead.clone(),
         };
@@ -122,7 +122,7 @@ impl Loading {
         let io = machine.io.open_small().map_err(|error| Fatal::new(ExitCode::Machine, error))?;
         let files = io.files();
         while let Some(Task { shard, settings, is_small }) = next() {
-            let (id, started_ns) = (PartitionId::of(settings.engine.partition_id), clock.monotonic_ns());
+            let (id, started_ns) = (settings.engine.partition_id, clock.monotonic_ns());
             if !is_small {
                 tracing::info!(partition = id.get(), "loading the partition's state, which may take a while");
             }

@@ -88,7 +88,7 @@ pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
     journal.flush = plan.config.may_lose.flush_policy();
     let named = plan.view.metric_labels(partition);
     let labels: Vec<(&str, &str)> = named.iter().map(|(name, value)| (*name, value.as_str())).collect();
-    journal.lacks_space = journal_lacks_space(&plan.registry, partition.get());
+    journal.lacks_space = journal_lacks_space(&plan.registry, partition);
     PartitionSettings {
         snapshots: SnapshotSettings {
             directory: plan.directory.partition_path(partition).join("snapshots"),

@@ -150,11 +150,8 @@ impl Running {
             let waker = side.sleeper.waker();
             let (order, taken) = mpsc::channel();
             orders.push(OrderSender::new(order, waker));
-            let own = partitions
-                .iter()
-                .filter(|it| it.0 == number)
-                .map(|it| PartitionId::of(it.1.engine.partition_id))
-                .collect();
+            let own =
+                partitions.iter().filter(|it| it.0 == number).map(|it| it.1.engine.partition_id).collect();
             shards.push(start_shard(&plan, number, side, &mut clustering, (own, taken))?);
         }
         let peers = HistoryPeers { view: view.clone(), rpc: clustering.rpc.clone() };

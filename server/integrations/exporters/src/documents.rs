@@ -155,7 +155,7 @@ impl DocumentExporter {
     fn add(&mut self, record: &RecordView<'_>) -> Result<(), Failure> {
         let (header, partition) = (record.header, self.context.partition);
         self.json.clear();
-        print_record(partition.get(), record, &mut self.json).map_err(Failure::of)?;
+        print_record(partition, record, &mut self.json).map_err(Failure::of)?;
         if !self.context.masks.is_empty() {
             let masked = tidemill_record::masks::apply(&self.context.masks, header.value_type, &self.json);
             let Some(masked) = masked.map_err(Failure::of)? else { return Ok(()) };

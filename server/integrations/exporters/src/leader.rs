@@ -32,7 +32,7 @@ pub struct Broker {
 
 impl Broker {
     pub fn topic(&self, partition: PartitionId) -> Option<Topic> {
-        self.view.topic_directory().topics().iter().find(|topic| topic.contains(partition.get())).cloned()
+        self.view.topic_directory().topics().iter().find(|topic| topic.contains(partition)).cloned()
     }
 }
 

@@ -2,7 +2,7 @@
 //! are known to be committed.
 
 use tidemill_core::exit::{ExitCode, Fatal};
-use tidemill_core::ids::{Index, PartitionId, Term};
+use tidemill_core::ids::{Index, Term};
 use tidemill_core::io::{Io, IoError, Token};
 use tidemill_journal::{Journal, LogPosition, Options, RecoveryReport, chain_start};
 use tidemill_raft::{Boot, Chain, Configuration, EntryId, MemberSet, Raft, SuspectTail};
@@ -47,7 +47,7 @@ impl Partition {
         // This is false for a single-replica group that may have moved, because it may have other voters now.
         let is_alone = consensus.is_alone();
         journal.repairable = !is_alone;
-        let (id, identity) = (PartitionId::of(engine.partition_id), journal.identity);
+        let (id, identity) = (engine.partition_id, journal.identity);
         let reader = DirectoryReader {
             engine: &engine,
             directory: &settings.directory,

@@ -36,7 +36,7 @@ impl DirectoryReader<'_> {
             Err(fatal) if fatal.code == ExitCode::Damage && self.journal.repairable => fatal,
             found => return found,
         };
-        let partition = self.engine.partition_id;
+        let partition = self.engine.partition_id.get();
         tracing::error!(
             partition,
             "{fatal}; quarantining the files and copying the partition from the other replicas"
@@ -57,7 +57,7 @@ impl DirectoryReader<'_> {
 
     /// Quarantines the files of a superseded replica before any of them are read.
     pub(crate) fn drop_superseded(&self, files: &dyn Files) -> Result<(), Fatal> {
-        let partition = self.engine.partition_id;
+        let partition = self.engine.partition_id.get();
         let dropped = self.open_hard_state(files).and_then(|(mut vote, found)| {
             if !matches!(found, Found::State(vote) if vote.status.state == ReplicaState::Superseded) {
                 return Ok(());

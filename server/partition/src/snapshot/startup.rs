@@ -84,7 +84,7 @@ pub fn load_partition(
     helper: Helper,
 ) -> Result<LoadedPartition, Fatal> {
     let (files, journal) = (io.files(), directory.join("journal"));
-    let id = PartitionId::of(engine.partition_id);
+    let id = engine.partition_id;
     let (mut store, found) =
         SnapshotStore::open(&*files, &settings.directory).map_err(|error| unreadable(id, &error))?;
     let start = Startup { id, files, journal, options: &options, engine, settings: &settings };

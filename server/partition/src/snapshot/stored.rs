@@ -4,6 +4,7 @@
 
 use std::path::Path;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::Files;
 use tidemill_engine::table::SnapshotRows;
 use tidemill_engine::{Engine, EngineConfig, InstanceEvents, instance_of_row};
@@ -46,7 +47,8 @@ impl<'a> StoredState<'a> {
             load_rows(files, reading, (&LoadAhead::default(), cold), &mut watch)?;
         instances.sort_unstable();
         // The engine only reads its own state, so the actual partition count does not matter.
-        let mut engine = Box::new(Engine::new(EngineConfig::new(identity.partition, identity.partition)));
+        let mut engine =
+            Box::new(Engine::new(EngineConfig::new(PartitionId::of(identity.partition), identity.partition)));
         engine.adopt(state, index);
         let spill = BlockingSpill::new(files, cold, spill_files);
         Ok(Some(Self { meta, engine, instances, events: InstanceEvents::default(), spill }))

@@ -141,7 +141,7 @@ fn settings(node: usize, initial_member_count: usize, seed: u64, profile: Profil
         engine: EngineConfig {
             failing_on: Some(BROKEN.as_bytes()),
             level: AgreedLevel::new(profile.level),
-            ..EngineConfig::new(1, 1)
+            ..EngineConfig::single()
         },
         directory: PathBuf::from("partition-1"),
         journal,

@@ -11,7 +11,7 @@ use tidemill_backup::{
 };
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::cut::{CutStep, LeaderStatus};
-use tidemill_core::ids::BrokerId;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_shard::ShardOrder;
 
 use super::{Backups, committed, failed};
@@ -73,8 +73,10 @@ impl Brokers for SimulatedBrokers<'_> {
 impl Backups {
     /// Tries to make a backup. Returns whether it is complete.
     pub fn create(&mut self, world: &mut World) -> Result<bool, String> {
-        let is_led = (1..=world.swarm.partition_count).all(|partition| world.leader_of(partition).is_some());
-        let coordinator = world.leader_of(1).and_then(|host| world.hosts[host].process.as_ref());
+        let is_led = PartitionId::up_to(world.swarm.partition_count)
+            .all(|partition| world.leader_of(partition).is_some());
+        let coordinator =
+            world.leader_of(PartitionId::FIRST).and_then(|host| world.hosts[host].process.as_ref());
         let Some(view) = coordinator.filter(|_| is_led && world.common.is_deployed).map(|it| it.view.clone())
         else {
             return Ok(false);
@@ -136,10 +138,10 @@ impl Backups {
         creation.describe(&metadata)?;
         for (broker, cut) in cuts {
             let host = &world.hosts[broker.index()];
-            let replica = host.replica(cut.partition.get());
+            let replica = host.replica(cut.partition);
             let replica = replica.ok_or_else(|| BackupError::Local("its leader has stopped".to_owned()))?;
             let manifest = host.disk.inspect(|| {
-                let snapshots = directory_of(cut.partition.get()).join("snapshots");
+                let snapshots = directory_of(cut.partition).join("snapshots");
                 let journal = replica.journal().handle();
                 let source = Source::open(host.disk.files(), &snapshots, journal, world.cluster_id, *cut)?;
                 let earlier = earlier_manifest(&self.store, cut.partition);

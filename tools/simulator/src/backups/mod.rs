@@ -21,6 +21,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tidemill_backup::log_archiver;
 use tidemill_backup::{BackupId, Location, RestorePoint, RestoreTarget, Store, StoreContents, delete};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::Registry;
 use tidemill_sinks::SinkRunner;
 
@@ -60,7 +61,7 @@ fn failed(error: impl std::fmt::Display) -> String {
 }
 
 fn committed(world: &World) -> Committed {
-    (1..=world.swarm.partition_count).map(|partition| world.oracle.known(partition)).collect()
+    PartitionId::up_to(world.swarm.partition_count).map(|partition| world.oracle.known(partition)).collect()
 }
 
 impl Backups {

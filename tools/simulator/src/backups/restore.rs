@@ -71,8 +71,8 @@ impl Backups {
             return Err(format!("a restore chooses backup {} of another cluster", restore_point.metadata.id));
         }
         let disk = SimDisk::new(1);
-        for partition in 1..=world.swarm.partition_count {
-            let identity = Identity { cluster: world.cluster_id, partition };
+        for partition in PartitionId::up_to(world.swarm.partition_count) {
+            let identity = Identity { cluster: world.cluster_id, partition: partition.get() };
             restore_partition(&disk, (&self.store, &restore_point), identity)?;
             self.check_partition((&disk, identity), &world.oracle, (&restore_point, Some(time_ms)))?;
         }
@@ -83,8 +83,9 @@ impl Backups {
     /// It may be unable to reach the others at first.
     pub fn restore_one_again(&mut self, world: &mut World) -> Result<(), String> {
         let Some(origin) = &self.origin else { return Ok(()) };
-        let partition = world.rng.between(1, u64::from(world.swarm.partition_count) + 1) as u32;
-        let host = world.hosts[0].site.map().members(PartitionId::of(partition))[0].index();
+        let partition =
+            PartitionId::of(world.rng.between(1, u64::from(world.swarm.partition_count) + 1) as u32);
+        let host = world.hosts[0].site.map().members(partition)[0].index();
         if !world.loses_disk_if_spare(host) {
             return Ok(());
         }
@@ -134,16 +135,16 @@ impl Backups {
             host.restart_ns = world.now_ns + world.rng.between(MS_NS, SECOND_NS);
         }
         let (original, mut logs) = (&self.replaced[&restore_point.metadata.cluster_id], Vec::new());
-        for partition in 1..=world.swarm.partition_count {
-            let seed = &world.hosts[world.hosts[0].site.map().members(PartitionId::of(partition))[0].index()];
-            let identity = Identity { cluster: world.cluster_id, partition };
+        for partition in PartitionId::up_to(world.swarm.partition_count) {
+            let seed = &world.hosts[world.hosts[0].site.map().members(partition)[0].index()];
+            let identity = Identity { cluster: world.cluster_id, partition: partition.get() };
             let chains =
                 self.check_partition((&seed.disk, identity), original, (restore_point, promised_ms))?;
             logs.push(chains.into_iter().zip(original.entries(partition)));
         }
         // The checks across partitions need the original order. They also fail if the cut is inconsistent.
         for &partition in original.commit_order.borrow().iter() {
-            if let Some((chain, (records, _))) = logs[partition as usize - 1].next() {
+            if let Some((chain, (records, _))) = logs[partition.index()].next() {
                 world.oracle.add_restored(partition, chain, records)?;
             }
         }
@@ -162,7 +163,7 @@ impl Backups {
         for partition in map.partitions().filter(|partition| map.is_held(*partition)) {
             let members = map.members(partition);
             if members[0] != broker {
-                host.with_replica(partition.get(), |replica| replica.order_rejoin())?;
+                host.with_replica(partition, |replica| replica.order_rejoin())?;
                 continue;
             }
             restore_partition(
@@ -170,7 +171,7 @@ impl Backups {
                 source,
                 Identity { cluster: cluster_id, partition: partition.get() },
             )?;
-            host.with_replica(partition.get(), |replica| replica.order_restored(broker, &members))?;
+            host.with_replica(partition, |replica| replica.order_restored(broker, &members))?;
         }
         host.disk.set_latency_ns(20_000, 200_000);
         Ok(())
@@ -183,11 +184,11 @@ impl Backups {
         original: &Oracle,
         (restore_point, promised_ms): (&RestorePoint, Option<i64>),
     ) -> Result<Vec<u64>, String> {
-        let partition = identity.partition;
+        let partition = PartitionId::of(identity.partition);
         let log = disk.inspect(|| read_log(disk, identity)).map_err(|error| error.to_string())?;
         let last = log.snapshot_index + log.entries.len() as u64;
         let promised = promised_ms.map_or(0, |ms| original.committed_before(partition, ms - CLOCK_ERROR_MS));
-        let required = promised.max(self.started[&restore_point.metadata.id][partition as usize - 1]);
+        let required = promised.max(self.started[&restore_point.metadata.id][partition.index()]);
         if last < required {
             return Err(format!(
                 "partition {partition} is restored up to entry {last}, but {required} were committed"
@@ -217,14 +218,14 @@ fn restore_partition(
     (store, restore_point): (&Store, &RestorePoint),
     identity: Identity,
 ) -> Result<(), String> {
-    let (io, partition) = (Box::new(disk.io(IO_DEPTH)), identity.partition);
+    let (io, partition) = (Box::new(disk.io(IO_DEPTH)), PartitionId::of(identity.partition));
     restore_point
         .restore_partition_on(io, store, identity, &directory_of(partition), &Progress::default())
         .map_err(|error| format!("partition {partition} cannot be restored: {error}"))
 }
 
 fn read_log(disk: &SimDisk, identity: Identity) -> Result<RestoredLog, Box<dyn std::error::Error>> {
-    let (files, directory) = (disk.files(), directory_of(identity.partition));
+    let (files, directory) = (disk.files(), directory_of(PartitionId::of(identity.partition)));
     let snapshot = newest_on_disk(&*files, &directory.join("snapshots"), identity)?;
     let (directory, options) = (directory.join("journal"), Options::new(identity, Token::new(0, 0)));
     let recovered = match &snapshot {

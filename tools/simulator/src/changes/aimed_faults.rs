@@ -55,7 +55,8 @@ impl AimedFaults {
         if !running.contains(&step.host) {
             return;
         }
-        let (any, catalog_leader) = (world.rng.pick(&running), world.leader_of(1).unwrap_or(step.host));
+        let (any, catalog_leader) =
+            (world.rng.pick(&running), world.leader_of(PartitionId::FIRST).unwrap_or(step.host));
         let mut host = world.rng.pick(&[step.host, step.host, step.host, catalog_leader, any, any]);
         let spare = [host, any].into_iter().chain(running).find(|host| self.may_lose_disk(world, *host));
         let kind = match world.rng.weighted(&[4, 4, 1, 8, if spare.is_some() { 12 } else { 0 }]) {
@@ -114,23 +115,19 @@ impl AimedFaults {
     }
 }
 
-fn survives(world: &World, (partition, factor): (u32, u32), lost: usize) -> bool {
+fn survives(world: &World, (partition, factor): (PartitionId, u32), lost: usize) -> bool {
     let placement = &world.oracle.catalog.placement;
     let replica = |host: usize| world.hosts[host].replica(partition);
     // A broker claims its replica of a new topic before it knows the topic.
-    let is_needed =
-        factor < 3 && placement.members(PartitionId::of(partition), factor).contains(&BrokerId(lost as u32));
-    if !is_needed
-        && world.hosts[lost].process.is_some()
-        && !world.hosts[lost].site.map().is_held(PartitionId::of(partition))
-    {
+    let is_needed = factor < 3 && placement.members(partition, factor).contains(&BrokerId(lost as u32));
+    if !is_needed && world.hosts[lost].process.is_some() && !world.hosts[lost].site.map().is_held(partition) {
         return true;
     }
     let Some(leader) = world.leader_of(partition) else { return false };
     let planned = [
-        world.hosts[leader].site.placement.members(PartitionId::of(partition), factor),
-        placement.members(PartitionId::of(partition), factor),
-        placement.wanted(PartitionId::of(partition), factor),
+        world.hosts[leader].site.placement.members(partition, factor),
+        placement.members(partition, factor),
+        placement.wanted(partition, factor),
     ];
     let keeps_quorum = |voters: &MemberSet| {
         let hosts = || voters.iter().filter_map(|node| node.broker()).map(BrokerId::index);

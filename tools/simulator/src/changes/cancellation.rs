@@ -1,7 +1,6 @@
 //! Operations that cancel a change or a growth at a random step.
 
 use tidemill_cluster::Topic;
-use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::commands::{DeleteTopic, ExtendTopic};
 use tidemill_record::TopicStage;
 use tidemill_shard::ClusterRequest;
@@ -42,18 +41,13 @@ pub fn cancel_change(
     let catalog = &operator.world.oracle.catalog;
     let (placement, factors) = (&catalog.placement, catalog.factors());
     let outcome = if placement.last_layout_change() == change {
-        if let Some(remaining) = placement
-            .moves_left(factors.into_iter().map(|(id, factor)| (PartitionId::of(id), factor)))
-            .first()
-        {
+        if let Some(remaining) = placement.moves_left(factors.into_iter()).first() {
             return Err(format!("nothing was cancelled, although the move {remaining:?} is incomplete"));
         }
         failed.into_iter().for_each(|host| operator.switch_on(host));
         "too late"
     } else {
-        if factors.iter().any(|&(id, factor)| {
-            placement.wanted(PartitionId::of(id), factor) != old.wanted(PartitionId::of(id), factor)
-        }) {
+        if factors.iter().any(|&(id, factor)| placement.wanted(id, factor) != old.wanted(id, factor)) {
             return Err(format!("the cancellation has led to {placement:?} instead of {old:?}"));
         }
         operator.expected = before;

@@ -62,11 +62,7 @@ impl Expected {
     /// The first difference.
     pub fn compare(&self, world: &World) -> Result<(), String> {
         let catalog = &world.oracle.catalog;
-        if let Some(remaining) = catalog
-            .placement
-            .moves_left(catalog.factors().into_iter().map(|(id, factor)| (PartitionId::of(id), factor)))
-            .first()
-        {
+        if let Some(remaining) = catalog.placement.moves_left(catalog.factors().into_iter()).first() {
             return Err(format!("the move {remaining:?} is incomplete"));
         }
         if let Some(growing) = catalog.rows.iter().find(|row| row.stage < TopicStage::Active) {
@@ -102,14 +98,14 @@ impl Expected {
             let factor =
                 self.topics.get(&topic.name).ok_or_else(|| format!("{topic:?} was not requested"))?.factor;
             for partition in topic.partitions() {
-                self.compare_group(world, partition.get(), factor as usize)
+                self.compare_group(world, partition, factor as usize)
                     .map_err(|what| format!("partition {partition} {what}"))?;
             }
         }
         Ok(())
     }
 
-    fn compare_group(&self, world: &World, partition: u32, factor: usize) -> Result<(), String> {
+    fn compare_group(&self, world: &World, partition: PartitionId, factor: usize) -> Result<(), String> {
         world.leader_of(partition).ok_or("has no leader")?;
         let replica = |broker: BrokerId| world.hosts[broker.index()].replica(partition);
         let holders: Vec<BrokerId> =

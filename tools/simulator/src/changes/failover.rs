@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use tidemill_cluster::ChangeRequest;
-use tidemill_core::ids::{BrokerId, Term};
+use tidemill_core::ids::{BrokerId, PartitionId, Term};
 use tidemill_partition::Partition;
 use tidemill_raft::generation_of;
 use tidemill_shard::{ClusterRequest, FailoverHandle, FailoverPhase, FailoverRequest};
@@ -190,8 +190,7 @@ impl Outage<'_, '_> {
         for partition in self.operator.world.oracle.catalog.partitions() {
             let hosts = &self.operator.world.hosts;
             let report = |host: &usize| {
-                let replica =
-                    hosts[*host].replicas().find(|it| it.id().get() == partition && it.is_member())?;
+                let replica = hosts[*host].replicas().find(|it| it.id() == partition && it.is_member())?;
                 Some((*host, replica.report()))
             };
             let reports: Vec<_> = self.survivors.iter().filter_map(report).collect();
@@ -244,7 +243,8 @@ impl Outage<'_, '_> {
         let acknowledged = self.operator.world.history.counts.acknowledged;
         let survivors = &self.survivors;
         self.operator.wait_until("the surviving zone to work", |Operator { world, .. }| {
-            let is_led = |it: &u32| world.leader_of(*it).is_some_and(|host| survivors.contains(&host));
+            let is_led =
+                |it: &PartitionId| world.leader_of(*it).is_some_and(|host| survivors.contains(&host));
             let mut replicas = survivors.iter().flat_map(|it| world.hosts[*it].replicas());
             world.oracle.catalog.partitions().iter().all(is_led)
                 && replicas.all(Partition::is_member)

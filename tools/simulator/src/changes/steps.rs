@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_raft::Configuration;
 
 use crate::world::World;
@@ -17,13 +18,14 @@ pub struct Step {
 pub struct Steps {
     pub(super) new: Vec<Step>,
     /// Configuration and number of installed snapshots, by machine and partition.
-    replicas: BTreeMap<(usize, u32), (Configuration, u64)>,
+    replicas: BTreeMap<(usize, PartitionId), (Configuration, u64)>,
 }
 
 impl World {
-    /// Records a step. `partition` is 0 if it concerns the whole broker.
-    pub fn note_step(&mut self, name: String, host: usize, partition: u32) {
-        self.trace.event(self.now_ns, "step", &[host as i64, i64::from(partition)], || name.clone());
+    /// Records a step. `partition` is `None` if it concerns the whole broker.
+    pub fn note_step(&mut self, name: String, host: usize, partition: Option<PartitionId>) {
+        self.trace
+            .event(self.now_ns, "step", &[host as i64, partition.map_or(0, i64::from)], || name.clone());
         self.steps.new.push(Step { name, host });
     }
 
@@ -36,9 +38,9 @@ impl World {
         for replica in process.shards[shard].shard.app().partitions() {
             let (now, installed) = (replica.configuration(), replica.snapshot_status().installed_count);
             let (before, installed_before) =
-                self.steps.replicas.entry((host, replica.id().get())).or_insert((*now, 0));
+                self.steps.replicas.entry((host, replica.id())).or_insert((*now, 0));
             if std::mem::replace(installed_before, installed) < installed {
-                found.push(("snapshot installed".to_owned(), replica.id().get()));
+                found.push(("snapshot installed".to_owned(), replica.id()));
             }
             if now == before {
                 continue;
@@ -50,9 +52,9 @@ impl World {
                 () if now.voters.len() < before.voters.len() => "voter removed",
                 () => "learners changed",
             };
-            found.extend(replica.is_serving().then(|| (name.to_owned(), replica.id().get())));
+            found.extend(replica.is_serving().then(|| (name.to_owned(), replica.id())));
             *before = *now;
         }
-        found.into_iter().for_each(|(name, partition)| self.note_step(name, host, partition));
+        found.into_iter().for_each(|(name, partition)| self.note_step(name, host, Some(partition)));
     }
 }

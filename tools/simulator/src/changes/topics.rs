@@ -40,7 +40,7 @@ pub fn add_partitions(operator: &mut Operator<'_>) -> Result<(), String> {
     if operator.world.rng.permille(850) {
         let is_in_use = |it: &mut Operator<'_>| {
             let receivers = it.world.oracle.ledger.correlations.receivers();
-            receivers.filter(|address| address.topic == topic.first_partition).count() >= 3
+            receivers.filter(|address| address.topic == topic.first()).count() >= 3
         };
         let end_ns = operator.world.now_ns + 5 * SECOND_NS;
         operator.wait_until("subscriptions", |it| is_in_use(it) || it.world.now_ns >= end_ns)?;

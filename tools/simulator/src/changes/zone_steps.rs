@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_core::ids::BrokerId;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_partition::Partition;
 use tidemill_raft::{NodeId, Role, generation_of};
 
@@ -36,7 +36,7 @@ impl ReplicaState {
 
 /// The last state of each replica, by machine and partition.
 #[derive(Default)]
-pub struct ZoneSteps(BTreeMap<(usize, u32), ReplicaState>);
+pub struct ZoneSteps(BTreeMap<(usize, PartitionId), ReplicaState>);
 
 impl ZoneSteps {
     /// Records the steps of the world's latest event.
@@ -45,8 +45,7 @@ impl ZoneSteps {
         for (host, machine) in world.hosts.iter().enumerate() {
             for replica in machine.replicas() {
                 let now = ReplicaState::of(replica);
-                let Some(before) = self.0.insert((host, replica.id().get()), now).filter(|it| *it != now)
-                else {
+                let Some(before) = self.0.insert((host, replica.id()), now).filter(|it| *it != now) else {
                     continue;
                 };
                 let delegate = now.snapshot_source.filter(|it| *it != replica.leadership().leader);
@@ -74,6 +73,6 @@ impl ZoneSteps {
         }
         found
             .into_iter()
-            .for_each(|(name, host, partition)| world.note_step(name.to_owned(), host, partition.get()));
+            .for_each(|(name, host, partition)| world.note_step(name.to_owned(), host, Some(partition)));
     }
 }

@@ -33,9 +33,8 @@ impl Client {
                 // A message does not start a process that is deployed later. Partitions that are added to the topic must
                 // get the process before they get messages.
                 let has_started = |it: &Sent| it.address.topic == address.topic;
-                let topic = oracle.catalog.topics.iter().find(|it| it.first_partition == address.topic)?;
-                let is_deployed =
-                    topic.partitions().all(|it| oracle.ledger.correlations.has_start_event(it.get()));
+                let topic = oracle.catalog.topics.iter().find(|it| it.first() == address.topic)?;
+                let is_deployed = topic.partitions().all(|it| oracle.ledger.correlations.has_start_event(it));
                 (is_deployed || common.buffered_messages.iter().any(has_started))
                     .then(|| self.publish_new(common, address))
             }

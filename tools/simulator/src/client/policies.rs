@@ -1,8 +1,10 @@
 //! The calls of the scenario `job-policies`: changes of policies, idempotent creations, suspensions and migrations.
 
+use tidemill_cluster::Topic;
+use tidemill_core::ids::{Key, PartitionId};
 use tidemill_dispatch::commands::{self, ChangeJobPolicy, PolicyChange};
 use tidemill_dispatch::simulated::ClientCall;
-use tidemill_record::{AutoMapping, partition_of_key};
+use tidemill_record::AutoMapping;
 
 use super::{Call, Client, Common, creation, instance, pick};
 use crate::history::ClientRequest;
@@ -15,7 +17,7 @@ use crate::swarm::Swarm;
 /// A request with an idempotency key, whatever its outcome was.
 #[derive(Debug)]
 pub struct KeyedCreation {
-    topic: u32,
+    topic: PartitionId,
     operation: i64,
     request: commands::CreateProcessInstance,
 }
@@ -61,7 +63,7 @@ impl Client {
                     target_process_definition_key: *ledger
                         .policies
                         .definitions
-                        .get(&(partition_of_key(key) as u32, model.id().to_owned()))?,
+                        .get(&(Key::from_raw(key).partition()?, model.id().to_owned()))?,
                     auto_mapping: AutoMapping::Elements,
                     mappings: Vec::new(),
                     operation_reference: None,
@@ -73,8 +75,7 @@ impl Client {
 
     fn create_once(&mut self, creation: &KeyedCreation, oracle: &Oracle) -> Option<Call> {
         let KeyedCreation { topic, operation, request } = creation;
-        self.topic =
-            oracle.catalog.topics.iter().map(|it| it.first_partition).find(|first| first == topic)?;
+        self.topic = oracle.catalog.topics.iter().map(Topic::first).find(|first| first == topic)?;
         let call = ClientCall::WithIdempotencyKey(Box::new(request.clone()), format!("key-{operation}"));
         Some((call, ClientRequest::CreateOnce { operation: *operation }))
     }
@@ -89,7 +90,7 @@ impl Client {
     }
 }
 
-fn change_policy(first_partition: u32, job_type: &str, change: PolicyChange) -> Call {
+fn change_policy(first_partition: PartitionId, job_type: &str, change: PolicyChange) -> Call {
     (
         ClientCall::from(ChangeJobPolicy { first_partition, job_type: job_type.to_owned(), change }),
         ClientRequest::Administer,

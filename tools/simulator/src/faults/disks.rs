@@ -79,20 +79,15 @@ impl World {
     }
 
     /// A partition with a complete replica on this machine and on all others of its group, with its last entry.
-    fn pick_partition_to_damage(&mut self, host: usize) -> Option<(u32, u64)> {
-        let held: Vec<u32> = self.hosts[host].replicas().map(|it| it.id().get()).collect();
+    fn pick_partition_to_damage(&mut self, host: usize) -> Option<(PartitionId, u64)> {
+        let held: Vec<PartitionId> = self.hosts[host].replicas().map(Partition::id).collect();
         if self.swarm.replication_factor < 3 || held.is_empty() {
             return None;
         }
         let partition = held[self.rng.below(held.len())];
         let mut last = u64::MAX;
         for other in 0..self.hosts.len() {
-            if self.hosts[other]
-                .site
-                .distribution
-                .rank(PartitionId::of(partition), BrokerId(other as u32))
-                .is_some()
-            {
+            if self.hosts[other].site.distribution.rank(partition, BrokerId(other as u32)).is_some() {
                 let replica = self.hosts[other].replica(partition)?;
                 let durable =
                     replica.journal().durable_index().get().max(replica.snapshot_status().newest_index);
@@ -116,7 +111,7 @@ impl World {
         self.forget_repaired_damage();
         let Some((partition, last)) = self.pick_partition_to_damage(host) else { return false };
         let disk = self.hosts[host].disk.clone();
-        let identity = Identity { cluster: self.hosts[host].site.cluster_id, partition };
+        let identity = Identity { cluster: self.hosts[host].site.cluster_id, partition: partition.get() };
         let blocks = log_blocks(&disk, &directory_of(partition).join("journal"), identity);
         let wanted = 1 + self.rng.below(4) + blocks.len() * self.swarm.damaged_permille as usize / 1000;
         let mut done = 0;
@@ -229,7 +224,7 @@ impl Host {
     }
 
     /// The process's replica of a partition.
-    pub fn replica(&self, partition: u32) -> Option<&Partition> {
-        self.replicas().find(|replica| replica.id().get() == partition)
+    pub fn replica(&self, partition: PartitionId) -> Option<&Partition> {
+        self.replicas().find(|replica| replica.id() == partition)
     }
 }

@@ -93,14 +93,15 @@ impl World {
         if !self.is_whole() {
             return;
         }
-        let partition = self.rng.between(1, u64::from(self.swarm.partition_count) + 1) as u32;
+        let partition =
+            PartitionId::of(self.rng.between(1, u64::from(self.swarm.partition_count) + 1) as u32);
         let Some(leader) = self.leader_of(partition) else { return };
         let count = 1 + self.rng.below(2);
         let first = self.rng.below(self.hosts.len());
         let Some(process) = &mut self.hosts[leader].process else { return };
         for run in &mut process.shards {
             let mut partitions = run.shard.app_mut().partitions_mut().iter_mut();
-            let Some(leading) = partitions.find(|one| one.id().get() == partition) else { continue };
+            let Some(leading) = partitions.find(|one| one.id() == partition) else { continue };
             let voters = leading.configuration().voters;
             let others =
                 voters.as_slice().iter().filter(|voter| voter.broker() != Some(BrokerId(leader as u32)));
@@ -137,11 +138,11 @@ impl World {
         let partition = self.rng.pick(&self.oracle.catalog.partitions());
         let to = BrokerId(self.rng.below(self.hosts.len()) as u32);
         let place = &mut self.hosts[host];
-        let held = place.site.map().members(PartitionId::of(partition)).contains(&to);
+        let held = place.site.map().members(partition).contains(&to);
         let Some(process) = place.process.as_mut().filter(|_| held) else { return };
         let Some(membership) = &process.membership else { return };
-        let shard = process.view.map().shard_of(PartitionId::of(partition));
-        if membership.transfers[shard].try_send((PartitionId::of(partition), to)).is_ok() {
+        let shard = process.view.map().shard_of(partition);
+        if membership.transfers[shard].try_send((partition, to)).is_ok() {
             self.counts.transfers += 1;
             process.shards[shard].next_ns = self.now_ns;
         }

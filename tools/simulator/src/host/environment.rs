@@ -25,8 +25,8 @@ struct Machine<'a> {
     seed: u64,
     now_ns: u64,
     /// The names of the reconciler's actions, each with its partition or 0.
-    steps: Vec<(&'static str, u32)>,
-    opened: Vec<(u32, JournalHandle)>,
+    steps: Vec<(&'static str, Option<PartitionId>)>,
+    opened: Vec<(PartitionId, JournalHandle)>,
 }
 
 impl World {
@@ -60,12 +60,7 @@ impl World {
         let Machine { steps, opened, .. } = machine;
         if let Some((folder, pace)) = sinks.as_ref().zip(swarm.sinks.as_ref()).filter(|_| !opened.is_empty())
         {
-            let runs = folder.follow(
-                pace,
-                opened.into_iter().map(|(id, log)| (PartitionId::of(id), log)),
-                (disk, &process.clock, &process.view),
-                now_ns,
-            );
+            let runs = folder.follow(pace, opened.into_iter(), (disk, &process.clock, &process.view), now_ns);
             process.sinks.extend(runs);
         }
         for (name, partition) in steps {
@@ -94,14 +89,14 @@ impl Environment for Machine<'_> {
     fn save_membership(&mut self, membership: &Membership) -> Result<(), String> {
         let Membership { cluster_id, level, joined, record } = membership.clone();
         (self.site.cluster_id, self.site.joined, self.site.bootstrap) = (cluster_id, joined, record);
-        self.steps.push((ADOPTED, 0));
+        self.steps.push((ADOPTED, None));
         self.save_level(level)
     }
 
     fn save_bootstrap(&mut self, record: &BootstrapRecord) -> Result<(), String> {
         self.site.bootstrap = record.clone();
         if let Some(claim) = record.claim {
-            self.steps.push(("claim stored", claim.first_partition));
+            self.steps.push(("claim stored", PartitionId::new(claim.first_partition)));
         }
         Ok(())
     }
@@ -113,18 +108,18 @@ impl Environment for Machine<'_> {
 
     fn save_placement(&mut self, placement: &ReplicaPlacement) -> Result<(), String> {
         self.site.placement = placement.clone();
-        self.steps.push(("placement stored", 0));
+        self.steps.push(("placement stored", None));
         Ok(())
     }
 
     fn save_topics(&mut self, topics: &[Topic]) -> Result<(), String> {
         self.site.topics = topics.to_vec();
-        self.steps.push(("topics stored", 0));
+        self.steps.push(("topics stored", None));
         Ok(())
     }
 
     fn prepare(&mut self, replica: ReplicaSpec) -> Result<PartitionSettings, String> {
-        self.steps.push(("replica opening", replica.partition.get()));
+        self.steps.push(("replica opening", Some(replica.partition)));
         Ok(partition_settings(self.swarm, self.site, replica, self.seed ^ self.now_ns))
     }
 
@@ -135,17 +130,17 @@ impl Environment for Machine<'_> {
     }
 
     fn attach(&mut self, partition: PartitionId, journal: JournalHandle) {
-        self.opened.push((partition.get(), journal));
-        self.steps.push(("replica opened", partition.get()));
+        self.opened.push((partition, journal));
+        self.steps.push(("replica opened", Some(partition)));
     }
 
     fn detach(&mut self, partition: PartitionId) {
-        self.steps.push(("replica retired", partition.get()));
+        self.steps.push(("replica retired", Some(partition)));
     }
 
     fn delete_files(&mut self, partition: PartitionId) -> Result<(), String> {
-        remove_replica(self.disk, partition.get());
-        self.steps.push(("files deleted", partition.get()));
+        remove_replica(self.disk, partition);
+        self.steps.push(("files deleted", Some(partition)));
         Ok(())
     }
 

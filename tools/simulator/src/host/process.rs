@@ -6,6 +6,7 @@ use std::sync::mpsc::Sender;
 
 use tidemill_cluster::ClusterView;
 use tidemill_core::exit::Fatal;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::sim::DueTime;
 use tidemill_core::limits;
 use tidemill_core::shard::{Next, Shard};
@@ -31,7 +32,7 @@ pub struct ShardRun {
     /// Passes it the orders of the reconciler and the steps of a backup.
     pub orders: Sender<ShardOrder>,
     pub(super) due: DueTime,
-    pub(super) followers: BTreeMap<u32, Follower>,
+    pub(super) followers: BTreeMap<PartitionId, Follower>,
     /// Time of its next turn.
     pub next_ns: u64,
     /// End of a stall of its thread.
@@ -181,10 +182,10 @@ impl Process {
         let run = &mut self.shards[shard];
         let partitions = run.shard.app().partitions();
         if run.followers.len() > partitions.len() {
-            run.followers.retain(|id, _| partitions.iter().any(|partition| partition.id().get() == *id));
+            run.followers.retain(|id, _| partitions.iter().any(|partition| partition.id() == *id));
         }
         for partition in partitions {
-            let follower = run.followers.entry(partition.id().get()).or_insert_with(|| {
+            let follower = run.followers.entry(partition.id()).or_insert_with(|| {
                 oracle.add_replica(host, engine_config(&self.view, partition.id()));
                 Follower::new(&partition.journal().handle())
             });
@@ -193,17 +194,13 @@ impl Process {
                 .map_err(|error| format!("machine {host}, partition {}: {error}", partition.id()))?;
             oracle.watch(host, partition)?;
             if let Some(membership) = &self.membership {
-                oracle.watch_view(
-                    host,
-                    partition.id().get(),
-                    membership.view.leaders().leader(partition.id()),
-                )?;
+                oracle.watch_view(host, partition.id(), membership.view.leaders().leader(partition.id()))?;
             }
             if partition.committed_index() < follower.seen() {
                 // The replica was replaced.
                 *follower = Follower::new(&partition.journal().handle());
             }
-            follower.is_damaged = injected_damage.had(host, partition.id().get());
+            follower.is_damaged = injected_damage.had(host, partition.id());
             if partition.committed_index() > follower.seen() {
                 oracle.follow(host, partition, follower).map_err(|what| format!("machine {host}: {what}"))?;
                 oracle.compare(partition)?;
@@ -249,7 +246,7 @@ impl Process {
     pub fn has_all(&self, oracle: &Oracle) -> bool {
         self.has_opened_all()
             && self.replicas().all(|partition| {
-                let known = oracle.known(partition.id().get());
+                let known = oracle.known(partition.id());
                 partition.committed_index() >= known && partition.applied_index() >= known
             })
     }
@@ -259,7 +256,7 @@ impl Process {
         self.has_opened_all()
             && self.replicas().all(|partition| {
                 let logged = partition.journal().durable_index().get();
-                logged.max(partition.snapshot_status().newest_index) >= oracle.known(partition.id().get())
+                logged.max(partition.snapshot_status().newest_index) >= oracle.known(partition.id())
             })
     }
 
@@ -269,8 +266,8 @@ impl Process {
     }
 
     /// The partitions that this process serves.
-    pub fn served(&self) -> impl Iterator<Item = u32> {
-        self.replicas().filter(|partition| partition.is_serving()).map(|partition| partition.id().get())
+    pub fn served(&self) -> impl Iterator<Item = PartitionId> {
+        self.replicas().filter(|partition| partition.is_serving()).map(Partition::id)
     }
 
     /// Reads all logs again from their first entries.
@@ -288,7 +285,7 @@ impl Process {
                 return Err(format!("partition {}: a snapshot is not what the tables had", partition.id()));
             }
             let mut follower = Follower::new(&partition.journal().handle());
-            follower.is_damaged = injected_damage.had(host, partition.id().get());
+            follower.is_damaged = injected_damage.had(host, partition.id());
             oracle.read_again(partition, &mut follower)?;
             oracle.compare(partition)?;
         }

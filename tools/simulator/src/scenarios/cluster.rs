@@ -5,6 +5,7 @@ use crate::swarm::{FaultTimes, MS_NS, SECOND_NS, Swarm};
 use crate::trace::Trace;
 use crate::world::World;
 use crate::{Outcome, Plan, run_world};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::io::sim::NetworkRates;
 
 /// Names and descriptions of the scenarios.
@@ -136,16 +137,16 @@ const SERVES_NS_MAX: u64 = 5 * SECOND_NS;
 fn repeat_fault(world: &mut World, fault: Fault) -> Result<(), String> {
     world.run_until(PAUSE_NS)?;
     while world.now_ns < world.swarm.faults_ns {
-        if let Some(leader) = world.leader_of(1) {
+        if let Some(leader) = world.leader_of(PartitionId::FIRST) {
             inject(world, fault, leader);
             let began_ns = world.now_ns;
             if matches!(fault, Fault::Slow) {
                 check_handover(world, leader)?;
             }
             world.run_until(began_ns + SERVES_NS_MAX)?;
-            let before = world.oracle.record_count(1);
+            let before = world.oracle.record_count(PartitionId::FIRST);
             world.run_until(began_ns + FAULT_NS)?;
-            let after = world.oracle.record_count(1);
+            let after = world.oracle.record_count(PartitionId::FIRST);
             let has_commands = world.common.is_deployed;
             if has_commands && after == before {
                 return Err(format!(
@@ -178,7 +179,7 @@ fn check_handover(world: &mut World, host: usize) -> Result<(), String> {
     });
     let late: Vec<_> = late.map(|one| one.id()).collect();
     world.run_until(began_ns + SERVES_NS_MAX)?;
-    let led = late.into_iter().find(|partition| world.leader_of(partition.get()) == Some(host));
+    let led = late.into_iter().find(|partition| world.leader_of(*partition) == Some(host));
     led.map_or(Ok(()), |partition| {
         let seconds = SERVES_NS_MAX / SECOND_NS;
         Err(format!("machine {host} has a slow disk and leads partition {partition} {seconds} s later"))

@@ -2,6 +2,7 @@
 
 use crate::swarm::{MS_NS, SECOND_NS};
 use crate::world::World;
+use tidemill_core::ids::PartitionId;
 use tidemill_partition::ReplicaSurvey;
 
 /// Time between two losses, and maximum time until all replicas are back.
@@ -28,7 +29,7 @@ pub fn repeat_forced_recovery(world: &mut World) -> Result<(), String> {
 }
 
 fn force_one(world: &mut World) -> Result<(), String> {
-    let partitions = 1..=world.swarm.partition_count;
+    let partitions = PartitionId::up_to(world.swarm.partition_count);
     let all: Vec<Vec<ReplicaSurvey>> = world
         .hosts
         .iter()

@@ -1,5 +1,7 @@
 //! Scenarios with lost or damaged disks, and with membership changes.
 
+use tidemill_core::ids::PartitionId;
+
 use super::Proof;
 use crate::rng::Rng;
 use crate::sinks::SinkPace;
@@ -247,8 +249,8 @@ fn majority_lost(plan: &Plan, swarm: Swarm, trace: Trace) -> Outcome {
         let before = world.oracle.entry_count();
         while world.now_ns < end_ns {
             world.run_until(world.now_ns + 100 * MS_NS)?;
-            let served =
-                (1..=world.swarm.partition_count).find_map(|one| world.leader_of(one).map(|at| (one, at)));
+            let served = PartitionId::up_to(world.swarm.partition_count)
+                .find_map(|one| world.leader_of(one).map(|at| (one, at)));
             if let Some((partition, at)) = served.filter(|_| world.now_ns > end_ns - NO_LEADER_NS / 2) {
                 return Err(format!(
                     "{lost} of {count} disks are lost, and machine {at} serves partition {partition}"

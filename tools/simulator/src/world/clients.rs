@@ -58,8 +58,7 @@ impl World {
         };
         self.trace
             .event(self.now_ns, "ask", &[number as i64, request.subject()], || request.name().to_owned());
-        let topic =
-            self.oracle.catalog.topics[1..].iter().find(|topic| topic.first_partition == client.topic);
+        let topic = self.oracle.catalog.topics[1..].iter().find(|topic| topic.first() == client.topic);
         let topic = topic.filter(|_| request.names_topic()).map(|topic| topic.name.clone());
         let is_stream = matches!(ask, ClientCall::Stream(_));
         match process.gateway.start_call_in(topic, ask, process.monotonic_ns()) {

@@ -37,7 +37,7 @@ impl World {
             }
             for partition in host.replicas() {
                 let id = partition.id();
-                let what = describe(partition, self.oracle.known(id.get()));
+                let what = describe(partition, self.oracle.known(id));
                 text.push_str(&format!("\n  machine {number} partition {id}: {what}"));
             }
         }
@@ -54,8 +54,8 @@ impl World {
         }
         for partition in self.hosts[host].replicas() {
             let id = partition.id();
-            let what = describe(partition, self.oracle.known(id.get()));
-            let before = self.traced_replicas.insert((host, id.get()), what.clone());
+            let what = describe(partition, self.oracle.known(id));
+            let before = self.traced_replicas.insert((host, id), what.clone());
             if before.is_none_or(|before| before != what) {
                 self.trace.remark(self.now_ns, &format!("replica {host} {id} {what}"));
             }

@@ -1,6 +1,7 @@
 //! The end of a run: the faults stop, all instances end, and the final state is checked.
 
 use tidemill_checks::linear::{self, JobsEnd};
+use tidemill_core::ids::{Key, PartitionId};
 use tidemill_record::query::GetInstance;
 
 use super::*;
@@ -51,7 +52,7 @@ impl World {
     /// Whether every replica is complete and each partition is served.
     fn is_replicated(&self) -> bool {
         let processes = || self.hosts.iter().filter_map(|host| host.process.as_ref());
-        let mut served: Vec<u32> = processes().flat_map(Process::served).collect();
+        let mut served: Vec<PartitionId> = processes().flat_map(Process::served).collect();
         served.sort_unstable();
         served == self.oracle.catalog.partitions() && self.is_whole()
     }
@@ -64,9 +65,8 @@ impl World {
         let waiting = waiting.map(|client| format!("client {} {:?}", client.number, client.call));
         let first = ledger.active.first().copied().unwrap_or(-1);
         let jobs = ledger.jobs.iter().filter(|(_, job)| job.instance == first).map(|job| format!("{job:?}"));
-        let partition = u32::try_from(tidemill_record::partition_of_key(first)).unwrap_or(0);
-        let leader = self.leader_of(partition).map(|leader| &self.hosts[leader]);
-        let replica = leader.and_then(|host| host.replica(partition));
+        let partition = Key::from_raw(first).partition();
+        let replica = partition.and_then(|it| self.hosts[self.leader_of(it)?].replica(it));
         let state = replica
             .and_then(|replica| replica.engine().query_json(&GetInstance { key: first }))
             .unwrap_or_default();

@@ -27,7 +27,8 @@ pub fn command<'a>(
     // Added partitions get deployments from the copy until it has caught up.
     let skipped =
         if command_type == ValueType::Deployment { growth::awaiting_resources(context.state) } else { 0..0 };
-    let others = context.state.partitions(context.config).filter(|id| *id != context.config.partition_id);
+    let others =
+        context.state.partitions(context.config).filter(|id| *id != context.config.partition_id.get());
     let others: Vec<u32> = others.filter(|id| !skipped.contains(id)).collect();
     send_and_answer(context, key, others, (command_type, intent), command, answer);
 }
@@ -42,7 +43,7 @@ pub fn to_all_topics<'a>(
 ) {
     let ranges = context.state.live_topics().flat_map(|range| range.partitions());
     let all = context.config.initial_partitions().chain(ranges);
-    let others: Vec<u32> = all.filter(|id| *id != context.config.partition_id).collect();
+    let others: Vec<u32> = all.filter(|id| *id != context.config.partition_id.get()).collect();
     send_and_answer(context, key, others, kind, command, answer);
 }
 
@@ -90,7 +91,7 @@ pub fn send_until_acknowledged<'a>(
     let mut encoded = context.buffers.take();
     command.put(&mut encoded);
     let value = CommandDistributionValue {
-        partition_id: context.config.partition_id as i32,
+        partition_id: context.config.partition_id.into(),
         value_type: command_type,
         intent: i32::from(intent.0),
         command_value: &encoded,
@@ -110,7 +111,7 @@ pub fn send_until_acknowledged<'a>(
 /// Acknowledges a distributed command to the partition that sent it.
 pub fn acknowledge(context: &mut Context<'_, '_, '_>, key: i64) {
     let value = CommandDistributionValue {
-        partition_id: context.config.partition_id as i32,
+        partition_id: context.config.partition_id.into(),
         value_type: context.header.value_type,
         intent: i32::from(context.header.intent.0),
         ..CommandDistributionValue::default()
@@ -150,7 +151,7 @@ pub fn settle(context: &mut Context<'_, '_, '_>, key: i64, value: &CommandDistri
         return;
     }
     let completed_stage = growth::coordinator::stage_of_distribution(context.state, key);
-    let finished = CommandDistributionValue { partition_id: context.config.partition_id as i32, ..*value };
+    let finished = CommandDistributionValue { partition_id: context.config.partition_id.into(), ..*value };
     context.event(key, value_type, CommandDistributionIntent::Finished, &finished);
     context.answer_distribution(key, value);
     if let Some(stage) = completed_stage {

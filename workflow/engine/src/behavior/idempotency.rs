@@ -56,7 +56,8 @@ pub fn check(
         return Ok(Some(NewKeys::default()));
     }
     let process_id = definition.map_or(request.bpmn_process_id, |it| &it.process.id);
-    let (own, fingerprint) = (context.config.partition_id as i32, fingerprint(request, is_awaited(context)));
+    let (own, fingerprint) =
+        (i32::from(context.config.partition_id), fingerprint(request, is_awaited(context)));
     let has_owner = uses_business_id || context.config.has_unique_business_ids && !business_id.is_empty();
     let owner_of_id = if has_owner { partitions::of_business_id(business_id, context.config) } else { own };
     let mut keys = NewKeys { hashes: [None; 2], fingerprint };
@@ -78,7 +79,9 @@ pub fn check(
             return repeat(context, request, &first, fingerprint, "idempotency key").map(|()| None);
         }
         // Only a business id leads back to an initial partition, and only after the key was stored.
-        if !(is_redirected && context.config.initial_partitions().contains(&context.config.partition_id)) {
+        if !(is_redirected
+            && context.config.initial_partitions().contains(&context.config.partition_id.get()))
+        {
             if let Some(next) = next_owner(context.state, context.config, key) {
                 return Err(redirect(context, next as i32));
             }
@@ -123,7 +126,7 @@ fn next_owner(state: &State, config: &EngineConfig, key: &str) -> Option<u32> {
     let (growth, slot) = (state.growth()?, config.slot_of(key));
     let range_count = growth.ranges().count() - usize::from(growth.stage < TopicStage::Moving);
     let mut owners = (2..=range_count).map(|count| slots::owner_of(slot, growth.ranges().take(count)));
-    owners.find(|owner| *owner > config.partition_id)
+    owners.find(|owner| *owner > config.partition_id.get())
 }
 
 /// Rejects the current command, and makes the gateway send it to another partition once the rejection is committed.

@@ -230,7 +230,7 @@ pub fn send_correlate(context: &mut Context<'_, '_, '_>, subscription: &MessageS
     let progress = is_ordered.then(|| (context.keys.last(), context.log.next_position));
     let value = ProcessMessageSubscriptionValue {
         element_id: std::str::from_utf8(&element_id).expect("copied from a text"),
-        ..correlate_command(subscription, context.config.partition_id as i32, progress)
+        ..correlate_command(subscription, i32::from(context.config.partition_id), progress)
     };
     let intent = ProcessMessageSubscriptionIntent::Correlate;
     partitions::send(context, partition, ValueType::ProcessMessageSubscription, intent, &value);

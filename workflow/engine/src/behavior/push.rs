@@ -33,7 +33,7 @@ pub fn publish(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'
         || context.streams.defer(job.job_type, is_next)
         || !push(context, job_key, job)
     {
-        let partition_id = context.config.partition_id as i32;
+        let partition_id = i32::from(context.config.partition_id);
         let notice = JobsAvailableFrame { job_type: job.job_type, partition_id };
         context.effects.frame(FrameKind::JobsAvailable, &notice);
     }

@@ -109,7 +109,7 @@ pub fn send_result(
 ) {
     let frame = AnswerFrame {
         request_id,
-        partition_id: context.config.partition_id as i32,
+        partition_id: context.config.partition_id.into(),
         value_type: ValueType::ProcessInstanceResult,
         intent: i32::from(Intent::from(ProcessInstanceResultIntent::Completed).0),
         key: process_instance_key,
@@ -141,7 +141,7 @@ fn send_failure(
 ) {
     let frame = AnswerFrame {
         request_id,
-        partition_id: context.config.partition_id as i32,
+        partition_id: context.config.partition_id.into(),
         rejection_type: RejectionType::InvalidState,
         message,
         value_type: ValueType::ProcessInstanceCreation,

@@ -261,7 +261,7 @@ pub fn reject_client(context: &mut Context<'_, '_, '_>, element_instance_key: i6
     };
     let frame = AnswerFrame {
         request_id: client.request_id,
-        partition_id: context.config.partition_id as i32,
+        partition_id: context.config.partition_id.into(),
         rejection_type: RejectionType::InvalidState,
         message: reason,
         value_type,

@@ -4,6 +4,7 @@
 //! An item is noted as executed in the entry that has its commands and all that follows from them: nothing is done twice
 //! and nothing is left out, whenever a leader fails.
 
+use tidemill_base::ids::PartitionId;
 use tidemill_record::value::{
     BatchOperationExecutionValue, BatchOperationLifecycleValue, IncidentValue, Value,
 };
@@ -47,7 +48,12 @@ const AT_ONCE: i64 = 0;
 
 impl State {
     /// The next step of a batch operation, and when it is due, epoch ms.
-    fn next_batch_step(&self, key: i64, own_partition: u32, partition_count: u32) -> Option<(i64, Step)> {
+    fn next_batch_step(
+        &self,
+        key: i64,
+        own_partition: PartitionId,
+        partition_count: u32,
+    ) -> Option<(i64, Step)> {
         let (row, progress) = (self.batch_lifecycle(key)?, self.batch_progress(key)?);
         match row.batch_state() {
             BatchState::Removing => return Some((AT_ONCE, Step::Remove)),
@@ -63,7 +69,7 @@ impl State {
         }
         let lifecycle = &row.lifecycle;
         let is_canary = lifecycle.canary_items > 0;
-        if is_canary && lifecycle.canary_partition != own_partition as i32 {
+        if is_canary && lifecycle.canary_partition != i32::from(own_partition) {
             return None;
         }
         let end = match is_canary {

@@ -76,7 +76,7 @@ impl Engine {
         };
         let frame = AnswerFrame {
             request_id: request.request_id,
-            partition_id: self.config.partition_id as i32,
+            partition_id: self.config.partition_id.into(),
             value_type: request.value_type,
             intent: i32::from(request.intent.0),
             key: request.key,

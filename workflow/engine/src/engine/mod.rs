@@ -188,7 +188,6 @@ impl Engine {
 
     /// Creates an engine with an empty state.
     pub fn new(config: EngineConfig) -> Self {
-        assert!(config.first_partition >= 1, "partitions are numbered from 1");
         assert!(config.partition_id >= config.first_partition, "a partition is one of its topic's");
         assert!(config.max_commands_in_batch >= 1, "a batch holds at least its own command");
         let keys = KeyGenerator::new(config.partition_id, 0, 0);

@@ -2,6 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
+use tidemill_base::ids::PartitionId;
 use tidemill_record::print::check_value;
 use tidemill_record::value::{ProcessInstanceValue, Value};
 use tidemill_record::{FLAG_PROCESSED, RecordType, RecordView, ValueType, compose_key, partition_of_key};
@@ -110,7 +111,7 @@ struct Progress {
 }
 
 impl Progress {
-    fn advance(&mut self, record: &RecordView<'_>, partition_id: u32) -> Result<(), ApplyError> {
+    fn advance(&mut self, record: &RecordView<'_>, partition_id: PartitionId) -> Result<(), ApplyError> {
         let (header, counters) = (&record.header, &mut self.counters);
         let is_jump = || header.position > counters.position && is_recovery(header.value_type, header.intent);
         if header.position != counters.position + 1 && !is_jump() {
@@ -122,7 +123,7 @@ impl Progress {
         }
         // A key in a record is not generated again.
         if has_generated_key(record) && partition_of_key(header.key) == i64::from(partition_id) {
-            counters.key = counters.key.max(header.key - compose_key(partition_id, 0));
+            counters.key = counters.key.max(header.key - compose_key(partition_id.get(), 0));
         }
         Ok(())
     }

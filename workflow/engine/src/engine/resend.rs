@@ -66,7 +66,7 @@ impl Engine {
     }
 
     fn resend_subscription(&mut self, key: (i64, u128), kind: u8, now_ms: i64, effects: &mut Effects) {
-        let own = self.config.partition_id as i32;
+        let own = i32::from(self.config.partition_id);
         if kind == Pending::Correlating as u8 {
             let Some(row) = self.state.message_subscriptions.row::<MessageSubscriptionRow<'_>>(&key) else {
                 return;

@@ -132,7 +132,7 @@ pub fn wake_workers(context: &mut Context<'_, '_, '_>, job_type: &str) {
     let policy = context.state.job_gate(job_type).unwrap_or_default();
     let hash = crate::table::text_hash_wide(job_type);
     if context.state.free_permits(&policy) > 0 && context.state.first_job(&policy, hash).is_some() {
-        let partition_id = context.config.partition_id as i32;
+        let partition_id = i32::from(context.config.partition_id);
         context.effects.frame(FrameKind::JobsAvailable, &JobsAvailableFrame { job_type, partition_id });
         context.streams.job_returned(job_type);
     }

@@ -2,6 +2,7 @@
 //! because it has the catalog. The command contains the number of the last change that its sender knows. If there was a
 //! later one, the command is rejected and the sender has to read the catalog again.
 
+use tidemill_base::ids::PartitionId;
 use tidemill_record::limits::{BROKER_COUNT_MAX, REPLICAS_MAX};
 use tidemill_record::value::{ClusterValue, is_zone_name};
 use tidemill_record::{ClusterIntent, RejectionType, ValueType};
@@ -12,7 +13,7 @@ use crate::limits::{ROSTERS_MAX, TOPICS_MAX};
 use crate::state::FIRST_ROSTER;
 
 /// The partition that has the catalog of topics and brokers.
-pub const CATALOG_PARTITION: u32 = 1;
+pub const CATALOG_PARTITION: PartitionId = PartitionId::FIRST;
 
 /// The rejection of a command about the cluster on another partition than [`CATALOG_PARTITION`].
 pub fn catalog_error(context: &Context<'_, '_, '_>) -> Option<(RejectionType, String)> {

@@ -10,7 +10,7 @@ use crate::context::{Context, Outcome};
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let _: ClusterValue<'_> = decode(context, body)?;
     context.keys.skip_lost();
-    let (key, partition) = (context.next_key(), context.config.partition_id as i32);
+    let (key, partition) = (context.next_key(), i32::from(context.config.partition_id));
     let recovered = ClusterValue { partition, ..ClusterValue::default() };
     let written = context.event(key, ValueType::Cluster, ClusterIntent::Recovered, &recovered);
     context.respond(written);

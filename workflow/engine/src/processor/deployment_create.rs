@@ -5,6 +5,7 @@ use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
 use std::sync::Arc;
 
+use tidemill_base::ids::PartitionId;
 use tidemill_record::value::{
     DecisionRequirementsMetadata, DecisionRequirementsValue, DeploymentResource, DeploymentValue,
     FormMetadata, FormValue, ProcessMetadata, ProcessValue, ResourceValue, Value,
@@ -22,7 +23,7 @@ use crate::deployment::{checksum, metadata, plan, read_all, webhooks};
 use crate::state::State;
 
 /// Whether a deployment with this key comes from another partition.
-pub fn is_distributed(key: i64, partition_id: u32) -> bool {
+pub fn is_distributed(key: i64, partition_id: PartitionId) -> bool {
     let from = partition_of_key(key);
     from > 0 && from != i64::from(partition_id)
 }

@@ -33,7 +33,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         let reason = format!("Expected to delete the history of key `{target}` but {obstacle}");
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
-    let partition = context.config.partition_id;
+    let partition = context.config.partition_id.get();
     let is_issued =
         (compose_key(partition, 1)..=compose_key(partition, context.keys.last() as u64)).contains(&target);
     // A decision is deleted with its requirements graph.

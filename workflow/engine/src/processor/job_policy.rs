@@ -262,12 +262,12 @@ pub fn restart_limits(context: &mut Context<'_, '_, '_>) {
         renew_limits(context, None);
     } else if !context.state.job_policies.is_empty() {
         let command = JobPolicyValue {
-            first_partition: context.config.first_partition as i32,
+            first_partition: i32::from(context.config.first_partition),
             ..JobPolicyValue::default()
         };
         distribute::to_partition(
             context,
-            CATALOG_PARTITION as i32,
+            CATALOG_PARTITION.into(),
             (VALUE_TYPE, JobPolicyIntent::Renew.into()),
             &command,
         );

@@ -20,7 +20,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     let row = context.state.job(key).expect("the guard checked that the job exists");
     let written = context.log.event(key, ValueType::Job, JobIntent::Yielded, &row.job);
-    let partition_id = context.config.partition_id as i32;
+    let partition_id = i32::from(context.config.partition_id);
     let notice = JobsAvailableFrame { job_type: row.job.job_type, partition_id };
     context.effects.frame(FrameKind::JobsAvailable, &notice);
     context.streams.job_returned(row.job.job_type);

@@ -58,7 +58,7 @@ fn acknowledge_create(context: &mut Context<'_, '_, '_>, value: &MessageSubscrip
         element_instance_key: value.element_instance_key,
         message_name: value.message_name,
         interrupting: value.interrupting,
-        subscription_partition_id: context.config.partition_id as i32,
+        subscription_partition_id: context.config.partition_id.into(),
         ..ProcessMessageSubscriptionValue::default()
     };
     send_to_instance(context, ProcessMessageSubscriptionIntent::Create, &acknowledge);
@@ -210,7 +210,7 @@ fn acknowledge_delete(context: &mut Context<'_, '_, '_>, value: &MessageSubscrip
         process_instance_key: value.process_instance_key,
         element_instance_key: value.element_instance_key,
         message_name: value.message_name,
-        subscription_partition_id: context.config.partition_id as i32,
+        subscription_partition_id: context.config.partition_id.into(),
         ..ProcessMessageSubscriptionValue::default()
     };
     send_to_instance(context, ProcessMessageSubscriptionIntent::Delete, &acknowledge);

@@ -61,7 +61,7 @@ fn cancel_growth(context: &mut Context<'_, '_, '_>, command: &TopicValue<'_>, bo
                 coordinator::withdraw(context, extends, &range);
             }
             // The withdrawal does this in steps. As a member of the topic, partition 1 may wait for many commands.
-            if !is_announced || extends as u32 != context.config.first_partition {
+            if !is_announced || extends != i32::from(context.config.first_partition) {
                 distribute::abandon(context, &range, usize::MAX);
             }
             complete_moves(context, range);

@@ -90,7 +90,8 @@ impl State {
         let Some(growth) = self.growth() else { return SlotLocation::Here };
         let (old, new) = (owner_of(slot, growth.settled_ranges()), owner_of(slot, growth.ranges()));
         let position = first_position(new) + i64::from(slot);
-        match (old == config.partition_id, new == config.partition_id) {
+        let own = config.partition_id.get();
+        match (old == own, new == own) {
             (false, false) => SlotLocation::At(old),
             (true, false) if position < growth.slot_position => SlotLocation::At(new),
             (false, true) if position >= self.growth_source(old.into()).slot_position => {

@@ -2,6 +2,7 @@
 
 use super::harness::Harness;
 use super::random_numbers::Random;
+use tidemill_base::ids::PartitionId;
 use tidemill_engine::EngineConfig;
 
 pub struct Cluster {
@@ -32,7 +33,11 @@ impl Cluster {
     ) -> Self {
         let first_partition = 1 + 3 * (seed as u32 - 1);
         let partitions = (0..partition_count).map(|index| {
-            let config = EngineConfig::in_topic(first_partition + index, first_partition, partition_count);
+            let config = EngineConfig::in_topic(
+                PartitionId::of(first_partition + index),
+                PartitionId::of(first_partition),
+                partition_count,
+            );
             Harness::with(change(config))
         });
         Self {

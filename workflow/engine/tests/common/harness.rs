@@ -98,7 +98,7 @@ fn kind_of(record: &Value) -> (String, String) {
 }
 
 pub fn config() -> EngineConfig {
-    EngineConfig::new(1, 1)
+    EngineConfig::single()
 }
 
 impl Harness {

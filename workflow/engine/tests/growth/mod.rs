@@ -4,6 +4,7 @@ mod messages;
 pub mod network;
 
 use serde_json::json;
+use tidemill_base::ids::PartitionId;
 use tidemill_base::level::{AgreedLevel, Level};
 use tidemill_engine::EngineConfig;
 use tidemill_record::TopicStage;
@@ -134,8 +135,8 @@ fn a_growth_can_be_cancelled_until_slots_move() {
 #[test]
 fn a_late_announcement_does_not_revive_a_cancelled_growth() {
     let mut catalog = Harness::new();
-    let mut member = Harness::with(EngineConfig::in_topic(2, 2, 1));
-    let mut added = Harness::with(EngineConfig::in_topic(3, 2, 1));
+    let mut member = Harness::with(EngineConfig::in_topic(PartitionId::of(2), PartitionId::of(2), 1));
+    let mut added = Harness::with(EngineConfig::in_topic(PartitionId::of(3), PartitionId::of(2), 1));
     catalog.command(
         "TOPIC",
         "CREATE",
@@ -158,7 +159,7 @@ fn a_late_announcement_does_not_revive_a_cancelled_growth() {
 fn global_listeners_reach_other_topics_with_the_formats_of_release_0_4() {
     for (level, receivers) in [(Level::RELEASE_0_3, vec![]), (Level::RELEASE_0_4, vec![2, 3, 4])] {
         let mut catalog =
-            Harness::with(EngineConfig { level: AgreedLevel::new(level), ..EngineConfig::new(1, 1) });
+            Harness::with(EngineConfig { level: AgreedLevel::new(level), ..EngineConfig::single() });
         let topic = |name, count| json!({"name": name, "partitionCount": count, "replicationFactor": 1});
         catalog.command("TOPIC", "CREATE", -1, &topic("old", 2));
         catalog.command(
@@ -176,7 +177,11 @@ fn global_listeners_reach_other_topics_with_the_formats_of_release_0_4() {
         let sent = std::mem::take(&mut catalog.sent);
         assert_eq!(Vec::from_iter(sent.iter().map(|(to, _)| *to as u32)), receivers);
         for (to, record) in sent {
-            let mut partition = Harness::with(EngineConfig::in_topic(to as u32, to as u32, 1));
+            let mut partition = Harness::with(EngineConfig::in_topic(
+                PartitionId::of(to as u32),
+                PartitionId::of(to as u32),
+                1,
+            ));
             partition.receive(&record);
             assert_eq!(partition.engine.state().stored_global_listeners().listeners.len(), 1);
             catalog.receive(&partition.sent.pop().unwrap().1);

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use serde_json::{Value, json};
+use tidemill_base::ids::PartitionId;
 use tidemill_engine::EngineConfig;
 
 use crate::common::cold_file::ColdFile;
@@ -34,7 +35,11 @@ impl Network {
         let config = EngineConfig {
             max_commands_in_batch: [1, 3, 100][random.below(3) as usize],
             has_unique_business_ids: true,
-            ..EngineConfig::in_topic(first, first, 1 + random.below(2) as u32)
+            ..EngineConfig::in_topic(
+                PartitionId::of(first),
+                PartitionId::of(first),
+                1 + random.below(2) as u32,
+            )
         };
         let (spills, partitions) = (random.below(3) == 0, [(1, Harness::new())].into());
         let mut network = Self {
@@ -61,7 +66,10 @@ impl Network {
     }
 
     fn open(&mut self, partition_id: u32) {
-        let mut harness = Harness::with(EngineConfig { partition_id, ..self.config.clone() });
+        let mut harness = Harness::with(EngineConfig {
+            partition_id: PartitionId::of(partition_id),
+            ..self.config.clone()
+        });
         harness.now_ms = self.at(1).now_ms;
         harness.random_draining = Some(Random::new(self.random.next()));
         harness.cold_file = self.spills.then(ColdFile::default);
@@ -74,7 +82,7 @@ impl Network {
 
     /// The first partition of the topic.
     pub fn first(&mut self) -> &mut Harness {
-        self.at(self.config.first_partition)
+        self.at(self.config.first_partition.get())
     }
 
     /// The partitions that gateways may create instances on.
@@ -125,7 +133,7 @@ impl Network {
         let bytes = value["correlationKey"].as_str().unwrap().bytes();
         let hash = bytes.fold(0i32, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
         let mut partition =
-            self.config.first_partition + (hash % self.config.partition_count as i32).unsigned_abs();
+            self.config.first_partition.get() + (hash % self.config.partition_count as i32).unsigned_abs();
         loop {
             let records = self.at(partition).command(value_type, intent, -1, value);
             match self.at(partition).redirects.pop() {

@@ -388,10 +388,8 @@ fn invalid_policies_are_refused_by_name() {
     assert_eq!(harness.answers.last().unwrap().rejection_type, RejectionType::NotFound);
     assert!(harness.engine.state().metadata.is_empty() && harness.engine.state().job_policies.is_empty());
 
-    let mut older = Harness::with(EngineConfig {
-        level: AgreedLevel::new(Level::RELEASE_0_3),
-        ..EngineConfig::new(1, 1)
-    });
+    let mut older =
+        Harness::with(EngineConfig { level: AgreedLevel::new(Level::RELEASE_0_3), ..EngineConfig::single() });
     assert!(
         rejection(&older.command("JOB_POLICY", "SET", -1, &policy(1, "concurrency=1")))
             .contains("upgrade --finish")

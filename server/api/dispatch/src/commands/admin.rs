@@ -1,6 +1,7 @@
 //! Commands for topics, the engine's clock and purges.
 
 use tidemill_cluster::{Policy, Topic};
+use tidemill_core::ids::PartitionId;
 use tidemill_record::value::{ClockValue, PurgeValue, TopicValue};
 use tidemill_record::{ClockIntent, PurgeIntent, TopicIntent, ValueType};
 
@@ -94,7 +95,7 @@ impl Command for SetClock {
 /// Deletes all process data of one partition.
 #[derive(Debug)]
 pub struct Purge {
-    pub partition_id: u32,
+    pub partition_id: PartitionId,
     /// The tenant of the partition's topic; empty if it has none.
     pub tenant: String,
 }

@@ -1,5 +1,6 @@
 //! Commands for cluster variables.
 
+use tidemill_core::ids::PartitionId;
 use tidemill_record::value::ClusterVariableValue;
 use tidemill_record::{
     ClusterVariableIntent, ClusterVariableScope, Document, PackedValue, ValueType, json_to_message_pack,
@@ -100,12 +101,12 @@ impl Command for ChangeClusterVariable {
 
 /// Sends the global variables to the topic with this first partition. The response comes when all partitions have them.
 #[derive(Debug)]
-pub struct CopyClusterVariables(pub u32);
+pub struct CopyClusterVariables(pub PartitionId);
 
 impl Command for CopyClusterVariables {
     fn encode(&self, scratch: &mut Scratch) -> Result<Header, ApiError> {
         put_value(
-            &ClusterVariableValue { first_partition: self.0 as i32, ..Default::default() },
+            &ClusterVariableValue { first_partition: self.0.into(), ..Default::default() },
             &mut scratch.value,
         );
         Ok(Header::without_key(ValueType::ClusterVariable, ClusterVariableIntent::Copy, Route::Catalog))

@@ -1,5 +1,6 @@
 //! The command that changes a job policy.
 
+use tidemill_core::ids::PartitionId;
 use tidemill_record::value::{JobPolicyValue, JobSetting};
 use tidemill_record::{JobPolicyIntent, ValueType};
 
@@ -20,7 +21,7 @@ pub enum PolicyChange {
 /// The caller must have access to the topic that starts at `first_partition`.
 #[derive(Debug)]
 pub struct ChangeJobPolicy {
-    pub first_partition: u32,
+    pub first_partition: PartitionId,
     pub job_type: String,
     pub change: PolicyChange,
 }
@@ -36,7 +37,7 @@ impl Command for ChangeJobPolicy {
         };
         scratch.list.extend(settings.iter().map(|(name, value)| JobSetting { name, value }));
         let value = JobPolicyValue {
-            first_partition: self.first_partition as i32,
+            first_partition: self.first_partition.into(),
             job_type: &self.job_type,
             settings: scratch.list.as_list(),
             replaces: matches!(self.change, PolicyChange::Replace(_)),

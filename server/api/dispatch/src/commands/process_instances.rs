@@ -76,7 +76,7 @@ impl Command for CreateProcessInstance {
         let idempotency_key = scratch.idempotency_key.text()?;
         let value = ProcessInstanceCreationValue {
             idempotency_key,
-            redirected_to: scratch.redirected_to.map_or(0, |partition| partition.get() as i32),
+            redirected_to: scratch.redirected_to.map_or(0, i32::from),
             bpmn_process_id: &self.bpmn_process_id,
             version: self.version,
             process_definition_key: self.process_definition_key,
@@ -93,7 +93,7 @@ impl Command for CreateProcessInstance {
         };
         put_value(&value, &mut scratch.value);
         let route = match (scratch.redirected_to, self.business_id.as_str()) {
-            (Some(partition), _) => Route::Partition(partition.get()),
+            (Some(partition), _) => Route::Partition(partition),
             _ if !idempotency_key.is_empty() => Route::IdempotencyKey(correlation_hash(idempotency_key)),
             (_, "") => Route::Anywhere,
             (_, id) => Route::BusinessId(correlation_hash(id)),

@@ -128,25 +128,31 @@ impl PendingRequests {
         if known.topic.is_deleted() {
             return Err(error::unknown_topic(&known.topic.name));
         }
-        let (first, count) = (known.topic.first_partition, known.placeable().len());
+        let count = known.placeable().len();
         let wanted = match header.route {
             Route::Key(key) => {
-                let partition_id = partition_of_key(key);
-                let is_elsewhere = u32::try_from(partition_id).is_ok_and(|id| !known.topic.contains(id));
+                let is_elsewhere = key >= 0 && !known.topic.contains_key(key);
                 // A key identifies its partition, but must belong to the topic if the request names one.
                 if is_elsewhere && options.topic.is_some() {
                     return Err(error::key_of_other_topic(key, &known.topic.name));
                 }
-                partition_id
+                let number = partition_of_key(key);
+                return self.linked(number).ok_or_else(|| {
+                    if self.is_key_deleted(key) {
+                        error::unknown_key(key)
+                    } else {
+                        error::unknown_partition(number)
+                    }
+                });
             }
-            Route::Deployment => i64::from(first),
-            Route::Catalog => i64::from(CATALOG_PARTITION),
-            Route::Partition(id) => i64::from(id),
-            Route::IdempotencyKey(hash) => i64::from(known.topic.business_id_partition(hash)),
-            Route::Correlation(hash) => i64::from(
-                known.topic.message_partition(hash).max(attempt.moved_to.map_or(0, PartitionId::get)),
-            ),
-            Route::Anywhere | Route::BusinessId(_) if count == 0 => i64::from(first),
+            Route::Deployment => known.topic.first(),
+            Route::Catalog => CATALOG_PARTITION,
+            Route::Partition(id) => id,
+            Route::IdempotencyKey(hash) => known.topic.business_id_partition(hash),
+            Route::Correlation(hash) => {
+                known.topic.message_partition(hash).max(attempt.moved_to.unwrap_or(PartitionId::FIRST))
+            }
+            Route::Anywhere | Route::BusinessId(_) if count == 0 => known.topic.first(),
             Route::Anywhere | Route::BusinessId(_) => {
                 let start = match attempt.start {
                     Some(start) => start,
@@ -164,13 +170,11 @@ impl PendingRequests {
                     }
                 };
                 attempt.start = Some(start);
-                i64::from(self.topic(topic).partitions[(start + attempt.refusals.len()) % count])
+                self.topic(topic).partitions[(start + attempt.refusals.len()) % count]
             }
         };
-        self.linked(wanted).ok_or_else(|| match header.route {
-            Route::Key(key) if self.is_key_deleted(key) => error::unknown_key(key),
-            _ => error::unknown_partition(wanted),
-        })
+        let link = self.link_of.get(wanted.get() as usize).copied().flatten();
+        link.map(|_| wanted).ok_or_else(|| error::unknown_partition(wanted.into()))
     }
 
     /// The partition with this number, if a shard serves it.
@@ -192,7 +196,7 @@ impl PendingRequests {
         let id = self.register(header.lane, partition_id, link, timeout_ms, now_ms)?;
         let frame = CommandFrame {
             request_id: id,
-            partition_id: partition_id.get() as i32,
+            partition_id: partition_id.into(),
             value_type: header.value_type,
             intent: i32::from(header.intent.0),
             key: header.key,
@@ -291,7 +295,7 @@ impl PendingRequests {
         // Overload must not delay the revocation of a user. A broker sends one such query at a time.
         let lane = if query.question == ListIdentityRows::NAME { Lane::Reserved } else { Lane::Normal };
         let id = self.register(lane, partition_id, link, timeout_ms, now_ms)?;
-        let frame = QueryFrame { request_id: id, partition_id: partition_id.get() as i32, ..query };
+        let frame = QueryFrame { request_id: id, partition_id: partition_id.into(), ..query };
         let sent = self.links[link].send(FrameKind::Query, &frame, encoded(&frame).len(), (lane, id));
         sent.map_err(|error| self.not_sent(id, error, partition_id))?;
         Ok(id)

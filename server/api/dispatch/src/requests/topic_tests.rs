@@ -1,6 +1,7 @@
 //! Topic routing and isolation.
 
 use crate::ErrorCode;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::ring::Consumer;
 use tidemill_record::compose_key;
 use tidemill_record::frame::{AnswerFrame, CommandFrame, FrameKind, StreamOpenFrame, encoded};
@@ -214,9 +215,9 @@ fn new_instances_are_placed_by_the_topics_policy() {
         );
     }
     requests.config.placement = PlacementSettings { policy: Policy::LeastLoaded, ..Default::default() };
-    requests.config.topics.set_load(4, 3);
-    requests.config.topics.set_load(5, 1);
-    requests.config.topics.set_load(6, 3);
+    requests.config.topics.set_load(PartitionId::of(4), 3);
+    requests.config.topics.set_load(PartitionId::of(5), 1);
+    requests.config.topics.set_load(PartitionId::of(6), 3);
     let mut seen = Vec::new();
     for _ in 0..4 {
         call(&mut requests, &create, options("orders")).unwrap();

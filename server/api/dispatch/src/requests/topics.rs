@@ -36,9 +36,7 @@ impl KnownTopic {
 
     /// The index in [`Self::placeable`] of the partition that gets the messages with this hash.
     fn index_of_hash(&self, hash: i32) -> usize {
-        self.placeable()
-            .binary_search_by_key(&self.topic.message_partition(hash), |partition| partition.get())
-            .unwrap_or(0)
+        self.placeable().binary_search(&self.topic.message_partition(hash)).unwrap_or(0)
     }
 }
 
@@ -140,7 +138,7 @@ impl PendingRequests {
                     known.partitions.len() - topic.ranges(TopicStage::Moving).flatten().count();
                 self.update_streams(index);
             }
-            for range in before.added.iter().filter(|range| !topic.contains(range.first_partition)) {
+            for range in before.added.iter().filter(|range| !topic.contains(range.first())) {
                 self.unlink(range, || unknown_partition(range.first_partition.into()));
             }
         }
@@ -149,11 +147,8 @@ impl PendingRequests {
     /// Stops routing to deleted partitions, and fails their open requests.
     fn unlink(&mut self, deleted: &Topic, error: impl Fn() -> ApiError) {
         deleted.ranges(TopicStage::Creating).flatten().for_each(|id| self.link_of[id as usize] = None);
-        for open in self
-            .open
-            .slab
-            .iter_mut()
-            .filter(|it| it.outcome.is_none() && deleted.contains(it.partition_id.get()))
+        for open in
+            self.open.slab.iter_mut().filter(|it| it.outcome.is_none() && deleted.contains(it.partition_id))
         {
             open.finish(Err(Failure::Failed(error())));
         }
@@ -377,7 +372,7 @@ impl PendingRequests {
             Policy::LeastLoaded => {
                 let (topic_directory, open) = (&self.topics.topic_directory, &self.open);
                 let load = |partition: PartitionId| {
-                    u64::from(topic_directory.load(partition.get())) + u64::from(open.count_at(partition))
+                    u64::from(topic_directory.load(partition)) + u64::from(open.count_at(partition))
                 };
                 return (known.placement.least_loaded(&known.partitions[..count], load), false);
             }

@@ -10,7 +10,8 @@ use tokio::sync::{mpsc, oneshot};
 use super::{CallId, CallResult, ClientCall, Reply, SimulatedGateway};
 use crate::commands::Command;
 use crate::error::shutting_down;
-use crate::identity_store::{StoreGateway, store_partition, unavailable};
+use crate::identity_store::{StoreGateway, unavailable};
+use crate::route::CATALOG_PARTITION;
 use crate::{ApiError, IdentityStore, QueryResponse};
 
 type Responder = oneshot::Sender<CallResult>;
@@ -87,7 +88,7 @@ impl StoreGateway for Connection {
     }
 
     async fn read(&self, frame: Vec<u8>) -> Result<QueryResponse, StoreError> {
-        let request = ClientCall::Query(frame, store_partition());
+        let request = ClientCall::Query(frame, CATALOG_PARTITION);
         match self.request(request).await.map_err(unavailable)? {
             Reply::Query(response) => Ok(response),
             Reply::Event(_) => unreachable!("a query has no event"),

@@ -195,7 +195,7 @@ impl Searcher for EchoSearch {
             Search::One(Lookup::TaskForm(_)) => Ok(Response::Empty),
             _ => Ok(Response::json(&json!({
                 "key": request.key, "tenants": scope.tenants,
-                "partitions": Vec::from_iter(scope.partitions.iter().map(|partition| partition.get())),
+                "partitions": scope.partitions,
                 "patterns": scope.visibility.as_ref().map(|visibility| visibility.patterns()),
             }))),
         }
@@ -216,7 +216,7 @@ impl RecordSource for Lines {
     }
 
     fn tail(&self, request: &TailRequest) -> Result<String, String> {
-        Ok(format!("{:?}", Vec::from_iter(request.partitions.iter().map(|partition| partition.get()))))
+        Ok(format!("{:?}", request.partitions))
     }
 
     fn mark(&self, partition_id: tidemill_core::ids::PartitionId) -> u64 {

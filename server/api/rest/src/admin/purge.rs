@@ -66,7 +66,7 @@ async fn purge(
         }
     };
     for topic in std::iter::repeat_n(&topics, round_count).flatten() {
-        for partition_id in topic.partitions().map(|id| id.get()) {
+        for partition_id in topic.partitions() {
             call(Purge { partition_id, tenant: topic.tenant.clone() }, &context).await?;
         }
     }

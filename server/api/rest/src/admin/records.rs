@@ -184,7 +184,7 @@ fn read_for_replay(
     source.scan(request.partition_id, request.from, &mut |record| {
         let RecordHeader { position, record_type, value_type, intent, .. } = record.header;
         if position >= request.from && record_type == RecordType::Event && is_needed(value_type, intent) {
-            printed = print_record_keys(request.partition_id.get(), record, request.keys, lines)
+            printed = print_record_keys(request.partition_id, record, request.keys, lines)
                 .map(|()| lines.push('\n'));
         }
         if printed.is_ok() && lines.len() < REPLAY_BATCH_BYTES {

@@ -49,7 +49,7 @@ pub(super) fn check_partition(
 
 fn describe(topic: &Topic) -> Value {
     json!({
-        "name": topic.name, "partitions": topic.partitions().map(PartitionId::get).collect::<Vec<_>>(),
+        "name": topic.name, "partitions": topic.partitions().collect::<Vec<_>>(),
         "replicationFactor": topic.replication_factor, "tenant": topic.tenant,
         "placement": topic.placement.map(Policy::name),
     })
@@ -103,7 +103,7 @@ async fn create(Caller(principal): Caller, params: QueryParams) -> HttpResult {
     }
     // The catalog has sent them already, but before the partitions existed, and it repeats that only after some seconds.
     if topics::agreed_level() >= Level::RELEASE_0_3 {
-        call(CopyClusterVariables(topic.first_partition), &context).await?;
+        call(CopyClusterVariables(topic.first()), &context).await?;
     }
     if let Err(error) = global_listeners::await_copy(&topic).await {
         let text = format!(

@@ -61,7 +61,7 @@ async fn list(Caller(principal): Caller, params: QueryParams) -> HttpResult {
     for partition in topic.ranges(tidemill_record::TopicStage::Moving).flatten().filter_map(PartitionId::new)
     {
         let found = list_partition(&request.principal, partition, context, &mut bytes).await?;
-        if partition.get() == topic.first_partition {
+        if partition == topic.first() {
             all = select(found);
             if !context.is_empty() && is_complete(&all) && !all.iter().any(is_message_start) {
                 break;

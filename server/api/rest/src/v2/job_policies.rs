@@ -149,8 +149,7 @@ async fn change(
         target.name = Some(format!("job policy {}", excerpt(&job_type)));
         public_id(&topic.tenant).clone_into(&mut target.tenant);
     });
-    let event =
-        call(ChangeJobPolicy { first_partition: topic.first_partition, job_type, change }, context).await?;
+    let event = call(ChangeJobPolicy { first_partition: topic.first(), job_type, change }, context).await?;
     let JobPolicyValue { job_type, settings, .. } = event.value()?;
     let settings = JobPolicySettings::of_texts(settings.iter().map(|setting| (setting.name, setting.value)));
     Ok(Json(JobPolicy { r#type: job_type.to_owned(), settings, jobs: None }))

@@ -101,7 +101,7 @@ pub(super) fn searched_partitions(context: &RequestContext, keys: &[i64]) -> Api
     let is_searched = |topic: &&Topic| {
         topic.name == DEFAULT_TOPIC
             || !topic.tenant.is_empty()
-            || of_keys.iter().any(|partition| topic.contains(partition.get()))
+            || of_keys.iter().any(|partition| topic.contains(*partition))
     };
     Ok(topics::visible(&context.principal).iter().filter(is_searched).flat_map(Topic::partitions).collect())
 }

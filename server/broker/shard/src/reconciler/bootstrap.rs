@@ -43,9 +43,7 @@ impl Bootstrap {
         let is_initial = partition.get() <= view.map().distribution().partition_count();
         let is_claimed = |claim: Claim| match claim.first_partition {
             1 => is_initial,
-            first => {
-                catalog.topics().iter().any(|it| it.first_partition == first && it.contains(partition.get()))
-            }
+            first => catalog.topics().iter().any(|it| it.first_partition == first && it.contains(partition)),
         };
         let has_claims = match catalog.is_confirmed() {
             true => catalog.has_metadata(),

@@ -127,11 +127,12 @@ pub struct Reconciler {
 
 /// The engine settings of a partition that follow from the catalog.
 pub fn engine_config(view: &ClusterView, partition: PartitionId) -> EngineConfig {
-    let Topic { first_partition: first, partition_count: count, .. } = view.initial_range(partition);
+    let range = view.initial_range(partition);
     // The catalog can arrive before gossip reports the new leader of partition 1.
     let has_recovery = view.catalog().metadata().get(tidemill_record::value::RECOVERY_ENTRY).is_some();
     let (level, is_restored) = (view.level().clone(), has_recovery || is_recovered(view) == Some(true));
-    EngineConfig { level, is_restored, ..EngineConfig::in_topic(partition.get(), first, count) }
+    let defaults = EngineConfig::in_topic(partition, range.first(), range.partition_count);
+    EngineConfig { level, is_restored, ..defaults }
 }
 
 /// Whether partition 1 was ever restored or forced; `None` while it has had no known leader.
@@ -297,8 +298,7 @@ impl Reconciler {
         let map = view.map();
         map.set_placement(placement.clone());
         view.topic_directory().set_broker_count(placement.brokers().len() as u32);
-        let initial = |first| PartitionId::new(first).map_or(0, |first| map.factor(first));
-        view.topic_directory().set_replication_factors(|it| placement.layout().factor(it, initial(it)));
+        view.topic_directory().set_replication_factors(|it| placement.layout().factor(it, map.factor(it)));
         self.placement = placement;
         // The notification also wakes the shards, which pass the new members to their replicas.
         self.has_changed_replicas = true;
@@ -414,8 +414,7 @@ impl Reconciler {
         let map = self.view.map();
         for topic in &self.topics[..count] {
             let shards = topic.partitions().map(|partition| map.shard_of(partition) as u16).collect();
-            let replication_factor =
-                self.placement.layout().factor(topic.first_partition, topic.replication_factor);
+            let replication_factor = self.placement.layout().factor(topic.first(), topic.replication_factor);
             self.view.topic_directory().put(Topic { shards, replication_factor, ..topic.clone() });
         }
         self.published_count = count;

@@ -37,7 +37,7 @@ impl Recording {
         while harness.log.len() < length {
             step(&mut harness, &mut random);
         }
-        let mut engine = Engine::new(EngineConfig::new(1, 1));
+        let mut engine = Engine::new(EngineConfig::single());
         let mut input = Self { entries: Vec::new(), digests: vec![engine.digest()] };
         for entry in &harness.log {
             engine.apply(entry.index, &entry.bytes).expect("own records");
@@ -116,7 +116,7 @@ pub struct Node<'a> {
 impl<'a> Node<'a> {
     pub fn open(disk: &SimDisk, setup: &Setup, input: &'a Recording) -> Result<Self, Fatal> {
         let mut io = disk.io(16);
-        let config = EngineConfig::new(1, 1);
+        let config = EngineConfig::single();
         let (options, settings) = (setup.options.clone(), setup.settings.clone());
         let restored =
             load_partition(&mut io, &config, Path::new(DIRECTORY), options, settings, Helper::inline())?;

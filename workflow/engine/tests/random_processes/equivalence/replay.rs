@@ -1,6 +1,7 @@
 //! Replays the log of a random instance as `tidemill replay` does, which must find no difference.
 
 use tidemill_analysis::replay::{Options, Outcome, Page, Recorder, Replay, definition};
+use tidemill_base::ids::PartitionId;
 use tidemill_engine::EngineConfig;
 use tidemill_feel::Zone;
 use tidemill_record::print::print_record;
@@ -27,7 +28,7 @@ impl Disturbance for Replayed {
         let mut runs = Runs::without_definitions(
             graph,
             case.partition_count,
-            [EngineConfig::new(1, 1).max_commands_in_batch; 2],
+            [EngineConfig::single().max_commands_in_batch; 2],
         );
         runs.undisturbed.deploy(false).map(|()| runs)
     }
@@ -56,7 +57,7 @@ impl Disturbance for Replayed {
         for record in runs.undisturbed.home().log.iter().flat_map(|entry| records(&entry.bytes)).flatten() {
             if self.is_exported {
                 let mut line = String::new();
-                print_record(1, &record, &mut line).unwrap();
+                print_record(PartitionId::FIRST, &record, &mut line).unwrap();
                 Page::decode(line.as_bytes()).records().for_each(|(_, event)| take(&event));
             } else {
                 take(&record);

@@ -113,8 +113,7 @@ async fn add_roots(state: &RestState, context: &RequestContext, page: &mut Page)
     let instance = |item: &Json| item["processInstanceKey"].as_str()?.parse().ok().filter(|key| *key > 0);
     let keys: Vec<i64> = items.iter().filter_map(instance).collect();
     let mut partitions = searched_partitions(context, &keys)?;
-    partitions
-        .retain(|partition| keys.iter().any(|key| partition_of_key(*key) == i64::from(partition.get())));
+    partitions.retain(|partition| keys.iter().any(|key| partition_of_key(*key) == i64::from(*partition)));
     let roots = selection::roots(state, keys, partitions).await.unwrap_or_default();
     for (mut item, text) in items.into_iter().zip(&mut page.items) {
         if let Some(root) = instance(&item).and_then(|key| roots.get(&key)) {

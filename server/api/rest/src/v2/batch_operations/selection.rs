@@ -137,11 +137,9 @@ impl Selection {
 
     /// Refuses items outside the topic of the operation: it would act on only a part of what a search shows.
     pub(super) fn check_topic(&self, topic: &Topic) -> ApiResult<()> {
-        let partitions: Vec<u32> =
-            self.by_partition().map(|items| partition_of_key(items[0].0) as u32).collect();
-        let has_items = |other: &Topic| {
-            other.name != topic.name && partitions.iter().any(|partition| other.contains(*partition))
-        };
+        let keys: Vec<i64> = self.by_partition().map(|items| items[0].0).collect();
+        let has_items =
+            |other: &Topic| other.name != topic.name && keys.iter().any(|key| other.contains_key(*key));
         let Some(other) = topics::all().into_iter().find(has_items) else { return Ok(()) };
         let (other, topic) = (other.name, &topic.name);
         Err(Problem::invalid(format!(
@@ -357,8 +355,7 @@ impl Search<'_> {
         let mut page = json!({"limit": PAGE});
         loop {
             let Page { items, page: info } = self.page(path, &json!({"filter": filter, "page": page}))?;
-            let missing: Vec<u32> =
-                info.coverage.missing_partitions.iter().map(|partition| partition.get()).collect();
+            let missing = &info.coverage.missing_partitions;
             if !missing.is_empty() {
                 let detail = format!(
                     "Partitions {missing:?} are unavailable, so the selection would be incomplete; try again later"

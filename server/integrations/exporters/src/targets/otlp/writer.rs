@@ -72,7 +72,7 @@ impl SpanWriter {
 
     fn reject(&self, ended: &Ended, reason: String) -> Result<(), Failure> {
         let mut json = String::new();
-        print_record(self.partition.get(), &ended.record(), &mut json).map_err(Failure::of)?;
+        print_record(self.partition, &ended.record(), &mut json).map_err(Failure::of)?;
         let request = Some(STANDARD.encode(self.spans.request(std::slice::from_ref(ended))));
         self.dead_letters.keep(&DeadLetter {
             reason,
