@@ -105,7 +105,7 @@ fn hash_of(record: &RecordView<'_>) -> u64 {
 type AllGiven = Arc<Mutex<BTreeMap<PartitionId, Given>>>;
 
 fn lock(given: &AllGiven) -> MutexGuard<'_, BTreeMap<PartitionId, Given>> {
-    locked(&given)
+    locked(given)
 }
 
 /// Opens the history, and notes what it is given.

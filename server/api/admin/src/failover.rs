@@ -38,7 +38,7 @@ impl ClusterRoutes {
         let (dry_run, handle) = (request.dry_run, FailoverHandle::new(request));
         self.send_request(ClusterRequest::Failover(handle.clone()))?;
         if !dry_run {
-            *locked(&last) = Some(handle.clone());
+            *locked(last) = Some(handle.clone());
         }
         for _ in (0..POLL_COUNT_MAX).take_while(|_| handle.phase() == FailoverPhase::Checking) {
             std::thread::sleep(POLL_INTERVAL);

@@ -118,7 +118,7 @@ impl Loading {
         receivers: &Receivers,
         (machine, clock): (&Machine, &Clock),
     ) -> Result<(), Fatal> {
-        let next = || locked(&tasks).pop_front();
+        let next = || locked(tasks).pop_front();
         let io = machine.io.open_small().map_err(|error| Fatal::new(ExitCode::Machine, error))?;
         let files = io.files();
         while let Some(Task { shard, settings, is_small }) = next() {

@@ -117,7 +117,7 @@ impl Principal {
     /// Updates the target of the audit entry. Does nothing if the request is not logged.
     pub fn audit(&self, update: impl FnOnce(&mut AuditTarget)) {
         if let Some(target) = self.0.as_ref().and_then(|admitted| admitted.audit.as_ref()) {
-            update(&mut locked(&target));
+            update(&mut locked(target));
         }
     }
 }
