@@ -1,5 +1,6 @@
 //! Rows of a lone engine that are in a file instead of in memory, as a partition does it.
 
+use std::io;
 use std::path::Path;
 
 use tidemill_core::io::{File, Files, OpenOptions, RealFiles};
@@ -20,11 +21,11 @@ impl ColdFile {
     ///
     /// # Errors
     /// It cannot be created.
-    pub fn create(directory: &Path, hot_bytes_max: usize) -> Result<Self, String> {
+    pub(crate) fn create(directory: &Path, hot_bytes_max: usize) -> io::Result<Self> {
         let (files, path) = (RealFiles, directory.join("tidemill-bench-state.tmp"));
         let options = OpenOptions { write: true, create: true, ..OpenOptions::default() };
-        let file = files.open(&path, options).map_err(|error| error.to_string())?;
-        files.unlink(&path).map_err(|error| error.to_string())?;
+        let file = files.open(&path, options)?;
+        files.unlink(&path)?;
         Ok(Self { files, file, length: 0, hot_bytes_max, batch: ColdBatch::default() })
     }
 

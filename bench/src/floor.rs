@@ -2,6 +2,7 @@
 //! is the slowest of the fastest majority of simultaneous writes, plus a round trip over loopback. Each writer is a
 //! thread with its own ring and zero-filled file, like a broker.
 
+use std::io;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
@@ -26,9 +27,9 @@ const ANSWER_BYTES: usize = 64;
 struct Method(DurableMethod, bool);
 
 impl Method {
-    fn choose(directory: &Path) -> Result<Self, String> {
-        let (mut io, _) = open_io(BackendChoice::Auto, 32).map_err(|error| error.to_string())?;
-        let calibration = calibrate(&mut *io, directory).map_err(|error| error.to_string())?;
+    fn choose(directory: &Path) -> io::Result<Self> {
+        let (mut io, _) = open_io(BackendChoice::Auto, 32).map_err(io::Error::other)?;
+        let calibration = calibrate(&mut *io, directory)?;
         Ok(Self(calibration.method, calibration.direct))
     }
 }
@@ -48,18 +49,18 @@ impl DurableWriter {
     ///
     /// # Errors
     /// The directory is not writable.
-    pub fn create(path: &Path, bytes_max: usize) -> Result<Self, String> {
+    pub fn create(path: &Path, bytes_max: usize) -> io::Result<Self> {
         let method = Method::choose(path.parent().unwrap_or(Path::new(".")))?;
         Self::create_with(path, bytes_max, method)
     }
 
-    fn create_with(path: &Path, bytes_max: usize, method: Method) -> Result<Self, String> {
+    fn create_with(path: &Path, bytes_max: usize, method: Method) -> io::Result<Self> {
         let Method(method, direct) = method;
         let dsync = method == DurableMethod::OpenDsync;
         let options = OpenOptions { write: true, create: true, direct, dsync, ..OpenOptions::default() };
         let mut buffer = AlignedBuffer::new(bytes_max);
         buffer.copy_from_slice(&random_bytes(bytes_max));
-        let ring = RawRing::new().map_err(|error| error.to_string())?;
+        let ring = RawRing::new().map_err(io::Error::other)?;
         let file = create_zero_filled(path, options)?;
         Ok(Self { ring, file, path: path.to_owned(), buffer, method, offset: 0 })
     }
@@ -71,14 +72,14 @@ impl DurableWriter {
     ///
     /// # Panics
     /// There are more bytes than the writer was created for.
-    pub fn write(&mut self, bytes: usize) -> Result<u64, String> {
+    pub fn write(&mut self, bytes: usize) -> io::Result<u64> {
         assert!(0 < bytes && bytes <= self.buffer.len(), "a write of {bytes} bytes");
         if self.offset + bytes as u64 > FILE_BYTES {
             self.offset = 0;
         }
         let began = Instant::now();
         let written = self.ring.write(&self.file, self.offset, &self.buffer, bytes, self.method);
-        written.map_err(|error| error.to_string())?;
+        written.map_err(io::Error::other)?;
         self.offset += bytes as u64;
         Ok(began.elapsed().as_nanos() as u64)
     }
@@ -107,7 +108,7 @@ pub struct FloorSettings {
 /// The measurement: running writer threads and a connection over loopback.
 pub struct Floor {
     starts: Vec<SyncSender<()>>,
-    results: Receiver<Result<u64, String>>,
+    results: Receiver<io::Result<u64>>,
     stream: TcpStream,
     request: Vec<u8>,
     response: Vec<u8>,
@@ -122,10 +123,10 @@ impl Floor {
     ///
     /// # Panics
     /// There are no writers.
-    pub fn start(settings: &FloorSettings) -> Result<Self, String> {
+    pub fn start(settings: &FloorSettings) -> io::Result<Self> {
         let FloorSettings { directory, writer_count, record_bytes, in_flight } = settings;
         assert!(*writer_count > 0, "somebody writes");
-        std::fs::create_dir_all(directory).map_err(|error| error.to_string())?;
+        std::fs::create_dir_all(directory)?;
         let method = Method::choose(directory)?;
         let record_count = (*in_flight).min(WRITE_BYTES_MAX / (record_bytes + 64)).max(1);
         let write_bytes = block_bytes(*record_bytes, record_count);
@@ -138,21 +139,22 @@ impl Floor {
             starts.push(start);
             // A ring belongs to the thread that created it.
             std::thread::spawn(move || {
-                let mut writer = DurableWriter::create_with(&path, write_bytes, method);
-                let opened = writer.as_ref().map(|_| 0).map_err(Clone::clone);
-                let mut is_open = sender.send(opened).is_ok();
+                let mut writer = match DurableWriter::create_with(&path, write_bytes, method) {
+                    Ok(writer) => writer,
+                    Err(error) => return drop(sender.send(Err(error))),
+                };
+                let mut is_open = sender.send(Ok(0)).is_ok();
                 while is_open && started.recv().is_ok() {
-                    let writer = writer.as_mut().map_err(|error| error.clone());
-                    is_open = sender.send(writer.and_then(|writer| writer.write(write_bytes))).is_ok();
+                    is_open = sender.send(writer.write(write_bytes)).is_ok();
                 }
             });
         }
         for _ in 0..*writer_count {
-            results.recv().map_err(|_| "a writer thread exited".to_owned())??;
+            results.recv().map_err(|_| io::Error::other("a writer thread exited"))??;
         }
         let (request, response) =
             (vec![7; REQUEST_BYTES + record_count * record_bytes], vec![7; ANSWER_BYTES]);
-        let stream = echo(request.len(), response.clone()).map_err(|error| error.to_string())?;
+        let stream = echo(request.len(), response.clone()).map_err(io::Error::other)?;
         Ok(Self { starts, results, stream, request, response, record_count })
     }
 
@@ -165,8 +167,8 @@ impl Floor {
     ///
     /// # Errors
     /// A write or the connection failed.
-    pub fn round(&mut self) -> Result<u64, String> {
-        let gone = || "a writer thread exited".to_owned();
+    pub fn round(&mut self) -> io::Result<u64> {
+        let gone = || io::Error::other("a writer thread exited");
         self.starts.iter().try_for_each(|start| start.send(()).map_err(|_| gone()))?;
         let mut times = vec![0; self.starts.len()];
         for time in &mut times {
@@ -176,7 +178,7 @@ impl Floor {
         let began = Instant::now();
         let sent =
             self.stream.write_all(&self.request).and_then(|()| self.stream.read_exact(&mut self.response));
-        sent.map_err(|error| format!("the loopback connection failed: {error}"))?;
+        sent.map_err(|error| io::Error::other(format!("the loopback connection failed: {error}")))?;
         Ok(times[times.len() / 2] + began.elapsed().as_nanos() as u64)
     }
 }

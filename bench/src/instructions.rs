@@ -5,6 +5,7 @@
 //! is in both counts.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -81,14 +82,15 @@ pub fn can_count() -> bool {
 ///
 /// # Errors
 /// valgrind or the program failed; the error is its text.
-pub fn count(program: &Path, arguments: &[&str]) -> Result<f64, String> {
+pub fn count(program: &Path, arguments: &[&str]) -> io::Result<f64> {
     let [few, many] = COUNTS.map(|times| instructions_of(program, arguments, times));
-    let difference =
-        many?.checked_sub(few?).ok_or("the longer run executed fewer instructions than the shorter one")?;
+    let difference = many?
+        .checked_sub(few?)
+        .ok_or_else(|| io::Error::other("the longer run executed fewer instructions than the shorter one"))?;
     Ok(difference as f64 / (COUNTS[1] - COUNTS[0]) as f64)
 }
 
-fn instructions_of(program: &Path, arguments: &[&str], times: u64) -> Result<u64, String> {
+fn instructions_of(program: &Path, arguments: &[&str], times: u64) -> io::Result<u64> {
     let output = Command::new("valgrind")
         .args(["--tool=cachegrind", "--cache-sim=no", "--cachegrind-out-file=/dev/null"])
         .arg(program)
@@ -96,10 +98,11 @@ fn instructions_of(program: &Path, arguments: &[&str], times: u64) -> Result<u64
         .arg(times.to_string())
         .stdin(Stdio::null())
         .output()
-        .map_err(|error| format!("valgrind: {error}"))?;
+        .map_err(|error| io::Error::other(format!("valgrind: {error}")))?;
     let text = String::from_utf8_lossy(&output.stderr);
     let counted = text.lines().find_map(total_in).filter(|_| output.status.success());
-    counted.ok_or_else(|| format!("valgrind exited with {}: {}", output.status, text.trim()))
+    counted
+        .ok_or_else(|| io::Error::other(format!("valgrind exited with {}: {}", output.status, text.trim())))
 }
 
 /// The number in `==123== I   refs:      1,234,567`.

@@ -5,6 +5,7 @@
 mod slices;
 
 use std::collections::BTreeMap;
+use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
 
@@ -181,7 +182,7 @@ fn tables(state: &State) -> Vec<TableUse> {
 ///
 /// # Errors
 /// There is no file for what is not in memory.
-pub fn run(settings: &Settings) -> Result<Vec<Measured>, String> {
+pub fn run(settings: &Settings) -> io::Result<Vec<Measured>> {
     assert!(settings.counts.is_sorted(), "an engine is only filled");
     let noise = crate::journal::text_noise(1 << 20);
     let processes = [("waiting", settings.waits_for.elements()), (WORKED, task(WORKED))];

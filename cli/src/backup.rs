@@ -302,7 +302,7 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
         cluster_name: arguments.cluster_name.clone(),
         document_store: arguments.document_store.clone(),
     };
-    let restored = restore.run(&Progress::default()).map_err(CliError::Other)?;
+    let restored = restore.run(&Progress::default()).map_err(CliError::other)?;
     restored.warnings.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
     let (identity, brokers) = (&restored.identity, &restored.brokers);
     if !brokers.contains(&identity.node_id) {

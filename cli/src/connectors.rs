@@ -58,7 +58,8 @@ pub fn run(arguments: Arguments) -> Result<(), CliError> {
     let (address, clock) = (connection.http_endpoint()?, Clock::system());
     let tls = connection.login.tls().map_err(CliError::other)?;
     let (login, url) = (connection.login.clone(), address.url());
-    let authorization = Arc::new(move || login.authorization(&address));
+    let authorization =
+        Arc::new(move || login.authorization(&address).map_err(BrokerError::without_response));
     // Each runtime needs its own connections, so the check does not share a client with the connectors.
     let broker = || {
         let transport = RemoteTransport::new(url.clone(), tls.clone(), authorization.clone(), clock.clone());

@@ -43,7 +43,9 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
             let mut corpus = Corpus::new(|model: &str| {
                 let path = root.join(model);
                 let path = if path.exists() { path } else { root.join("dmn-tck").join(model) };
-                std::fs::read(&path).map_err(|error| format!("{}: {error}", path.display()))
+                std::fs::read(&path).map_err(|error| {
+                    std::io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+                })
             });
             answer_lines(|line| corpus.answer_line(line))
         }

@@ -100,7 +100,7 @@ fn copied_segments(data_dir: &Path, kind: &str) -> Option<String> {
 
 /// The I/O backend for one shard per core. Also returns why that cannot be io_uring if a single ring works.
 fn choice_for_all(choice: IoChoice) -> Result<(BackendChoice, Option<String>), CliError> {
-    let factory = IoFactory::new(choice.into(), core_count(), IO_DEPTH).map_err(CliError::Other)?;
+    let factory = IoFactory::new(choice.into(), core_count(), IO_DEPTH).map_err(CliError::other)?;
     let is_lacking = choice != IoChoice::Portable && factory.backend() == Backend::Portable;
     let lack = factory.probe.diagnosis.clone();
     // If no ring works at all, the diagnosis itself says so.

@@ -37,7 +37,7 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
             output::line(line);
         }
     });
-    let found = inspected.map_err(CliError::Other)?;
+    let found = inspected.map_err(CliError::other)?;
     let report = &found.report;
     if inspect.records {
         json::start_stream();

@@ -4,7 +4,7 @@ use clap::Args;
 use tidemill_core::address::BrokerAddress;
 use tidemill_core::exit::ExitCode;
 use tidemill_grpc::InTopic;
-use tidemill_load::{Connector, LoadOptions, run as run_load};
+use tidemill_load::{Connector, LoadError, LoadOptions, run as run_load};
 use tonic::transport::Endpoint;
 
 use super::connection::{Connection, block_on};
@@ -21,16 +21,16 @@ pub struct Arguments {
 }
 
 impl Connector for Login {
-    fn endpoint(&self, broker: &BrokerAddress) -> Result<Endpoint, String> {
-        Login::endpoint(self, broker)
+    fn endpoint(&self, broker: &BrokerAddress) -> Result<Endpoint, LoadError> {
+        Login::endpoint(self, broker).map_err(LoadError::Option)
     }
 
-    fn in_topic(&self, topic: Option<&str>, broker: &BrokerAddress) -> Result<InTopic, String> {
-        Login::in_topic(self, topic, broker)
+    fn in_topic(&self, topic: Option<&str>, broker: &BrokerAddress) -> Result<InTopic, LoadError> {
+        Login::in_topic(self, topic, broker).map_err(LoadError::Option)
     }
 
-    fn authorization(&self, broker: &BrokerAddress) -> Result<Option<String>, String> {
-        Login::authorization(self, broker)
+    fn authorization(&self, broker: &BrokerAddress) -> Result<Option<String>, LoadError> {
+        Login::authorization(self, broker).map_err(LoadError::Option)
     }
 }
 

@@ -175,7 +175,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         .iter()
         .map(|path| files::read_model(path))
         .collect::<Result<_, _>>()?;
-    let mut replay = Replay::new(models, options).map_err(CliError::Other)?;
+    let mut replay = Replay::new(models, options).map_err(CliError::other)?;
     let problems = std::thread::scope(|scope| {
         let (sender, receiver) = sync_channel(QUEUED_MAX);
         let reader = scope.spawn(move || record(arguments, &sender));
@@ -231,7 +231,7 @@ pub fn save(SaveArguments { key, file, source }: &SaveArguments) -> Result<(), C
             String::from_utf8_lossy(&connection.get_bytes(&format!("/v2/process-instances/{key}/test-case"))?)
                 .into_owned()
         }
-        None => replay::test_case(&*find(source, *key)?, &source.masks()).map_err(CliError::Other)?,
+        None => replay::test_case(&*find(source, *key)?, &source.masks()).map_err(CliError::other)?,
     };
     match file {
         None => output::write_line(text.trim_end()),

@@ -74,7 +74,9 @@ fn run_file(runner: &mut Runner, path: &Path, filter: &str) -> Vec<Outcome> {
         seconds,
         failure,
     };
-    let read = std::fs::read(path).map_err(|error| error.to_string()).and_then(|bytes| cases::read(&bytes));
+    let read = std::fs::read(path)
+        .map_err(|error| error.to_string())
+        .and_then(|bytes| cases::read(&bytes).map_err(|error| error.to_string()));
     let cases = match read {
         Ok(cases) => cases,
         Err(error) => {

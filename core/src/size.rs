@@ -6,6 +6,8 @@ use std::str::FromStr;
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
+use crate::InvalidValue;
+
 /// Names of the units, for powers of 1024.
 const UNITS: [&str; 5] = ["bytes", "KiB", "MiB", "GiB", "TiB"];
 
@@ -29,18 +31,21 @@ impl<const POWER: usize> Size<POWER> {
     ///
     /// # Errors
     /// The text is not a size, or is out of range.
-    pub fn within<const MIN: usize, const MAX: usize>(text: &str) -> Result<usize, String> {
+    pub fn within<const MIN: usize, const MAX: usize>(text: &str) -> Result<usize, InvalidValue> {
         let count = usize::try_from(text.parse::<Self>()?.0).ok().filter(|count| (MIN..=MAX).contains(count));
-        count.ok_or_else(|| format!("expected {MIN} to {MAX} {}", UNITS[POWER]))
+        count.ok_or_else(|| InvalidValue(format!("expected {MIN} to {MAX} {}", UNITS[POWER])))
     }
 }
 
 impl<const POWER: usize> FromStr for Size<POWER> {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let invalid = || {
-            format!("expected a whole number of {}, or one with a unit, such as 512M or 2GiB", UNITS[POWER])
+            InvalidValue(format!(
+                "expected a whole number of {}, or one with a unit, such as 512M or 2GiB",
+                UNITS[POWER]
+            ))
         };
         let text = text.trim();
         let text = text.strip_prefix('+').unwrap_or(text);
@@ -59,7 +64,9 @@ impl<const POWER: usize> FromStr for Size<POWER> {
         if bytes % unit_bytes != 0 {
             return Err(invalid());
         }
-        u64::try_from(bytes / unit_bytes).map(Self).map_err(|_| "the size is too large".to_owned())
+        u64::try_from(bytes / unit_bytes)
+            .map(Self)
+            .map_err(|_| InvalidValue("the size is too large".to_owned()))
     }
 }
 
@@ -118,8 +125,8 @@ mod tests {
     fn a_plain_number_has_the_unit_of_its_setting() {
         assert_eq!("16".parse::<KibCount>(), Ok(Size(16)));
         assert_eq!("16MiB".parse::<KibCount>(), Ok(Size(16 << 10)));
-        assert!("1500B".parse::<KibCount>().unwrap_err().contains("whole number of KiB"));
+        assert!("1500B".parse::<KibCount>().unwrap_err().0.contains("whole number of KiB"));
         assert_eq!(MibCount::within::<0, 2048>("2G"), Ok(2048));
-        assert_eq!(MibCount::within::<0, 2047>("2G"), Err("expected 0 to 2047 MiB".to_owned()));
+        assert_eq!(MibCount::within::<0, 2047>("2G"), Err(InvalidValue("expected 0 to 2047 MiB".to_owned())));
     }
 }

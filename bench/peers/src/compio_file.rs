@@ -1,5 +1,6 @@
 //! compio: a `File` on its io_uring driver with O_DIRECT over a zero-filled file; `write_at`, then `sync_data`.
 
+use std::io;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -8,7 +9,7 @@ use compio::io::AsyncWriteAt;
 use tidemill_core::io::AlignedBuffer;
 
 use tidemill_bench::journal::{
-    FILE_BYTES, Meter, Payloads, Round, Subject, Work, fill_frames, frames_bytes, create_zero_filled,
+    FILE_BYTES, Meter, Payloads, Round, Subject, Work, create_zero_filled, fill_frames, frames_bytes,
 };
 
 /// `O_DIRECT` of Linux on x86-64 and most other architectures.
@@ -30,7 +31,7 @@ impl IoBuf for Owned {
 }
 
 impl Compio {
-    pub(super) fn new(work: &Work) -> Result<Self, String> {
+    pub(super) fn new(work: &Work) -> io::Result<Self> {
         let path = work.directory.join("compio");
         let options = tidemill_core::io::OpenOptions { write: true, create: true, ..Default::default() };
         create_zero_filled(&path, options)?;
@@ -43,10 +44,10 @@ impl Subject for Compio {
         "compio".to_owned()
     }
 
-    fn round(&mut self, time: Duration) -> Result<Round, String> {
-        let runtime = compio::runtime::Runtime::new().map_err(|error| error.to_string())?;
+    fn round(&mut self, time: Duration) -> io::Result<Round> {
+        let runtime = compio::runtime::Runtime::new()?;
         let run = run(self.path.clone(), self.work.clone(), self.bytes, time);
-        runtime.block_on(run).map_err(|error| error.to_string())
+        runtime.block_on(run).map_err(|error| io::Error::other(error.to_string()))
     }
 }
 

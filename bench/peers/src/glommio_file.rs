@@ -1,5 +1,6 @@
 //! glommio: `DmaFile` over a zero-filled file, `write_at`, then `fdatasync`.
 
+use std::io;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -7,7 +8,7 @@ use glommio::io::OpenOptions;
 use glommio::{LocalExecutorBuilder, Placement};
 
 use tidemill_bench::journal::{
-    FILE_BYTES, Meter, Payloads, Round, Subject, Work, fill_frames, frames_bytes, create_zero_filled,
+    FILE_BYTES, Meter, Payloads, Round, Subject, Work, create_zero_filled, fill_frames, frames_bytes,
 };
 
 pub(super) struct Glommio {
@@ -16,7 +17,7 @@ pub(super) struct Glommio {
 }
 
 impl Glommio {
-    pub(super) fn new(work: &Work) -> Result<Self, String> {
+    pub(super) fn new(work: &Work) -> io::Result<Self> {
         let path = work.directory.join("glommio");
         let options = tidemill_core::io::OpenOptions { write: true, create: true, ..Default::default() };
         create_zero_filled(&path, options)?;
@@ -29,18 +30,18 @@ impl Subject for Glommio {
         "glommio".to_owned()
     }
 
-    fn round(&mut self, time: Duration) -> Result<Round, String> {
+    fn round(&mut self, time: Duration) -> io::Result<Round> {
         let (path, work) = (self.path.clone(), self.work.clone());
         let executor = LocalExecutorBuilder::new(Placement::Unbound)
             .spawn(move || run(path, work, time))
-            .map_err(|error| error.to_string())?;
-        executor.join().map_err(|error| error.to_string())?
+            .map_err(|error| io::Error::other(error.to_string()))?;
+        executor.join().map_err(|error| io::Error::other(error.to_string()))?
     }
 }
 
-async fn run(path: PathBuf, work: Work, time: Duration) -> Result<Round, String> {
+async fn run(path: PathBuf, work: Work, time: Duration) -> io::Result<Round> {
     let opened = OpenOptions::new().read(true).write(true).dma_open(&path).await;
-    let file = opened.map_err(|error| error.to_string())?;
+    let file = opened.map_err(|error| io::Error::other(error.to_string()))?;
     let payloads = Payloads::new(work.record_bytes, work.in_flight);
     let bytes = frames_bytes(work.record_bytes, work.in_flight);
     let (mut offset, mut number) = (0, 0);
@@ -52,14 +53,15 @@ async fn run(path: PathBuf, work: Work, time: Duration) -> Result<Round, String>
         if offset + bytes as u64 > FILE_BYTES {
             offset = 0;
         }
-        let written = file.write_at(buffer, offset).await.map_err(|error| error.to_string())?;
+        let written =
+            file.write_at(buffer, offset).await.map_err(|error| io::Error::other(error.to_string()))?;
         assert_eq!(written, bytes, "a short write");
-        file.fdatasync().await.map_err(|error| error.to_string())?;
+        file.fdatasync().await.map_err(|error| io::Error::other(error.to_string()))?;
         offset += bytes as u64;
         number += work.in_flight as u64;
         meter.acknowledged(sent, work.in_flight);
     }
     let round = meter.finish(work.record_bytes, 0);
-    file.close().await.map_err(|error| error.to_string())?;
+    file.close().await.map_err(|error| io::Error::other(error.to_string()))?;
     Ok(round)
 }

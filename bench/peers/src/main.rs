@@ -9,6 +9,7 @@ mod glommio_file;
 mod okaywal_log;
 mod raft_engine_log;
 
+use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -36,13 +37,13 @@ fn measure() -> Result<(), String> {
         round_time: Duration::from_millis(number(round_ms)?.into()),
         ..Settings::new(Path::new(directory))
     };
-    let report = run(&settings, all)?.report();
+    let report = run(&settings, all).map_err(|error| error.to_string())?.report();
     println!("{}", report.to_text());
     std::fs::write(file, report.to_json().to_string()).map_err(|error| format!("{file}: {error}"))
 }
 
 /// All other libraries.
-fn all(work: &Work) -> Result<Vec<Box<dyn Subject>>, String> {
+fn all(work: &Work) -> io::Result<Vec<Box<dyn Subject>>> {
     Ok(vec![
         Box::new(glommio_file::Glommio::new(work)?),
         Box::new(compio_file::Compio::new(work)?),
@@ -56,7 +57,7 @@ trait Commit {
     fn name(&self) -> &'static str;
 
     /// Makes `count` records durable. The first has the number `first`.
-    fn commit(&mut self, first: u64, payloads: &Payloads, count: usize) -> Result<(), String>;
+    fn commit(&mut self, first: u64, payloads: &Payloads, count: usize) -> io::Result<()>;
 }
 
 /// Measures a library with a blocking commit.
@@ -83,7 +84,7 @@ impl<C: Commit> Subject for BlockingSubject<C> {
         self.commit.name().to_owned()
     }
 
-    fn round(&mut self, time: Duration) -> Result<Round, String> {
+    fn round(&mut self, time: Duration) -> io::Result<Round> {
         let mut meter = Meter::start(time);
         while !meter.is_over() {
             let sent = Instant::now();

@@ -1,5 +1,7 @@
 //! okaywal: one group of chunks per commit.
 
+use std::io;
+
 use tidemill_bench::journal::{Payloads, Work};
 
 use crate::Commit;
@@ -25,10 +27,10 @@ impl okaywal::LogManager for NoCheckpoint {
 }
 
 impl OkayWal {
-    pub(super) fn new(work: &Work) -> Result<Self, String> {
+    pub(super) fn new(work: &Work) -> io::Result<Self> {
         let directory = work.directory.join("okaywal");
         let log = okaywal::WriteAheadLog::recover(directory, NoCheckpoint);
-        log.map(Self).map_err(|error| error.to_string())
+        log.map(Self)
     }
 }
 
@@ -37,12 +39,11 @@ impl Commit for OkayWal {
         "okaywal"
     }
 
-    fn commit(&mut self, _first: u64, payloads: &Payloads, count: usize) -> Result<(), String> {
-        let text = |error: std::io::Error| error.to_string();
-        let mut entry = self.0.begin_entry().map_err(text)?;
+    fn commit(&mut self, _first: u64, payloads: &Payloads, count: usize) -> io::Result<()> {
+        let mut entry = self.0.begin_entry()?;
         for number in 0..count {
-            entry.write_chunk(payloads.get(number)).map_err(text)?;
+            entry.write_chunk(payloads.get(number))?;
         }
-        entry.commit().map(drop).map_err(text)
+        entry.commit().map(drop)
     }
 }

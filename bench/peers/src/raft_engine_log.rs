@@ -1,5 +1,7 @@
 //! raft-engine: one synced batch of entries per commit. It also indexes the entries.
 
+use std::io;
+
 use protobuf::well_known_types::BytesValue;
 
 use tidemill_bench::journal::{Payloads, Work};
@@ -25,10 +27,11 @@ impl raft_engine::MessageExt for Numbered {
 }
 
 impl RaftEngine {
-    pub(super) fn new(work: &Work) -> Result<Self, String> {
+    pub(super) fn new(work: &Work) -> io::Result<Self> {
         let dir = work.directory.join("raft-engine").to_string_lossy().into_owned();
         let config = raft_engine::Config { dir, ..raft_engine::Config::default() };
-        let engine = raft_engine::Engine::open(config).map_err(|error| error.to_string())?;
+        let engine =
+            raft_engine::Engine::open(config).map_err(|error| io::Error::other(error.to_string()))?;
         Ok(Self { engine, batch: raft_engine::LogBatch::default(), next_compaction: 1 << 18 })
     }
 }
@@ -38,8 +41,8 @@ impl Commit for RaftEngine {
         "raft-engine"
     }
 
-    fn commit(&mut self, first: u64, payloads: &Payloads, count: usize) -> Result<(), String> {
-        let text = |error: raft_engine::Error| error.to_string();
+    fn commit(&mut self, first: u64, payloads: &Payloads, count: usize) -> io::Result<()> {
+        let text = |error: raft_engine::Error| io::Error::other(error.to_string());
         let entry = |number: usize| {
             let mut value = payloads.get(number).to_vec();
             value[..8].copy_from_slice(&(first + number as u64).to_le_bytes());

@@ -2,6 +2,7 @@
 //! stores nothing. There is neither disk access nor sleep.
 
 use std::hint::black_box;
+use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -93,7 +94,7 @@ pub fn measure_encoding(
     record_sizes: &[usize],
     in_flight: &[usize],
     rounds: usize,
-) -> Result<Report, String> {
+) -> io::Result<Report> {
     let mut groups = Vec::new();
     for &record_bytes in record_sizes {
         for &count in in_flight {
@@ -154,38 +155,38 @@ impl LoneJournal {
         backend: BackendChoice,
         record_bytes: usize,
         in_flight: usize,
-    ) -> Result<Self, String> {
-        let (inner, _) = open_io(backend, 32).map_err(|error| error.to_string())?;
+    ) -> io::Result<Self> {
+        let (inner, _) = open_io(backend, 32).map_err(io::Error::other)?;
         let mut io = Discarding { inner, finished: Vec::with_capacity(32) };
         let mut options = Options::new(Identity { cluster: 1, partition: 1 }, Token::new(1, 0));
         options.segment_bytes_min = options.segment_bytes_max;
-        let (journal, _) = Journal::open(&mut io, directory, options).map_err(|error| error.to_string())?;
+        let (journal, _) = Journal::open(&mut io, directory, options).map_err(io::Error::other)?;
         let payloads = Payloads::new(record_bytes, in_flight);
         Ok(Self { io, journal, payloads, completions: Vec::with_capacity(64) })
     }
 
     /// Appends records and waits until they are completed.
-    fn append(&mut self, record_count: usize) -> Result<(), String> {
+    fn append(&mut self, record_count: usize) -> io::Result<()> {
         let Self { io, journal, payloads, completions } = self;
         let mut left = record_count;
         while left > 0 || !journal.is_idle() {
             while left > 0 && journal.can_begin_entry() {
                 let position = journal.next_position();
                 let appended = journal.append(Term::new(1), position, payloads.next(), 1);
-                appended.map_err(|error| error.to_string())?;
+                appended.map_err(io::Error::other)?;
                 left -= 1;
             }
-            journal.submit(io, 0).map_err(|error| error.to_string())?;
-            io.poll(completions).map_err(|error| error.to_string())?;
+            journal.submit(io, 0).map_err(io::Error::other)?;
+            io.poll(completions).map_err(io::Error::other)?;
             for completion in completions.drain(..) {
-                journal.on_completion(io, completion).map_err(|error| error.to_string())?;
+                journal.on_completion(io, completion).map_err(io::Error::other)?;
             }
         }
         Ok(())
     }
 }
 
-fn measure(directory: &Path, record_bytes: usize, in_flight: usize, rounds: usize) -> Result<f64, String> {
+fn measure(directory: &Path, record_bytes: usize, in_flight: usize, rounds: usize) -> io::Result<f64> {
     let mut lone = LoneJournal::open(directory, BackendChoice::Auto, record_bytes, in_flight)?;
     record_ns(record_bytes, in_flight, rounds, |batches| {
         (0..batches).try_for_each(|_| lone.append(in_flight))?;
@@ -211,8 +212,8 @@ fn record_ns(
     record_bytes: usize,
     in_flight: usize,
     rounds: usize,
-    mut work: impl FnMut(usize) -> Result<(), String>,
-) -> Result<f64, String> {
+    mut work: impl FnMut(usize) -> io::Result<()>,
+) -> io::Result<f64> {
     assert!(rounds > 0 && in_flight > 0, "something to measure");
     let batches = (ROUND_BYTES / (record_bytes * in_flight)).clamp(1, 16_384);
     let mut results = Vec::with_capacity(rounds);

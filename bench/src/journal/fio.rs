@@ -1,6 +1,7 @@
 //! fio, if it is installed: writes of the same size as `raw`, one at a time, each with `O_DSYNC`. It checks our numbers
 //! with a well-known tool.
 
+use std::io;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -20,7 +21,7 @@ pub(super) struct Fio {
 
 impl Fio {
     /// Returns `None` if fio is not installed.
-    pub(super) fn new(work: &Work) -> Result<Option<Self>, String> {
+    pub(super) fn new(work: &Work) -> io::Result<Option<Self>> {
         if !Command::new("fio").arg("--version").output().is_ok_and(|output| output.status.success()) {
             return Ok(None);
         }
@@ -35,7 +36,7 @@ impl Subject for Fio {
         "fio".to_owned()
     }
 
-    fn round(&mut self, time: Duration) -> Result<Round, String> {
+    fn round(&mut self, time: Duration) -> io::Result<Round> {
         let Work { record_bytes, in_flight, direct, .. } = self.work;
         let output = Command::new("fio")
             .args(["--name=journal", "--rw=write", "--ioengine=io_uring", "--iodepth=1", "--sync=dsync"])
@@ -46,12 +47,13 @@ impl Subject for Fio {
             .arg(format!("--direct={}", u8::from(direct)))
             .arg(format!("--runtime={}ms", time.as_millis()))
             .output()
-            .map_err(|error| error.to_string())?;
+            .map_err(io::Error::other)?;
         if !output.status.success() {
-            return Err(String::from_utf8_lossy(&output.stderr).into_owned());
+            return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).into_owned()));
         }
-        let report = serde_json::from_slice(&output.stdout).map_err(|error| error.to_string())?;
-        read(&report, record_bytes, in_flight).ok_or_else(|| "a value is missing from its report".to_owned())
+        let report = serde_json::from_slice(&output.stdout).map_err(io::Error::other)?;
+        read(&report, record_bytes, in_flight)
+            .ok_or_else(|| io::Error::other("a value is missing from its report"))
     }
 }
 

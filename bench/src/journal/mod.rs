@@ -30,11 +30,13 @@ mod recovery;
 mod report;
 mod tidemill;
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use tidemill_core::InvalidValue;
 use tidemill_core::io::sim::SimRandom;
-use tidemill_core::io::{BackendChoice, DurableMethod, IoError, open_io};
+use tidemill_core::io::{BackendChoice, DurableMethod, open_io};
 use tidemill_journal::PACKED_HEADER_BYTES;
 use tidemill_journal::calibrate::{Calibration, calibrate};
 
@@ -99,27 +101,31 @@ impl Settings {
     ///
     /// # Errors
     /// The text says what is wrong.
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), InvalidValue> {
         let Self { rounds, round_time, record_bytes, in_flight, .. } = self;
         if *rounds == 0 || round_time.is_zero() {
-            return Err(
-                "at least one round is required, and a round must last at least one millisecond".into()
-            );
+            return Err(InvalidValue(
+                "at least one round is required, and a round must last at least one millisecond".to_owned(),
+            ));
         }
         if record_bytes.is_empty() || record_bytes.contains(&0) || in_flight.is_empty() {
-            return Err("the record size and the number of records in flight must be at least 1".into());
+            return Err(InvalidValue(
+                "the record size and the number of records in flight must be at least 1".to_owned(),
+            ));
         }
         let is_divisible = |count: usize| count == 1 || (count > 0 && count.is_multiple_of(4));
         if let Some(count) = in_flight.iter().find(|count| !is_divisible(**count)) {
-            return Err(format!("the number of records in flight must be 1 or a multiple of 4, not {count}"));
+            return Err(InvalidValue(format!(
+                "the number of records in flight must be 1 or a multiple of 4, not {count}"
+            )));
         }
         let most = |list: &[usize]| list.iter().copied().max().unwrap_or(0);
         let entry_bytes = most(record_bytes).saturating_add(PACKED_HEADER_BYTES);
         if entry_bytes.saturating_mul(most(in_flight)) > IN_FLIGHT_BYTES_MAX {
             let most = IN_FLIGHT_BYTES_MAX / 1024 / 1024;
-            return Err(format!(
+            return Err(InvalidValue(format!(
                 "the records in flight must not exceed {most} MiB in total, including their headers"
-            ));
+            )));
         }
         Ok(())
     }
@@ -134,7 +140,7 @@ pub trait Subject {
     ///
     /// # Errors
     /// The disk or the library failed.
-    fn round(&mut self, time: Duration) -> Result<Round, String>;
+    fn round(&mut self, time: Duration) -> io::Result<Round>;
 }
 
 /// The workload of a subject.
@@ -166,13 +172,13 @@ impl Work {
 }
 
 /// Creates the subjects that use other libraries.
-pub type Peers = fn(&Work) -> Result<Vec<Box<dyn Subject>>, String>;
+pub type Peers = fn(&Work) -> io::Result<Vec<Box<dyn Subject>>>;
 
 /// No other libraries.
 ///
 /// # Errors
 /// Never.
-pub fn no_peers(_: &Work) -> Result<Vec<Box<dyn Subject>>, String> {
+pub fn no_peers(_: &Work) -> io::Result<Vec<Box<dyn Subject>>> {
     Ok(Vec::new())
 }
 
@@ -180,12 +186,11 @@ pub fn no_peers(_: &Work) -> Result<Vec<Box<dyn Subject>>, String> {
 ///
 /// # Errors
 /// The directory is not writable, or a subject failed; the text names it.
-pub fn run(settings: &Settings, peers: Peers) -> Result<Comparisons, String> {
-    settings.check()?;
-    let text = |error: IoError| error.to_string();
+pub fn run(settings: &Settings, peers: Peers) -> io::Result<Comparisons> {
+    settings.check().map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
     let calibration = {
-        let (mut io, _) = open_io(BackendChoice::Auto, 32).map_err(|error| error.to_string())?;
-        calibrate(&mut *io, &settings.directory).map_err(text)?
+        let (mut io, _) = open_io(BackendChoice::Auto, 32).map_err(io::Error::other)?;
+        calibrate(&mut *io, &settings.directory)?
     };
     let calibration = Calibration {
         depth: settings.depth.unwrap_or(calibration.depth),
@@ -208,12 +213,7 @@ pub fn run(settings: &Settings, peers: Peers) -> Result<Comparisons, String> {
     Ok(Comparisons { method, direct, depth, overlap_bytes, rounds: settings.rounds, points })
 }
 
-fn run_point(
-    settings: &Settings,
-    work: &Work,
-    calibration: &Calibration,
-    peers: Peers,
-) -> Result<Point, String> {
+fn run_point(settings: &Settings, work: &Work, calibration: &Calibration, peers: Peers) -> io::Result<Point> {
     let mut subjects = subjects_of(work, calibration)?;
     subjects.extend(peers(work)?);
     let only = &settings.only;
@@ -225,7 +225,7 @@ fn run_point(
     let mut equal = None;
     for subject in &mut subjects {
         let warm = subject.round((settings.round_time / 4).min(WARM_UP_MAX));
-        let warm = warm.map_err(|error| format!("{}: {error}", subject.name()))?;
+        let warm = warm.map_err(|error| io::Error::other(format!("{}: {error}", subject.name())))?;
         if subject.name() == "tidemill" && work.in_flight > 1 && work.total_bytes.is_none() {
             equal = Some(raw_equal(work, &warm)?);
         }
@@ -244,14 +244,14 @@ fn run_point(
         for &at in &order {
             let (name, rounds) = &mut rounds[at];
             let round = subjects[at].round(settings.round_time);
-            rounds.push(round.map_err(|error| format!("{name}: {error}"))?);
+            rounds.push(round.map_err(|error| io::Error::other(format!("{name}: {error}")))?);
         }
     }
     Ok(Point::new(work.record_bytes, work.in_flight, rounds))
 }
 
 /// The bare ring with writes of the same size and concurrency as the journal's.
-fn raw_equal(work: &Work, round: &Round) -> Result<raw::Raw, String> {
+fn raw_equal(work: &Work, round: &Round) -> io::Result<raw::Raw> {
     let (writes, concurrency) = round.writes.expect("the journal counts its writes");
     let is_one_step = matches!(work.method, DurableMethod::RwfDsync | DurableMethod::OpenDsync);
     let depth = if is_one_step { (concurrency.round() as usize).clamp(1, 8) } else { 1 };
@@ -261,7 +261,7 @@ fn raw_equal(work: &Work, round: &Round) -> Result<raw::Raw, String> {
     raw::Raw::new(work, raw::Setup { name: "raw-equal", filling, method: work.method, depth, count })
 }
 
-fn subjects_of(work: &Work, calibration: &Calibration) -> Result<Vec<Box<dyn Subject>>, String> {
+fn subjects_of(work: &Work, calibration: &Calibration) -> io::Result<Vec<Box<dyn Subject>>> {
     let raw = |name, filling, method, depth| {
         raw::Raw::new(work, raw::Setup { name, filling, method, depth, count: None })
             .map(|raw| Box::new(raw) as Box<dyn Subject>)

@@ -2,6 +2,7 @@
 //! same prepared buffer each time. `raw-copied` first copies each record into the buffer. `raw-framed` also adds
 //! headers and checksums, as any log must.
 
+use std::io;
 use std::time::{Duration, Instant};
 
 use tidemill_core::io::{AlignedBuffer, DurableMethod, File, Files, OpenOptions, RealFiles};
@@ -51,13 +52,13 @@ pub(crate) struct Setup {
 }
 
 impl Raw {
-    pub(crate) fn new(work: &Work, setup: Setup) -> Result<Self, String> {
+    pub(crate) fn new(work: &Work, setup: Setup) -> io::Result<Self> {
         let Setup { name, filling, method, depth, count } = setup;
         assert!(count.is_some() || work.in_flight.is_multiple_of(depth), "equal parts");
         let count = count.unwrap_or(work.in_flight / depth);
         assert!(count > 0 && count <= work.in_flight, "{count} records in a write");
         assert!(depth == 1 || filling == Filling::Prepared, "filled buffers are for one write at a time");
-        RealFiles.create_directories(&work.directory).map_err(|error| error.to_string())?;
+        RealFiles.create_directories(&work.directory)?;
         let path = work.directory.join(name);
         let dsync = method == DurableMethod::OpenDsync;
         let options =
@@ -69,7 +70,7 @@ impl Raw {
         };
         let mut buffer = AlignedBuffer::new(length);
         buffer.copy_from_slice(&random_bytes(length));
-        let ring = RawRing::new().map_err(|error| error.to_string())?;
+        let ring = RawRing::new().map_err(io::Error::other)?;
         let payloads = Payloads::new(work.record_bytes, work.in_flight);
         Ok(Self { setup, ring, file, buffer, length, offset: 0, work: work.clone(), payloads, count })
     }
@@ -93,7 +94,7 @@ impl Raw {
     }
 
     /// Measures a round with several concurrent writes.
-    fn round_concurrent(&mut self, mut meter: Meter) -> Result<Round, String> {
+    fn round_concurrent(&mut self, mut meter: Meter) -> io::Result<Round> {
         let count = self.count;
         let mut sent = vec![Instant::now(); self.setup.depth];
         let mut written = 0;
@@ -116,7 +117,7 @@ impl Raw {
                 Some(Self::next_offset(offset, length))
             },
         );
-        done.map_err(|error| error.to_string())?;
+        done.map_err(io::Error::other)?;
         Ok(meter.finish(self.work.record_bytes, written))
     }
 }
@@ -132,16 +133,15 @@ pub(crate) fn block_bytes(record_bytes: usize, count: usize) -> usize {
 }
 
 /// Creates a file filled with zeros and syncs it.
-pub fn create_zero_filled(path: &std::path::Path, options: OpenOptions) -> Result<File, String> {
-    let text = |error: tidemill_core::io::IoError| error.to_string();
-    let file = RealFiles.open(path, OpenOptions { dsync: false, ..options }).map_err(text)?;
-    RealFiles.allocate(&file, FILE_BYTES).map_err(text)?;
+pub fn create_zero_filled(path: &std::path::Path, options: OpenOptions) -> io::Result<File> {
+    let file = RealFiles.open(path, OpenOptions { dsync: false, ..options })?;
+    RealFiles.allocate(&file, FILE_BYTES)?;
     let zeros = AlignedBuffer::new(1024 * 1024);
     for offset in (0..FILE_BYTES).step_by(zeros.len()) {
-        RealFiles.write_at(&file, offset, &zeros).map_err(text)?;
+        RealFiles.write_at(&file, offset, &zeros)?;
     }
-    RealFiles.sync_data(&file).map_err(text)?;
-    RealFiles.open(path, options).map_err(text)
+    RealFiles.sync_data(&file)?;
+    Ok(RealFiles.open(path, options)?)
 }
 
 impl Subject for Raw {
@@ -149,7 +149,7 @@ impl Subject for Raw {
         self.setup.name.to_owned()
     }
 
-    fn round(&mut self, time: Duration) -> Result<Round, String> {
+    fn round(&mut self, time: Duration) -> io::Result<Round> {
         let mut meter = self.work.meter(time);
         if self.setup.depth > 1 {
             return self.round_concurrent(meter);
@@ -165,7 +165,7 @@ impl Subject for Raw {
             }
             self.ring
                 .write(&self.file, offset, &self.buffer, self.length, self.setup.method)
-                .map_err(|error| error.to_string())?;
+                .map_err(io::Error::other)?;
             written += self.length as u64;
             meter.acknowledged(sent, self.count);
         }

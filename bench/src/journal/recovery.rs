@@ -1,12 +1,11 @@
 //! The speed of recovery, compared with a sequential read of the same files.
 
+use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use tidemill_core::ids::Term;
-use tidemill_core::io::{
-    AlignedBuffer, BackendChoice, Files, IoError, OpenOptions, RealFiles, Token, open_io,
-};
+use tidemill_core::io::{AlignedBuffer, BackendChoice, Files, OpenOptions, RealFiles, Token, open_io};
 use tidemill_journal::{AppendError, Identity, Journal, Options};
 
 use crate::report::{Figure, Group, Report, Row};
@@ -27,7 +26,7 @@ struct Measured {
 ///
 /// # Errors
 /// An operation failed; the error is its text.
-pub fn measure_recovery(directory: &Path, bytes: u64, entry_sizes: &[usize]) -> Result<Report, String> {
+pub fn measure_recovery(directory: &Path, bytes: u64, entry_sizes: &[usize]) -> io::Result<Report> {
     let group = |entry_bytes: &usize| {
         let directory = directory.join(format!("recovery-bench-{}", std::process::id()));
         let measured = measure(&directory, bytes, *entry_bytes);
@@ -44,39 +43,38 @@ pub fn measure_recovery(directory: &Path, bytes: u64, entry_sizes: &[usize]) -> 
     Ok(Report {
         subject: "journal",
         about: format!("Recovery of a {} MB log, by entry size.", bytes / 1_000_000),
-        groups: entry_sizes.iter().map(group).collect::<Result<_, String>>()?,
+        groups: entry_sizes.iter().map(group).collect::<io::Result<_>>()?,
         ..Report::default()
     })
 }
 
-fn measure(directory: &Path, bytes: u64, entry_bytes: usize) -> Result<Measured, String> {
+fn measure(directory: &Path, bytes: u64, entry_bytes: usize) -> io::Result<Measured> {
     let options = Options::new(Identity { cluster: 1, partition: 1 }, Token::new(1, 0));
     let entry_count = write(directory, &options, bytes, entry_bytes)?;
-    let text = |error: IoError| error.to_string();
     let start = Instant::now();
     let mut read_bytes = 0;
     let mut buffer = AlignedBuffer::new(1024 * 1024);
-    for entry in RealFiles.list(directory).map_err(text)? {
+    for entry in RealFiles.list(directory)? {
         let direct = OpenOptions { direct: true, ..OpenOptions::default() };
-        let file = RealFiles.open(&directory.join(&entry.name), direct).map_err(text)?;
+        let file = RealFiles.open(&directory.join(&entry.name), direct)?;
         let mut offset = 0;
         while offset < entry.length {
-            offset += RealFiles.read_at(&file, offset, &mut buffer).map_err(text)? as u64;
+            offset += RealFiles.read_at(&file, offset, &mut buffer)? as u64;
         }
         read_bytes += offset;
     }
     let read_time = start.elapsed();
     let start = Instant::now();
-    let recovered = Journal::recover(&RealFiles, directory, &options).map_err(|error| error.to_string())?;
+    let recovered = Journal::recover(&RealFiles, directory, &options).map_err(io::Error::other)?;
     let recovery_time = start.elapsed();
     assert_eq!(recovered.report.last_index, entry_count, "all entries are recovered");
     Ok(Measured { bytes: read_bytes, entry_count, read_time, recovery_time })
 }
 
-fn write(directory: &Path, options: &Options, bytes: u64, entry_bytes: usize) -> Result<u64, String> {
-    let (mut io, _) = open_io(BackendChoice::Auto, 32).map_err(|error| error.to_string())?;
+fn write(directory: &Path, options: &Options, bytes: u64, entry_bytes: usize) -> io::Result<u64> {
+    let (mut io, _) = open_io(BackendChoice::Auto, 32).map_err(io::Error::other)?;
     let opened = Journal::open(&mut *io, directory, options.clone());
-    let (mut journal, _) = opened.map_err(|error| error.to_string())?;
+    let (mut journal, _) = opened.map_err(io::Error::other)?;
     let payload = super::load::random_bytes(entry_bytes);
     let mut completions = Vec::new();
     while journal.status().written_bytes < bytes || !journal.is_idle() {
@@ -84,16 +82,16 @@ fn write(directory: &Path, options: &Options, bytes: u64, entry_bytes: usize) ->
             match journal.begin_entry(Term::new(1), journal.next_position()) {
                 Ok(mut entry) => {
                     entry.put(&payload);
-                    entry.finish(1).map_err(|error| error.to_string())?;
+                    entry.finish(1).map_err(io::Error::other)?;
                 }
                 Err(AppendError::Full) => break,
-                Err(error) => return Err(error.to_string()),
+                Err(error) => return Err(io::Error::other(error)),
             }
         }
-        journal.submit(&mut *io, 0).map_err(|error| error.to_string())?;
-        io.wait(None, &mut completions).map_err(|error| error.to_string())?;
+        journal.submit(&mut *io, 0).map_err(io::Error::other)?;
+        io.wait(None, &mut completions).map_err(io::Error::other)?;
         for completion in completions.drain(..) {
-            journal.on_completion(&mut *io, completion).map_err(|error| error.to_string())?;
+            journal.on_completion(&mut *io, completion).map_err(io::Error::other)?;
         }
     }
     Ok(journal.durable_index().get())

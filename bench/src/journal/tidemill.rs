@@ -1,6 +1,7 @@
 //! Tidemill's journal, with one entry per record, as for a client command.
 
 use std::collections::VecDeque;
+use std::io;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -44,8 +45,8 @@ pub(crate) struct TidemillJournal {
 }
 
 impl TidemillJournal {
-    pub(crate) fn new(work: &Work, setup: Setup) -> Result<Self, String> {
-        let (mut io, _) = open_io(setup.backend, 32).map_err(|error| error.to_string())?;
+    pub(crate) fn new(work: &Work, setup: Setup) -> io::Result<Self> {
+        let (mut io, _) = open_io(setup.backend, 32).map_err(io::Error::other)?;
         let mut options = Options::new(Identity { cluster: 1, partition: 1 }, Token::new(1, 0));
         options.method = work.method;
         options.depth = setup.depth;
@@ -57,7 +58,7 @@ impl TidemillJournal {
         // Full-size, recycled segments, as in steady state.
         options.segment_bytes_min = options.segment_bytes_max;
         let directory: PathBuf = work.directory.join(setup.name);
-        let (journal, _) = Journal::open(&mut *io, &directory, options).map_err(|error| error.to_string())?;
+        let (journal, _) = Journal::open(&mut *io, &directory, options).map_err(io::Error::other)?;
         let mut subject = Self {
             name: setup.name,
             io,
@@ -76,7 +77,7 @@ impl TidemillJournal {
     }
 
     /// Fills segments without measuring, so that later segments are recycled ones.
-    fn prepare_recycling(&mut self) -> Result<(), String> {
+    fn prepare_recycling(&mut self) -> io::Result<()> {
         let mut meter = Meter::start(Duration::from_secs(60));
         let payload = vec![0x11; 64 * 1024];
         while self.journal.status().segment_count < 3 && !meter.is_over() {
@@ -101,19 +102,19 @@ impl TidemillJournal {
     }
 
     /// Appends an entry. Returns `None` if the journal is full until the next completion.
-    fn append(&mut self, payload: &[u8]) -> Result<Option<u64>, String> {
+    fn append(&mut self, payload: &[u8]) -> io::Result<Option<u64>> {
         match self.journal.begin_entry(Term::new(1), self.journal.next_position()) {
             Ok(mut entry) => {
                 entry.put(payload);
-                entry.finish(1).map(|index| Some(index.get())).map_err(|error| error.to_string())
+                entry.finish(1).map(|index| Some(index.get())).map_err(io::Error::other)
             }
             Err(AppendError::Full) => Ok(None),
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(io::Error::other(error)),
         }
     }
 
     /// Appends waiting records while the journal has room.
-    fn send(&mut self) -> Result<(), String> {
+    fn send(&mut self) -> io::Result<()> {
         while let Some((sent, count)) = self.unsent.front().copied() {
             let first_index = self.journal.last_index().get() + 1;
             let mut appended = 0;
@@ -133,7 +134,7 @@ impl TidemillJournal {
         Ok(())
     }
 
-    fn append_next(&mut self) -> Result<bool, String> {
+    fn append_next(&mut self) -> io::Result<bool> {
         let position = self.journal.next_position();
         match self.journal.append(Term::new(1), position, self.payloads.next(), 1) {
             Ok(_) => {}
@@ -141,27 +142,27 @@ impl TidemillJournal {
                 self.payloads.put_back();
                 return Ok(false);
             }
-            Err(error) => return Err(error.to_string()),
+            Err(error) => return Err(io::Error::other(error)),
         }
-        self.journal.submit_ahead(&mut *self.io, 0).map_err(|error| error.to_string())?;
+        self.journal.submit_ahead(&mut *self.io, 0).map_err(io::Error::other)?;
         Ok(true)
     }
 
     /// Submits, waits for completions and acknowledges records. Returns the number of records that became durable.
-    fn step(&mut self, meter: &mut Meter) -> Result<usize, String> {
-        self.journal.submit(&mut *self.io, 0).map_err(|error| error.to_string())?;
+    fn step(&mut self, meter: &mut Meter) -> io::Result<usize> {
+        self.journal.submit(&mut *self.io, 0).map_err(io::Error::other)?;
         if self.io.in_flight() == 0 {
             return Ok(0);
         }
         self.sleeps = (self.sleeps.0 + 1, self.sleeps.1 + self.io.in_flight() as u64);
-        self.io.wait(None, &mut self.completions).map_err(|error| error.to_string())?;
+        self.io.wait(None, &mut self.completions).map_err(io::Error::other)?;
         for completion in self.completions.drain(..) {
-            self.journal.on_completion(&mut *self.io, completion).map_err(|error| error.to_string())?;
+            self.journal.on_completion(&mut *self.io, completion).map_err(io::Error::other)?;
         }
         // Waiting blocks go out before new records are encoded.
         if !self.journal.is_idle() {
-            self.journal.submit(&mut *self.io, 0).map_err(|error| error.to_string())?;
-            self.io.issue().map_err(|error| error.to_string())?;
+            self.journal.submit(&mut *self.io, 0).map_err(io::Error::other)?;
+            self.io.issue().map_err(io::Error::other)?;
         }
         let durable = self.journal.durable_index().get();
         let mut count = 0;
@@ -184,7 +185,7 @@ impl Subject for TidemillJournal {
         self.name.to_owned()
     }
 
-    fn round(&mut self, time: Duration) -> Result<Round, String> {
+    fn round(&mut self, time: Duration) -> io::Result<Round> {
         let mut meter = self.work.meter(time);
         let before = self.journal.status().clone();
         self.sleeps = (0, 0);

@@ -78,7 +78,7 @@ async fn write(mut writer: DurableWriter, mut calls: mpsc::Receiver<Waiting>) ->
             waiting.push(next);
         }
         let bytes = (waiting.len() * CALL_BYTES).next_multiple_of(BLOCK_BYTES);
-        writer.write(bytes).map_err(CliError::Other)?;
+        writer.write(bytes).map_err(CliError::other)?;
         // Whoever has gone away needs no answer.
         for call in waiting {
             let _ = call.send(());
@@ -111,7 +111,7 @@ pub struct Arguments {
 /// Runs the server until standard input ends. Prints its address.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let path = arguments.directory.join(format!("bare-{}", std::process::id()));
-    let writer = DurableWriter::create(&path, SHARED_MAX * CALL_BYTES).map_err(CliError::Other)?;
+    let writer = DurableWriter::create(&path, SHARED_MAX * CALL_BYTES).map_err(CliError::other)?;
     let (ended, end) = oneshot::channel::<()>();
     std::thread::spawn(move || {
         let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());

@@ -45,7 +45,7 @@ pub fn of_path(path: &str) -> Result<Option<f64>, CliError> {
     }
     let program = std::env::current_exe().map_err(CliError::other)?;
     let counted = instructions::count(&program, &["bench", "walk", path]);
-    counted.map(Some).map_err(CliError::Other)
+    counted.map(Some).map_err(CliError::other)
 }
 
 /// Runs the subcommand.

@@ -86,7 +86,7 @@ impl Arguments {
         settings.only.clone_from(&self.only);
         settings.depth = self.depth.map(usize::from);
         settings.overlap_bytes = self.overlap_bytes;
-        settings.check().map_err(CliError::Other)?;
+        settings.check().map_err(CliError::other)?;
         Ok(settings)
     }
 }
@@ -106,5 +106,5 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     } else {
         journal::run(&settings, no_peers).map(|comparisons| comparisons.report())
     };
-    arguments.form.show(&measured.map_err(CliError::Other)?)
+    arguments.form.show(&measured.map_err(CliError::other)?)
 }

@@ -195,7 +195,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
                 record_bytes: arguments.bytes,
                 in_flight: *in_flight,
             };
-            let floor = has_limit.then(|| Floor::start(&settings)).transpose().map_err(CliError::Other)?;
+            let floor = has_limit.then(|| Floor::start(&settings)).transpose().map_err(CliError::other)?;
             let (line, group) = client.cell(*in_flight, arguments, &cluster, floor)?;
             if is_by_line {
                 output::line(&line.to_string());
@@ -442,7 +442,7 @@ impl Client {
             if let Some(floor) = &mut floor {
                 let begin = clock.monotonic_ns();
                 while clock.monotonic_ns() < begin + turn {
-                    floor_ns.record(floor.round().map_err(CliError::Other)?);
+                    floor_ns.record(floor.round().map_err(CliError::other)?);
                 }
                 floor_measured_ns += clock.monotonic_ns() - begin;
             }

@@ -98,5 +98,5 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let cold = arguments.variables_in_memory.map(|mib| (PathBuf::from("."), mib << 20));
     let settings =
         Settings { counts, waits_for, variable_bytes, worked_count: u64::from(arguments.worked), cold };
-    arguments.form.show(&report(&state::run(&settings).map_err(CliError::Other)?))
+    arguments.form.show(&report(&state::run(&settings).map_err(CliError::other)?))
 }

@@ -92,8 +92,8 @@ fn read_others(arguments: &Arguments, own: &BrokerSurvey) -> Result<Vec<BrokerSu
 
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let survivor = StoppedBroker::open(&arguments.data_dir).map_err(CliError::Other)?;
-    let own = survivor.survey().map_err(CliError::Other)?;
+    let survivor = StoppedBroker::open(&arguments.data_dir).map_err(CliError::other)?;
+    let own = survivor.survey().map_err(CliError::other)?;
     let mut heard = read_others(arguments, &own)?;
     heard.push(own.clone());
     let lost = BrokerId::list(&arguments.lost);
@@ -119,7 +119,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     for item in plan.iter_mut().filter(|item| arguments.yes && item.verdict == Verdict::Force(own.broker)) {
         let survey =
             own.replicas.iter().find(|it| it.partition == item.partition).expect("it was judged by it");
-        survivor.order_force(survey).map_err(CliError::Other)?;
+        survivor.order_force(survey).map_err(CliError::other)?;
         item.verdict = Verdict::Ordered(own.broker);
         ordered.push(item.partition);
     }

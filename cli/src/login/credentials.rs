@@ -170,7 +170,7 @@ impl Login {
             .as_ref()
             .ok_or("no OpenID Connect provider is configured; set --issuer or TIDEMILL_ISSUER")?;
         let http = self.provider_http()?;
-        let endpoints = Endpoints::deserialize(http.discover(issuer)?.1);
+        let endpoints = Endpoints::deserialize(http.discover(issuer).map_err(|error| error.to_string())?.1);
         let endpoints =
             endpoints.map_err(|error| format!("the discovery document of {issuer} is invalid: {error}"))?;
         Ok(OAuthClient::new(http, endpoints, self.client_id(), secret))
@@ -181,16 +181,18 @@ impl Login {
     /// # Errors
     /// The topic is not valid as metadata, or there is no token.
     pub fn in_topic(&self, topic: Option<&str>, broker: &BrokerAddress) -> Result<InTopic, String> {
-        let in_topic = InTopic::named(topic)?;
+        let in_topic = InTopic::named(topic).map_err(|error| error.to_string())?;
         if let Some(header) = self.fixed()? {
-            return Ok(in_topic.with_authorization(Authorization::new(&header)?));
+            return Ok(
+                in_topic.with_authorization(Authorization::new(&header).map_err(|error| error.to_string())?)
+            );
         }
         let Some(token) = self.renewable(broker)? else { return Ok(in_topic) };
         let mut session = self.session.lock();
         if let Some(shared) = &session.authorization {
             return Ok(in_topic.with_authorization(shared.clone()));
         }
-        let authorization = Authorization::new(&token.header())?;
+        let authorization = Authorization::new(&token.header()).map_err(|error| error.to_string())?;
         session.authorization = Some(authorization.clone());
         let (login, broker, shared) = (self.clone(), broker.clone(), authorization.clone());
         let thread = std::thread::Builder::new().name("login".to_owned());

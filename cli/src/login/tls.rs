@@ -47,8 +47,7 @@ impl Login {
         ));
         let (Some(certificate), Some(key)) = (&self.client_cert, &self.client_key) else { return Ok(tls) };
         let chain = certificates(certificate)?;
-        let secret = tidemill_net::tls::read_private_key(key)
-            .map_err(|message| format!("{}: {message}", key.display()))?;
+        let secret = tidemill_net::tls::read_private_key(key).map_err(|error| error.to_string())?;
         tls.with_identity(Some((chain, secret))).map_err(|error| {
             format!(
                 "{}: the certificate cannot be used as a client certificate: {error}",

@@ -4,6 +4,7 @@
 //! runtime, `tidemill-core`, re-exports its modules for the other layers.
 
 pub mod alloc_counter;
+mod error;
 pub mod huge_pages;
 pub mod ids;
 pub mod invariant;
@@ -11,3 +12,5 @@ pub mod level;
 pub mod limits;
 pub mod random;
 pub mod text;
+
+pub use error::InvalidValue;

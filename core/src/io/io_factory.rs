@@ -1,6 +1,8 @@
 //! One backend for all shards of a broker: either every shard has a ring, or all use the portable backend. With a
 //! mixture, chance would decide which partitions are slower.
 
+use std::io;
+
 use super::probe::locked_text;
 use super::{Backend, BackendChoice, BackendError, Io, PortableIo, Probe, probe};
 use crate::platform::{PreparedRings, RingShortage, open_uring};
@@ -41,7 +43,7 @@ impl IoFactory {
     ///
     /// # Errors
     /// io_uring was required but is not available. The text explains what to change.
-    pub fn new(choice: BackendChoice, shard_count: usize, depth_max: usize) -> Result<Self, String> {
+    pub fn new(choice: BackendChoice, shard_count: usize, depth_max: usize) -> io::Result<Self> {
         assert!(shard_count > 0 && depth_max > 0, "{shard_count} shards of depth {depth_max}");
         let mut probe = probe();
         let mut backend = if choice == BackendChoice::Portable { Backend::Portable } else { Backend::Uring };
@@ -54,7 +56,7 @@ impl IoFactory {
         }
         if backend == Backend::Uring && probe.uring.is_err() {
             if choice == BackendChoice::Uring {
-                return Err(probe.diagnosis);
+                return Err(io::Error::new(io::ErrorKind::Unsupported, probe.diagnosis));
             }
             backend = Backend::Portable;
         }

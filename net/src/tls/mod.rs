@@ -92,7 +92,7 @@ impl PeerTls {
     pub fn load(certificate: &Path, key: &Path, authority: &Path) -> Result<Self, TlsError> {
         let provider = Arc::new(ring::default_provider());
         let chain = certificates(certificate)?;
-        let secret = read_private_key(key).map_err(|message| TlsError::File { path: key.into(), message })?;
+        let secret = read_private_key(key)?;
         let mut roots = RootCertStore::empty();
         for root in certificates(authority)? {
             roots.add(root).map_err(|source| TlsError::Unfit { path: authority.into(), source })?;
@@ -148,15 +148,16 @@ impl std::fmt::Debug for PeerTls {
 ///
 /// # Errors
 /// The file contains no key, or one of an unsupported type. The message does not name the file.
-pub fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
+pub fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
+    let invalid = |message| TlsError::File { path: path.into(), message };
     let key = PrivateKeyDer::from_pem_file(path)
-        .map_err(|error| format!("cannot read a private key from the file: {error}"))?;
+        .map_err(|error| invalid(format!("cannot read a private key from the file: {error}")))?;
     match ring::default_provider().key_provider.load_private_key(key.clone_key()) {
         Ok(_) => Ok(key),
-        Err(_) => Err(
+        Err(_) => Err(invalid(
             "unsupported private key: use ECDSA with P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits"
                 .into(),
-        ),
+        )),
     }
 }
 

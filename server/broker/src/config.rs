@@ -127,11 +127,14 @@ pub enum ConfigError {
     #[error("--flush-may-lose-kib bounds what --flush-may-lose-ms allows to be lost; give both or neither")]
     BytesWithoutTime,
     /// The secret store cannot be used.
-    #[error("{0}")]
-    Secrets(String),
+    #[error(transparent)]
+    Secrets(#[from] tidemill_secrets::SecretStoreError),
     /// The settings of the connectors are invalid.
+    #[error(transparent)]
+    Connectors(#[from] tidemill_connectors::ConnectorError),
+    /// The log cannot be set up with the given filter.
     #[error("{0}")]
-    Connectors(String),
+    Log(String),
     /// A setting is out of its range.
     #[error("{setting} is {value}, but has to be {range}")]
     OutOfRange {
@@ -179,10 +182,11 @@ impl Settings {
         let cluster = ClusterConfig::resolve(&settings, grpc_addr)?;
         let may_lose = FlushDelay::resolve(&settings)?;
         may_lose.check(cluster.has_peers())?;
-        let connectors = settings.connectors.resolve().map_err(ConfigError::Connectors)?;
+        let connectors = settings.connectors.resolve()?;
         let malformed =
             |message| ConfigError::Malformed { path: settings.config.clone().unwrap_or_default(), message };
-        settings.sinks.iter().try_for_each(tidemill_exporters::validate).map_err(malformed)?;
+        let sinks = settings.sinks.iter().try_for_each(tidemill_exporters::validate);
+        sinks.map_err(|error| malformed(error.to_string()))?;
         let listeners = settings.global_task_listeners.clone().unwrap_or_default();
         let sink_directories = settings.sink_dir.iter().flatten().filter(|path| *path != Path::new(""));
         let with_key = |location| StoreSettings { location, key_file: settings.backup_key_file.clone() };
@@ -206,7 +210,7 @@ impl Settings {
             security: SecurityConfig::resolve(&settings)?,
             memory_bytes: memory::resolve(settings.memory)?,
             masks: history::masks(&settings)?,
-            secrets: settings.secrets.open().map_err(ConfigError::Secrets)?,
+            secrets: settings.secrets.open()?,
             checks_webhooks: settings.check_webhooks.unwrap_or(connectors.has(ConnectorKind::Webhook)),
             connectors,
             backup: settings.backup_store.clone().map(with_key),

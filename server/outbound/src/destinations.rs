@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, LazyLock};
 
 use crate::ip_range::IpRange;
+use tidemill_core::InvalidValue;
 use url::Host;
 
 /// The part of the address space that an address belongs to.
@@ -161,15 +162,13 @@ impl Destinations {
     ///
     /// # Errors
     /// A message that quotes the invalid entry.
-    pub fn parse(entries: &[impl AsRef<str>]) -> Result<Self, String> {
+    pub fn parse(entries: &[impl AsRef<str>]) -> Result<Self, InvalidValue> {
         let entries = entries.iter().map(|entry| entry.as_ref().trim()).filter(|entry| !entry.is_empty());
         let rules = entries.map(|entry| {
-            Rule::parse(entry).ok_or_else(|| {
-                format!(
+            Rule::parse(entry).ok_or_else(|| InvalidValue(format!(
                     "'{entry}' is not a destination; expected a host name, *.DOMAIN, an IP address, a CIDR range, public, \
                      private or loopback, with an optional scheme and port but without a path"
-                )
-            })
+                )))
         });
         rules.collect::<Result<_, _>>().map(Self)
     }
@@ -304,7 +303,7 @@ mod tests {
             "a b",
             "10.1",
         ] {
-            assert!(Destinations::parse(&[rule]).unwrap_err().contains(rule), "{rule}");
+            assert!(Destinations::parse(&[rule]).unwrap_err().0.contains(rule), "{rule}");
         }
     }
 }

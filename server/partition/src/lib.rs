@@ -75,8 +75,8 @@ pub use membership::{BOOTSTRAP_GRACE_NS, ReplicaState};
 pub use partition::{Partition, PartitionMemory, RESOURCE_EXHAUSTED, Unavailable, UnavailableCause};
 pub use record_metrics::RecordMetrics;
 pub use recovery::{
-    BrokerSurvey, FailoverOrder, FailoverVerdict, ReplicaReport, ReplicaSurvey, StoppedReplica, Verdict,
-    judge, judge_failover,
+    BrokerSurvey, FailoverOrder, FailoverVerdict, ReplicaError, ReplicaReport, ReplicaSurvey, StoppedReplica,
+    Verdict, judge, judge_failover,
 };
 pub use settings::{ConsensusSettings, EmptyReplica, PartitionSettings};
 pub use spill::{SpillFiles, SpillSettings};

@@ -11,16 +11,14 @@ use tidemill_documents::{DocumentError, DocumentStore, Documents, Import};
 pub const LOCAL_STORE: &str = "documents";
 
 /// A broker's documents, or the reason why it has none.
-pub type MaybeDocuments = Result<Arc<Documents>, String>;
+pub type MaybeDocuments = Result<Arc<Documents>, DocumentError>;
 
 /// The store of a standalone broker that has no `--document-store`. The data directory must exist.
-pub fn default_location(data_dir: &Path) -> Result<Location, String> {
-    let path = data_dir.canonicalize().map_err(|error| format!("{}: {error}", data_dir.display()))?;
+pub fn default_location(data_dir: &Path) -> Result<Location, BackupError> {
+    let path = data_dir
+        .canonicalize()
+        .map_err(|error| BackupError::Local(format!("{}: {error}", data_dir.display())))?;
     Ok(Location::Folder(path.join(LOCAL_STORE)))
-}
-
-fn failed(error: DocumentError) -> BackupError {
-    BackupError::Local(error.to_string())
 }
 
 /// Adds all documents to a manifest. It runs after the cut, so it includes every document that the backed-up state
@@ -33,10 +31,10 @@ pub(crate) fn back_up(
     progress: &Progress,
 ) -> Result<(), BackupError> {
     let Ok(documents) = documents else { return Ok(()) };
-    let documents = documents.store().map_err(failed)?;
+    let documents = documents.store().map_err(BackupError::local)?;
     for groups in documents.groups(now_ms) {
-        for group in groups.map_err(failed)? {
-            let records = documents.records(&group).map(|record| record.map_err(failed));
+        for group in groups.map_err(BackupError::local)? {
+            let records = documents.records(&group).map(|record| record.map_err(BackupError::local));
             manifest.add_documents(store, (&group.name, group.fingerprint), records, progress)?;
         }
     }
@@ -49,20 +47,21 @@ pub(crate) fn restore(
     target: &Location,
     progress: &Progress,
 ) -> Result<u64, BackupError> {
-    let mut import = Import::new(DocumentStore::open(target).map_err(failed)?);
-    restore_point.read_documents(store, &mut |bytes| import.push(bytes).map_err(failed), progress)?;
-    import.finish().map_err(failed)
+    let mut import = Import::new(DocumentStore::open(target).map_err(BackupError::local)?);
+    let mut push = |bytes: &[u8]| import.push(bytes).map_err(BackupError::local);
+    restore_point.read_documents(store, &mut push, progress)?;
+    import.finish().map_err(BackupError::local)
 }
 
 /// Fails if a shared store belongs to a cluster that is unrelated to the one in the backup. Errors of the store itself
 /// are left to the broker that writes the documents.
-pub(crate) fn check_owner(target: &Location, original: &Lineage) -> Result<(), String> {
+pub(crate) fn check_owner(target: &Location, original: &Lineage) -> Result<(), BackupError> {
     let users = DocumentStore::open(target).and_then(|store| store.users()).unwrap_or_default();
     // The restored cluster has no ID yet.
     match original.child(0, 0, None).foreign_owner(&users) {
-        Some(owner) => Err(format!(
+        Some(owner) => Err(BackupError::Setting(format!(
             "the document store {target} belongs to cluster {owner:016x}; choose another --document-store"
-        )),
+        ))),
         None => Ok(()),
     }
 }

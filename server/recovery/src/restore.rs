@@ -14,10 +14,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use tidemill_backup::BackupError::{Local, Setting, Unusable};
 use tidemill_backup::standby::Layout;
 use tidemill_backup::{
-    BackupId, BackupMetadata, Location, Progress, RestorePoint, RestoreTarget, Store, StoredTopic, Verified,
-    join_copy, restore_token,
+    BackupError, BackupId, BackupMetadata, Location, Progress, RestorePoint, RestoreTarget, Store,
+    StoredTopic, Verified, join_copy, restore_token,
 };
 use tidemill_cluster::bootstrap::BootstrapRecord;
 use tidemill_cluster::{
@@ -86,12 +87,12 @@ pub struct Restored {
     pub warnings: Vec<String>,
 }
 
-fn path_error<'a>(path: &'a Path) -> impl Fn(io::Error) -> String + 'a {
-    move |error| format!("{}: {error}", path.display())
+fn path_error<'a>(path: &'a Path) -> impl Fn(io::Error) -> BackupError + 'a {
+    move |error| Local(format!("{}: {error}", path.display()))
 }
 
 /// The entries of a data directory, except for a standby's mirror and the `lost+found` of a file system's root.
-fn contents(path: &Path) -> Result<Vec<PathBuf>, String> {
+fn contents(path: &Path) -> Result<Vec<PathBuf>, BackupError> {
     let names = fs::read_dir(path)
         .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>());
     let is_data = |name: &PathBuf| !name.ends_with("lost+found") && !name.ends_with(STANDBY);
@@ -99,27 +100,28 @@ fn contents(path: &Path) -> Result<Vec<PathBuf>, String> {
 }
 
 /// Fails if a directory has data that a restore would overwrite.
-pub fn require_empty(path: &Path) -> Result<(), String> {
+pub fn require_empty(path: &Path) -> Result<(), BackupError> {
     let Some(name) = contents(path)?.into_iter().next() else { return Ok(()) };
     let name = name.file_name().unwrap_or_default().to_string_lossy();
-    Err(format!("the data directory {} is not empty (it contains {name})", path.display()))
+    Err(Setting(format!("the data directory {} is not empty (it contains {name})", path.display())))
 }
 
 /// Prepares a directory that is new, empty or left by an unfinished restore, and refuses any other. Returns the token
 /// that identifies this restore in the store, which survives an interruption.
-fn prepare_directory(path: &Path) -> Result<u64, String> {
+fn prepare_directory(path: &Path) -> Result<u64, BackupError> {
     create_dir_durably(path).map_err(path_error(path))?;
     let marker = path.join(RESTORING);
     let names = contents(path)?;
     if !marker.exists() {
-        require_empty(path).map_err(|reason| format!("{reason}; restore into an empty directory"))?;
+        require_empty(path)
+            .map_err(|reason| Setting(format!("{reason}; restore into an empty directory")))?;
     }
     // A crash may have left the marker without its token. In that case nothing else was written yet.
     let known = fs::read_to_string(&marker).ok().and_then(|text| text.trim().parse().ok());
     let token = match known {
         Some(token) => token,
         None => {
-            let token = restore_token().map_err(|error| error.to_string())?;
+            let token = restore_token().map_err(BackupError::local)?;
             let written = File::create(&marker).and_then(|mut file| {
                 file.write_all(token.to_string().as_bytes())?;
                 file.sync_all()
@@ -138,16 +140,16 @@ fn prepare_directory(path: &Path) -> Result<u64, String> {
 
 impl Restore {
     /// The identity of the new cluster, without its ID.
-    fn identity(&self, metadata: &BackupMetadata) -> Result<Identity, String> {
+    fn identity(&self, metadata: &BackupMetadata) -> Result<Identity, BackupError> {
         let cluster_size = self.cluster_size.unwrap_or(metadata.founder_count);
         let default_factor = metadata.replication_factor.min(cluster_size);
         let cluster_name = self.cluster_name.clone().unwrap_or_else(|| metadata.cluster_name.clone());
         if !metadata.changes.is_empty() && cluster_size != metadata.founder_count {
-            return Err(format!(
+            return Err(Setting(format!(
                 "brokers were added or removed after the cluster was created; restore it with --cluster-size {} and \
                  brokers {:?}, then resize it once it is running",
                 metadata.founder_count, metadata.brokers
-            ));
+            )));
         }
         let identity = Identity {
             // This release restores all brokers of the new cluster.
@@ -167,20 +169,20 @@ impl Restore {
             promoted: false,
             bootstrap: None,
         };
-        identity.check().map_err(|error| error.to_string())?;
+        identity.check().map_err(|error| Setting(error.to_string()))?;
         // After a change, the backup's own placement applies.
         match metadata.topics.iter().find(|topic| {
             metadata.changes.is_empty() && !topic.is_deleted() && topic.replication_factor > cluster_size
         }) {
-            Some(range) if range.extends.is_some() => Err(format!(
+            Some(range) if range.extends.is_some() => Err(Setting(format!(
                 "partitions with replication factor {} were added to topic {}; the new cluster needs at least that many \
                  brokers",
                 range.replication_factor, range.name
-            )),
-            Some(topic) => Err(format!(
+            ))),
+            Some(topic) => Err(Setting(format!(
                 "topic {} has replication factor {}; the new cluster needs at least that many brokers",
                 topic.name, topic.replication_factor
-            )),
+            ))),
             None => Ok(identity),
         }
     }
@@ -192,7 +194,7 @@ impl Restore {
         identity: &mut Identity,
         (store, restore_point): (&Store, &RestorePoint),
         token: u64,
-    ) -> Result<u32, String> {
+    ) -> Result<u32, BackupError> {
         if identity.cluster_size == 1 && restore_point.metadata.changes.is_empty() {
             identity.cluster_id = token;
             return Ok(0);
@@ -204,10 +206,9 @@ impl Restore {
         let copy = match self.copy {
             Some(copy) => copy,
             None => join_copy(store, metadata.id, cluster, identity.node_id, token).map_err(|error| {
-                format!(
-                    "{error}; if the store is read-only, pass --copy N, using the same number for all brokers and a \
-                     different number for each restored cluster"
-                )
+let message = format!("{error}; if the store is read-only, pass --copy N, using the same number for all brokers and a \
+                     different number for each restored cluster");
+Setting(message)
             })?,
         };
         identity.cluster_id = checksum(format!("{named}\n{copy}").as_bytes());
@@ -218,15 +219,15 @@ impl Restore {
     ///
     /// # Errors
     /// The directory has data, the backup cannot be used, or the disk fails.
-    pub fn run(&self, progress: &Progress) -> Result<Restored, String> {
+    pub fn run(&self, progress: &Progress) -> Result<Restored, BackupError> {
         if self.data_dir.join(STANDBY).exists() {
             let path = self.data_dir.display();
-            return Err(format!(
+            return Err(Setting(format!(
                 "{path} is not empty (it belongs to a standby); restore into an empty directory"
-            ));
+            )));
         }
-        let store = self.store.open().map_err(|error| error.to_string())?;
-        let mut restore_point = RestorePoint::find(&store, self.wanted).map_err(|error| error.to_string())?;
+        let store = self.store.open()?;
+        let mut restore_point = RestorePoint::find(&store, self.wanted)?;
         self.prepare(&store, &mut restore_point, progress)?;
         self.write_directory(&store, restore_point, None, progress)
     }
@@ -237,17 +238,17 @@ impl Restore {
         store: &Store,
         restore_point: &mut RestorePoint,
         progress: &Progress,
-    ) -> Result<Layout, String> {
+    ) -> Result<Layout, BackupError> {
         apply_catalog_changes(store, restore_point, progress)?;
         let metadata = &restore_point.metadata;
         let identity = self.identity(metadata)?;
-        let has_documents = restore_point.has_documents(store).map_err(|error| error.to_string())?;
+        let has_documents = restore_point.has_documents(store)?;
         let has_peers = identity.cluster_size > 1 || !metadata.changes.is_empty();
         if has_documents && has_peers && self.document_store.is_none() {
-            return Err(
+            return Err(Setting(
                 "the backup contains documents; specify the new cluster's store with --document-store"
                     .to_owned(),
-            );
+            ));
         }
         if let Some(target) = self.document_store.as_ref().filter(|_| has_documents) {
             documents::check_owner(target, &metadata.lineage())?;
@@ -262,10 +263,10 @@ impl Restore {
         restore_point: RestorePoint,
         standby_of: Option<String>,
         progress: &Progress,
-    ) -> Result<Restored, String> {
+    ) -> Result<Restored, BackupError> {
         let (path, metadata) = (&self.data_dir, &restore_point.metadata);
         let mut identity = self.identity(metadata)?;
-        let has_documents = restore_point.has_documents(store).map_err(|error| error.to_string())?;
+        let has_documents = restore_point.has_documents(store)?;
         let token = prepare_directory(path)?;
         let copy = self.assign_cluster_id(&mut identity, (store, &restore_point), token)?;
         let lineage = metadata.lineage().child(identity.cluster_id, metadata.id.get(), standby_of);
@@ -277,9 +278,9 @@ impl Restore {
         }
         let topics: Vec<Topic> = metadata.topics.iter().map(topic).collect();
         topics_file::save(path, &topics).map_err(path_error(path))?;
-        let directory = DataDirectory::create(path, &identity).map_err(|error| error.to_string())?;
+        let directory = DataDirectory::create(path, &identity).map_err(BackupError::local)?;
         if directory.topics() != topics {
-            return Err(format!("the topics of backup {} are inconsistent", metadata.id));
+            return Err(Unusable(format!("the topics of backup {} are inconsistent", metadata.id)));
         }
         let (with_data, without_data) = self.write(directory, store, &restore_point, progress)?;
         // One broker restores them for the whole cluster.
@@ -312,11 +313,12 @@ impl Restore {
         store: &Store,
         restore_point: &RestorePoint,
         progress: &Progress,
-    ) -> Result<(u64, Location), String> {
+    ) -> Result<(u64, Location), BackupError> {
         let target =
             self.document_store.clone().map_or_else(|| documents::default_location(&self.data_dir), Ok)?;
         let count = documents::restore((store, restore_point), &target, progress);
-        Ok((count.map_err(|error| format!("cannot restore the documents to {target}: {error}"))?, target))
+        let failed = |error| Local(format!("cannot restore the documents to {target}: {error}"));
+        Ok((count.map_err(failed)?, target))
     }
 
     fn write(
@@ -325,16 +327,16 @@ impl Restore {
         store: &Store,
         restore_point: &RestorePoint,
         progress: &Progress,
-    ) -> Result<(Vec<PartitionId>, Vec<PartitionId>), String> {
+    ) -> Result<(Vec<PartitionId>, Vec<PartitionId>), BackupError> {
         let held = directory.hosted();
-        let broker_data = StoppedBroker::of(Arc::new(directory))?;
+        let broker_data = StoppedBroker::of(Arc::new(directory)).map_err(BackupError::local)?;
         let (mut with_data, mut without_data) = (Vec::new(), Vec::new());
         for (partition, members) in broker_data.partitions() {
             if !held.contains(&partition) {
                 continue;
             }
             if members.first() != Some(&self.node_id) {
-                broker_data.order_rejoin(partition)?;
+                broker_data.order_rejoin(partition).map_err(BackupError::local)?;
                 without_data.push(partition);
                 continue;
             }
@@ -343,11 +345,9 @@ impl Restore {
         in_parallel(&with_data, |partition| {
             let directory = broker_data.directory();
             let (path, cluster_id) = (directory.partition_path(partition), directory.identity().cluster_id);
-            restore_point
-                .restore_partition(store, partition, &path, cluster_id, progress)
-                .map_err(|error| error.to_string())?;
+            restore_point.restore_partition(store, partition, &path, cluster_id, progress)?;
             restore_history((store, restore_point), partition, &self.data_dir, progress)?;
-            broker_data.order_restored(partition)
+            broker_data.order_restored(partition).map_err(BackupError::local)
         })?;
         Ok((with_data, without_data))
     }
@@ -357,8 +357,12 @@ impl Restore {
 ///
 /// # Errors
 /// The reason why the backup or its archived log cannot be restored.
-pub fn verify_backup(settings: StoreSettings, id: BackupId, progress: &Progress) -> Result<Verified, String> {
-    let store = settings.open().map_err(|error| error.to_string())?;
+pub fn verify_backup(
+    settings: StoreSettings,
+    id: BackupId,
+    progress: &Progress,
+) -> Result<Verified, BackupError> {
+    let store = settings.open()?;
     let restore = Restore {
         store: settings,
         wanted: RestoreTarget::Backup(id),
@@ -375,7 +379,7 @@ pub fn verify_backup(settings: StoreSettings, id: BackupId, progress: &Progress)
         restore.identity(&restore_point.metadata)?;
         placement(&restore_point.metadata).map(drop)
     };
-    tidemill_backup::verify(&store, id, plan, progress).map_err(|error| error.to_string())
+    tidemill_backup::verify(&store, id, plan, progress)
 }
 
 /// Applies the changes of topics and brokers between the backup and the moment.
@@ -383,7 +387,7 @@ fn apply_catalog_changes(
     store: &Store,
     restore_point: &mut RestorePoint,
     progress: &Progress,
-) -> Result<(), String> {
+) -> Result<(), BackupError> {
     let (mut topics, mut changes) = (Vec::new(), Vec::new());
     let mut learn = |record: &RecordView<'_>| match record.header.value_type {
         ValueType::Topic => {
@@ -396,7 +400,7 @@ fn apply_catalog_changes(
         }
         _ => {}
     };
-    restore_point.catalog_records(store, &mut learn, progress).map_err(|error| error.to_string())?;
+    restore_point.catalog_records(store, &mut learn, progress)?;
     for range in topics {
         match restore_point
             .metadata
@@ -413,7 +417,7 @@ fn apply_catalog_changes(
 }
 
 /// The brokers and partitions of the restored cluster.
-fn layout(identity: &Identity, metadata: &BackupMetadata) -> Result<Layout, String> {
+fn layout(identity: &Identity, metadata: &BackupMetadata) -> Result<Layout, BackupError> {
     let is_original = metadata.changes.is_empty();
     let placement =
         if is_original { ReplicaPlacement::founded_by(identity.cluster_size) } else { placement(metadata)? };
@@ -435,8 +439,8 @@ fn layout(identity: &Identity, metadata: &BackupMetadata) -> Result<Layout, Stri
 /// Calls `work` for each partition on several threads. After a failure, no more partitions are started.
 fn in_parallel(
     partitions: &[PartitionId],
-    work: impl Fn(PartitionId) -> Result<(), String> + Sync,
-) -> Result<(), String> {
+    work: impl Fn(PartitionId) -> Result<(), BackupError> + Sync,
+) -> Result<(), BackupError> {
     let (next, core_count) =
         (AtomicUsize::new(0), std::thread::available_parallelism().map_or(1, usize::from));
     let run = || {
@@ -457,11 +461,11 @@ fn in_parallel(
     })
 }
 
-fn placement(metadata: &BackupMetadata) -> Result<ReplicaPlacement, String> {
+fn placement(metadata: &BackupMetadata) -> Result<ReplicaPlacement, BackupError> {
     let mut placement = ReplicaPlacement::founded_by(metadata.founder_count);
     let rows = metadata.changes.iter().map(|row| serde_json::from_value::<ClusterRow>(row.clone()));
     let rows: Vec<ClusterRow> =
-        rows.collect::<Result<_, _>>().map_err(|error| format!("the backup's brokers: {error}"))?;
+        rows.collect::<Result<_, _>>().map_err(|error| Unusable(format!("the backup's brokers: {error}")))?;
     placement.learn(rows);
     Ok(placement)
 }
@@ -504,11 +508,11 @@ mod tests {
         fs::create_dir_all(path.join(STANDBY)).unwrap();
         let token = prepare_directory(&path).unwrap();
         fs::write(path.join("partial"), "").unwrap();
-        assert_eq!(prepare_directory(&path), Ok(token));
+        assert_eq!(prepare_directory(&path).unwrap(), token);
         assert!(!path.join("partial").exists() && path.join(STANDBY).exists());
 
         fs::rename(path.join(RESTORING), path.join("data")).unwrap();
-        assert!(prepare_directory(&path).unwrap_err().contains("it contains data"));
+        assert!(prepare_directory(&path).unwrap_err().to_string().contains("it contains data"));
         assert!(path.join("data").exists());
         fs::remove_dir_all(&path).unwrap();
     }

@@ -192,33 +192,42 @@ impl Standby {
 
     /// Finds a point in the source store. A broker needs this if its mirror is corrupt, or was created after other
     /// brokers had accepted the promotion.
-    fn find_in_source(&self, point: RecoveryPoint) -> Result<(Arc<Store>, RestorePoint), String> {
-        let store = self.settings.source.open().map_err(|error| error.to_string())?;
-        let moment = RestorePoint::find(&store, point.wanted()).map_err(|error| error.to_string())?;
+    fn find_in_source(&self, point: RecoveryPoint) -> Result<(Arc<Store>, RestorePoint), BackupError> {
+        let store = self.settings.source.open()?;
+        let moment = RestorePoint::find(&store, point.wanted())?;
         if moment.metadata.began_ms != point.backup_ms {
-            return Err(format!("backup {} in {store} is a different backup with the same ID", point.backup));
+            let message =
+                format!("backup {} in {store} is a different backup with the same ID", point.backup);
+            return Err(BackupError::Unusable(message));
         }
         Ok((store, moment))
     }
 
     /// Checks the settings against a state, and adds the catalog's changes to it.
-    fn prepare(&self, restore: &Restore, store: &Store, moment: &mut RestorePoint) -> Result<Layout, String> {
+    fn prepare(
+        &self,
+        restore: &Restore,
+        store: &Store,
+        moment: &mut RestorePoint,
+    ) -> Result<Layout, BackupError> {
         let layout = restore.prepare(store, moment, &Progress::default())?;
         let stored = moment.metadata.partition_count;
         if let Some(given) = self.settings.partitions.filter(|given| *given != stored) {
-            return Err(format!("--partitions is {given}, but the primary was created with {stored}"));
+            let message = format!("--partitions is {given}, but the primary was created with {stored}");
+            return Err(BackupError::Setting(message));
         }
         if !layout.brokers.contains(&restore.node_id) {
-            return Err(format!(
+            return Err(BackupError::Setting(format!(
                 "--node-id is {}, but the cluster has the brokers {:?}",
                 restore.node_id, layout.brokers
-            ));
+            )));
         }
-        self.settings.cluster_refusal.clone().filter(|_| layout.brokers.len() > 1).map_or(Ok(layout), Err)
+        let refusal = self.settings.cluster_refusal.clone().filter(|_| layout.brokers.len() > 1);
+        refusal.map(BackupError::Setting).map_or(Ok(layout), Err)
     }
 
     /// The cluster that a promotion to this point would create.
-    pub fn check(&self, point: RecoveryPoint) -> Result<Layout, String> {
+    pub fn check(&self, point: RecoveryPoint) -> Result<Layout, BackupError> {
         if self.mirror.promotion().is_none() {
             require_empty(&self.settings.data_dir)?;
         }
@@ -226,21 +235,22 @@ impl Standby {
         match self.mirror.restore_point(point) {
             Ok(mut moment) => self.prepare(&restore, self.mirror.store(), &mut moment),
             Err(error) => {
-                let (store, mut moment) =
-                    self.find_in_source(point).map_err(|reason| format!("{error}; {reason}"))?;
+                let (store, mut moment) = self
+                    .find_in_source(point)
+                    .map_err(|reason| BackupError::Unusable(format!("{error}; {reason}")))?;
                 self.prepare(&restore, &store, &mut moment)
             }
         }
     }
 
     /// Accepts a promotion if this broker can carry it out.
-    pub fn accept(&self, promotion: &Promotion) -> Result<(), String> {
+    pub fn accept(&self, promotion: &Promotion) -> Result<(), BackupError> {
         if let Some(accepted) = self.mirror.promotion() {
             return accepted.require_same(promotion);
         }
         require_layout(promotion, &self.check(promotion.point)?)?;
         self.set_failure(None);
-        self.mirror.accept(promotion).map_err(|error| error.to_string())
+        self.mirror.accept(promotion)
     }
 
     /// Starts the task that writes the data directory for the accepted promotion. Other brokers may depend on it, so it
@@ -272,19 +282,22 @@ impl Standby {
             self.progress.read_bytes.store(0, Ordering::Relaxed);
             restore.write_directory(store, moment, Some(source.to_string()), &self.progress).map(drop)
         };
-        let moment = self.mirror.restore_point(point).map_err(|error| error.to_string());
+        let moment = self.mirror.restore_point(point);
         let Err(reason) = moment.and_then(|moment| run(self.mirror.store(), moment)) else { return Ok(()) };
         tracing::warn!("cannot restore from the mirror: {reason}; trying {source}");
         let result = self.find_in_source(point).and_then(|(store, moment)| run(&store, moment));
-        result.map_err(
-            |second| if second == reason { reason } else { format!("{reason}; from the store: {second}") },
-        )
+        let reason = reason.to_string();
+        result.map_err(|error| error.to_string()).map_err(|second| {
+            if second == reason { reason } else { format!("{reason}; from the store: {second}") }
+        })
     }
 }
 
-fn require_layout(promotion: &Promotion, own: &Layout) -> Result<(), String> {
+fn require_layout(promotion: &Promotion, own: &Layout) -> Result<(), BackupError> {
     if *own == promotion.layout {
         return Ok(());
     }
-    Err(format!("this broker's settings ({own}) differ from those of the promotion ({})", promotion.layout))
+    let message =
+        format!("this broker's settings ({own}) differ from those of the promotion ({})", promotion.layout);
+    Err(BackupError::Setting(message))
 }

@@ -54,9 +54,9 @@ pub fn library(
     number: usize,
 ) -> Result<Library, LoadError> {
     let address = &options.address[number % options.address.len()];
-    let endpoint = connector.endpoint(address).map_err(LoadError::Option)?;
+    let endpoint = connector.endpoint(address)?;
     let endpoint = endpoint.initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-    let topic = connector.in_topic(options.topic.as_deref(), address).map_err(LoadError::Option)?;
+    let topic = connector.in_topic(options.topic.as_deref(), address)?;
     Ok(InterceptedService::new(endpoint.connect_lazy(), topic))
 }
 
@@ -73,7 +73,7 @@ impl Caller {
         let address = &options.address[number % options.address.len()];
         let url = address.url();
         if let Some(place) = url.strip_prefix("http://")
-            && connector.authorization(address).map_err(LoadError::Option)?.is_none()
+            && connector.authorization(address)?.is_none()
         {
             let topic = options.topic.iter().map(|topic| (TOPIC_METADATA, topic.clone())).collect();
             return Ok(Self::Direct(DirectClient::new(place.trim_end_matches('/').to_owned(), topic)));

@@ -7,14 +7,16 @@ use tidemill_core::address::BrokerAddress;
 use tidemill_grpc::InTopic;
 use tonic::transport::Endpoint;
 
+use crate::LoadError;
+
 /// Supplies TLS settings and credentials for the connections of a run. Errors are messages for the user.
 pub trait Connector {
     /// The gRPC endpoint of a broker.
-    fn endpoint(&self, broker: &BrokerAddress) -> Result<Endpoint, String>;
+    fn endpoint(&self, broker: &BrokerAddress) -> Result<Endpoint, LoadError>;
     /// The interceptor that adds the topic and the credentials to gRPC calls.
-    fn in_topic(&self, topic: Option<&str>, broker: &BrokerAddress) -> Result<InTopic, String>;
+    fn in_topic(&self, topic: Option<&str>, broker: &BrokerAddress) -> Result<InTopic, LoadError>;
     /// The `Authorization` header, or `None` without credentials.
-    fn authorization(&self, broker: &BrokerAddress) -> Result<Option<String>, String>;
+    fn authorization(&self, broker: &BrokerAddress) -> Result<Option<String>, LoadError>;
 }
 
 /// How instances are started.

@@ -53,7 +53,7 @@ impl RestClient {
                 "--rest and --verify-history require an http:// address; TLS is not supported".into(),
             ));
         }
-        let authorization = connector.authorization(address).map_err(LoadError::Option)?;
+        let authorization = connector.authorization(address)?;
         Ok(Self::new(address.clone(), authorization))
     }
 

@@ -51,7 +51,7 @@ async fn positions(broker: &RestClient) -> Result<BTreeMap<i64, (i64, i64)>, Str
 }
 
 /// Waits until the history of each broker has stored all records that are in its log now.
-pub async fn catch_up(brokers: &[RestClient]) -> Result<(), String> {
+pub(crate) async fn catch_up(brokers: &[RestClient]) -> Result<(), String> {
     let (start, mut targets) = (Instant::now(), Vec::new());
     for broker in brokers {
         targets.push(positions(broker).await?);
@@ -178,7 +178,7 @@ async fn verify_batch(client: &RestClient, expected: &Expected<'_>, keys: &[i64]
 }
 
 /// Returns the first difference.
-pub async fn verify(client: &RestClient, expected: &Expected<'_>) -> Result<(), String> {
+pub(crate) async fn verify(client: &RestClient, expected: &Expected<'_>) -> Result<(), String> {
     let batch = if expected.workload == Some(Workload::Order) { ORDER_BATCH } else { BATCH };
     for keys in expected.keys.chunks(batch) {
         verify_batch(client, expected, keys).await?;

@@ -9,6 +9,7 @@
 
 pub mod cases;
 pub mod check;
+mod error;
 mod html;
 pub mod limits;
 mod model;
@@ -17,5 +18,6 @@ mod sandbox;
 mod stubs;
 mod values;
 
+pub use error::AnalysisError;
 pub use model::File;
 pub use sandbox::Rejection;

@@ -16,7 +16,8 @@ fn main() -> std::io::Result<()> {
     let load = |model: &str| {
         let path = root.join(model);
         let path = if path.exists() { path } else { root.join("dmn-tck").join(model) };
-        std::fs::read(&path).map_err(|error| format!("{}: {error}", path.display()))
+        std::fs::read(&path)
+            .map_err(|error| std::io::Error::new(error.kind(), format!("{}: {error}", path.display())))
     };
     let mut corpus = Corpus::new(load);
     let mut output = BufWriter::new(std::io::stdout().lock());

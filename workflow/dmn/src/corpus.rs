@@ -8,6 +8,7 @@ use crate::evaluator::{DecisionEvaluator, Invocable};
 use crate::limits::CORPUS_MODELS_MAX;
 use crate::program::Program;
 use std::collections::VecDeque;
+use std::io;
 use std::rc::Rc;
 use tidemill_feel::corpus::{NOW_MS, answer, decode, rendered};
 use tidemill_feel::{Context, Environment, NoVariables, Scope, Text, Value};
@@ -21,12 +22,7 @@ pub struct Corpus<L> {
     evaluator: DecisionEvaluator,
 }
 
-/// The answer to one line. `load` returns the content of a model by its path.
-pub fn answer_line(load: impl Fn(&str) -> Result<Vec<u8>, String>, line: &str) -> String {
-    Corpus::new(load).answer_line(line)
-}
-
-impl<L: Fn(&str) -> Result<Vec<u8>, String>> Corpus<L> {
+impl<L: Fn(&str) -> io::Result<Vec<u8>>> Corpus<L> {
     /// `load` returns the content of a model by its path.
     pub fn new(load: L) -> Corpus<L> {
         Corpus { load, models: VecDeque::new(), evaluator: DecisionEvaluator::new() }
@@ -35,7 +31,7 @@ impl<L: Fn(&str) -> Result<Vec<u8>, String>> Corpus<L> {
     /// The answer to one line, as one line of JSON. The answer to an invalid line is an error.
     pub fn answer_line(&mut self, line: &str) -> String {
         let Some(Value::Context(case)) = Value::from_json(line) else {
-            return answer("", &Value::Null, Err("not a JSON object".into()), &[]);
+            return answer("", &Value::Null, Err("not a JSON object"), &[]);
         };
         let id = case.get("id").unwrap_or_default();
         let result = self.evaluate(&case);
@@ -88,7 +84,7 @@ impl<L: Fn(&str) -> Result<Vec<u8>, String>> Corpus<L> {
         if let Some((_, model)) = self.models.iter().find(|(known, _)| known == path) {
             return Rc::clone(model);
         }
-        let model = (self.load)(path).and_then(|bytes| {
+        let model = (self.load)(path).map_err(|error| error.to_string()).and_then(|bytes| {
             read_dmn_without_logic(path, &bytes).map(Program::new).map_err(|violations| {
                 let texts: Vec<&str> = violations.iter().map(|violation| &*violation.message).collect();
                 texts.join("\n")

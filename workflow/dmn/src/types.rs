@@ -89,7 +89,7 @@ impl<'a> Evaluation<'a, '_> {
 
     /// Converts a value to a type if the standard defines a conversion. The error describes why it does not conform.
     /// Null conforms to all types.
-    pub fn conform(
+    pub(crate) fn conform(
         &self,
         feel: &mut Evaluator,
         value: Value<'a>,

@@ -15,8 +15,7 @@ const DIFFERENT_MAX: usize = 2;
 
 fn answers(lines: &[String]) -> Vec<(Value, Value)> {
     let models = tidemill_testkit::shared("conformance/feel/dmn-tck").expect("the corpus is there");
-    let mut corpus =
-        Corpus::new(|model: &str| std::fs::read(models.join(model)).map_err(|error| error.to_string()));
+    let mut corpus = Corpus::new(|model: &str| std::fs::read(models.join(model)));
     let answer = |line: &String| {
         let case = serde_json::from_str(line).expect("a corpus line is JSON");
         let answer: Value = serde_json::from_str(&corpus.answer_line(line)).expect("an answer is JSON");
@@ -62,7 +61,7 @@ fn values_of_the_reference_engine() {
 
 #[test]
 fn invalid_lines_have_an_error_as_result() {
-    let mut corpus = Corpus::new(|_: &str| Err("no such model".to_string()));
+    let mut corpus = Corpus::new(|_: &str| Err(std::io::Error::other("no such model")));
     for line in ["", "[", "1", "{}", "{\"id\": \"a\"}", "{\"id\": \"a\", \"model\": \"m\", \"decision\": 1}"]
     {
         let answer: Value = serde_json::from_str(&corpus.answer_line(line)).expect("an answer is JSON");

@@ -11,7 +11,7 @@ use crate::state::{ElementState, State};
 ///
 /// # Errors
 /// The process instance has too many element instances to look at.
-pub fn find(
+pub(crate) fn find(
     state: &State,
     definition: &Definition,
     process_instance_key: i64,

@@ -9,13 +9,18 @@ const FUNCTION: &str = "fromAi";
 /// The parameters of `fromAi`, in the order of positional arguments.
 const PARAMETERS: [&str; 5] = ["value", "description", "type", "schema", "options"];
 
+/// A call of `fromAi` has invalid arguments.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct AiParameterError(String);
+
 impl Expression {
     /// Returns a context for each `fromAi` call, in source order. It has the entry `name`, which is the path of the first
     /// argument, and an entry for each other argument that is not null.
     ///
     /// # Errors
     /// The first argument is not a variable or a path, or another one is not a literal of the expected type.
-    pub fn ai_parameters(&self) -> Result<Vec<Value<'_>>, String> {
+    pub fn ai_parameters(&self) -> Result<Vec<Value<'_>>, AiParameterError> {
         let syntax = self.parsed().syntax();
         let (mut parameters, mut stack) = (Vec::new(), vec![syntax.root()]);
         while let Some(id) = stack.pop() {
@@ -23,7 +28,7 @@ impl Expression {
             if let Node::Call(call) = syntax.node(id)
                 && syntax.text(syntax.calls[call as usize].name) == FUNCTION
             {
-                parameters.push(parameter(syntax, &syntax.calls[call as usize])?);
+                parameters.push(parameter(syntax, &syntax.calls[call as usize]).map_err(AiParameterError)?);
                 continue;
             }
             let start = stack.len();

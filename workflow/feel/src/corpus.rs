@@ -6,6 +6,8 @@
 //! months duration`, `list`, `context`, `range` and `function`. The answer is `{"id", "result", "error"?,
 //! "failures"?}`.
 
+use std::fmt::Display;
+
 use crate::decimal::Decimal;
 use crate::eval::{Environment, Evaluator, MessagePackMap, Scope};
 use crate::expression::{Expression, UnaryTests};
@@ -20,7 +22,7 @@ pub const NOW_MS: i64 = 1_700_000_000_000;
 /// The answer to one line, as one line of JSON. The result of an invalid line is an error.
 pub fn answer_line(line: &str) -> String {
     let Some(parsed) = Value::from_json(line) else {
-        return answer("", &Value::Null, Err("not JSON".into()), &[]);
+        return answer("", &Value::Null, Err("not JSON"), &[]);
     };
     let case = match &parsed {
         Value::Context(context) => context.clone(),
@@ -32,7 +34,7 @@ pub fn answer_line(line: &str) -> String {
     };
     let id = case.get("id").unwrap_or_default();
     let Some(Value::String(source)) = case.get("expression") else {
-        return answer("", &id, Err("no expression".into()), &[]);
+        return answer("", &id, Err("no expression"), &[]);
     };
     let is_unary = case.get("kind").is_some_and(|kind| kind.as_str() == Some("unary"));
     let inputs = case.get("context").or_else(|| case.get("inputs")).unwrap_or_default();
@@ -193,14 +195,19 @@ fn kind_of(temporal: Temporal) -> &'static str {
 }
 
 /// Formats an answer. `source` replaces a missing id.
-pub fn answer(source: &str, id: &Value<'_>, result: Result<String, String>, failures: &[String]) -> String {
+pub fn answer(
+    source: &str,
+    id: &Value<'_>,
+    result: Result<String, impl Display>,
+    failures: &[String],
+) -> String {
     let mut text = String::from("{\"id\": ");
     json::write_string(&mut text, id.as_str().unwrap_or(source));
     match result {
         Ok(value) => text.push_str(&format!(", \"result\": {value}")),
         Err(error) => {
             text.push_str(", \"result\": {\"t\": \"error\"}, \"error\": ");
-            json::write_string(&mut text, &error);
+            json::write_string(&mut text, &error.to_string());
         }
     }
     if !failures.is_empty() {

@@ -36,6 +36,7 @@ mod syntax;
 pub mod temporal;
 mod value;
 
+pub use ai_parameters::AiParameterError;
 pub use eval::{
     Environment, EvaluationContext, Evaluator, Failure, Function, Host, HostError, MessagePackMap,
     NoVariables, Scope, Variables, Warning, WarningKind, with_warnings,

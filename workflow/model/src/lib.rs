@@ -17,6 +17,7 @@ pub mod bpmn;
 pub mod dmn;
 pub mod duration_target;
 pub mod encoding;
+mod error;
 pub mod graph;
 pub mod idempotency;
 pub mod input_branches;
@@ -33,6 +34,7 @@ pub mod xml;
 
 pub use bpmn::{Definitions, read_bpmn, read_deployed_bpmn};
 pub use dmn::{DecisionRequirements, read_deployed_dmn, read_dmn, read_dmn_without_logic};
+pub use error::PropertyError;
 pub use graph::{Element, ElementIndex, ElementType, EventType, Process};
 pub use property_text::PropertyText;
 pub use violation::{Violation, render};

@@ -1,5 +1,6 @@
 //! A property of a BPMN element: an `=expression` or a static value.
 
+use crate::PropertyError;
 use crate::graph::TimerKind;
 use crate::limits::STATIC_BUSINESS_ID_CHARS_MAX;
 use std::fmt;
@@ -95,17 +96,17 @@ impl PropertyText {
     ///
     /// # Errors
     /// The actual type, or why the evaluation fails.
-    pub fn constant_string(&self) -> Result<Arc<str>, String> {
+    pub fn constant_string(&self) -> Result<Arc<str>, PropertyError> {
         if let Some(text) = self.static_value() {
             return Ok(text.clone());
         }
-        let property = self.property().map_err(str::to_owned)?;
+        let property = self.property().map_err(|error| PropertyError::Invalid(error.to_owned()))?;
         let mut evaluator = Evaluator::new();
         let value = property.evaluate(&mut evaluator, &NoVariables, &Environment::default());
-        let value = value.map_err(|failure| failure.to_string())?;
+        let value = value.map_err(|failure| PropertyError::Evaluation(failure.to_string()))?;
         match value.as_str() {
             Some(text) => Ok(text.into()),
-            None => Err(value.kind().to_string()),
+            None => Err(PropertyError::WrongType(value.kind().to_string())),
         }
     }
 
@@ -114,13 +115,13 @@ impl PropertyText {
     ///
     /// # Errors
     /// The expected and the actual value.
-    pub fn constant_timer(&self, kind: TimerKind) -> Result<(), String> {
+    pub(crate) fn constant_timer(&self, kind: TimerKind) -> Result<(), String> {
         let property = self.property().map_err(str::to_owned)?;
         let mut evaluator = Evaluator::new();
         let value = property.evaluate(&mut evaluator, &NoVariables, &Environment::default());
         let value = value.map_err(|failure| failure.to_string())?;
         if let Some(text) = value.as_str() {
-            return crate::timer::parse(kind, text).map(|_| ());
+            return crate::timer::parse(kind, text).map(|_| ()).map_err(|error| error.to_string());
         }
         let expected = kind.result_types();
         let found = value.kind();

@@ -1,8 +1,8 @@
 //! Encodes record values that are given as JSON, as tests and tools write commands.
 
-use crate::ValueType;
 use crate::print::with_value;
 use crate::value::{self, Value};
+use crate::{InvalidValue, ValueType};
 
 /// Appends the encoding of a JSON value of `value_type`.
 ///
@@ -12,10 +12,10 @@ pub fn put_json_value(
     value_type: ValueType,
     json: &serde_json::Value,
     out: &mut Vec<u8>,
-) -> Result<(), String> {
+) -> Result<(), InvalidValue> {
     with_value!(
         value_type,
         View => <View<'_> as Value>::put_json(json, out),
-        Err(format!("records of type {} are not supported yet", value_type.name()))
+        Err(InvalidValue(format!("records of type {} are not supported yet", value_type.name())))
     )
 }

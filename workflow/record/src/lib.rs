@@ -60,6 +60,7 @@ pub use level::level_of_value;
 pub use list::{List, ListBuffer, put_nested};
 pub use message_pack::{Document, PackedValue};
 pub use serde::Serialize;
+pub use tidemill_base::InvalidValue;
 pub use trace_context::{TRACEPARENT, TraceContext, span_id};
 pub use value_type::ValueType;
 

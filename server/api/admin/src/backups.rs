@@ -24,8 +24,8 @@ pub fn declare(routes: &mut Routes, coordinator: &Arc<Coordinator>) {
     }
 }
 
-fn message(status: u16, text: String) -> HttpResponse {
-    HttpResponse::json(&json!({ "message": text })).with_status(status)
+fn message(status: u16, text: impl std::fmt::Display) -> HttpResponse {
+    HttpResponse::json(&json!({ "message": text.to_string() })).with_status(status)
 }
 
 fn refusal(refused: Refused) -> HttpResponse {
@@ -70,7 +70,7 @@ fn requested_id(body: &[u8]) -> Result<BackupId, String> {
         Value::Null => return Err("backupId is missing".to_owned()),
         other => other.to_string(),
     };
-    id.parse()
+    id.parse::<BackupId>().map_err(|error| error.0)
 }
 
 fn details(coordinator: &Arc<Coordinator>, _: &AdminRequest) -> HttpResult {

@@ -10,7 +10,8 @@ use tidemill_core::metrics::{Counter, Registry};
 use tidemill_journal::{DamagedRange, JournalHandle, ReadError};
 use tidemill_record::print::print_record_keys;
 use tidemill_record::{KeyForm, RecordView, compact};
-use tidemill_rest::{RecordRequest, RecordSource, TailRequest};
+use tidemill_rest::RecordError::{NoReplica, Unreadable};
+use tidemill_rest::{RecordError, RecordRequest, RecordSource, TailRequest};
 
 use super::tail::Tail;
 use tidemill_cluster::{ClusterView, Peer};
@@ -105,14 +106,14 @@ impl Records {
         &self,
         partition_id: PartitionId,
         from: i64,
-        mut take: impl FnMut(&[u8]) -> Result<bool, String>,
-    ) -> Result<(), String> {
-        let journal = self.journal(partition_id).ok_or_else(|| self.elsewhere(partition_id))?;
+        mut take: impl FnMut(&[u8]) -> Result<bool, RecordError>,
+    ) -> Result<(), RecordError> {
+        let journal = self.journal(partition_id).ok_or_else(|| NoReplica(self.elsewhere(partition_id)))?;
         let describe = |error: ReadError| {
             if let ReadError::Damaged(range) = &error {
                 self.corruption.note(partition_id, range);
             }
-            format!("partition {partition_id}: {error}")
+            Unreadable(format!("partition {partition_id}: {error}"))
         };
         let mut reader = journal.reader();
         // Without a position, start at the first retained one. Compaction removes what snapshots cover.
@@ -137,7 +138,7 @@ impl Records {
 }
 
 impl RecordSource for Records {
-    fn read(&self, request: &RecordRequest, lines: &mut String) -> Result<(), String> {
+    fn read(&self, request: &RecordRequest, lines: &mut String) -> Result<(), RecordError> {
         let (RecordRequest { from, keys, .. }, partition_id) = (*request, request.partition_id);
         self.read_entries(partition_id, from, |records| {
             print_entry(partition_id, records, (from, keys), lines)?;
@@ -150,10 +151,12 @@ impl RecordSource for Records {
         partition_id: PartitionId,
         from: i64,
         take: &mut dyn FnMut(&RecordView<'_>) -> ControlFlow<()>,
-    ) -> Result<(), String> {
+    ) -> Result<(), RecordError> {
         self.read_entries(partition_id, from, |records| {
             for record in tidemill_record::records(records) {
-                if take(&record.map_err(|error| format!("partition {partition_id}: {error}"))?).is_break() {
+                let record =
+                    record.map_err(|error| Unreadable(format!("partition {partition_id}: {error}")))?;
+                if take(&record).is_break() {
                     return Ok(false);
                 }
             }
@@ -161,11 +164,12 @@ impl RecordSource for Records {
         })
     }
 
-    fn tail(&self, request: &TailRequest) -> Result<String, String> {
+    fn tail(&self, request: &TailRequest) -> Result<String, RecordError> {
         let mut tail = Tail::new(request);
         for partition in &request.partitions {
             let Some(journal) = self.journal(*partition) else { continue };
-            tail.read(*partition, &journal).map_err(|error| format!("partition {partition}: {error}"))?;
+            tail.read(*partition, &journal)
+                .map_err(|error| Unreadable(format!("partition {partition}: {error}")))?;
         }
         Ok(tail.json())
     }
@@ -180,11 +184,12 @@ fn print_entry(
     records: &[u8],
     (from, keys): (i64, KeyForm),
     lines: &mut String,
-) -> Result<(), String> {
+) -> Result<(), RecordError> {
     for record in tidemill_record::records(records) {
-        let record = record.map_err(|error| format!("partition {partition_id}: {error}"))?;
+        let record = record.map_err(|error| Unreadable(format!("partition {partition_id}: {error}")))?;
         if record.header.position >= from {
-            print_record_keys(partition_id, &record, keys, lines).map_err(|error| error.to_string())?;
+            print_record_keys(partition_id, &record, keys, lines)
+                .map_err(|error| Unreadable(error.to_string()))?;
             lines.push('\n');
         }
     }
@@ -237,7 +242,7 @@ mod tests {
         let request =
             RecordRequest { partition_id: PartitionId::new(1).unwrap(), from: 1, keys: KeyForm::Numbers };
         for _ in 0..3 {
-            let error = records.read(&request, &mut String::new()).expect_err("it is damaged");
+            let error = records.read(&request, &mut String::new()).expect_err("it is damaged").to_string();
             assert!(error.contains("entries 1..=1"), "{error}");
         }
         let mut text = String::new();
@@ -255,7 +260,7 @@ mod tests {
                 from: 0,
                 keys: KeyForm::Numbers,
             };
-            records.read(&request, &mut String::new()).unwrap_err()
+            records.read(&request, &mut String::new()).unwrap_err().to_string()
         };
         let none = "this broker has no replica of partition 2; ";
         assert_eq!(told(2), format!("{none}none of its replicas is reachable"));

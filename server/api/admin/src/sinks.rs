@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tidemill_cluster::MetadataError;
 use tidemill_dispatch::auth::declare::*;
-use tidemill_exporters::Exporters;
+use tidemill_exporters::{ExporterError, Exporters};
 use tidemill_history::History;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
@@ -44,7 +44,7 @@ pub fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Option<His
     add_change(routes, "POST /sinks/{name}", Create, add, "Add a sink");
     let change = with(|sinks, request| sinks.change(&request.parameter, &settings(request)?));
     add_change(routes, "POST /sinks/{name}/change", Update, change, "Change the settings of a sink");
-    let own = |respond: fn(&Exporters, &AdminRequest) -> Result<Value, String>| {
+    let own = |respond: fn(&Exporters, &AdminRequest) -> Result<Value, ExporterError>| {
         let sinks = Arc::clone(sinks);
         move |request: &AdminRequest| -> HttpResult {
             Ok(HttpResponse::json(
@@ -66,10 +66,10 @@ fn settings(request: &AdminRequest) -> Result<Value, String> {
     serde_json::from_slice(&request.body).map_err(|error| format!("the body is not valid JSON: {error}"))
 }
 
-fn dead_letters(sinks: &Exporters, request: &AdminRequest) -> Result<Value, String> {
+fn dead_letters(sinks: &Exporters, request: &AdminRequest) -> Result<Value, ExporterError> {
     let (mut items, mut total, mut errors) = (Vec::new(), 0, Vec::new());
     for (broker, listing) in sinks.dead_letters(&request.parameter)? {
-        let Ok(listing) = listing.map_err(|error| errors.push(json!({"broker": broker, "error": error})))
+        let Ok(listing) = listing.map_err(|error| errors.push(json!({"broker": broker, "error": error.0})))
         else {
             continue;
         };
@@ -83,11 +83,11 @@ fn dead_letters(sinks: &Exporters, request: &AdminRequest) -> Result<Value, Stri
     Ok(json!({"items": items, "total": total, "errors": errors}))
 }
 
-fn replay(sinks: &Exporters, request: &AdminRequest) -> Result<Value, String> {
+fn replay(sinks: &Exporters, request: &AdminRequest) -> Result<Value, ExporterError> {
     let is_first = match (request.query.names().count(), request.query.number::<bool>("continue")) {
         (0, _) => true,
         (1, Ok(Some(continues))) => !continues,
-        _ => return Err("the only parameter is continue=true".to_owned()),
+        _ => return Err(ExporterError::Invalid("the only parameter is continue=true".to_owned())),
     };
     let steps = sinks.replay(&request.parameter, is_first)?;
     let errors = steps

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde_json::json;
+use tidemill_backup::BackupError;
 use tidemill_backup::standby::{Mirror, Phase, Status};
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::topology::{Topology, TopologySource};
@@ -16,10 +17,11 @@ use tidemill_core::metrics::Registry;
 use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
 use tidemill_dispatch::auth::declare::*;
+use tidemill_documents::DocumentError;
 use tidemill_recovery::Standby;
 use tidemill_rest::{
-    AdminRequest, Backends, HealthStatus, HttpResponse, RecordRequest, RecordSource, Routes, TailRequest,
-    TextSource,
+    AdminRequest, Backends, HealthStatus, HttpResponse, RecordError, RecordRequest, RecordSource, Routes,
+    TailRequest, TextSource,
 };
 
 use crate::routes::{add_change, bind};
@@ -45,12 +47,12 @@ impl TopologySource for NoPartitions {
 }
 
 impl RecordSource for NoPartitions {
-    fn read(&self, _: &RecordRequest, _: &mut String) -> Result<(), String> {
-        Err(UNAVAILABLE.to_owned())
+    fn read(&self, _: &RecordRequest, _: &mut String) -> Result<(), RecordError> {
+        Err(RecordError::NoReplica(UNAVAILABLE.to_owned()))
     }
 
-    fn tail(&self, _: &TailRequest) -> Result<String, String> {
-        Err(UNAVAILABLE.to_owned())
+    fn tail(&self, _: &TailRequest) -> Result<String, RecordError> {
+        Err(RecordError::NoReplica(UNAVAILABLE.to_owned()))
     }
 
     fn mark(&self, _: PartitionId) -> u64 {
@@ -70,7 +72,7 @@ pub fn endpoints(
         records: source.clone(),
         history: None,
         audit: None,
-        documents: Err(UNAVAILABLE.to_owned()),
+        documents: Err(DocumentError::NoStore(UNAVAILABLE.to_owned())),
     };
     (source, backends, routes(standby))
 }
@@ -80,8 +82,8 @@ fn parsed<T: DeserializeOwned>(request: &AdminRequest) -> Result<T, HttpResponse
         .map_err(|error| HttpResponse::error(400, format!("the request body is invalid: {error}")))
 }
 
-fn conflict(reason: String) -> HttpResponse {
-    HttpResponse::json(&json!({ "message": reason })).with_status(409)
+fn conflict(reason: impl std::fmt::Display) -> HttpResponse {
+    HttpResponse::json(&json!({ "message": reason.to_string() })).with_status(409)
 }
 
 fn declare_status(routes: &mut Routes, status: impl Fn() -> Status + Send + Sync + 'static) {
@@ -174,8 +176,8 @@ pub fn declare_if_promoted(
     directory: PathBuf,
     view: &Arc<ClusterView>,
     clock: &Clock,
-) -> Result<(), String> {
-    let Some(promotion) = Mirror::promotion_in(&directory).map_err(|it| it.to_string())? else {
+) -> Result<(), BackupError> {
+    let Some(promotion) = Mirror::promotion_in(&directory)? else {
         return Ok(());
     };
     let has_started = Arc::new(AtomicBool::new(false));
@@ -198,5 +200,5 @@ pub fn declare_if_promoted(
         }
         Next::Done
     });
-    task.map_err(|error| format!("cannot start a thread: {error}"))
+    task.map_err(|error| BackupError::Local(format!("cannot start a thread: {error}")))
 }

@@ -4,6 +4,7 @@
 use crate::auth::Principal;
 use serde::{Deserialize, Serialize};
 use tidemill_cluster::Topic;
+use tidemill_core::InvalidValue;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_record::query::ListGlobalListeners;
@@ -40,7 +41,7 @@ impl GlobalListener {
     ///
     /// # Errors
     /// A description of the first invalid field.
-    pub fn validate(&self) -> Result<(), String> {
+    pub fn validate(&self) -> Result<(), InvalidValue> {
         self.with_value(|value| value.validate())
     }
 

@@ -1,5 +1,6 @@
 //! Serves the HTTP API to parts of the broker itself, without a socket.
 
+use std::io;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
@@ -16,7 +17,7 @@ use crate::connection::{Shutdown, shutdown_requested};
 /// The number of requests that the gateway thread has not started yet. Further senders wait.
 const QUEUE_LENGTH: usize = 1024;
 
-type Call = (Request<Bytes>, oneshot::Sender<Result<Response<Bytes>, String>>);
+type Call = (Request<Bytes>, oneshot::Sender<io::Result<Response<Bytes>>>);
 
 /// Sends requests to the first gateway thread. They pass the same permission checks and audit as those of other clients.
 #[derive(Clone, Debug)]
@@ -31,13 +32,13 @@ impl LocalClient {
         &self,
         caller: &Arc<Caller>,
         mut request: Request<Bytes>,
-    ) -> Result<Response<Bytes>, String> {
-        const STOPPED: &str = "the broker is shutting down";
+    ) -> io::Result<Response<Bytes>> {
+        let stopped = || io::Error::new(io::ErrorKind::BrokenPipe, "the broker is shutting down");
         request.extensions_mut().insert(BuiltinCaller(caller.clone()));
         request.extensions_mut().insert(Client { address: Ipv4Addr::LOCALHOST.into(), certificate: None });
         let (reply, response) = oneshot::channel();
-        self.0.send((request, reply)).await.map_err(|_| STOPPED)?;
-        response.await.map_err(|_| STOPPED)?
+        self.0.send((request, reply)).await.map_err(|_| stopped())?;
+        response.await.map_err(|_| stopped())?
     }
 }
 
@@ -67,8 +68,8 @@ impl LocalService {
             let buffered = async {
                 let Ok(response) = response.await;
                 let (parts, body) = response.into_parts();
-                let body = axum::body::to_bytes(body, usize::MAX).await.map_err(|error| error.to_string())?;
-                Ok::<_, String>(Response::from_parts(parts, body))
+                let body = axum::body::to_bytes(body, usize::MAX).await.map_err(io::Error::other)?;
+                io::Result::Ok(Response::from_parts(parts, body))
             };
             tasks.spawn_local(async move {
                 let result = tokio::select! {

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
+use tidemill_core::InvalidValue;
 use tidemill_dispatch::TOPIC_HEADER;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
@@ -21,9 +22,10 @@ pub type Client = GatewayClient<InterceptedService<Channel, InTopic>>;
 pub struct Authorization(Arc<RwLock<MetadataValue<Ascii>>>);
 
 impl Authorization {
-    fn value(header: &str) -> Result<MetadataValue<Ascii>, String> {
+    fn value(header: &str) -> Result<MetadataValue<Ascii>, InvalidValue> {
         let value = header.parse::<MetadataValue<Ascii>>();
-        let mut value = value.map_err(|_| "the token contains invalid characters".to_owned())?;
+        let mut value =
+            value.map_err(|_| InvalidValue("the token contains invalid characters".to_owned()))?;
         value.set_sensitive(true);
         Ok(value)
     }
@@ -32,7 +34,7 @@ impl Authorization {
     ///
     /// # Errors
     /// It is not valid metadata.
-    pub fn new(header: &str) -> Result<Self, String> {
+    pub fn new(header: &str) -> Result<Self, InvalidValue> {
         Self::value(header).map(|value| Self(Arc::new(RwLock::new(value))))
     }
 
@@ -40,7 +42,7 @@ impl Authorization {
     ///
     /// # Errors
     /// It is not valid metadata.
-    pub fn renew(&self, header: &str) -> Result<(), String> {
+    pub fn renew(&self, header: &str) -> Result<(), InvalidValue> {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = Self::value(header)?;
         Ok(())
     }
@@ -58,9 +60,9 @@ impl InTopic {
     ///
     /// # Errors
     /// The name is not valid metadata.
-    pub fn named(topic: Option<&str>) -> Result<Self, String> {
+    pub fn named(topic: Option<&str>) -> Result<Self, InvalidValue> {
         let value = topic.map(str::parse::<MetadataValue<Ascii>>).transpose();
-        let unusable = |_| format!("'{}' is not a valid topic name", topic.unwrap_or_default());
+        let unusable = |_| InvalidValue(format!("'{}' is not a valid topic name", topic.unwrap_or_default()));
         Ok(Self { topic: value.map_err(unusable)?, authorization: None })
     }
 

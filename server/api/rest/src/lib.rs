@@ -14,6 +14,7 @@
 mod admin;
 mod blocking;
 mod console;
+mod error;
 mod extract;
 mod fields;
 mod json_body;
@@ -32,6 +33,7 @@ mod validation;
 mod visibility;
 
 pub use admin::records::{RecordRequest, RecordSource, TailPosition, TailRequest};
+pub use error::RecordError;
 pub use extract::QueryParams;
 pub use http::Method;
 pub use response::{HttpResponse, HttpResult};

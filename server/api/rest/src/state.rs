@@ -8,7 +8,7 @@ use tidemill_core::time::Clock;
 use tidemill_dispatch::OpenStreams;
 use tidemill_dispatch::auth::Operation;
 use tidemill_dispatch::auth::TrustedProxies;
-use tidemill_documents::Documents;
+use tidemill_documents::{DocumentError, Documents};
 use tidemill_feel::Zone;
 use tidemill_identity::Identity;
 use tidemill_identity::limits::PROVIDER_CALL_COUNT_MAX;
@@ -47,7 +47,7 @@ pub struct Backends {
     /// `None` if authentication is disabled.
     pub audit: Option<Arc<dyn Searcher>>,
     /// The document store, or the reason why there is none.
-    pub documents: Result<Arc<Documents>, String>,
+    pub documents: Result<Arc<Documents>, DocumentError>,
 }
 
 /// The configuration of the HTTP API.

@@ -26,6 +26,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
+use tidemill_partition::ReplicaError;
 use tidemill_shard::partition_path;
 
 use tidemill_cluster::Topic;
@@ -125,6 +126,18 @@ pub enum DataDirectoryError {
         "all brokers of a cluster must have the same number of partitions; set --partitions on the first start"
     )]
     MissingPartitionCount,
+    /// The directory has no `tidemill.toml`.
+    #[error("{0} is not a Tidemill data directory")]
+    NotFound(PathBuf),
+    /// The partition does not exist, or this broker has no replica of it.
+    #[error("{0}")]
+    NoReplica(String),
+    /// A log cannot be opened or read.
+    #[error("{0}")]
+    Unreadable(String),
+    /// A replica cannot be examined or changed.
+    #[error(transparent)]
+    Replica(#[from] ReplicaError),
 }
 
 /// The requested settings of a data directory. `None` selects the stored value, or the default in a new directory.

@@ -8,7 +8,7 @@ use tidemill_core::io::{BackendChoice, Files, open_io};
 use tidemill_journal::Identity;
 use tidemill_raft::{Configuration, MemberSet, NodeId};
 
-use crate::{DataDirectory, DirectorySettings};
+use crate::{DataDirectory, DataDirectoryError, DirectorySettings};
 use tidemill_cluster::PartitionMap;
 use tidemill_partition::{BrokerSurvey, ReplicaSurvey, StoppedReplica};
 
@@ -20,11 +20,11 @@ pub struct StoppedBroker {
 }
 
 /// Opens and locks a data directory without creating one.
-pub(crate) fn open_existing(path: &Path) -> Result<DataDirectory, String> {
+pub(crate) fn open_existing(path: &Path) -> Result<DataDirectory, DataDirectoryError> {
     if crate::stored_identity(path).is_none() {
-        return Err(format!("{} is not a Tidemill data directory", path.display()));
+        return Err(DataDirectoryError::NotFound(path.to_owned()));
     }
-    DataDirectory::open(path, &DirectorySettings::default(), 1, 0).map_err(|error| error.to_string())
+    DataDirectory::open(path, &DirectorySettings::default(), 1, 0)
 }
 
 impl StoppedBroker {
@@ -32,13 +32,14 @@ impl StoppedBroker {
     ///
     /// # Errors
     /// The broker is running, or `path` is not a data directory.
-    pub fn open(path: &Path) -> Result<Self, String> {
+    pub fn open(path: &Path) -> Result<Self, DataDirectoryError> {
         Self::of(Arc::new(open_existing(path)?))
     }
 
     /// Uses a data directory that is already open.
-    pub fn of(directory: Arc<DataDirectory>) -> Result<Self, String> {
-        let (io, _) = open_io(BackendChoice::Portable, 1).map_err(|error| error.to_string())?;
+    pub fn of(directory: Arc<DataDirectory>) -> Result<Self, DataDirectoryError> {
+        let (io, _) = open_io(BackendChoice::Portable, 1)
+            .map_err(|error| DataDirectoryError::Unreadable(error.to_string()))?;
         Ok(Self { map: directory.map(), directory, files: io.files() })
     }
 
@@ -56,7 +57,7 @@ impl StoppedBroker {
     ///
     /// # Errors
     /// The disk cannot be read.
-    pub fn survey(&self) -> Result<BrokerSurvey, String> {
+    pub fn survey(&self) -> Result<BrokerSurvey, DataDirectoryError> {
         let (broker, cluster_id) = (self.broker(), self.directory.identity().cluster_id);
         let held = self.directory.hosted();
         let survey = held.into_iter().map(|partition| self.with_replica(partition, |it| it.survey()));
@@ -67,20 +68,20 @@ impl StoppedBroker {
     ///
     /// # Errors
     /// The disk failed.
-    pub fn order_force(&self, survey: &ReplicaSurvey) -> Result<(), String> {
-        self.with_replica(PartitionId::of(survey.partition), |replica| replica.order_force(survey))
+    pub fn order_force(&self, survey: &ReplicaSurvey) -> Result<(), DataDirectoryError> {
+        Ok(self.with_replica(PartitionId::of(survey.partition), |replica| replica.order_force(survey))?)
     }
 
     /// Marks a restored replica, so that its group continues from the restored data at the next start.
-    pub fn order_restored(&self, partition: PartitionId) -> Result<(), String> {
-        self.with_replica(partition, |replica| {
+    pub fn order_restored(&self, partition: PartitionId) -> Result<(), DataDirectoryError> {
+        Ok(self.with_replica(partition, |replica| {
             replica.order_restored(self.broker(), &self.map.members(partition))
-        })
+        })?)
     }
 
     /// Marks an empty replica, so that it rejoins its group as it would after a disk loss.
-    pub fn order_rejoin(&self, partition: PartitionId) -> Result<(), String> {
-        self.with_replica(partition, |replica| replica.order_rejoin())
+    pub fn order_rejoin(&self, partition: PartitionId) -> Result<(), DataDirectoryError> {
+        Ok(self.with_replica(partition, |replica| replica.order_rejoin())?)
     }
 
     /// The broker's data directory.

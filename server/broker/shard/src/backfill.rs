@@ -57,7 +57,7 @@ impl BackfillSource for AsOf<'_> {
     }
 
     fn instance(&mut self, key: i64, take: TakeRecord<'_>) -> Result<(), Failure> {
-        self.0.instance_events(key, take).map_err(Failure)
+        self.0.instance_events(key, take).map_err(Failure::of)
     }
 }
 

@@ -13,6 +13,7 @@ use tidemill_core::wake::Waker;
 use tidemill_journal::{JournalHandle, LogHold};
 
 use super::BrokerShard;
+use crate::ShardError;
 use tidemill_cluster::peer_frames::PeerFrameKind;
 use tidemill_cluster::{Catalog, CatalogContents, ClusterRow, Metadata, OnlineSetting};
 use tidemill_partition::{Partition, PartitionSettings};
@@ -60,8 +61,8 @@ impl OrderSender {
     ///
     /// # Errors
     /// The shard has stopped.
-    pub fn send(&self, order: ShardOrder) -> Result<(), String> {
-        let sent = self.orders.send(order).map_err(|_| "the shard has stopped".to_owned());
+    pub fn send(&self, order: ShardOrder) -> Result<(), ShardError> {
+        let sent = self.orders.send(order).map_err(|_| ShardError::Stopped);
         self.waker.wake();
         sent
     }

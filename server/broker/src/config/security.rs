@@ -86,8 +86,8 @@ impl SecurityConfig {
             (_, _, Some(_)) => return Err(unexpected("oidc-issuer", "left out without --auth oidc")),
         };
         let proxies = settings.trusted_proxies.as_deref();
-        let trusted_proxies = TrustedProxies::parse(proxies.unwrap_or_default()).map_err(|value| {
-            out_of_range("trusted-proxies", value, "an IP address or a range such as 10.0.0.0/8")
+        let trusted_proxies = TrustedProxies::parse(proxies.unwrap_or_default()).map_err(|entry| {
+            out_of_range("trusted-proxies", entry.0, "an IP address or a range such as 10.0.0.0/8")
         })?;
         let length_min = settings.password_min_length;
         length_min

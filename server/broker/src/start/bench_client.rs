@@ -37,7 +37,8 @@ impl BenchClient {
         let bad = |error: String| Fatal::new(ExitCode::Configuration, error);
         let settings = Settings { shards: Some(1), gateway_threads: Some(1), ..settings };
         let config: Config = settings.resolve().map_err(|error| bad(error.to_string()))?;
-        logging::install(&config.log, config.settings.log_format()).map_err(bad)?;
+        logging::install(&config.log, config.settings.log_format())
+            .map_err(|error| bad(error.to_string()))?;
         let directory =
             DataDirectory::open(&config.data_dir, &config.cluster.requested, 1, bootstrap::random())
                 .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;

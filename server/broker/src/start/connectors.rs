@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::Request;
 use tidemill_cluster::{ClusterView, OnlineSetting};
-use tidemill_connectors::{Broker, Connectors, Host, Transport, TransportFuture};
+use tidemill_connectors::{Broker, BrokerError, Connectors, Host, Transport, TransportFuture};
 use tidemill_core::descriptors;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::metrics::Registry;
@@ -37,7 +37,9 @@ struct LocalTransport {
 
 impl Transport for LocalTransport {
     fn send(&self, request: Request<Bytes>) -> TransportFuture<'_> {
-        Box::pin(self.client.send(&self.caller, request))
+        Box::pin(async {
+            self.client.send(&self.caller, request).await.map_err(BrokerError::without_response)
+        })
     }
 }
 

@@ -9,7 +9,7 @@ use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
 use tidemill_directory::DataDirectory;
-use tidemill_documents::{Documents, Settings};
+use tidemill_documents::{DocumentError, Documents, Settings};
 use tidemill_recovery::documents::{LOCAL_STORE, MaybeDocuments, default_location};
 use tidemill_shard::disk_space::disk_bytes;
 
@@ -51,10 +51,13 @@ pub(crate) fn start(
         Documents::start(settings, view.clone(), clock.clone(), registry).map_err(|error| error.to_string())
     };
     match &options.document_store {
-        Some(location) => start(location.clone())
-            .map(Ok)
-            .map_err(|error| Fatal::new(ExitCode::Configuration, format!("cannot use --document-store {location}: {error}"))),
-        None if identity.cluster_size == 1 && directory.has_peers() && has_local_documents(directory.path()) => {
+        Some(location) => start(location.clone()).map(Ok).map_err(|error| {
+            Fatal::new(ExitCode::Configuration, format!("cannot use --document-store {location}: {error}"))
+        }),
+        None if identity.cluster_size == 1
+            && directory.has_peers()
+            && has_local_documents(directory.path()) =>
+        {
             let reason = format!(
                 "{} contains documents that other brokers could not reach; move its contents to a shared directory or an \
                  S3 bucket, and set --document-store",
@@ -63,13 +66,16 @@ pub(crate) fn start(
             Err(Fatal::new(ExitCode::Configuration, reason))
         }
         None if directory.has_peers() => {
-            Ok(Err("Documents need a store that all brokers can reach. Start each broker with the same --document-store: a \
-                    shared directory or an S3 bucket"
-                .to_owned()))
+            let reason = "Documents need a store that all brokers can reach. Start each broker with the same --document-store: \
+                          a shared directory or an S3 bucket";
+            Ok(Err(DocumentError::NoStore(reason.to_owned())))
         }
-        None => Ok(default_location(directory.path()).and_then(start).map_err(|error| {
-            tracing::warn!("cannot store documents in the data directory; set --document-store: {error}");
-            error
-        })),
+        None => Ok(default_location(directory.path())
+            .map_err(|error| error.to_string())
+            .and_then(start)
+            .map_err(|error| {
+                tracing::warn!("cannot store documents in the data directory; set --document-store: {error}");
+                DocumentError::NoStore(error)
+            })),
     }
 }

@@ -10,7 +10,7 @@ use tracing_subscriber::fmt::format::{Format, Full, Writer};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
-use crate::config::{LogFilter, LogFormat};
+use crate::config::{ConfigError, LogFilter, LogFormat};
 
 /// Replaces the subscriber's filter.
 type Apply = Box<dyn Fn(EnvFilter) -> Result<(), String> + Send + Sync>;
@@ -61,13 +61,13 @@ fn parsed(filter: &LogFilter) -> Result<EnvFilter, String> {
 ///
 /// # Errors
 /// The filter is invalid, or a subscriber is already installed.
-pub fn install(filter: &LogFilter, format: LogFormat) -> Result<(), String> {
+pub fn install(filter: &LogFilter, format: LogFormat) -> Result<(), ConfigError> {
     // Write errors are ignored, because reporting them on a broken stderr would panic.
     let lines = tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
         .with_ansi(false)
         .log_internal_errors(false)
-        .with_env_filter(parsed(filter)?);
+        .with_env_filter(parsed(filter).map_err(ConfigError::Log)?);
     // A macro, because the three builders have different types.
     macro_rules! install {
         ($lines:expr) => {{
@@ -87,7 +87,7 @@ pub fn install(filter: &LogFilter, format: LogFormat) -> Result<(), String> {
         LogFormat::Text => install!(lines.with_target(false)),
         LogFormat::Json => install!(lines.json()),
     };
-    installed.map_err(|error| error.to_string())?;
+    installed.map_err(|error| ConfigError::Log(error.to_string()))?;
     // This cannot fail, because only one subscriber can be installed.
     let _ = LEVELS.set(LogLevels { filter: Mutex::new(filter.clone()), apply });
     Ok(())

@@ -11,8 +11,8 @@ use tidemill_core::task::{Next, Task};
 use tidemill_directory::{Identity, create_partition_dirs};
 use tidemill_journal::JournalHandle;
 use tidemill_partition::PartitionSettings;
-use tidemill_shard::ShardOrder;
 use tidemill_shard::reconciler::{Environment, Membership, Progress, Reconciler, ReplicaSpec};
+use tidemill_shard::{ShardError, ShardOrder};
 
 use super::errors::no_thread;
 use super::loading::Receivers;
@@ -51,8 +51,8 @@ struct Broker {
 }
 
 impl Broker {
-    fn update(&self, change: impl FnOnce(&mut Identity)) -> Result<(), String> {
-        self.plan.directory.update(change).map_err(|error| error.to_string())
+    fn update(&self, change: impl FnOnce(&mut Identity)) -> Result<(), ShardError> {
+        self.plan.directory.update(change).map_err(|error| ShardError::Storage(error.to_string()))
     }
 }
 
@@ -69,40 +69,43 @@ impl Environment for Broker {
         Fatal::new(ExitCode::DataDirectory, reason).exit()
     }
 
-    fn save_membership(&mut self, membership: &Membership) -> Result<(), String> {
+    fn save_membership(&mut self, membership: &Membership) -> Result<(), ShardError> {
         let Membership { cluster_id, level, joined, record } = membership.clone();
         self.update(|it| {
             (it.cluster_id, it.level, it.joined, it.bootstrap) = (cluster_id, level, joined, Some(record))
         })
     }
 
-    fn save_bootstrap(&mut self, record: &BootstrapRecord) -> Result<(), String> {
+    fn save_bootstrap(&mut self, record: &BootstrapRecord) -> Result<(), ShardError> {
         self.update(|identity| identity.bootstrap = Some(record.clone()))
     }
 
-    fn save_level(&mut self, level: Level) -> Result<(), String> {
+    fn save_level(&mut self, level: Level) -> Result<(), ShardError> {
         self.update(|identity| identity.level = level)
     }
 
-    fn save_placement(&mut self, placement: &ReplicaPlacement) -> Result<(), String> {
+    fn save_placement(&mut self, placement: &ReplicaPlacement) -> Result<(), ShardError> {
         if placement.change() > 0 && !self.plan.directory.has_peers() {
             tracing::error!(
                 "brokers were added, but this broker was started without a peer port; restart it"
             );
         }
-        cluster_file::save(self.plan.path(), placement).map_err(|error| format!("cluster.toml: {error}"))
+        cluster_file::save(self.plan.path(), placement)
+            .map_err(|error| ShardError::Storage(format!("cluster.toml: {error}")))
     }
 
-    fn save_topics(&mut self, topics: &[Topic]) -> Result<(), String> {
-        topics_file::save(self.plan.path(), topics).map_err(|error| format!("topics.toml: {error}"))
+    fn save_topics(&mut self, topics: &[Topic]) -> Result<(), ShardError> {
+        topics_file::save(self.plan.path(), topics)
+            .map_err(|error| ShardError::Storage(format!("topics.toml: {error}")))
     }
 
-    fn prepare(&mut self, replica: ReplicaSpec) -> Result<PartitionSettings, String> {
-        create_partition_dirs(self.plan.path(), &[replica.partition]).map_err(|error| error.to_string())?;
+    fn prepare(&mut self, replica: ReplicaSpec) -> Result<PartitionSettings, ShardError> {
+        create_partition_dirs(self.plan.path(), &[replica.partition])
+            .map_err(|error| ShardError::Storage(error.to_string()))?;
         Ok(settings(&self.plan, replica))
     }
 
-    fn send(&mut self, shard: usize, order: ShardOrder) -> Result<(), String> {
+    fn send(&mut self, shard: usize, order: ShardOrder) -> Result<(), ShardError> {
         self.receivers.shards[shard].send(order)
     }
 
@@ -117,7 +120,7 @@ impl Environment for Broker {
         self.receivers.consumers.sinks.remove_partition(partition);
     }
 
-    fn delete_files(&mut self, partition: PartitionId) -> Result<(), String> {
+    fn delete_files(&mut self, partition: PartitionId) -> Result<(), ShardError> {
         let id = partition.to_string();
         self.plan.registry.remove_labeled("partition", &id);
         for path in [
@@ -129,7 +132,7 @@ impl Environment for Broker {
                     tracing::info!(partition = partition.get(), path = %path.display(), "removed the files of a deleted topic")
                 }
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-                Err(error) => return Err(format!("{}: {error}", path.display())),
+                Err(error) => return Err(ShardError::Storage(format!("{}: {error}", path.display()))),
             }
         }
         Ok(())

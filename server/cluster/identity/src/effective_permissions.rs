@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use tidemill_core::InvalidValue;
 use tidemill_record::task_pattern::TaskPattern;
 
 use crate::limits::{ID_PATTERN_BYTES_MAX, ID_PATTERN_COUNT_MAX};
@@ -29,24 +30,25 @@ impl EffectivePermissions {
     ///
     /// # Errors
     /// The permission is unknown, or cannot have this pattern.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, InvalidValue> {
         let (name, pattern) = text.split_once('@').map_or((text, None), |(name, it)| (name, Some(it)));
         let permission: Permission = name.parse()?;
         let allowance = Self::from(Permissions::of(&[permission]));
         let Some(pattern) = pattern else { return Ok(allowance) };
         if !permission.is_by_id() {
-            return Err(format!("{permission} cannot be limited to specific ids"));
+            return Err(InvalidValue(format!("{permission} cannot be limited to specific ids")));
         }
         let ids = if permission.is_for_tasks() { TaskPattern::parse(pattern).process } else { pattern };
         if permission.is_for_tasks() && ids.contains('[') {
-            return Err(format!("'{text}' must end with [assignee], [candidateUsers] or [candidateGroups]"));
+            let message = format!("'{text}' must end with [assignee], [candidateUsers] or [candidateGroups]");
+            return Err(InvalidValue(message));
         }
         let is_valid = (1..=ID_PATTERN_BYTES_MAX).contains(&ids.len())
             && !ids.contains(|it: char| it.is_whitespace() || it.is_control() || r"?\[]".contains(it));
         if !is_valid {
-            return Err(format!(
+            return Err(InvalidValue(format!(
                 "'{text}' needs a process or decision id after the @, or a pattern such as order-*"
-            ));
+            )));
         }
         Ok(Self { limits: BTreeMap::from([(permission, Arc::from([pattern.to_owned()]))]), ..allowance })
     }
@@ -157,7 +159,7 @@ mod tests {
             ("task:read@*[owner]", "must end with [assignee]"),
             ("process:fly@x", "unknown permission 'process:fly'"),
         ] {
-            assert!(EffectivePermissions::parse(text).unwrap_err().contains(expected), "{text}");
+            assert!(EffectivePermissions::parse(text).unwrap_err().0.contains(expected), "{text}");
         }
     }
 }

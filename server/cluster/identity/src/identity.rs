@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, OnceLock};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use thiserror::Error;
-use tidemill_core::background;
 use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
+use tidemill_core::{InvalidValue, background};
 use tokio::sync::oneshot;
 
 use crate::access::Directory;
@@ -50,11 +50,13 @@ impl LoginMethod {
 }
 
 impl FromStr for LoginMethod {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let found = [Self::None, Self::Basic, Self::Oidc].into_iter().find(|method| method.name() == text);
-        found.ok_or_else(|| format!("unknown authentication method '{text}'; expected none, basic or oidc"))
+        found.ok_or_else(|| {
+            InvalidValue(format!("unknown authentication method '{text}'; expected none, basic or oidc"))
+        })
     }
 }
 

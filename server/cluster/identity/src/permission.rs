@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use tidemill_core::InvalidValue;
+
 macro_rules! permissions {
     ($($variant:ident = $name:literal, $meaning:literal;)+) => {
         /// An action that a caller may perform on a resource.
@@ -109,13 +111,13 @@ impl fmt::Display for Permission {
 }
 
 impl FromStr for Permission {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let found = Self::ALL.iter().copied().find(|permission| permission.name() == text);
         found.ok_or_else(|| {
             let known: Vec<_> = Self::ALL.iter().map(|permission| permission.name()).collect();
-            format!("unknown permission '{text}'; expected one of {}", known.join(", "))
+            InvalidValue(format!("unknown permission '{text}'; expected one of {}", known.join(", ")))
         })
     }
 }
@@ -209,7 +211,7 @@ mod tests {
         for permission in Permission::ALL {
             assert_eq!(permission.name().parse(), Ok(*permission));
         }
-        assert!("process:fly".parse::<Permission>().unwrap_err().contains("process:start"));
+        assert!("process:fly".parse::<Permission>().unwrap_err().0.contains("process:start"));
     }
 
     #[test]

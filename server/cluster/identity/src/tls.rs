@@ -14,7 +14,7 @@ use rustls::{RootCertStore, ServerConfig, ServerConnection};
 use thiserror::Error;
 use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
-use tidemill_net::tls::read_private_key;
+use tidemill_net::tls::{TlsError, read_private_key};
 use tokio_rustls::TlsAcceptor;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
@@ -102,7 +102,10 @@ impl EndpointTlsFiles {
         let invalid = |path: &Path, message: String| EndpointTlsError { path: path.into(), message };
         let provider = Arc::new(default_provider());
         let chain = certificates(&self.certificate)?;
-        let key = read_private_key(&self.key).map_err(|message| invalid(&self.key, message))?;
+        let key = read_private_key(&self.key).map_err(|error| match error {
+            TlsError::File { path, message } => invalid(&path, message),
+            error => invalid(&self.key, error.to_string()),
+        })?;
         let builder = ServerConfig::builder_with_details(provider.clone(), Arc::new(ClockTime))
             .with_safe_default_protocol_versions()
             .map_err(|error| invalid(&self.certificate, error.to_string()))?;

@@ -15,7 +15,8 @@ use serde_json::Value;
 pub(crate) const TOPIC_HEADER: &str = "tidemill-topic";
 
 /// A response with any status, or the reason why there is none.
-pub type TransportFuture<'a> = Pin<Box<dyn Future<Output = Result<Response<Bytes>, String>> + Send + 'a>>;
+pub type TransportFuture<'a> =
+    Pin<Box<dyn Future<Output = Result<Response<Bytes>, BrokerError>> + Send + 'a>>;
 
 /// Carries requests to a broker, with the credentials that it needs.
 pub trait Transport: Send + Sync {
@@ -35,7 +36,8 @@ pub struct BrokerError {
 }
 
 impl BrokerError {
-    fn without_response(detail: impl ToString) -> Self {
+    /// The request could not be sent, or its response was lost.
+    pub fn without_response(detail: impl ToString) -> Self {
         Self { status: None, title: String::new(), detail: detail.to_string() }
     }
 
@@ -88,7 +90,7 @@ impl Broker {
     /// # Errors
     /// There is no response, or its status is not a success.
     pub async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, BrokerError> {
-        let response = self.transport.send(request).await.map_err(BrokerError::without_response)?;
+        let response = self.transport.send(request).await?;
         if response.status().is_success() {
             return Ok(response);
         }

@@ -78,7 +78,7 @@ impl Variables for LazyVariables<'_> {
 ///
 /// # Errors
 /// The expression is invalid, fails, or exceeds the evaluation budget.
-pub fn evaluate(text: &str, scope: &Value, environment: &Environment) -> Result<Value, String> {
+pub(crate) fn evaluate(text: &str, scope: &Value, environment: &Environment) -> Result<Value, String> {
     evaluate_with(text, scope, &[], environment)
 }
 
@@ -117,7 +117,7 @@ pub(crate) fn evaluate_with(
 ///
 /// # Errors
 /// The expression fails, or returns neither a context nor null.
-pub fn result_variables(
+pub(crate) fn result_variables(
     result_variable: Option<&str>,
     result_expression: Option<&str>,
     result: &Value,

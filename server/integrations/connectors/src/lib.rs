@@ -8,6 +8,7 @@
 //! ```
 
 mod broker;
+mod error;
 pub mod expression;
 mod json;
 pub mod limits;
@@ -19,6 +20,7 @@ mod settings;
 mod webhook;
 
 pub use broker::{Broker, BrokerError, Topic, Transport, TransportFuture};
+pub use error::ConnectorError;
 pub use remote::{AuthorizationSource, RemoteTransport};
 pub use runtime::{Connectors, Context, Host};
 pub use settings::{Config, Kind, Settings};

@@ -9,6 +9,7 @@ use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 use tidemill_outbound::{ClientTls, HttpClient, RequestOptions, Routing};
 
+use crate::BrokerError;
 use crate::broker::{Transport, TransportFuture};
 use crate::limits::{BROKER_RESPONSE_TIMEOUT, CONNECTOR_RESPONSE_BYTES_MAX, IDLE_CONNECTION_COUNT_MAX};
 
@@ -16,7 +17,7 @@ use crate::limits::{BROKER_RESPONSE_TIMEOUT, CONNECTOR_RESPONSE_BYTES_MAX, IDLE_
 const AUTHORIZATION_REUSE_NS: u64 = 1_000_000_000;
 
 /// Returns the current `Authorization` header, if there are credentials. It may block to renew a token.
-pub type AuthorizationSource = Arc<dyn Fn() -> Result<Option<String>, String> + Send + Sync>;
+pub type AuthorizationSource = Arc<dyn Fn() -> Result<Option<String>, BrokerError> + Send + Sync>;
 
 /// Sends requests to a broker's HTTP address.
 pub struct RemoteTransport {
@@ -40,7 +41,7 @@ impl RemoteTransport {
         }
     }
 
-    async fn authorization(&self) -> Result<Option<HeaderValue>, String> {
+    async fn authorization(&self) -> Result<Option<HeaderValue>, BrokerError> {
         let now_ns = self.clock.monotonic_ns();
         let (header, until_ns) = locked(&self.cached).clone();
         if now_ns < until_ns {
@@ -48,9 +49,10 @@ impl RemoteTransport {
         }
         let source = self.source.clone();
         let text =
-            tokio::task::spawn_blocking(move || source()).await.map_err(|error| error.to_string())??;
+            tokio::task::spawn_blocking(move || source()).await.map_err(BrokerError::without_response)??;
         let header = text.map(HeaderValue::try_from).transpose();
-        let header = header.map_err(|_| "the credentials contain an invalid character".to_owned())?;
+        let header = header
+            .map_err(|_| BrokerError::without_response("the credentials contain an invalid character"))?;
         *locked(&self.cached) = (header.clone(), now_ns + AUTHORIZATION_REUSE_NS);
         Ok(header)
     }
@@ -60,7 +62,9 @@ impl Transport for RemoteTransport {
     fn send(&self, mut request: Request<Bytes>) -> TransportFuture<'_> {
         Box::pin(async move {
             let url = format!("{}{}", self.base_url, request.uri());
-            *request.uri_mut() = url.parse().map_err(|error| format!("invalid URL: {error}"))?;
+            *request.uri_mut() = url
+                .parse()
+                .map_err(|error| BrokerError::without_response(format!("invalid URL: {error}")))?;
             if let Some(header) = self.authorization().await? {
                 request.headers_mut().insert(AUTHORIZATION, header);
             }
@@ -69,7 +73,8 @@ impl Transport for RemoteTransport {
                 body_bytes_max: CONNECTOR_RESPONSE_BYTES_MAX,
                 ..RequestOptions::default()
             };
-            let received = self.http.send(request, &options).await.map_err(|error| error.message)?;
+            let received = self.http.send(request, &options).await;
+            let received = received.map_err(|error| BrokerError::without_response(error.message))?;
             let mut response = Response::new(received.body);
             (*response.status_mut(), *response.headers_mut()) = (received.status, received.headers);
             Ok(response)

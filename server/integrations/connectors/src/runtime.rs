@@ -16,7 +16,7 @@ use crate::limits::{
     CONNECTOR_BLOCKING_THREAD_COUNT_MAX, CONNECTOR_DRAIN_TIME, CONNECTOR_THREAD_COUNT_MAX,
     IDLE_CONNECTION_COUNT_MAX,
 };
-use crate::{Broker, Config, Kind};
+use crate::{Broker, Config, ConnectorError, Kind};
 use tidemill_outbound::{ClientTls, HttpClient, Routing};
 
 /// The services that the surrounding process provides.
@@ -83,7 +83,7 @@ impl Connectors {
     ///
     /// # Errors
     /// A thread cannot be started, or an address cannot be bound.
-    pub fn start(config: Config, host: Host) -> Result<Self, String> {
+    pub fn start(config: Config, host: Host) -> Result<Self, ConnectorError> {
         let Host { broker, secrets, registry, clock, zone } = host;
         let cores = std::thread::available_parallelism().map_or(1, |count| count.get());
         let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -92,7 +92,7 @@ impl Connectors {
             .thread_name("connectors")
             .enable_all()
             .build()
-            .map_err(|error| format!("cannot start the threads of the connectors: {error}"))?;
+            .map_err(ConnectorError::Thread)?;
         let (stop, receiver) = watch::channel(false);
         let routing = Routing::Restricted(config.destinations.clone());
         let http =
@@ -124,9 +124,10 @@ impl Connectors {
     ///
     /// # Errors
     /// The address cannot be bound.
-    pub fn serve_metrics(&self, address: SocketAddr) -> Result<(), String> {
+    pub fn serve_metrics(&self, address: SocketAddr) -> Result<(), ConnectorError> {
         let listener = self.runtime.block_on(tokio::net::TcpListener::bind(address)).map_err(|error| {
-            format!("cannot listen on {address}: {error}; free the port or choose another address with --metrics-addr")
+            let advice = "free the port or choose another address with --metrics-addr";
+            ConnectorError::Listen(format!("cannot listen on {address}: {error}; {advice}"))
         })?;
         self.runtime.spawn(crate::monitoring::serve(listener, self.context.clone()));
         Ok(())

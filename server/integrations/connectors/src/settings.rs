@@ -116,7 +116,11 @@ impl Settings {
     ///
     /// # Errors
     /// A message that names the invalid setting.
-    pub fn resolve(&self) -> Result<Config, String> {
+    pub fn resolve(&self) -> Result<Config, crate::ConnectorError> {
+        self.config().map_err(crate::ConnectorError::Invalid)
+    }
+
+    fn config(&self) -> Result<Config, String> {
         let mut kinds = self.connectors.clone().unwrap_or_default();
         if kinds.contains(&Kind::None) && kinds.len() > 1 {
             return Err("connectors cannot combine 'none' with other values".to_owned());

@@ -28,6 +28,9 @@ pub enum DocumentError {
     /// The cluster's upgrade is not finished.
     #[error("{}", tidemill_core::level::UPGRADE_UNFINISHED)]
     UpgradeUnfinished,
+    /// The broker runs without a store, for this reason.
+    #[error("{0}")]
+    NoStore(String),
     /// The store cannot be used at the moment.
     #[error("The document store is unavailable: {0}")]
     Unavailable(String),

@@ -23,7 +23,7 @@ pub struct Access {
 
 impl Access {
     /// Resolves a path.
-    pub fn path(&self, path: &Path) -> Result<PathBuf, String> {
+    pub(crate) fn path(&self, path: &Path) -> Result<PathBuf, String> {
         let resolved = self.base.join(path);
         let Some(allowed) = &self.allowed else { return Ok(resolved) };
         let is_inside = path.is_relative() || allowed.iter().any(|directory| path.starts_with(directory));
@@ -39,7 +39,7 @@ impl Access {
     }
 
     /// Resolves the location of a secret. It is not read yet.
-    pub fn secret(&self, source: &SecretSource) -> Result<Secret, String> {
+    pub(crate) fn secret(&self, source: &SecretSource) -> Result<Secret, String> {
         match source {
             SecretSource::File(path) => self.path(path).map(|path| Secret(SecretSource::File(path))),
             SecretSource::Variable(name) if self.allowed.is_some() && !name.starts_with(VARIABLE_PREFIX) => {
@@ -53,7 +53,7 @@ impl Access {
     }
 
     /// Like [`Self::secret`], for an optional setting.
-    pub fn optional_secret(&self, source: Option<&SecretSource>) -> Result<Option<Secret>, String> {
+    pub(crate) fn optional_secret(&self, source: Option<&SecretSource>) -> Result<Option<Secret>, String> {
         source.map(|source| self.secret(source)).transpose()
     }
 }
@@ -92,10 +92,10 @@ pub struct Secret(SecretSource);
 
 impl Secret {
     /// Reads it, without surrounding white space.
-    pub fn read(&self) -> Result<String, String> {
+    pub(crate) fn read(&self) -> Result<String, String> {
         let text = match &self.0 {
             SecretSource::Variable(name) => std::env::var(name).map_err(|_| "it is not set".to_owned()),
-            SecretSource::File(path) => tidemill_secrets::read_file(path),
+            SecretSource::File(path) => tidemill_secrets::read_file(path).map_err(|error| error.to_string()),
         };
         let text = text.map_err(|error| format!("cannot read {self}: {error}"))?;
         if text.trim().is_empty() { Err(format!("{self} is empty")) } else { Ok(text.trim().to_owned()) }

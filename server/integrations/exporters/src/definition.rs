@@ -86,7 +86,11 @@ pub struct Definition {
 
 impl Definition {
     /// Validates a definition. It neither connects to the target nor reads secrets.
-    pub fn parse(name: &str, settings: &Value, environment: &targets::Environment) -> Result<Self, String> {
+    pub(crate) fn parse(
+        name: &str,
+        settings: &Value,
+        environment: &targets::Environment,
+    ) -> Result<Self, String> {
         check_name(name)?;
         let parse = || {
             if !settings.is_object() || settings.to_string().len() > DEFINITION_BYTES_MAX {
@@ -143,12 +147,12 @@ impl Target for Unusable {
 }
 
 /// Deserializes settings. The error names the setting.
-pub fn options<T: DeserializeOwned>(settings: Value) -> Result<T, String> {
+pub(crate) fn options<T: DeserializeOwned>(settings: Value) -> Result<T, String> {
     serde_path_to_error::deserialize(settings).map_err(|error| error.to_string())
 }
 
 /// Names become parts of paths, thread names and metric labels.
-pub fn check_name(name: &str) -> Result<(), String> {
+pub(crate) fn check_name(name: &str) -> Result<(), String> {
     let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-_".contains(&byte);
     if !(1..=NAME_LENGTH_MAX).contains(&name.len()) || !name.bytes().all(is_allowed) {
         return Err(format!(

@@ -101,7 +101,7 @@ pub struct BatchSize {
 
 impl BatchSize {
     /// Validates the settings `batch-records` and `batch-bytes`.
-    pub fn new(records: usize, bytes: ByteCount) -> Result<Self, String> {
+    pub(crate) fn new(records: usize, bytes: ByteCount) -> Result<Self, String> {
         let bytes = usize::try_from(bytes.0).unwrap_or(usize::MAX);
         if records == 0 || !(1..=EXPORT_BATCH_BYTES_MAX).contains(&bytes) {
             return Err(format!(

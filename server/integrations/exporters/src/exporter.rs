@@ -81,7 +81,7 @@ pub trait HistoryReader {
 }
 
 /// Checks the requirement of a target that [reads the history](Target::reads_history).
-pub fn check_history(history: Option<&History>) -> Result<(), String> {
+pub(crate) fn check_history(history: Option<&History>) -> Result<(), String> {
     if history.is_some_and(History::is_full) {
         return Ok(());
     }

@@ -23,7 +23,7 @@ fn constant(name: &str) -> String {
 }
 
 /// Parses the name of a value type in a setting.
-pub fn value_type(name: &str) -> Result<ValueType, String> {
+pub(crate) fn value_type(name: &str) -> Result<ValueType, String> {
     ValueType::from_name(&constant(name)).ok_or_else(|| {
         format!("'{name}' is not a value type; examples are PROCESS_INSTANCE, JOB and INCIDENT")
     })
@@ -63,7 +63,7 @@ fn allows<T: PartialEq<U>, U: ?Sized>(list: &[T], item: &U) -> bool {
 
 impl Filter {
     /// Validates the settings.
-    pub fn new(settings: &Common) -> Result<Self, String> {
+    pub(crate) fn new(settings: &Common) -> Result<Self, String> {
         let intents: Vec<_> = settings.intents.iter().map(|name| intents(name)).collect::<Result<_, _>>()?;
         Ok(Self {
             record_types: settings

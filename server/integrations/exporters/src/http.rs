@@ -30,7 +30,7 @@ pub fn trust(ca_file: Option<&Path>) -> Result<Trust, Failure> {
 }
 
 /// TLS settings. `identity` has the files of a client's certificate chain and its key.
-pub fn client_tls(trust: Trust, identity: Option<&(Secret, Secret)>) -> Result<ClientTls, String> {
+pub(crate) fn client_tls(trust: Trust, identity: Option<&(Secret, Secret)>) -> Result<ClientTls, String> {
     let tls = ClientTls::trusting(trust);
     let Some((chain_file, key_file)) = identity else { return Ok(tls) };
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(chain_file.read()?.as_bytes()).collect();
@@ -57,7 +57,7 @@ pub struct Endpoint {
 }
 
 /// The error does not quote the URL, which may contain a secret.
-pub fn parse_url(text: &str) -> Result<Url, String> {
+pub(crate) fn parse_url(text: &str) -> Result<Url, String> {
     let url = Url::parse(text).map_err(|error| format!("url is invalid: {error}"))?;
     if !["http", "https"].contains(&url.scheme()) {
         return Err("url must start with http:// or https://".to_owned());
@@ -70,7 +70,7 @@ pub fn parse_url(text: &str) -> Result<Url, String> {
 
 impl Endpoint {
     /// Validates the settings `url` and `ca-file`.
-    pub fn new(url: &Value, ca_file: Option<&Path>, access: &Access) -> Result<Self, String> {
+    pub(crate) fn new(url: &Value, ca_file: Option<&Path>, access: &Access) -> Result<Self, String> {
         let address = match url {
             Value::String(text) => Address::Plain(parse_url(text)?),
             _ => Address::Secret(

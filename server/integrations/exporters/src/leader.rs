@@ -86,7 +86,7 @@ impl LeaderOnly {
                     sinks.journal(partition).ok_or_else(|| Failure("the partition has moved".to_owned()))?;
                 let checkpoint = self.first_checkpoint(oldest_position(&journal), term);
                 self.store(partition, &checkpoint);
-                state.save().map_err(Failure)?;
+                state.save().map_err(Failure::of)?;
                 peers.push();
                 Ok(checkpoint)
             }
@@ -240,6 +240,6 @@ impl Sink for LeaderSink {
             Checkpoint { stream_id: first.stream_id.max(self.checkpoint.stream_id + 1), ..first };
         self.exporter = None;
         self.store(SinkPosition::START);
-        self.of.broker.state.save().map_err(Failure)
+        self.of.broker.state.save().map_err(Failure::of)
     }
 }

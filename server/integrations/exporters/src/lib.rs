@@ -23,6 +23,7 @@ mod changes;
 mod dead_letters;
 mod definition;
 mod documents;
+mod error;
 mod exporter;
 mod filter;
 mod history_sinks;
@@ -38,6 +39,7 @@ mod state;
 mod targets;
 
 pub use changes::{Author, SinkChange, SinkCommand};
+pub use error::ExporterError;
 pub use manager::{Exporters, Settings, SinkListing, SinkReport, validate};
 pub use replay::{LetterListing, ListedLetter, ReplayStep};
 pub use state::{Entries, Entry, SINKS_ENTRY, SharedState};

@@ -17,8 +17,9 @@ use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
 use tidemill_history::{History, Masks};
 use tidemill_sinks::limits::SINK_PAUSE_MAX;
-use tidemill_sinks::{OnLag, Setup, SinkState, SinkStatus, Sinks, UnknownSink};
+use tidemill_sinks::{Failure, OnLag, Setup, SinkState, SinkStatus, Sinks, UnknownSink};
 
+use crate::ExporterError::{self, NotFound, Refused, Thread, Unavailable};
 use crate::access::Access;
 use crate::changes::{Author, SinkChange, SinkCommand, check_count, entries_in};
 use crate::dead_letters::DeadLetterStore;
@@ -61,13 +62,14 @@ pub struct Settings {
 ///
 /// # Errors
 /// The reason, with the names of the sink and the setting.
-pub fn validate(configured: &BTreeMap<String, Value>) -> Result<(), String> {
-    check_count(configured.len())?;
+pub fn validate(configured: &BTreeMap<String, Value>) -> Result<(), ExporterError> {
+    check_count(configured.len()).map_err(ExporterError::Invalid)?;
     let environment =
         Environment { access: Access { base: PathBuf::new(), allowed: None }, clock: Clock::system() };
     configured
         .iter()
         .try_for_each(|(name, settings)| Definition::parse(name, settings, &environment).map(drop))
+        .map_err(ExporterError::Invalid)
 }
 
 /// The status of a sink on one partition.
@@ -93,8 +95,8 @@ pub struct SinkListing {
     pub peer_sinks: Vec<SinkReport>,
 }
 
-fn unknown(name: &str) -> String {
-    format!("sink '{name}' does not exist, or is built in")
+fn unknown(name: &str) -> ExporterError {
+    NotFound(format!("sink '{name}' does not exist, or is built in"))
 }
 
 /// A started exporter.
@@ -127,8 +129,8 @@ impl Exporters {
         sinks: Sinks,
         (view, rpc): (Arc<ClusterView>, Option<Arc<PeerRpc>>),
         clock: Clock,
-    ) -> Result<Arc<Self>, String> {
-        let no_thread = |error| format!("cannot start a thread for the exporters: {error}");
+    ) -> Result<Arc<Self>, ExporterError> {
+        let no_thread = |error: std::io::Error| Thread(error.to_string());
         let (state, started_ms) = (
             Arc::new(SharedState::open(Arc::new(RealFiles), settings.directory.join("state.json"))?),
             clock.wall().ms(),
@@ -370,11 +372,11 @@ impl Exporters {
     ///
     /// # Errors
     /// It does not exist, or the configuration file defines it.
-    pub fn definition(&self, name: &str) -> Result<Value, String> {
+    pub fn definition(&self, name: &str) -> Result<Value, ExporterError> {
         if self.settings.configured.contains_key(name) {
-            return Err(format!(
+            return Err(Refused(format!(
                 "sink '{name}' is defined in the configuration file; change it there and restart the brokers"
-            ));
+            )));
         }
         self.reconcile(&mut self.lock());
         self.broker.state.entry(name).and_then(|entry| entry.definition).ok_or_else(|| unknown(name))
@@ -417,7 +419,7 @@ impl Exporters {
             )));
         }
         if !self.is_exporter(name) {
-            return Ok(self.broker.sinks.remove(name)?);
+            return self.broker.sinks.remove(name).map_err(|error| MetadataError::Invalid(error.to_string()));
         }
         self.execute(name, SinkCommand::Remove)
     }
@@ -463,18 +465,20 @@ impl Exporters {
     ///
     /// # Errors
     /// It is not, or there is no such exporter.
-    pub fn test(&self, name: &str) -> Result<String, String> {
+    pub fn test(&self, name: &str) -> Result<String, ExporterError> {
         let definition = self.running_sink(name)?.definition;
-        definition.target.test(&definition.filter).map_err(|failure| format!("sink '{name}': {failure}"))
+        let tested = definition.target.test(&definition.filter);
+        tested.map_err(|failure| Unavailable(format!("sink '{name}': {failure}")))
     }
 
-    fn running_sink(&self, name: &str) -> Result<LeaderOnly, String> {
+    fn running_sink(&self, name: &str) -> Result<LeaderOnly, ExporterError> {
         let mut running = self.lock();
         self.reconcile(&mut running);
         running
             .as_ref()
             .and_then(|running| Some(running.get(name)?.sink.clone()))
             .ok_or_else(|| unknown(name))?
+            .map_err(ExporterError::Invalid)
     }
 
     pub(crate) fn own_dead_letters(&self, name: &str) -> Result<LetterListing, String> {
@@ -489,12 +493,13 @@ impl Exporters {
     pub fn dead_letters(
         &self,
         name: &str,
-    ) -> Result<BTreeMap<BrokerId, Result<LetterListing, String>>, String> {
-        check_name(name)?;
+    ) -> Result<BTreeMap<BrokerId, Result<LetterListing, Failure>>, ExporterError> {
+        check_name(name).map_err(ExporterError::Invalid)?;
         let mut listings = BTreeMap::from_iter(self.broker.peers.dead_letters(name));
         listings.insert(self.broker.view.broker_id(), self.own_dead_letters(name));
         let is_known = self.is_exporter(name) || listings.values().flatten().any(|listing| listing.total > 0);
-        is_known.then_some(listings).ok_or_else(|| unknown(name))
+        let listings = listings.into_iter().map(|(broker, listing)| (broker, listing.map_err(Failure)));
+        is_known.then(|| listings.collect()).ok_or_else(|| unknown(name))
     }
 
     pub(crate) fn replay_own(&self, name: &str, is_first: bool) -> ReplayStep {
@@ -504,14 +509,19 @@ impl Exporters {
             }
             guard => guard,
         };
-        self.running_sink(name).map_or_else(ReplayStep::failed, |sink| replay::step(&sink, is_first))
+        self.running_sink(name)
+            .map_or_else(|error| ReplayStep::failed(error.to_string()), |sink| replay::step(&sink, is_first))
     }
 
     /// Sends the dead letters of a sink to its target again, for a few seconds on each broker.
     ///
     /// # Errors
     /// There is no such exporter, or it may not export.
-    pub fn replay(&self, name: &str, is_first: bool) -> Result<BTreeMap<BrokerId, ReplayStep>, String> {
+    pub fn replay(
+        &self,
+        name: &str,
+        is_first: bool,
+    ) -> Result<BTreeMap<BrokerId, ReplayStep>, ExporterError> {
         self.running_sink(name)?;
         if self
             .broker
@@ -519,7 +529,7 @@ impl Exporters {
             .entry(name)
             .is_some_and(|entry| entry.is_inherited_by(self.broker.view.cluster_id()))
         {
-            return Err(format!("sink '{name}' was restored from another cluster; resume it first"));
+            return Err(Refused(format!("sink '{name}' was restored from another cluster; resume it first")));
         }
         let mut steps = BTreeMap::from_iter(self.broker.peers.replay(name, is_first));
         steps.insert(self.broker.view.broker_id(), self.replay_own(name, is_first));

@@ -211,7 +211,7 @@ impl Peers {
     }
 
     /// The dead letters of a sink on each peer, by broker id.
-    pub fn dead_letters(&self, sink: &str) -> Vec<(BrokerId, Result<LetterListing, String>)> {
+    pub(crate) fn dead_letters(&self, sink: &str) -> Vec<(BrokerId, Result<LetterListing, String>)> {
         let read =
             |response| if let Response::DeadLetters(listing) = response { Some(listing) } else { None };
         let listings =

@@ -16,6 +16,7 @@ use tidemill_core::io::{Files, IoError, OpenOptions, replace_file};
 use tidemill_core::level::Level;
 use tidemill_sinks::SinkPosition;
 
+use crate::ExporterError;
 use crate::limits::TOMBSTONE_COUNT_MAX;
 
 /// The version of the file's format.
@@ -128,24 +129,24 @@ impl SharedState {
     ///
     /// # Errors
     /// It is unreadable, or from a later release.
-    pub fn open(files: Arc<dyn Files>, path: PathBuf) -> Result<Self, String> {
+    pub fn open(files: Arc<dyn Files>, path: PathBuf) -> Result<Self, ExporterError> {
         let state = Self { files, path, items: Mutex::default(), saved: Mutex::default() };
         let bytes = match read(&*state.files, &state.path) {
             Err(error) if error.is_not_found() => return Ok(state),
-            bytes => bytes.map_err(|error| format!("cannot read {}: {error}", state.path.display()))?,
+            bytes => bytes.map_err(|error| {
+                ExporterError::Storage(format!("cannot read {}: {error}", state.path.display()))
+            })?,
         };
         let stored = serde_json::from_slice::<Stored>(&bytes).map_err(|error| error.to_string());
         let stored = stored.and_then(|stored| match stored.format {
             FORMAT => Ok(stored),
             format => Err(format!("its format {format} is from a later release")),
         });
-        let stored = stored.map_err(|error| {
-            format!(
+        let stored = stored.map_err(|error| ExporterError::Storage(format!(
                 "cannot read {}: {error}. If you remove the file, the broker gets the sinks' definitions and positions from \
                  its peers; a single broker loses them",
                 state.path.display()
-            )
-        })?;
+            )))?;
         state.merge(stored.items, false);
         let mut items = state.lock();
         items.persisted = items
@@ -273,7 +274,7 @@ impl SharedState {
     ///
     /// # Errors
     /// The disk fails.
-    pub fn save(&self) -> Result<(), String> {
+    pub fn save(&self) -> Result<(), ExporterError> {
         let mut saved = locked(&self.saved);
         if self.lock().change_count == *saved {
             return Ok(());
@@ -281,8 +282,9 @@ impl SharedState {
         let (items, change_count) = self.changes(None);
         let stored = Stored { format: FORMAT, items };
         let bytes = serde_json::to_vec(&stored).expect("items are plain data");
-        write(&*self.files, &self.path, &bytes)
-            .map_err(|error| format!("cannot write {}: {error}", self.path.display()))?;
+        write(&*self.files, &self.path, &bytes).map_err(|error| {
+            ExporterError::Storage(format!("cannot write {}: {error}", self.path.display()))
+        })?;
         *saved = change_count;
         let checkpoints = stored.items.into_iter().filter_map(|item| match item {
             Item::Checkpoint(name, partition, checkpoint) => {
@@ -403,6 +405,6 @@ mod tests {
         state.merge([entry(1)], false);
         assert_eq!(index(&state), None, "the sink was removed");
         std::fs::write(&state.path, "{").unwrap();
-        assert!(open().is_err_and(|error| error.contains("state.json")));
+        assert!(open().is_err_and(|error| error.to_string().contains("state.json")));
     }
 }

@@ -4,6 +4,7 @@
 //! [`Resolver`] replaces them at these positions with values from the [`Secrets`] store, just before the values are
 //! needed, and finds the values in whatever is sent back to the broker.
 
+mod error;
 pub mod limits;
 mod mask;
 mod placeholder;
@@ -14,6 +15,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 
+pub use error::SecretStoreError;
 pub use references::References;
 pub use resolver::{Resolver, SecretError};
 pub use store::{SecretSettings, Secrets, read_file};

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::io;
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,8 +10,9 @@ use std::sync::Arc;
 use tidemill_model::secret_inputs::is_valid_name;
 use tidemill_record::DEFAULT_TENANT;
 
-use crate::Resolver;
+use crate::SecretStoreError::{Invalid, Unreadable};
 use crate::limits::{LISTED_SECRET_COUNT_MAX, SECRET_BYTES_MAX};
+use crate::{Resolver, SecretStoreError};
 
 /// Separates the tenant from the name in an environment variable. Names that contain it are not looked up there, so that
 /// no tenant can name a variable of another tenant.
@@ -35,14 +37,17 @@ impl SecretSettings {
     ///
     /// # Errors
     /// The directory cannot be read, or the prefix is invalid.
-    pub fn open(&self) -> Result<Secrets, String> {
+    pub fn open(&self) -> Result<Secrets, SecretStoreError> {
         if let Some(directory) = &self.secrets_dir {
-            fs::read_dir(directory)
-                .map_err(|error| format!("cannot read --secrets-dir {}: {error}", directory.display()))?;
+            fs::read_dir(directory).map_err(|error| {
+                Unreadable(format!("cannot read --secrets-dir {}: {error}", directory.display()))
+            })?;
         }
         let prefix = self.secrets_env_prefix();
         if !prefix.is_empty() && !is_valid_name(&prefix) {
-            return Err("--secrets-env-prefix may contain only letters, digits, '_', '-' and '.'".to_owned());
+            return Err(Invalid(
+                "--secrets-env-prefix may contain only letters, digits, '_', '-' and '.'".to_owned(),
+            ));
         }
         Ok(Secrets {
             directory: self.secrets_dir.as_deref().map(Into::into),
@@ -68,14 +73,14 @@ impl Secrets {
     ///
     /// # Errors
     /// The directory cannot be read, or there are too many secrets.
-    pub fn names(&self, tenant: &str) -> Result<BTreeSet<String>, String> {
+    pub fn names(&self, tenant: &str) -> Result<BTreeSet<String>, SecretStoreError> {
         let mut names = BTreeSet::new();
         if let Some(prefix) = self.prefix_of(tenant) {
             let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
             let own = variables.filter_map(|variable| variable.strip_prefix(&prefix).map(str::to_owned));
             names.extend(own.filter(|name| is_valid_name(name) && is_unambiguous(name)));
         }
-        let unreadable = |error| format!("cannot read --secrets-dir: {error}");
+        let unreadable = |error| Unreadable(format!("cannot read --secrets-dir: {error}"));
         let entries = match self.directory_of(tenant).map(fs::read_dir) {
             Some(Ok(entries)) => entries,
             Some(Err(error)) if !is_absent(&error) => return Err(unreadable(error)),
@@ -86,7 +91,7 @@ impl Secrets {
             let name = entry.file_name().into_string().ok();
             names.extend(name.filter(|name| is_valid_name(name) && entry.path().is_file()));
             if names.len() > LISTED_SECRET_COUNT_MAX {
-                return Err(format!("there are more than {LISTED_SECRET_COUNT_MAX} secrets"));
+                return Err(SecretStoreError::TooMany);
             }
         }
         Ok(names)
@@ -109,7 +114,7 @@ impl Secrets {
             return Ok(None);
         };
         let text = match fs::metadata(&path) {
-            Ok(metadata) if metadata.is_file() => read_file(&path),
+            Ok(metadata) if metadata.is_file() => read_file(&path).map_err(|error| error.to_string()),
             Err(error) if !is_absent(&error) => Err(error.to_string()),
             // Opening a named pipe would block.
             _ => return Ok(None),
@@ -179,14 +184,14 @@ fn is_absent(error: &std::io::Error) -> bool {
 ///
 /// # Errors
 /// It cannot be read, is too large, or is not text. The error does not quote the content.
-pub fn read_file(path: &Path) -> Result<String, String> {
+pub fn read_file(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(SECRET_BYTES_MAX + 1).read_to_end(&mut bytes));
-    if read.map_err(|error| error.to_string())? as u64 > SECRET_BYTES_MAX {
-        return Err(format!("it is larger than {SECRET_BYTES_MAX} bytes"));
+    if read? as u64 > SECRET_BYTES_MAX {
+        return Err(io::Error::other(format!("it is larger than {SECRET_BYTES_MAX} bytes")));
     }
     // The decoder's message may quote the content.
     tidemill_model::encoding::decode(&bytes)
         .map(Into::into)
-        .map_err(|_| "it is not UTF-8 or UTF-16 text".to_owned())
+        .map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "it is not UTF-8 or UTF-16 text"))
 }

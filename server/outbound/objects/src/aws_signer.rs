@@ -9,7 +9,8 @@ use object_store::StaticCredentialProvider;
 use object_store::aws::{AwsAuthorizer, AwsCredential, AwsCredentialProvider};
 use tidemill_outbound::BlockingRuntime;
 
-use crate::bucket;
+use crate::ObjectError::Failed;
+use crate::{ObjectError, bucket};
 
 /// How long a request for temporary credentials is retried.
 const RETRY_TIME: Duration = Duration::from_secs(10);
@@ -25,14 +26,15 @@ impl AwsSigner {
     ///
     /// # Errors
     /// The environment has no credentials.
-    pub fn new(keys: Option<(String, String, Option<String>)>) -> Result<Self, String> {
+    pub fn new(keys: Option<(String, String, Option<String>)>) -> Result<Self, ObjectError> {
         let credentials: AwsCredentialProvider = match keys {
             Some((key_id, secret_key, token)) => {
                 Arc::new(StaticCredentialProvider::new(AwsCredential { key_id, secret_key, token }))
             }
-            None => Arc::clone(bucket::s3("unused", RETRY_TIME)?.credentials()),
+            None => Arc::clone(bucket::s3("unused", RETRY_TIME).map_err(Failed)?.credentials()),
         };
-        Ok(Self { credentials, runtime: BlockingRuntime::new().map_err(|error| error.to_string())? })
+        let runtime = BlockingRuntime::new().map_err(|error| Failed(error.to_string()))?;
+        Ok(Self { credentials, runtime })
     }
 
     /// Signs a request for a service and a region. It blocks while it renews temporary credentials.
@@ -44,8 +46,8 @@ impl AwsSigner {
         request: Request<Bytes>,
         service: &str,
         region: &str,
-    ) -> Result<Request<Bytes>, String> {
-        let failed = |error: object_store::Error| format!("cannot sign the request for AWS: {error}");
+    ) -> Result<Request<Bytes>, ObjectError> {
+        let failed = |error: object_store::Error| Failed(format!("cannot sign the request for AWS: {error}"));
         let credential = self.runtime.run(self.credentials.get_credential()).map_err(failed)?;
         let (parts, body) = request.into_parts();
         let mut request = Request::from_parts(parts, body.clone().into());

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use tidemill_core::InvalidValue;
 use url::Url;
 
 /// A service with buckets.
@@ -57,15 +58,15 @@ impl<'de> Deserialize<'de> for Location {
 }
 
 impl FromStr for Location {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let text = text.trim();
         // The text is not quoted, because it may contain a password.
         let wrong = |why: &str| {
-            format!(
+            InvalidValue(format!(
                 "the store must be file:///DIRECTORY or s3://BUCKET/PREFIX (gs:// for Google, az:// for Azure): {why}"
-            )
+            ))
         };
         if text.starts_with('/') {
             return Ok(Self::Folder(PathBuf::from(text)));
@@ -145,7 +146,7 @@ mod tests {
             "s3://mine?x=1",
         ] {
             let error = text.parse::<Location>().unwrap_err();
-            assert!(error.contains("file:///DIRECTORY") && !error.contains("secret"), "{text}: {error}");
+            assert!(error.0.contains("file:///DIRECTORY") && !error.0.contains("secret"), "{text}: {error}");
         }
     }
 }

@@ -22,6 +22,7 @@
 
 mod backfill;
 mod control;
+mod error;
 mod feed;
 pub mod limits;
 mod position;
@@ -31,6 +32,7 @@ mod sink;
 mod status;
 
 pub use backfill::{BackfillSource, TakeRecord};
+pub use error::RemoveError;
 pub use feed::{Batch, oldest_position, position_after, read_batch};
 pub use position::{Gap, SinkPosition};
 pub use registry::{Sinks, UnknownSink};

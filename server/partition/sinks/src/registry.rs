@@ -21,7 +21,7 @@ use crate::limits::{SINK_PAUSE_MAX, SINK_SHUTDOWN_TIMEOUT};
 use crate::position::records_in;
 use crate::runner::SinkRunner;
 use crate::status::SinkMetrics;
-use crate::{Duty, OnLag, Setup, SinkStatus};
+use crate::{Duty, OnLag, RemoveError, Setup, SinkStatus};
 
 /// How often the metrics of all sinks are updated.
 const METRICS_INTERVAL: Duration = Duration::from_secs(1);
@@ -231,15 +231,15 @@ impl Sinks {
     ///
     /// # Errors
     /// There is no such sink, it refuses to be removed, or some of its data cannot be deleted.
-    pub fn remove(&self, name: &str) -> Result<(), String> {
+    pub fn remove(&self, name: &str) -> Result<(), RemoveError> {
         let running = self.0.lock();
         let setup = running.setups.iter().find(|setup| *setup.name == *name).cloned();
-        let setup = setup.ok_or_else(|| UnknownSink(name.to_owned()).to_string())?;
-        setup.sink.check_removal().map_err(|failure| failure.0)?;
+        let setup = setup.ok_or_else(|| UnknownSink(name.to_owned()))?;
+        setup.sink.check_removal().map_err(RemoveError::Refused)?;
         drop(running);
         let partitions = self.detach(name);
         for partition in partitions {
-            setup.sink.remove(partition).map_err(|failure| format!("partition {partition}: {failure}"))?;
+            setup.sink.remove(partition).map_err(|failure| RemoveError::Storage(partition, failure))?;
         }
         Ok(())
     }

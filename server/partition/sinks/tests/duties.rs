@@ -332,7 +332,7 @@ fn a_journal_sink_decides_its_position_and_gets_one_last_call_even_while_it_fail
         Copied { place: position_after(&log.handle(), 50), result: Ok(None), last_call_count: 0 };
     until("it has moved", || status().next_position == 101 && status().state == SinkState::Running);
     assert!(log.compact() > 0 && log.handle().first_index() <= 51 && status().lag_records == 100);
-    assert_eq!(sinks.remove("a"), Err("it must stay".to_owned()));
+    assert_eq!(sinks.remove("a").unwrap_err().to_string(), "it must stay");
 
     copied.lock().unwrap().result = Err(Failure::of("the store is unavailable"));
     until("it fails", || status().errors > 0);

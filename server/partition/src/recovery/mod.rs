@@ -16,6 +16,7 @@
 //! If half of the voters are intact and running, [`failover`] starts the next generation with all of them instead.
 
 mod covered_log;
+mod error;
 mod failover;
 mod judge_survivors;
 mod open;
@@ -23,6 +24,7 @@ mod quarantine;
 mod replay;
 mod survey;
 
+pub use error::ReplicaError;
 pub use failover::{FailoverOrder, FailoverVerdict, ReplicaReport, judge_failover};
 pub use judge_survivors::{BrokerSurvey, Verdict, judge};
 pub use survey::{ReplicaSurvey, StoppedReplica};

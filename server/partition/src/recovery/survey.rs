@@ -14,6 +14,7 @@ use tidemill_raft::{
 };
 use tidemill_record::compact;
 
+use super::ReplicaError::{self, Storage, UnknownFormat};
 use crate::consensus::hard_state_file::{Found, HardStateFile, StoredState, read_hard_state};
 use crate::log::meta_of;
 use crate::membership::replica_state::{ReplicaState, ReplicaStatus};
@@ -79,15 +80,15 @@ impl ReplicaSurvey {
 }
 
 impl StoppedReplica<'_> {
-    fn context<'a>(&'a self, what: &'a str) -> impl Fn(&dyn Display) -> String + 'a {
-        move |error| format!("partition {}: {what}: {error}", self.identity.partition)
+    fn context<'a>(&'a self, what: &'a str) -> impl Fn(&dyn Display) -> ReplicaError + 'a {
+        move |error| Storage(format!("partition {}: {what}: {error}", self.identity.partition))
     }
 
     /// Reads the hard state, the header of the newest snapshot, and the log after that snapshot.
     ///
     /// # Errors
     /// The disk cannot be read.
-    pub fn survey(&self) -> Result<ReplicaSurvey, String> {
+    pub fn survey(&self) -> Result<ReplicaSurvey, ReplicaError> {
         let vote = read_hard_state(&*self.files, self.directory, self.identity);
         let vote = vote.map_err(|error| self.context("cannot read the Raft state")(&error))?;
         let is_seed = matches!(vote, Found::State(vote) if vote.status.is_seed());
@@ -103,7 +104,7 @@ impl StoppedReplica<'_> {
         let mut configuration = self.founders;
         if let Some(meta) = &snapshot {
             configuration = take_configuration(&meta.configuration)
-                .ok_or("the snapshot's Raft configuration has an unknown format")?;
+                .ok_or(UnknownFormat("the snapshot's Raft configuration has an unknown format"))?;
             (survey.last_term, survey.last_index) = (meta.term, meta.index);
             survey.written_ms = Some(meta.time_ms).filter(|ms| *ms > 0);
         }
@@ -140,7 +141,7 @@ impl StoppedReplica<'_> {
         mut reader: Reader,
         mut configuration: Configuration,
         survey: &mut ReplicaSurvey,
-    ) -> Result<(), String> {
+    ) -> Result<(), ReplicaError> {
         let unreadable = self.context("cannot read the log");
         reader.seek_index(survey.last_index + 1).map_err(|error| unreadable(&error))?;
         let mut is_noted = false;
@@ -152,7 +153,7 @@ impl StoppedReplica<'_> {
                 let change = ConfigurationChange::decode(entry.payload());
                 configuration = changed(
                     configuration,
-                    &change.ok_or("the log contains an unknown configuration change")?,
+                    &change.ok_or(UnknownFormat("the log contains an unknown configuration change"))?,
                 );
                 if is_noted {
                     survey.note_configuration(&configuration);
@@ -172,7 +173,7 @@ impl StoppedReplica<'_> {
     ///
     /// # Errors
     /// The disk failed.
-    pub fn order_restored(&self, broker: BrokerId, members: &[BrokerId]) -> Result<(), String> {
+    pub fn order_restored(&self, broker: BrokerId, members: &[BrokerId]) -> Result<(), ReplicaError> {
         assert!(members.contains(&broker), "the restored broker must be a member");
         let seed = (members.len() > 1).then(|| NodeId::of(broker));
         self.order(&self.survey()?, seed)
@@ -182,7 +183,7 @@ impl StoppedReplica<'_> {
     ///
     /// # Errors
     /// The disk failed.
-    pub fn order_rejoin(&self) -> Result<(), String> {
+    pub fn order_rejoin(&self) -> Result<(), ReplicaError> {
         let (mut file, found) = self.open_vote()?;
         assert!(!matches!(found, Found::State(_)), "the replica must have no hard state");
         let status = ReplicaStatus::new(ReplicaState::Amnesiac, 0);
@@ -190,7 +191,7 @@ impl StoppedReplica<'_> {
             .map_err(|error| self.context("cannot write the Raft state")(&error))
     }
 
-    fn open_vote(&self) -> Result<(HardStateFile, Found), String> {
+    fn open_vote(&self) -> Result<(HardStateFile, Found), ReplicaError> {
         let token = Token::new(0, 1 << Options::TOKEN_BITS);
         let method = DurableMethod::WriteThenSync;
         let opened = HardStateFile::open(&*self.files, self.directory, self.identity, method, token);
@@ -201,11 +202,11 @@ impl StoppedReplica<'_> {
     ///
     /// # Errors
     /// The disk failed.
-    pub fn order_force(&self, survey: &ReplicaSurvey) -> Result<(), String> {
+    pub fn order_force(&self, survey: &ReplicaSurvey) -> Result<(), ReplicaError> {
         self.order(survey, None)
     }
 
-    fn order(&self, survey: &ReplicaSurvey, seed: Option<NodeId>) -> Result<(), String> {
+    fn order(&self, survey: &ReplicaSurvey, seed: Option<NodeId>) -> Result<(), ReplicaError> {
         assert!(
             survey.partition == self.identity.partition && survey.last_index > 0,
             "the survey must show a non-empty log of this partition"

@@ -261,7 +261,7 @@ impl Snapshots {
     ///
     /// # Errors
     /// A file cannot be deleted, or nothing would be left to start from. The message is for the operator.
-    pub fn discard_taken_after(
+    pub(crate) fn discard_taken_after(
         &mut self,
         files: &dyn Files,
         agreed: u64,

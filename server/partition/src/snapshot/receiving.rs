@@ -198,7 +198,7 @@ impl Snapshots {
 
     /// Returns the received snapshot once it is durable and verified, or the reason why it is unusable. The caller
     /// replaces the engine's state and restarts the journal after the snapshot (`Journal::reset_to`).
-    pub fn take_installed(&mut self) -> Option<Result<Installed, String>> {
+    pub(crate) fn take_installed(&mut self) -> Option<Result<Installed, String>> {
         let receiving = self.receiving.take_if(|known| known.is_finished())?;
         if let Step::Failed(reason) = &receiving.step {
             let reason = reason.clone();

@@ -2,6 +2,7 @@
 //!
 //! Memory use is bounded: excess rows are spilled to an unlinked temporary file and reloaded on demand.
 
+use std::io;
 use std::path::Path;
 
 use tidemill_core::ids::PartitionId;
@@ -78,7 +79,7 @@ impl<'a> StoredState<'a> {
     ///
     /// # Errors
     /// Its rows cannot be read.
-    pub fn instance_events(&mut self, key: i64, take: &mut dyn FnMut(&[u8])) -> Result<(), String> {
+    pub fn instance_events(&mut self, key: i64, take: &mut dyn FnMut(&[u8])) -> io::Result<()> {
         self.events.begin(key);
         while let Err(rows) = self.events.tell(&self.engine, take) {
             assert!(!rows.is_empty(), "missing rows must be in a spill file");

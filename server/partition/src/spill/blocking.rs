@@ -1,5 +1,7 @@
 //! Evicts and reloads rows on a thread that may block: while a snapshot is loaded and while the log is replayed.
 
+use std::io;
+
 use tidemill_core::io::{AlignedBuffer, BLOCK_BYTES, Files, IoError};
 use tidemill_engine::table::{ColdBatch, ColdSearch, SearchFor, WantedRows, split_address};
 use tidemill_engine::{Spilling, StateLoader};
@@ -118,7 +120,7 @@ impl<'a> BlockingSpill<'a> {
     ///
     /// # Errors
     /// They cannot be read from either copy.
-    pub(crate) fn thaw(&mut self, spilling: &mut Spilling<'_>, rows: &[WantedRows]) -> Result<(), String> {
+    pub(crate) fn thaw(&mut self, spilling: &mut Spilling<'_>, rows: &[WantedRows]) -> io::Result<()> {
         for wanted in rows {
             let address = spilling.place_of(wanted).start;
             let skipped = address as usize % BLOCK_BYTES;
@@ -126,10 +128,10 @@ impl<'a> BlockingSpill<'a> {
             for attempt in 0.. {
                 let (copies, offset) = self.spill.locate(address - skipped as u64);
                 let read = self.files.read_at(&copies[attempt % copies.len()], offset, &mut buffer);
-                let thawed = read.map_err(|error| error.to_string()).and_then(|_| {
+                let thawed = read.map_err(io::Error::from).and_then(|_| {
                     spilling
                         .thaw(wanted, &buffer[skipped..][..wanted.byte_count()])
-                        .map_err(|error| error.to_string())
+                        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
                 });
                 match thawed {
                     Ok(_) => break,

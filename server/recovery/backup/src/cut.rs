@@ -7,7 +7,7 @@ use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_cluster::{ClusterView, ReplicaPlacement, Topic};
 use tidemill_core::ids::{BrokerId, PartitionId};
 
-use crate::Cut;
+use crate::{BackupError, Cut};
 
 /// The maximum number of attempts. An election, a partition move or a topic change invalidates an attempt.
 const ATTEMPT_COUNT_MAX: u32 = 20;
@@ -50,7 +50,7 @@ pub trait Brokers {
 ///
 /// # Errors
 /// The reason why the last attempt failed.
-pub fn cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
+pub fn cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, BackupError> {
     let mut why = String::new();
     for number in 0..ATTEMPT_COUNT_MAX {
         if number > 0 {
@@ -61,7 +61,7 @@ pub fn cut(brokers: &mut dyn Brokers) -> Result<ClusterCut, String> {
             Err(reason) => why = reason,
         }
     }
-    Err(why)
+    Err(BackupError::Local(why))
 }
 
 fn take_step(brokers: &mut dyn Brokers, step: CutStep) -> Phase {

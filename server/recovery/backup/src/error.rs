@@ -39,6 +39,11 @@ pub enum BackupError {
 }
 
 impl BackupError {
+    /// A [`Self::Local`] with the message of another error.
+    pub fn local(error: impl std::fmt::Display) -> Self {
+        Self::Local(error.to_string())
+    }
+
     pub(crate) fn corrupt(object: &str, what: impl Into<String>) -> Self {
         Self::Corrupt { object: object.to_owned(), what: what.into() }
     }

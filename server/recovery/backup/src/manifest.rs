@@ -6,6 +6,7 @@ use std::str::FromStr;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tidemill_cluster::{Lineage, SettingValues};
+use tidemill_core::InvalidValue;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_record::TopicStage;
@@ -47,11 +48,13 @@ impl BackupId {
 }
 
 impl FromStr for BackupId {
-    type Err = String;
+    type Err = InvalidValue;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let number = text.trim().parse().ok().and_then(Self::new);
-        number.ok_or_else(|| format!("'{text}' is not a valid backup id; expected a positive integer"))
+        number.ok_or_else(|| {
+            InvalidValue(format!("'{text}' is not a valid backup id; expected a positive integer"))
+        })
     }
 }
 

@@ -41,7 +41,7 @@ pub struct Verified {
 pub fn verify(
     store: &Store,
     id: BackupId,
-    plan: impl FnOnce(&mut RestorePoint) -> Result<(), String>,
+    plan: impl FnOnce(&mut RestorePoint) -> Result<(), BackupError>,
     progress: &Progress,
 ) -> Result<Verified, BackupError> {
     let mut restore_point = RestorePoint::of_backup(store, id)?;
@@ -60,7 +60,7 @@ pub fn verify(
         }
         None => Some(archive),
     };
-    plan(&mut restore_point).map_err(BackupError::Unusable)?;
+    plan(&mut restore_point)?;
 
     let archive =
         restore_point.log.as_ref().map(|log| &log.archive).or(unused.as_ref()).expect("one of them has it");

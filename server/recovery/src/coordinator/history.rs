@@ -139,7 +139,7 @@ pub(crate) fn restore_history(
     partition: PartitionId,
     data_dir: &Path,
     progress: &Progress,
-) -> Result<(), String> {
+) -> Result<(), BackupError> {
     let (import, audit_dir) = (Import::new(&data_dir.join(HISTORY), partition), data_dir.join(AUDIT));
     let create = |name: &str| match name.split_once('/') {
         Some((HISTORY, name)) => import.create(name).map(Some),
@@ -148,9 +148,11 @@ pub(crate) fn restore_history(
         }
         _ => Err(io::Error::other("the backup contains a file that this release does not support")),
     };
-    restore_point.restore_files(store, partition, &create, progress).map_err(|error| error.to_string())?;
+    restore_point.restore_files(store, partition, &create, progress)?;
     let sync = |path: &Path| if path.exists() { File::open(path)?.sync_all() } else { Ok(()) };
     let finished =
         import.finish().and_then(|()| sync(&data_dir.join(HISTORY))).and_then(|()| sync(&audit_dir));
-    finished.map_err(|error| format!("cannot restore the history of partition {partition}: {error}"))
+    finished.map_err(|error| {
+        BackupError::Local(format!("cannot restore the history of partition {partition}: {error}"))
+    })
 }

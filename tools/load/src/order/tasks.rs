@@ -55,7 +55,7 @@ impl<'a> Input<'a> {
 ///
 /// # Errors
 /// A variable that the task needs is missing or invalid.
-pub fn perform(element_id: &str, variables: &str) -> Result<(String, Option<Payment>), String> {
+pub(crate) fn perform(element_id: &str, variables: &str) -> Result<(String, Option<Payment>), String> {
     let input =
         Input(serde_json::from_str(variables).map_err(|error| format!("invalid variables: {error}"))?);
     let (text, number) = (|name| input.get::<&str>(name), |name| input.get::<i32>(name).map(i64::from));

@@ -91,8 +91,8 @@ impl Backups {
         let failure = match cuts.map(|cuts| self.upload(world, (id, covered_ms), &creation, &cuts)) {
             Ok(Ok(())) => None,
             // The backup stays unfinished, as after a crash of its coordinator.
-            Err(reason) | Ok(Err(BackupError::Local(reason))) => Some(reason),
-            Ok(Err(error)) => return Err(failed(error)),
+            Err(BackupError::Local(reason)) | Ok(Err(BackupError::Local(reason))) => Some(reason),
+            Err(error) | Ok(Err(error)) => return Err(failed(error)),
         };
         let is_complete = failure.is_none();
         let numbers = [id.get() as i64, i64::from(is_complete)];

@@ -163,7 +163,8 @@ impl Backups {
         for partition in map.partitions().filter(|partition| map.is_held(*partition)) {
             let members = map.members(partition);
             if members[0] != broker {
-                host.with_replica(partition, |replica| replica.order_rejoin())?;
+                host.with_replica(partition, |replica| replica.order_rejoin())
+                    .map_err(|error| error.to_string())?;
                 continue;
             }
             restore_partition(
@@ -171,7 +172,8 @@ impl Backups {
                 source,
                 Identity { cluster: cluster_id, partition: partition.get() },
             )?;
-            host.with_replica(partition, |replica| replica.order_restored(broker, &members))?;
+            host.with_replica(partition, |replica| replica.order_restored(broker, &members))
+                .map_err(|error| error.to_string())?;
         }
         host.disk.set_latency_ns(20_000, 200_000);
         Ok(())

@@ -73,7 +73,8 @@ pub fn step_update(
 impl Broker {
     /// Reads the local copies from the disk.
     pub fn start(process: &Process, files: Arc<dyn Files>) -> Result<Self, String> {
-        let sinks = SharedState::open(Arc::clone(&files), "/data/sinks/state.json".into())?;
+        let sinks = SharedState::open(Arc::clone(&files), "/data/sinks/state.json".into())
+            .map_err(|error| error.to_string())?;
         files.create_directories("/data".as_ref()).map_err(|error| error.to_string())?;
         let (store, clock) = (process.gateway.identity_store(), process.clock.clone());
         let users = SimulatedReplication::new(store, files, "/data/identity.json".into(), clock);
@@ -84,7 +85,7 @@ impl Broker {
     pub fn synchronize(&mut self) -> Result<(), String> {
         let _ = poll(&mut self.polling);
         self.sinks.follow(&self.view);
-        self.sinks.save()
+        self.sinks.save().map_err(|error| error.to_string())
     }
 
     /// The state that is in effect, unless the broker knows that it may be outdated.

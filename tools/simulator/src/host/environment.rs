@@ -7,8 +7,8 @@ use tidemill_core::io::sim::SimDisk;
 use tidemill_core::level::Level;
 use tidemill_journal::JournalHandle;
 use tidemill_partition::PartitionSettings;
-use tidemill_shard::ShardOrder;
 use tidemill_shard::reconciler::{Environment, Membership, Progress, ReplicaSpec};
+use tidemill_shard::{ShardError, ShardOrder};
 
 use super::{Host, ShardRun, partition_settings, remove_replica};
 use crate::site::Site;
@@ -86,14 +86,14 @@ impl Environment for Machine<'_> {
         panic!("machine {} stops: {reason}", self.site.number);
     }
 
-    fn save_membership(&mut self, membership: &Membership) -> Result<(), String> {
+    fn save_membership(&mut self, membership: &Membership) -> Result<(), ShardError> {
         let Membership { cluster_id, level, joined, record } = membership.clone();
         (self.site.cluster_id, self.site.joined, self.site.bootstrap) = (cluster_id, joined, record);
         self.steps.push((ADOPTED, None));
         self.save_level(level)
     }
 
-    fn save_bootstrap(&mut self, record: &BootstrapRecord) -> Result<(), String> {
+    fn save_bootstrap(&mut self, record: &BootstrapRecord) -> Result<(), ShardError> {
         self.site.bootstrap = record.clone();
         if let Some(claim) = record.claim {
             self.steps.push(("claim stored", PartitionId::new(claim.first_partition)));
@@ -101,32 +101,32 @@ impl Environment for Machine<'_> {
         Ok(())
     }
 
-    fn save_level(&mut self, level: Level) -> Result<(), String> {
+    fn save_level(&mut self, level: Level) -> Result<(), ShardError> {
         self.site.placement.raise_level(level);
         Ok(())
     }
 
-    fn save_placement(&mut self, placement: &ReplicaPlacement) -> Result<(), String> {
+    fn save_placement(&mut self, placement: &ReplicaPlacement) -> Result<(), ShardError> {
         self.site.placement = placement.clone();
         self.steps.push(("placement stored", None));
         Ok(())
     }
 
-    fn save_topics(&mut self, topics: &[Topic]) -> Result<(), String> {
+    fn save_topics(&mut self, topics: &[Topic]) -> Result<(), ShardError> {
         self.site.topics = topics.to_vec();
         self.steps.push(("topics stored", None));
         Ok(())
     }
 
-    fn prepare(&mut self, replica: ReplicaSpec) -> Result<PartitionSettings, String> {
+    fn prepare(&mut self, replica: ReplicaSpec) -> Result<PartitionSettings, ShardError> {
         self.steps.push(("replica opening", Some(replica.partition)));
         Ok(partition_settings(self.swarm, self.site, replica, self.seed ^ self.now_ns))
     }
 
-    fn send(&mut self, shard: usize, order: ShardOrder) -> Result<(), String> {
+    fn send(&mut self, shard: usize, order: ShardOrder) -> Result<(), ShardError> {
         let run = &mut self.shards[shard];
         run.next_ns = run.next_ns.min(self.now_ns + self.swarm.wake_ns);
-        run.orders.send(order).map_err(|_| "the shard has stopped".to_owned())
+        run.orders.send(order).map_err(|_| ShardError::Stopped)
     }
 
     fn attach(&mut self, partition: PartitionId, journal: JournalHandle) {
@@ -138,7 +138,7 @@ impl Environment for Machine<'_> {
         self.steps.push(("replica retired", Some(partition)));
     }
 
-    fn delete_files(&mut self, partition: PartitionId) -> Result<(), String> {
+    fn delete_files(&mut self, partition: PartitionId) -> Result<(), ShardError> {
         remove_replica(self.disk, partition);
         self.steps.push(("files deleted", Some(partition)));
         Ok(())

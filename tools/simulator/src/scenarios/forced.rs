@@ -3,7 +3,7 @@
 use crate::swarm::{MS_NS, SECOND_NS};
 use crate::world::World;
 use tidemill_core::ids::PartitionId;
-use tidemill_partition::ReplicaSurvey;
+use tidemill_partition::{ReplicaError, ReplicaSurvey};
 
 /// Time between two losses, and maximum time until all replicas are back.
 const WORK_NS: u64 = 2 * SECOND_NS;
@@ -36,7 +36,8 @@ fn force_one(world: &mut World) -> Result<(), String> {
         .map(|host| {
             partitions.clone().map(|partition| host.with_replica(partition, |it| it.survey())).collect()
         })
-        .collect::<Result<_, _>>()?;
+        .collect::<Result<_, ReplicaError>>()
+        .map_err(|error| error.to_string())?;
     let end = |host: usize, place: usize| (all[host][place].last_term, all[host][place].last_index);
     let is_best = |host: &usize| {
         let has_most = |place| (0..all.len()).all(|other| end(other, place) <= end(*host, place));
@@ -61,7 +62,9 @@ fn force_one(world: &mut World) -> Result<(), String> {
 /// Does what `tidemill cluster force` does on a stopped machine that has a replica of every partition.
 pub fn force(world: &mut World, survivor: usize) -> Result<(), String> {
     for partition in world.oracle.catalog.partitions() {
-        world.hosts[survivor].with_replica(partition, |it| it.order_force(&it.survey()?))?;
+        world.hosts[survivor]
+            .with_replica(partition, |it| it.order_force(&it.survey()?))
+            .map_err(|error| error.to_string())?;
     }
     world.counts.forced_machines += 1;
     world.trace.event(world.now_ns, "forced", &[survivor as i64], String::new);

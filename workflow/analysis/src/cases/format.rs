@@ -10,6 +10,8 @@ use tidemill_model::encoding;
 use tidemill_record::message_pack::{EMPTY_DOCUMENT, is_document};
 use tidemill_record::{Document, json_to_message_pack};
 
+use crate::AnalysisError::{self, Invalid, Unsupported};
+
 /// A test case.
 #[derive(Debug)]
 pub struct Case {
@@ -23,7 +25,7 @@ pub struct Case {
 ///
 /// # Errors
 /// The file is not JSON, or has no list of cases.
-pub fn read(bytes: &[u8]) -> Result<Vec<Case>, String> {
+pub fn read(bytes: &[u8]) -> Result<Vec<Case>, AnalysisError> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Cases {
@@ -34,8 +36,8 @@ pub fn read(bytes: &[u8]) -> Result<Vec<Case>, String> {
         name: Option<String>,
         instructions: Vec<Box<RawValue>>,
     }
-    let text = encoding::decode(bytes).map_err(|error| error.to_string())?;
-    let cases: Cases = serde_json::from_str(&text).map_err(|error| error.to_string())?;
+    let text = encoding::decode(bytes).map_err(|error| Invalid(error.to_string()))?;
+    let cases: Cases = serde_json::from_str(&text).map_err(|error| Invalid(error.to_string()))?;
     let case = |(number, case): (usize, Unparsed)| {
         let instruction = |(number, json): (usize, &RawValue)| {
             Instruction::parse(json).map_err(|error| format!("instruction {number}: {error}"))
@@ -182,18 +184,18 @@ const PROPERTIES: [(Property, &str); 9] = [
 ];
 
 impl TryFrom<BTreeMap<String, Option<String>>> for Selector {
-    type Error = String;
+    type Error = AnalysisError;
 
-    fn try_from(fields: BTreeMap<String, Option<String>>) -> Result<Self, String> {
+    fn try_from(fields: BTreeMap<String, Option<String>>) -> Result<Self, AnalysisError> {
         let property = |(name, value): (String, String)| match PROPERTIES.iter().find(|it| it.1 == name) {
             Some((property, _)) => Ok((*property, value)),
-            None => Err(format!("the selector's field `{name}` is not supported")),
+            None => Err(Unsupported(format!("the selector's field `{name}` is not supported"))),
         };
         let all: Vec<_> = fields
             .into_iter()
             .filter_map(|(name, value)| Some(property((name, value?))))
             .collect::<Result<_, _>>()?;
-        if all.is_empty() { Err("a selector is empty".to_owned()) } else { Ok(Self(all)) }
+        if all.is_empty() { Err(Invalid("a selector is empty".to_owned())) } else { Ok(Self(all)) }
     }
 }
 

@@ -160,7 +160,8 @@ fn decode<'d>(text: &str, buffer: &'d mut Vec<u8>) -> Result<Option<(u32, Record
     let value = required(line.value, "value")?;
     match is_frequent(value_type) {
         true => parse::<Frequent<'_>>(value.get())?.put(value_type, buffer)?,
-        false => put_json_value(value_type, &fields(value_type, value)?, buffer)?,
+        false => put_json_value(value_type, &fields(value_type, value)?, buffer)
+            .map_err(|error| error.to_string())?,
     }
     line.record(kind, buffer).map(Some)
 }

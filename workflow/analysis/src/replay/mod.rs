@@ -28,10 +28,10 @@ pub use recording::Recording;
 pub use report::{Example, Group, Report};
 pub use test_case::test_case;
 
-use crate::File;
 use crate::limits::DEPLOYMENTS_CACHED_MAX;
 use crate::model::{Content, Kind, Model};
 use crate::values::excerpt;
+use crate::{AnalysisError, File};
 use deployment::{Deployment, Latest, changed_text};
 use plan::Plan;
 use recording::{Flaw, Step};
@@ -160,28 +160,29 @@ impl Replay {
     ///
     /// # Errors
     /// A file is invalid, or two files define the same ID.
-    pub fn new(files: Vec<File>, options: Options) -> Result<Self, String> {
+    pub fn new(files: Vec<File>, options: Options) -> Result<Self, AnalysisError> {
         let (mut given, mut given_ids) = (Vec::new(), HashSet::new());
         for file in files {
-            let model = Model::read(file)
-                .map_err(|(file, _)| format!("{} is invalid; run `tidemill check`", file.name))?;
+            let model = Model::read(file).map_err(|(file, _)| {
+                AnalysisError::Invalid(format!("{} is invalid; run `tidemill check`", file.name))
+            })?;
             for name in
                 model.names().iter().filter(|name| matches!(name.kind, Kind::Process | Kind::Decision))
             {
                 if !given_ids.insert((name.kind, name.id.to_owned())) {
-                    return Err(format!(
+                    return Err(AnalysisError::Undeployable(format!(
                         "{} defines the {} '{}', as another file does",
                         model.file.name,
                         name.kind.name(),
                         name.id
-                    ));
+                    )));
                 }
             }
             given.push(Rc::new(model));
         }
         if !given.is_empty() {
             Deployment::new(&[], &given, &Latest::new(), options.zone)
-                .map_err(|error| format!("cannot deploy the files: {error}"))?;
+                .map_err(|error| AnalysisError::Undeployable(format!("cannot deploy the files: {error}")))?;
         }
         let (recorded, latest, report) = (HashMap::new(), Latest::new(), Report::new(options.examples_max));
         Ok(Self { options, given, given_ids, recorded, latest, plans: Vec::new(), report })

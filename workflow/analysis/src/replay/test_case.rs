@@ -14,6 +14,7 @@ use tidemill_record::{
 
 use super::recorder::MASKED;
 use super::recording::{Did, Flaw, Input, Opened, Recording, Start};
+use crate::AnalysisError::{self, Unsupported};
 use crate::sandbox::Request;
 use crate::values::json_text;
 
@@ -29,9 +30,10 @@ struct Writer<'w> {
 ///
 /// # Errors
 /// The recording is incomplete, or its start cannot be expressed.
-pub fn test_case(recording: &Recording, masks: &Masks) -> Result<String, String> {
+pub fn test_case(recording: &Recording, masks: &Masks) -> Result<String, AnalysisError> {
     let (writer, key) = (Writer { recording, masks }, recording.key);
-    let refuse = |reason: &str| Err(format!("instance {key} cannot be saved as a test case: {reason}"));
+    let refuse =
+        |reason: &str| Err(Unsupported(format!("instance {key} cannot be saved as a test case: {reason}")));
     let start = match (recording.flaw, &recording.start) {
         (Some(flaw), _) if flaw < Flaw::Masked => return refuse(flaw.text()),
         (_, None) => return refuse(Flaw::NoStart.text()),

@@ -33,7 +33,7 @@ struct Target {
 ///
 /// # Errors
 /// The flow scope of a completed activity would change, or a handler that is being executed has no counterpart.
-pub fn migrate_all(
+pub(crate) fn migrate_all(
     context: &mut Context<'_, '_, '_>,
     plan: &Plan<'_>,
     process_instance_key: i64,

@@ -38,7 +38,7 @@ pub struct Evaluated {
 ///
 /// # Errors
 /// The message for clients and incidents if there is none.
-pub fn find_by_id(context: &Context<'_, '_, '_>, id: &str) -> Result<i64, String> {
+pub(crate) fn find_by_id(context: &Context<'_, '_, '_>, id: &str) -> Result<i64, String> {
     let latest = context.state.latest_decision(id).map(|latest| latest.key);
     latest.ok_or_else(|| format!("Expected to evaluate decision '{id}', but no decision found for id '{id}'"))
 }
@@ -47,7 +47,7 @@ pub fn find_by_id(context: &Context<'_, '_, '_>, id: &str) -> Result<i64, String
 ///
 /// # Errors
 /// The message for incidents if there is none.
-pub fn find_by_binding(
+pub(crate) fn find_by_binding(
     context: &Context<'_, '_, '_>,
     id: &str,
     binding: &Binding,
@@ -82,7 +82,7 @@ pub fn find_by_binding(
 ///
 /// # Errors
 /// The message for clients if there is none.
-pub fn find_by_key(context: &Context<'_, '_, '_>, key: i64) -> Result<i64, String> {
+pub(crate) fn find_by_key(context: &Context<'_, '_, '_>, key: i64) -> Result<i64, String> {
     let found = context.state.decision(key).map(|_| key);
     found.ok_or_else(|| {
         format!("Expected to evaluate decision '{key}', but no decision found for key '{key}'")

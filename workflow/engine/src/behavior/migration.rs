@@ -42,7 +42,7 @@ impl Plan<'_> {
 ///
 /// # Errors
 /// A new subscription cannot be created.
-pub fn migrate(
+pub(crate) fn migrate(
     context: &mut Context<'_, '_, '_>,
     plan: &Plan<'_>,
     instance: &Instance<'_>,

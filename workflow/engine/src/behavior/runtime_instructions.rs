@@ -13,7 +13,7 @@ use crate::state::ElementState;
 use crate::table::text_hash_wide;
 
 /// Checks the instructions of a new process instance. Returns the first error.
-pub fn check(definition: &Definition, value: &ProcessInstanceCreationValue<'_>) -> Result<(), String> {
+pub(crate) fn check(definition: &Definition, value: &ProcessInstanceCreationValue<'_>) -> Result<(), String> {
     let count = value.runtime_instructions.len();
     if count > RUNTIME_INSTRUCTIONS_MAX {
         return Err(format!(

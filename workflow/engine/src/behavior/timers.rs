@@ -36,7 +36,7 @@ pub fn evaluate(
         let form = match model.kind {
             TimerKind::Date => "date-time",
             TimerKind::Duration => "duration",
-            TimerKind::Cycle => return Failure::new(ErrorType::ExtractValueError, problem),
+            TimerKind::Cycle => return Failure::new(ErrorType::ExtractValueError, problem.to_string()),
         };
         let message = format!("Invalid {form} format '{text}' for expression '{}'.", property.source());
         Failure::new(ErrorType::ExtractValueError, with_warnings(&message, context.evaluator.warnings()))

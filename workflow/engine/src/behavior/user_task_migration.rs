@@ -28,7 +28,7 @@ pub fn is_native(element: &Element) -> bool {
 ///
 /// # Errors
 /// A property of the target element cannot be evaluated.
-pub fn convert(
+pub(crate) fn convert(
     context: &mut Context<'_, '_, '_>,
     source: &Instance<'_>,
     instance: &Instance<'_>,

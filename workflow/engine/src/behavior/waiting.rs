@@ -57,7 +57,7 @@ pub fn has_subscribed(state: &State, definition: &Definition, key: i64) -> bool 
 ///
 /// # Errors
 /// A subscription cannot be created.
-pub fn renew(
+pub(crate) fn renew(
     context: &mut Context<'_, '_, '_>,
     instance: &Instance<'_>,
     stays: impl Fn(&str) -> bool,

@@ -39,7 +39,7 @@ pub fn count(waiting: &[WaitingTokens]) -> i64 {
 ///
 /// # Errors
 /// A sequence flow has no counterpart.
-pub fn map_to_target(
+pub(crate) fn map_to_target(
     plan: &Plan<'_>,
     scope: &Element,
     waiting: &[WaitingTokens],

@@ -18,7 +18,7 @@ pub struct Form {
 ///
 /// # Errors
 /// The reason why the form is invalid.
-pub fn read_form(name: &str, resource: &[u8]) -> Result<Form, String> {
+pub(crate) fn read_form(name: &str, resource: &[u8]) -> Result<Form, String> {
     let text = encoding::decode(resource).map_err(|error| format!("'{name}': {error}"))?;
     let mut rest = Rest { source: text.as_bytes(), text: text.as_bytes() };
     let invalid = |error: String| format!("'{name}': Expected a form in JSON, but {error}");

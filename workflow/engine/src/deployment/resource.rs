@@ -21,7 +21,7 @@ pub struct Resource {
 ///
 /// # Errors
 /// The reason why the script is invalid.
-pub fn read_rpa(name: &str, content: &[u8]) -> Result<Resource, String> {
+pub(crate) fn read_rpa(name: &str, content: &[u8]) -> Result<Resource, String> {
     let text = encoding::decode(content).map_err(|error| format!("'{name}': {error}"))?;
     let script: Value = serde_json::from_str(&text)
         .map_err(|error| format!("'{name}': Expected an RPA script in JSON, but found an error: {error}"))?;
@@ -40,7 +40,7 @@ pub fn read_rpa(name: &str, content: &[u8]) -> Result<Resource, String> {
 ///
 /// # Errors
 /// The file has no name, or it is a BPMN model with the wrong extension, which would be stored but never run.
-pub fn read_generic(name: &str, content: &[u8]) -> Result<Resource, String> {
+pub(crate) fn read_generic(name: &str, content: &[u8]) -> Result<Resource, String> {
     let is_model = |text: &str| text.trim_start().starts_with('<') && text.contains(BPMN_NAMESPACE);
     if name.trim().is_empty() || encoding::decode(content).is_ok_and(|text| is_model(&text)) {
         return Err(format!("\n'{name}': unknown resource type"));

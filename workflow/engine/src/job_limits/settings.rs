@@ -29,7 +29,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 ///
 /// # Errors
 /// The name of an invalid setting, and its valid values.
-pub fn validate(settings: &Settings<'_>) -> Result<[Option<LimitRow>; 2], String> {
+pub(crate) fn validate(settings: &Settings<'_>) -> Result<[Option<LimitRow>; 2], String> {
     let mut retries = RetryPolicy::default();
     for (name, text) in settings {
         if text.len() > JOB_SETTING_BYTES_MAX {

@@ -25,7 +25,7 @@ pub struct Instructions {
 ///
 /// # Errors
 /// An element that cannot be moved.
-pub fn expand(
+pub(crate) fn expand(
     context: &Context<'_, '_, '_>,
     definition: &Definition,
     value: &ProcessInstanceModificationValue<'_>,

@@ -19,7 +19,7 @@ pub(super) const UNSUPPORTED_TYPES: [ElementType; 5] = [
 ];
 
 /// Checks that all selected elements exist and that an instance can start at them. Returns the first error.
-pub fn check(definition: &Definition, value: &ProcessInstanceCreationValue<'_>) -> Result<(), String> {
+pub(crate) fn check(definition: &Definition, value: &ProcessInstanceCreationValue<'_>) -> Result<(), String> {
     let ids = || value.start_instructions.iter().map(|instruction| instruction.element_id);
     if let Some(id) = ids().find(|id| definition.process.find(id).is_none()) {
         return Err(format!("no element found with id '{id}'."));

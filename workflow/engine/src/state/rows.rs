@@ -39,8 +39,8 @@ macro_rules! number_row {
             fn put_json(
                 _json: &tidemill_record::serde_json::Value,
                 _out: &mut Vec<u8>,
-            ) -> Result<(), String> {
-                Err(concat!(stringify!($name), " is no value of a record").to_owned())
+            ) -> Result<(), tidemill_record::InvalidValue> {
+                Err(tidemill_record::InvalidValue(concat!(stringify!($name), " is no value of a record").to_owned()))
             }
         }
     };

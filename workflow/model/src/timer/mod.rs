@@ -13,6 +13,7 @@ pub use cycle::{Cycle, Schedule};
 pub use date_time::{java_date_time, parse_date_time};
 pub use interval::{Interval, parse_fixed_duration};
 
+use crate::PropertyError;
 use crate::graph::TimerKind;
 use crate::limits::TIMER_TEXT_BYTES_MAX;
 use tidemill_feel::Zone;
@@ -62,19 +63,22 @@ impl Timer {
 ///
 /// # Errors
 /// A message with the expected and the actual text.
-pub fn parse(kind: TimerKind, text: &str) -> Result<Timer, String> {
+pub fn parse(kind: TimerKind, text: &str) -> Result<Timer, PropertyError> {
     let shown: String = text.chars().take(100).collect();
     if text.len() > TIMER_TEXT_BYTES_MAX {
-        return Err(format!("Timer text is longer than {TIMER_TEXT_BYTES_MAX} bytes: '{shown}'..."));
+        let message = format!("Timer text is longer than {TIMER_TEXT_BYTES_MAX} bytes: '{shown}'...");
+        return Err(PropertyError::Invalid(message));
     }
     match kind {
-        TimerKind::Date => parse_date_time(text)
-            .map(Timer::Date)
-            .ok_or_else(|| format!("Invalid date-time format '{shown}' for expression '{shown}'.")),
-        TimerKind::Duration => Interval::parse(text)
-            .map(Timer::Duration)
-            .ok_or_else(|| format!("Invalid duration format '{shown}' for expression '{shown}'.")),
-        TimerKind::Cycle => Cycle::parse(text).map(Timer::Cycle).ok_or_else(|| cycle_error::describe(text)),
+        TimerKind::Date => parse_date_time(text).map(Timer::Date).ok_or_else(|| {
+            PropertyError::Invalid(format!("Invalid date-time format '{shown}' for expression '{shown}'."))
+        }),
+        TimerKind::Duration => Interval::parse(text).map(Timer::Duration).ok_or_else(|| {
+            PropertyError::Invalid(format!("Invalid duration format '{shown}' for expression '{shown}'."))
+        }),
+        TimerKind::Cycle => Cycle::parse(text)
+            .map(Timer::Cycle)
+            .ok_or_else(|| PropertyError::Invalid(cycle_error::describe(text))),
     }
 }
 

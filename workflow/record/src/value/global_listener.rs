@@ -1,7 +1,7 @@
 //! GLOBAL_LISTENER and GLOBAL_LISTENER_BATCH: task listeners that apply to all user tasks.
 
 use super::{nested_value, record_value};
-use crate::{JobListenerEventType, List};
+use crate::{InvalidValue, JobListenerEventType, List};
 
 /// The maximal length of an id or a job type, bytes.
 const NAME_BYTES_MAX: usize = 256;
@@ -49,33 +49,35 @@ impl GlobalListenerValue<'_> {
     ///
     /// # Errors
     /// A description of the first invalid field.
-    pub fn validate(&self) -> Result<(), String> {
+    pub fn validate(&self) -> Result<(), InvalidValue> {
         for (name, text) in [("id", self.id), ("type", self.job_type)] {
             if text.trim().is_empty() {
-                return Err(format!("No {name} provided"));
+                return Err(InvalidValue(format!("No {name} provided")));
             }
             if text.len() > NAME_BYTES_MAX {
-                return Err(format!("The {name} must not be longer than {NAME_BYTES_MAX} bytes"));
+                let message = format!("The {name} must not be longer than {NAME_BYTES_MAX} bytes");
+                return Err(InvalidValue(message));
             }
         }
         if self.job_type.trim_start().starts_with('=') {
-            return Err("The type of a global listener cannot be an expression".to_owned());
+            return Err(InvalidValue("The type of a global listener cannot be an expression".to_owned()));
         }
         if self.event_types.is_empty() {
-            return Err("No eventTypes provided".to_owned());
+            return Err(InvalidValue("No eventTypes provided".to_owned()));
         }
         let is_unknown = |name| !EVENT_TYPES.contains(&name);
         if self.event_types.len() > EVENT_TYPES.len() || self.event_types.iter().any(is_unknown) {
-            return Err(format!("The eventTypes must be a subset of [{}]", EVENT_TYPES.join(", ")));
+            let message = format!("The eventTypes must be a subset of [{}]", EVENT_TYPES.join(", "));
+            return Err(InvalidValue(message));
         }
         if self.retries < 1 {
-            return Err(format!("The value for retries is '{}' but must be greater than 0", self.retries));
+            let message = format!("The value for retries is '{}' but must be greater than 0", self.retries);
+            return Err(InvalidValue(message));
         }
         if !(0..=100).contains(&self.priority) {
-            return Err(format!(
-                "The value for priority is '{}' but must be between 0 and 100",
-                self.priority
-            ));
+            let message =
+                format!("The value for priority is '{}' but must be between 0 and 100", self.priority);
+            return Err(InvalidValue(message));
         }
         Ok(())
     }

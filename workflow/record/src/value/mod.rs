@@ -132,7 +132,7 @@ pub trait Value<'a>: Copy + Default {
     ///
     /// # Errors
     /// The name of the invalid field and its expected type.
-    fn put_json(json: &serde_json::Value, out: &mut Vec<u8>) -> Result<(), String>;
+    fn put_json(json: &serde_json::Value, out: &mut Vec<u8>) -> Result<(), crate::InvalidValue>;
 }
 
 /// Decodes a field, or returns its default where an older encoding ends before it.
@@ -235,8 +235,8 @@ macro_rules! record_value {
                 out.push('}');
             }
 
-            fn put_json(json: &$crate::serde_json::Value, out: &mut Vec<u8>) -> Result<(), String> {
-                let object = json.as_object().ok_or("the value should be an object")?;
+            fn put_json(json: &$crate::serde_json::Value, out: &mut Vec<u8>) -> Result<(), $crate::InvalidValue> {
+                let object = json.as_object().ok_or_else(|| $crate::InvalidValue("the value should be an object".to_owned()))?;
                 let mut optional = $crate::value::OptionalFields::new([$($crate::record_value!(@named $mark object $json)),+]);
                 $(if $crate::record_value!(@put $mark optional) {
                     match object.get($json) {
@@ -245,7 +245,8 @@ macro_rules! record_value {
                             $crate::Field::put(&default, out);
                         }
                         Some(json) => if !<$type as $crate::Field<'a>>::put_json(json, out) {
-                            return Err(format!("'{}' should be {}", $json, <$type as $crate::Field<'a>>::EXPECTED));
+                            let expected = <$type as $crate::Field<'a>>::EXPECTED;
+                            return Err($crate::InvalidValue(format!("'{}' should be {expected}", $json)));
                         },
                     }
                 })+
@@ -417,7 +418,7 @@ mod tests {
     #[test]
     fn the_error_for_invalid_json_names_the_field() {
         let json = serde_json::json!({"retries": "three"});
-        let error = JobValue::put_json(&json, &mut Vec::new()).unwrap_err();
+        let error = JobValue::put_json(&json, &mut Vec::new()).unwrap_err().to_string();
         assert_eq!(error, "'retries' should be a 32-bit integer");
     }
 }

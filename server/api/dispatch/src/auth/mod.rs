@@ -24,7 +24,7 @@ pub use guard::{Admission, Guard};
 pub use operation::Operation;
 pub use principal::{AllowedIds, AuditTarget, Principal};
 pub use recheck::AuthRecheck;
-pub use trusted_proxies::TrustedProxies;
+pub use trusted_proxies::{InvalidProxy, TrustedProxies};
 
 /// The names that declarations of operations use.
 pub mod declare {

@@ -15,13 +15,20 @@ const FORWARDED_HOST: &str = "x-forwarded-host";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TrustedProxies(Arc<[IpRange]>);
 
+/// An entry that is neither an IP address nor a range.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("'{0}' is not an IP address or a range")]
+pub struct InvalidProxy(pub String);
+
 impl TrustedProxies {
     /// Parses addresses and CIDR ranges.
     ///
     /// # Errors
     /// The first entry that is neither.
-    pub fn parse(entries: &[String]) -> Result<Self, String> {
-        let ranges = entries.iter().map(|entry| IpRange::parse(entry.trim()).ok_or_else(|| entry.clone()));
+    pub fn parse(entries: &[String]) -> Result<Self, InvalidProxy> {
+        let ranges = entries
+            .iter()
+            .map(|entry| IpRange::parse(entry.trim()).ok_or_else(|| InvalidProxy(entry.clone())));
         ranges.collect::<Result<_, _>>().map(Self)
     }
 

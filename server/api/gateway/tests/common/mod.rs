@@ -18,12 +18,14 @@ use tidemill_core::ring::ring;
 use tidemill_core::time::Clock;
 use tidemill_core::wake::waker;
 use tidemill_dispatch::auth::declare::*;
+use tidemill_documents::DocumentError;
 use tidemill_gateway::{
     Gateway, GatewayConfig, GatewayHandle, GatewayThread, HttpParts, RestAddress, Security, ShardLink,
 };
 use tidemill_grpc::proto::GatewayClient;
 use tidemill_rest::{
-    AdminRequest, Backends, HealthStatus, HttpResponse, RecordRequest, RecordSource, Routes, TailRequest,
+    AdminRequest, Backends, HealthStatus, HttpResponse, RecordError, RecordRequest, RecordSource, Routes,
+    TailRequest,
 };
 use tidemill_search::{Lookup, Request, Response, Scope, Search, SearchError, Searcher};
 use tonic::transport::Channel;
@@ -179,7 +181,7 @@ fn http_parts(registry: Registry) -> HttpParts {
         records: Arc::new(Lines),
         history: Some(Arc::new(EchoSearch)),
         audit: Some(Arc::new(EchoSearch)),
-        documents: Err("There is no document store".to_owned()),
+        documents: Err(DocumentError::NoStore("There is no document store".to_owned())),
     };
     HttpParts { backends, routes }
 }
@@ -205,9 +207,9 @@ impl Searcher for EchoSearch {
 struct Lines;
 
 impl RecordSource for Lines {
-    fn read(&self, request: &RecordRequest, lines: &mut String) -> Result<(), String> {
+    fn read(&self, request: &RecordRequest, lines: &mut String) -> Result<(), RecordError> {
         if request.partition_id.get() != 1 {
-            return Err(format!("there is no partition {}", request.partition_id));
+            return Err(RecordError::Unreadable(format!("there is no partition {}", request.partition_id)));
         }
         for position in request.from..request.from + 2 {
             lines.push_str(&format!("{{\"position\":{position}}}\n"));
@@ -215,7 +217,7 @@ impl RecordSource for Lines {
         Ok(())
     }
 
-    fn tail(&self, request: &TailRequest) -> Result<String, String> {
+    fn tail(&self, request: &TailRequest) -> Result<String, RecordError> {
         Ok(format!("{:?}", request.partitions))
     }
 

@@ -28,7 +28,7 @@ use super::topics::check_partition;
 use crate::blocking::Work;
 use crate::extract::Caller;
 use crate::state::AppState;
-use crate::{HttpResponse, HttpResult, QueryParams, Routes, visibility};
+use crate::{HttpResponse, HttpResult, QueryParams, RecordError, Routes, visibility};
 
 const WAIT_MAX: Duration = Duration::from_secs(30);
 /// A response for a replay ends above this size.
@@ -42,7 +42,7 @@ pub trait RecordSource: Send + Sync {
     ///
     /// # Errors
     /// A message for the client.
-    fn read(&self, request: &RecordRequest, lines: &mut String) -> Result<(), String>;
+    fn read(&self, request: &RecordRequest, lines: &mut String) -> Result<(), RecordError>;
 
     /// Passes the records from the entry with the position `from` on to `take`, until it breaks. It blocks on the disk.
     ///
@@ -53,8 +53,8 @@ pub trait RecordSource: Send + Sync {
         partition_id: PartitionId,
         _from: i64,
         _take: &mut dyn FnMut(&RecordView<'_>) -> ControlFlow<()>,
-    ) -> Result<(), String> {
-        Err(format!("this broker has no replica of partition {partition_id}"))
+    ) -> Result<(), RecordError> {
+        Err(RecordError::NoReplica(format!("this broker has no replica of partition {partition_id}")))
     }
 
     /// The newest records as JSON: `records`, the number that were skipped, and the next cursor. It may block for a few
@@ -62,7 +62,7 @@ pub trait RecordSource: Send + Sync {
     ///
     /// # Errors
     /// A message for the client.
-    fn tail(&self, request: &TailRequest) -> Result<String, String>;
+    fn tail(&self, request: &TailRequest) -> Result<String, RecordError>;
 
     /// A number that grows when a partition has new records. It does not block.
     fn mark(&self, partition_id: PartitionId) -> u64;
@@ -179,7 +179,7 @@ fn read_for_replay(
     source: &dyn RecordSource,
     request: &RecordRequest,
     lines: &mut String,
-) -> Result<(), String> {
+) -> Result<(), RecordError> {
     let mut printed = Ok(());
     source.scan(request.partition_id, request.from, &mut |record| {
         let RecordHeader { position, record_type, value_type, intent, .. } = record.header;
@@ -193,7 +193,7 @@ fn read_for_replay(
             ControlFlow::Break(())
         }
     })?;
-    printed.map_err(|error| error.to_string())
+    printed.map_err(|error| RecordError::Unreadable(error.to_string()))
 }
 
 async fn tail(State(state): AppState, Caller(principal): Caller, query: QueryParams) -> HttpResult {

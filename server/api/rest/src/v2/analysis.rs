@@ -94,10 +94,10 @@ async fn of_instance(
             outcome = recorder.push(record).map(|()| recorder.take_ended());
             if matches!(outcome, Ok(None)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         });
-        scanned.map_err(Problem::bad_request)?;
+        scanned.map_err(|error| Problem::bad_request(error.to_string()))?;
         let ended = outcome.map_err(|error| Problem::internal(error.to_string()))?;
         let recording = ended.or_else(|| recorder.finish().pop()).ok_or_else(not_found)?;
-        test_case(&recording, &masks).map_err(|reason| Problem::new(409, "INVALID_STATE", reason))
+        test_case(&recording, &masks).map_err(|reason| Problem::new(409, "INVALID_STATE", reason.to_string()))
     };
     let text = state.helpers.run(Work::Records, convert).await??;
     Ok(Found(([(CONTENT_TYPE, "application/json")], text).into_response()))

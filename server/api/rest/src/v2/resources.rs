@@ -74,7 +74,7 @@ async fn read_part<T>(
     let response = query_page(&context.principal, partition, &GetResource { key }, from).await?;
     let json: serde_json::Value = response.parse_as()?.ok_or_else(|| not_found(key))?;
     let mut encoded = Vec::new();
-    ResourceValue::put_json(&json, &mut encoded).map_err(Problem::internal)?;
+    ResourceValue::put_json(&json, &mut encoded).map_err(|error| Problem::internal(error.0))?;
     let value = ResourceValue::take(&encoded).map_err(|error| Problem::internal(error.to_string()))?;
     let tenant = if topic.tenant.is_empty() { value.tenant_id } else { &topic.tenant };
     Ok((read(value, tenant)?, response.next.unwrap_or(-1)))

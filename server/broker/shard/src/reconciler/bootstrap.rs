@@ -17,6 +17,7 @@ use tidemill_raft::NodeId;
 use tidemill_record::value::{RECOVERY_ENTRY, claims_entry};
 
 use super::{Environment, Reconciler};
+use crate::ShardError;
 
 /// The history of a data directory, as far as it matters for bootstrapping.
 #[derive(Clone, Debug, Default)]
@@ -110,7 +111,7 @@ impl Reconciler {
         &mut self,
         record: BootstrapRecord,
         environment: &mut impl Environment,
-    ) -> Result<(), String> {
+    ) -> Result<(), ShardError> {
         if record != self.bootstrap.record {
             environment.save_bootstrap(&record)?;
             self.bootstrap.record = record;
@@ -122,7 +123,7 @@ impl Reconciler {
         &mut self,
         claim: Option<Claim>,
         environment: &mut impl Environment,
-    ) -> Result<(), String> {
+    ) -> Result<(), ShardError> {
         self.store_bootstrap(BootstrapRecord { claim, ..self.bootstrap.record.clone() }, environment)
     }
 
@@ -132,7 +133,7 @@ impl Reconciler {
         range: &Topic,
         metadata: &Metadata,
         environment: &mut impl Environment,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, ShardError> {
         let (first_partition, broker) = (range.first_partition, self.view.broker_id());
         let invitation = claims_entry(first_partition);
         let is_founder =

@@ -7,7 +7,7 @@ use tidemill_cluster::Topic;
 use tidemill_core::ids::PartitionId;
 
 use super::{Environment, Reconciler};
-use crate::ShardOrder;
+use crate::{ShardError, ShardOrder};
 
 fn deleted_partitions(topics: &[Topic]) -> impl Iterator<Item = PartitionId> {
     topics.iter().filter(|topic| topic.is_deleted()).flat_map(Topic::ids)
@@ -19,7 +19,7 @@ pub(super) fn interrupted(topics: &[Topic]) -> BTreeMap<PartitionId, Receiver<()
 }
 
 impl Reconciler {
-    pub(super) fn delete_replicas(&mut self, environment: &mut impl Environment) -> Result<(), String> {
+    pub(super) fn delete_replicas(&mut self, environment: &mut impl Environment) -> Result<(), ShardError> {
         let map = self.view.map();
         for partition in deleted_partitions(&self.topics).filter(|partition| map.contains(*partition)) {
             map.remove(partition);

@@ -9,6 +9,7 @@ use tidemill_core::level::Level;
 
 use super::registration::NOT_UPGRADED_TAG;
 use super::{Bootstrap, Environment, Progress, Reconciler};
+use crate::ShardError;
 
 /// How long a broker of another cluster is reported after its last connection attempt.
 const FOREIGN_NS_MAX: u64 = 10_000_000_000;
@@ -54,7 +55,10 @@ pub(super) fn start_candidacy(view: &ClusterView, bootstrap: &Bootstrap) -> Opti
 }
 
 impl Reconciler {
-    pub(super) fn step_candidacy(&mut self, environment: &mut impl Environment) -> Result<Progress, String> {
+    pub(super) fn step_candidacy(
+        &mut self,
+        environment: &mut impl Environment,
+    ) -> Result<Progress, ShardError> {
         let (view, elapsed_ns) = (self.view.clone(), self.elapsed_ns(environment));
         let candidacy = self.candidacy.as_mut().expect("the broker is a candidate");
         for (broker, cluster_id) in view.discovery().take_seen() {
@@ -117,7 +121,10 @@ impl Reconciler {
     }
 
     /// Reports the brokers of other clusters, and stops this broker if it should never have bootstrapped its own.
-    pub(super) fn watch_foreign_brokers(&mut self, environment: &mut impl Environment) -> Result<(), String> {
+    pub(super) fn watch_foreign_brokers(
+        &mut self,
+        environment: &mut impl Environment,
+    ) -> Result<(), ShardError> {
         let (view, now_ns) = (self.view.clone(), environment.now_ns());
         // Candidates connect with the default ID.
         let is_foreign = |id: u64| id != view.cluster_id() && id != self.bootstrap.default_id;

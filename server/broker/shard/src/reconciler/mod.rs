@@ -27,7 +27,7 @@ use tidemill_journal::JournalHandle;
 use tidemill_partition::{ConsensusSettings, PartitionSettings};
 use tidemill_raft::generation_of;
 
-use crate::{OpenedLog, ShardOrder};
+use crate::{OpenedLog, ShardError, ShardOrder};
 pub use bootstrap::Bootstrap;
 pub use identity::{Membership, conflict_message};
 
@@ -44,25 +44,25 @@ pub trait Environment {
     /// Ends the process, because it must not serve clients.
     fn stop(&mut self, reason: String);
     /// Durably and atomically records the cluster of a former candidate.
-    fn save_membership(&mut self, membership: &Membership) -> Result<(), String>;
+    fn save_membership(&mut self, membership: &Membership) -> Result<(), ShardError>;
     /// Durably records the facts that the broker needs before it has the catalog.
-    fn save_bootstrap(&mut self, record: &BootstrapRecord) -> Result<(), String>;
+    fn save_bootstrap(&mut self, record: &BootstrapRecord) -> Result<(), ShardError>;
     /// Durably records the formats in use, after which earlier releases refuse the data directory.
-    fn save_level(&mut self, level: Level) -> Result<(), String>;
+    fn save_level(&mut self, level: Level) -> Result<(), ShardError>;
     /// Durably records the brokers and the placement of partitions.
-    fn save_placement(&mut self, placement: &ReplicaPlacement) -> Result<(), String>;
+    fn save_placement(&mut self, placement: &ReplicaPlacement) -> Result<(), ShardError>;
     /// Durably records the topics other than the default one.
-    fn save_topics(&mut self, topics: &[Topic]) -> Result<(), String>;
+    fn save_topics(&mut self, topics: &[Topic]) -> Result<(), ShardError>;
     /// Creates the directory of a replica and completes its settings.
-    fn prepare(&mut self, replica: ReplicaSpec) -> Result<PartitionSettings, String>;
+    fn prepare(&mut self, replica: ReplicaSpec) -> Result<PartitionSettings, ShardError>;
     /// Sends an order to a shard and wakes it.
-    fn send(&mut self, shard: usize, order: ShardOrder) -> Result<(), String>;
+    fn send(&mut self, shard: usize, order: ShardOrder) -> Result<(), ShardError>;
     /// Connects sinks and record readers to the log of a replica that has been opened.
     fn attach(&mut self, partition: PartitionId, journal: JournalHandle);
     /// Disconnects sinks and record readers from a replica that is about to be retired.
     fn detach(&mut self, partition: PartitionId);
     /// Removes the files of a partition whose topic was deleted, if there are any.
-    fn delete_files(&mut self, partition: PartitionId) -> Result<(), String>;
+    fn delete_files(&mut self, partition: PartitionId) -> Result<(), ShardError>;
     /// The disk space that the journals of the current replicas need, in bytes.
     fn reserved_bytes(&self) -> u64;
 }
@@ -185,7 +185,7 @@ impl Reconciler {
     ///
     /// # Errors
     /// The reason why the step failed. Call this again after a pause.
-    pub fn step(&mut self, environment: &mut impl Environment) -> Result<Progress, String> {
+    pub fn step(&mut self, environment: &mut impl Environment) -> Result<Progress, ShardError> {
         if self.candidacy.is_some() {
             return self.step_candidacy(environment);
         }
@@ -279,7 +279,7 @@ impl Reconciler {
         &mut self,
         placement: ReplicaPlacement,
         environment: &mut impl Environment,
-    ) -> Result<(), String> {
+    ) -> Result<(), ShardError> {
         let (view, level) = (&self.view, placement.level());
         if level > self.placement.level() {
             environment.save_level(level)?;
@@ -307,7 +307,7 @@ impl Reconciler {
 
     /// Retires the replicas that have moved away, and starts to open the missing ones. Returns whether all are open
     /// or lost.
-    fn adjust_replicas(&mut self, environment: &mut impl Environment) -> Result<bool, String> {
+    fn adjust_replicas(&mut self, environment: &mut impl Environment) -> Result<bool, ShardError> {
         let view = self.view.clone();
         let map = view.map();
         let (wanted, unwanted): (Vec<PartitionId>, Vec<PartitionId>) =
@@ -342,7 +342,7 @@ impl Reconciler {
         &mut self,
         partition: PartitionId,
         environment: &mut impl Environment,
-    ) -> Result<(), String> {
+    ) -> Result<(), ShardError> {
         let shard = self.view.map().shard_of(partition);
         let tenants = &mut self.tenants[shard];
         if !tenants.contains(&partition) {
@@ -353,10 +353,10 @@ impl Reconciler {
             } else if let Some(oldest) = tenants.iter_mut().filter(is_free).min() {
                 *oldest = partition;
             } else {
-                return Err(format!(
+                return Err(ShardError::Full(format!(
                     "shard {shard} has reached its limit of {SHARD_PARTITION_COUNT_MAX} partitions opened since startup; \
                      restart the broker, with more --shards if necessary"
-                ));
+                )));
             }
         }
         let settings = environment.prepare(self.spec(partition))?;
@@ -378,7 +378,7 @@ impl Reconciler {
         }
     }
 
-    fn take_opened(&mut self, environment: &mut impl Environment) -> Result<(), String> {
+    fn take_opened(&mut self, environment: &mut impl Environment) -> Result<(), ShardError> {
         while let Some(entry) = self.opening.first_entry() {
             let opened = match entry.get().try_recv() {
                 Ok(opened) => opened.map_err(|fatal| fatal.reason),
@@ -386,8 +386,7 @@ impl Reconciler {
                 Err(TryRecvError::Empty) => break,
             };
             let (partition, _) = entry.remove_entry();
-            let OpenedLog { journal, hold } =
-                opened.map_err(|reason| format!("cannot open partition {partition}: {reason}"))?;
+            let OpenedLog { journal, hold } = opened.map_err(|reason| ShardError::Open(partition, reason))?;
             self.open.insert(partition);
             self.bootstrap.existing.insert(partition);
             environment.attach(partition, journal);
@@ -397,7 +396,7 @@ impl Reconciler {
     }
 
     /// Updates the disk space that the shards reserve, and the replicas that gossip reports.
-    fn announce_replicas(&mut self, environment: &mut impl Environment) -> Result<(), String> {
+    fn announce_replicas(&mut self, environment: &mut impl Environment) -> Result<(), ShardError> {
         if self.has_changed_replicas {
             let reserved_bytes = environment.reserved_bytes();
             for shard in 0..self.tenants.len() {

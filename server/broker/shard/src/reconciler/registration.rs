@@ -6,7 +6,7 @@ use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
 
 use super::{Environment, Reconciler};
-use crate::ShardOrder;
+use crate::{ShardError, ShardOrder};
 
 /// The [tag](tidemill_net::discovery) of a directory that has the ID of its cluster's name and the formats of release
 /// 0.3 or earlier. A cluster gets its random ID only when none of its members is in that state.
@@ -18,7 +18,7 @@ impl Reconciler {
         &mut self,
         command: Vec<u8>,
         environment: &mut impl Environment,
-    ) -> Result<(), String> {
+    ) -> Result<(), ShardError> {
         let now_ns = environment.now_ns();
         if now_ns >= self.next_put_ns {
             self.next_put_ns = now_ns + METADATA_RESEND_INTERVAL.as_nanos() as u64;
@@ -55,7 +55,7 @@ impl Reconciler {
         &mut self,
         metadata: &Metadata,
         environment: &mut impl Environment,
-    ) -> Result<(), String> {
+    ) -> Result<(), ShardError> {
         if !self.view.catalog().has_metadata() {
             return Ok(());
         }
@@ -77,7 +77,7 @@ impl Reconciler {
         &mut self,
         metadata: &Metadata,
         environment: &mut impl Environment,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, ShardError> {
         if !self.view.catalog().has_metadata() {
             return Ok(true);
         }

@@ -117,14 +117,18 @@ impl HttpClient {
     }
 
     /// Fetches a discovery document. Returns it with the issuer's exact name, which may differ by a trailing slash.
-    pub fn discover(&self, issuer: &str) -> Result<(String, Value), String> {
+    pub fn discover(&self, issuer: &str) -> Result<(String, Value), OAuthError> {
         let base = issuer.trim_end_matches('/');
         let url = format!("{base}/.well-known/openid-configuration");
-        let body = self.get(&url).map_err(|error| format!("{error}; check the issuer"))?;
-        let document: Value = serde_json::from_slice(&body).map_err(|error| format!("{url}: {error}"))?;
+        let body =
+            self.get(&url).map_err(|error| OAuthError::Unavailable(format!("{error}; check the issuer")))?;
+        let document: Value =
+            serde_json::from_slice(&body).map_err(|error| OAuthError::Rejected(format!("{url}: {error}")))?;
         match document["issuer"].as_str() {
             Some(name) if name.trim_end_matches('/') == base => Ok((name.to_owned(), document)),
-            _ => Err(format!("{url} reports a different issuer: {}", document["issuer"])),
+            _ => {
+                Err(OAuthError::Rejected(format!("{url} reports a different issuer: {}", document["issuer"])))
+            }
         }
     }
 

@@ -5,6 +5,7 @@ use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Validation, decode, decode_header};
 use serde::Deserialize;
 use serde_json::Value;
+use tidemill_core::InvalidValue;
 
 use super::provider::Rejected;
 use super::token_kind::TokenKind;
@@ -115,9 +116,9 @@ impl SigningKeys {
     ///
     /// # Errors
     /// The document is not a key set, or it has no public key for signatures.
-    pub fn parse(document: &[u8]) -> Result<Self, String> {
+    pub fn parse(document: &[u8]) -> Result<Self, InvalidValue> {
         super::signature::install();
-        Keys::read(String::new(), document).map(Self)
+        Keys::read(String::new(), document).map(Self).map_err(InvalidValue)
     }
 
     /// Verifies the signature and the lifetime of a token, and returns its claims.

@@ -269,7 +269,7 @@ impl Provider {
         if let Some(url) = &self.settings.jwks_url {
             return read(&self.settings.issuer, url);
         }
-        let (issuer, document) = http.discover(&self.settings.issuer)?;
+        let (issuer, document) = http.discover(&self.settings.issuer).map_err(|error| error.to_string())?;
         let url = document["jwks_uri"].as_str().ok_or("the discovery document has no jwks_uri")?;
         // A provider that serves only applications may have no endpoints for logins.
         *self.endpoints.write().unwrap_or_else(PoisonError::into_inner) =

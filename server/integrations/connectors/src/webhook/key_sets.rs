@@ -35,7 +35,7 @@ fn age(context: &Context, since_ns: u64) -> Duration {
 impl KeySets {
     /// Returns the keys at a URL. They are fetched if they are old, or if a token has named an unknown key. While
     /// the URL is unavailable, the previous keys stay valid for a limited time.
-    pub async fn get(
+    pub(crate) async fn get(
         &self,
         context: &Context,
         url: &str,
@@ -85,5 +85,5 @@ async fn fetch(context: &Context, url: &str) -> Result<SigningKeys, String> {
     if !response.status.is_success() {
         return Err(format!("the response has the status {}", response.status));
     }
-    SigningKeys::parse(&response.body)
+    SigningKeys::parse(&response.body).map_err(|error| error.to_string())
 }

@@ -102,7 +102,7 @@ fn with_body(body: String, content_type: &'static str) -> Response<Bytes> {
 }
 
 /// Builds the response that an expression describes with `statusCode`, `headers` and `body`. Null is an empty 200.
-pub fn from_value(value: &Value) -> Result<Response<Bytes>, String> {
+pub(crate) fn from_value(value: &Value) -> Result<Response<Bytes>, String> {
     if !value.is_object() && !value.is_null() {
         return Err(format!("it must return a context, but returned {}", type_name(value)));
     }

@@ -27,11 +27,12 @@ use super::body_memory::{BodyMemory, Reservation};
 use super::handler::Handler;
 use super::request::Received;
 use super::response::Refusal;
-use crate::Context;
+use crate::ConnectorError::{Invalid, Listen};
 use crate::limits::{
     WEBHOOK_BODY_TIMEOUT, WEBHOOK_BUFFERED_BYTES_MAX, WEBHOOK_BUSY_TIMEOUT, WEBHOOK_CONNECTION_COUNT_MAX,
     WEBHOOK_CONNECTION_TIME_MAX, WEBHOOK_DISCARDED_BYTES_MAX, WEBHOOK_HEADER_BYTES_MAX, WEBHOOK_IDLE_TIMEOUT,
 };
+use crate::{ConnectorError, Context};
 
 /// The pause after an error of `accept`, such as a lack of file descriptors.
 const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -54,14 +55,14 @@ struct Shared {
 
 impl Server {
     /// Binds the address. This must be called inside the runtime.
-    pub fn bind(context: Arc<Context>) -> Result<Self, String> {
+    pub(crate) fn bind(context: Arc<Context>) -> Result<Self, ConnectorError> {
         let config = &context.config.webhook;
         let tls = config.tls.clone().map(EndpointTls::start).transpose();
         let tls = tls.map_err(|error| {
-            format!("TLS for webhooks: {error}; see --webhook-tls-cert and --webhook-tls-key")
+            Invalid(format!("TLS for webhooks: {error}; see --webhook-tls-cert and --webhook-tls-key"))
         })?;
         let listener = listen(config.address).map_err(|error| {
-            format!("cannot listen for webhooks on {}: {error}; see --webhook-addr", config.address)
+            Listen(format!("cannot listen for webhooks on {}: {error}; see --webhook-addr", config.address))
         })?;
         let connections = context.registry.gauge(
             "tidemill_webhook_connections",

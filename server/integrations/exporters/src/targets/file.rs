@@ -46,7 +46,7 @@ fn default_rotate_seconds() -> std::num::NonZeroU32 {
     std::num::NonZeroU32::new(3600).expect("it is not 0")
 }
 
-pub fn build(settings: Value, environment: &Environment) -> Result<Arc<dyn Target>, String> {
+pub(crate) fn build(settings: Value, environment: &Environment) -> Result<Arc<dyn Target>, String> {
     let files: Files = options(settings)?;
     Ok(Arc::new(Files { path: environment.access.path(&files.path)?, ..files }))
 }

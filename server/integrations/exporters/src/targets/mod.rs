@@ -36,7 +36,11 @@ const TYPES: &[(&str, Build)] = &[
 ];
 
 /// Creates the target of a sink from the settings that are specific to its type.
-pub fn build(kind: &str, settings: Value, environment: &Environment) -> Result<Arc<dyn Target>, String> {
+pub(crate) fn build(
+    kind: &str,
+    settings: Value,
+    environment: &Environment,
+) -> Result<Arc<dyn Target>, String> {
     let names = || TYPES.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
     let (_, build) = TYPES
         .iter()

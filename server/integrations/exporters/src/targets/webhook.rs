@@ -48,7 +48,7 @@ struct Webhook {
     last_accepted: Arc<Mutex<Option<(Header, String)>>>,
 }
 
-pub fn build(
+pub(crate) fn build(
     settings: Value,
     Environment { access, clock, .. }: &Environment,
 ) -> Result<Arc<dyn Target>, String> {

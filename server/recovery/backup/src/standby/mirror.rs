@@ -232,7 +232,7 @@ impl Mirror {
     pub fn accept(&self, promotion: &Promotion) -> Result<(), BackupError> {
         let mut left = locked(&self.changes_left);
         if let Some(accepted) = self.promotion() {
-            return accepted.require_same(promotion).map_err(BackupError::Unusable);
+            return accepted.require_same(promotion);
         }
         let path = self.directory.join(PROMOTION);
         let bytes = serde_json::to_vec(promotion).expect("plain data");

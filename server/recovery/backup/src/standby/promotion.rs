@@ -12,7 +12,7 @@ use tidemill_core::ids::BrokerId;
 use super::updater::STALLED_MS;
 use super::{PRIMARY_SILENCE_MS, Phase, RecoveryPoint, Status, common_point};
 use crate::limits::COPY_COUNT_MAX;
-use crate::time_text;
+use crate::{BackupError, time_text};
 
 /// The cluster that results from a promotion. It depends on each broker's flags.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,11 +56,13 @@ impl Promotion {
     ///
     /// # Errors
     /// It is a different one.
-    pub fn require_same(&self, requested: &Self) -> Result<(), String> {
+    pub fn require_same(&self, requested: &Self) -> Result<(), BackupError> {
         if self == requested {
             return Ok(());
         }
-        Err(format!("another promotion, to {}, was already accepted", time_text(self.point.time_ms)))
+        let message =
+            format!("another promotion, to {}, was already accepted", time_text(self.point.time_ms));
+        Err(BackupError::Unusable(message))
     }
 }
 
@@ -128,7 +130,7 @@ impl Plan {
         for (member, status) in members.iter_mut().zip(&statuses) {
             let refuse = |reason| M::refusal(format!("broker {}: {reason}", status.node_id));
             if let Some((accepted, chosen)) = status.promotion.as_ref().zip(chosen.as_ref()) {
-                accepted.require_same(chosen).map_err(refuse)?;
+                accepted.require_same(chosen).map_err(|error| refuse(error.to_string()))?;
                 continue;
             }
             let layout = member.check(point)?;

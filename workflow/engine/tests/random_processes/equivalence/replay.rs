@@ -49,7 +49,8 @@ impl Disturbance for Replayed {
             masks: Default::default(),
             examples_max: 0,
         };
-        let (mut replay, mut recorder) = (Replay::new(Vec::new(), options)?, Recorder::default());
+        let (mut replay, mut recorder) =
+            (Replay::new(Vec::new(), options).map_err(|error| error.to_string())?, Recorder::default());
         let mut take = |record: &RecordView<'_>| {
             definition(record).into_iter().for_each(|(key, file)| replay.define(key, file));
             recorder.push(record).unwrap();

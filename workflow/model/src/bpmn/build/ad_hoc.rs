@@ -76,7 +76,7 @@ impl Builder<'_> {
             let Some(expression) = expression else { continue };
             let invalid =
                 |cause| format!("Invalid parameter in the mapping to '{}': {cause}", mapping.target);
-            parameters.extend(expression.ai_parameters().map_err(invalid)?);
+            parameters.extend(expression.ai_parameters().map_err(|error| invalid(error.to_string()))?);
         }
         let text = |text: &'e str| Value::String(Text::Borrowed(text));
         let mut properties = Entries::in_order();

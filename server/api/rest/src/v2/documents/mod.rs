@@ -4,8 +4,6 @@ mod download;
 mod reference;
 mod upload;
 
-use std::sync::Arc;
-
 use axum::extract::{FromRequestParts, Path, State};
 use http::request::Parts;
 use serde::Serialize;
@@ -52,7 +50,7 @@ impl From<DocumentError> for Problem {
             DocumentError::Invalid(_) => (400, "INVALID_ARGUMENT"),
             DocumentError::NotFound(_) => (404, "NOT_FOUND"),
             DocumentError::AlreadyExists(_) => (409, "ALREADY_EXISTS"),
-            DocumentError::UpgradeUnfinished => (409, "INVALID_STATE"),
+            DocumentError::UpgradeUnfinished | DocumentError::NoStore(_) => (409, "INVALID_STATE"),
             DocumentError::TooLarge { .. } => (413, "Payload Too Large"),
             DocumentError::Corrupt(_) => {
                 tracing::error!("{error}");
@@ -72,9 +70,7 @@ pub(crate) async fn with_documents<T: Send + 'static>(
     state: &RestState,
     operation: impl FnOnce(&Documents) -> Result<T, DocumentError> + Send + 'static,
 ) -> ApiResult<T> {
-    let documents = state.backends.documents.as_ref();
-    let documents =
-        Arc::clone(documents.map_err(|reason| Problem::new(409, "INVALID_STATE", reason.as_str()))?);
+    let documents = state.backends.documents.clone()?;
     Ok(state.helpers.run(Work::Documents, move || operation(&documents)).await??)
 }
 

@@ -37,7 +37,7 @@ pub struct Address {
 
 impl Address {
     /// Parses the setting `url`. The error does not quote it, because it may contain a password.
-    pub fn parse_list(url: &str) -> Result<Vec<Self>, String> {
+    pub(crate) fn parse_list(url: &str) -> Result<Vec<Self>, String> {
         let servers: Option<Vec<Self>> = url.split(',').map(Self::parse).collect();
         servers.filter(|servers| servers.len() <= BOOTSTRAP_SERVER_COUNT_MAX).ok_or_else(|| {
             format!(
@@ -118,7 +118,7 @@ impl Connector {
     }
 
     /// Sends a request to the first known server that responds to it.
-    pub fn bootstrap<R: Call>(&self, request: &R) -> Result<R::Response, String> {
+    pub(crate) fn bootstrap<R: Call>(&self, request: &R) -> Result<R::Response, String> {
         let (servers, mut errors) = (locked(&self.known).clone(), Vec::new());
         for server in servers {
             match self.connect(&server).and_then(|mut connection| connection.call(request)) {
@@ -132,7 +132,7 @@ impl Connector {
         Err(errors.join("; "))
     }
 
-    pub fn connect(&self, address: &Address) -> Result<Connection, String> {
+    pub(crate) fn connect(&self, address: &Address) -> Result<Connection, String> {
         let connect = || {
             let tls = self.tls.as_ref().map(|tls| tls.session(&address.host)).transpose()?;
             let stream = address.connect().map_err(|error| error.to_string())?;
@@ -211,14 +211,14 @@ pub struct Connection {
 
 impl Connection {
     /// Sends a request, and waits for the response.
-    pub fn call<R: Call>(&mut self, request: &R) -> Result<R::Response, String> {
+    pub(crate) fn call<R: Call>(&mut self, request: &R) -> Result<R::Response, String> {
         self.socket.set_timeout(REQUEST_TIMEOUT);
         self.exchange(request)
             .map_err(|error| format!("the {} request to {} failed: {error}", R::NAME, self.address))
     }
 
     /// Like [`Self::call`], but within the current deadline.
-    pub fn exchange<R: Call>(&mut self, request: &R) -> Result<R::Response, String> {
+    pub(crate) fn exchange<R: Call>(&mut self, request: &R) -> Result<R::Response, String> {
         let matches = |api: &ApiVersion| {
             api.api_key == R::KEY && (api.min_version..=api.max_version).contains(&R::VERSION)
         };

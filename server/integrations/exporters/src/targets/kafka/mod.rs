@@ -225,7 +225,7 @@ impl Options {
 
 struct Kafka(Arc<Settings>);
 
-pub fn build(
+pub(crate) fn build(
     settings: Value,
     Environment { access, clock, .. }: &Environment,
 ) -> Result<Arc<dyn Target>, String> {

@@ -46,7 +46,7 @@ fn is_printable(text: &str) -> bool {
 
 impl Bearer {
     /// Validates the setting `sasl-extensions`.
-    pub fn new(
+    pub(crate) fn new(
         source: TokenSource,
         extensions: &BTreeMap<String, String>,
         clock: Clock,
@@ -84,7 +84,10 @@ impl Bearer {
     }
 
     /// `send` returns the server's response to a message.
-    pub fn authenticate(&self, send: impl FnOnce(String) -> Result<String, String>) -> Result<(), String> {
+    pub(crate) fn authenticate(
+        &self,
+        send: impl FnOnce(String) -> Result<String, String>,
+    ) -> Result<(), String> {
         let token = Some(self.token()?)
             .filter(|token| is_printable(token))
             .ok_or("the access token is not one line of ASCII")?;

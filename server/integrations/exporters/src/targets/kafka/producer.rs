@@ -167,7 +167,7 @@ fn create_topics(
 
 /// Connects to each broker at its advertised address, which may differ from the bootstrap servers, and checks that the
 /// topics for these types exist or can be created. Nothing is written.
-pub fn test(settings: &Settings, value_types: &[ValueType]) -> Result<String, String> {
+pub(crate) fn test(settings: &Settings, value_types: &[ValueType]) -> Result<String, String> {
     let names: BTreeSet<String> =
         value_types.iter().map(|value_type| settings.topics.name(*value_type)).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();

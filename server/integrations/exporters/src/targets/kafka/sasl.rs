@@ -27,7 +27,7 @@ pub struct Mechanism {
 }
 
 impl Mechanism {
-    pub fn parse(name: &str) -> Result<Self, String> {
+    pub(crate) fn parse(name: &str) -> Result<Self, String> {
         let sha_256 = Scram { hmac: hmac::HMAC_SHA256, pbkdf2: pbkdf2::PBKDF2_HMAC_SHA256 };
         let sha_512 = Scram { hmac: hmac::HMAC_SHA512, pbkdf2: pbkdf2::PBKDF2_HMAC_SHA512 };
         [("PLAIN", None), ("SCRAM-SHA-256", Some(sha_256)), ("SCRAM-SHA-512", Some(sha_512))]
@@ -63,7 +63,7 @@ fn exchange(connection: &mut Connection, message: String, credentials: &str) -> 
 }
 
 impl Login {
-    pub fn authenticate(&self, connection: &mut Connection) -> Result<(), String> {
+    pub(crate) fn authenticate(&self, connection: &mut Connection) -> Result<(), String> {
         let (Mechanism { name, scram }, username, password) = match self {
             Self::Password { mechanism, username, password } => (*mechanism, username, password.read()?),
             Self::Bearer(bearer) => {

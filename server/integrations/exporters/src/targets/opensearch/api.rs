@@ -35,13 +35,13 @@ impl Aws {
         let read = |(id, key, token): &(Secret, Secret, Option<Secret>)| {
             Ok::<_, String>((id.read()?, key.read()?, token.as_ref().map(Secret::read).transpose()?))
         };
-        AwsSigner::new(self.keys.as_ref().map(read).transpose()?)
+        AwsSigner::new(self.keys.as_ref().map(read).transpose()?).map_err(|error| error.to_string())
     }
 }
 
 impl Credentials {
     /// Validates the settings `username`, `password` and `api-key`.
-    pub fn new(
+    pub(crate) fn new(
         username: Option<String>,
         password: Option<Secret>,
         api_key: Option<Secret>,
@@ -111,7 +111,7 @@ impl Api {
             body.map_or_else(Bytes::new, |(_, text)| text.into()),
         )?;
         self.client.send(match &self.aws {
-            Some((aws, signer)) => signer.sign(request, "es", &aws.region).map_err(Failure)?,
+            Some((aws, signer)) => signer.sign(request, "es", &aws.region).map_err(Failure::of)?,
             None => request,
         })
     }

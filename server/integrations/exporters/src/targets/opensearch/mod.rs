@@ -115,11 +115,17 @@ struct SearchCluster {
     size: BatchSize,
 }
 
-pub fn build_opensearch(settings: Value, environment: &Environment) -> Result<Arc<dyn Target>, String> {
+pub(crate) fn build_opensearch(
+    settings: Value,
+    environment: &Environment,
+) -> Result<Arc<dyn Target>, String> {
     build(Product::OpenSearch, options(settings)?, environment)
 }
 
-pub fn build_elasticsearch(settings: Value, environment: &Environment) -> Result<Arc<dyn Target>, String> {
+pub(crate) fn build_elasticsearch(
+    settings: Value,
+    environment: &Environment,
+) -> Result<Arc<dyn Target>, String> {
     build(Product::Elasticsearch, options(settings)?, environment)
 }
 

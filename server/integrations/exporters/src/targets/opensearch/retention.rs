@@ -17,7 +17,7 @@ pub struct Retention {
 
 impl Retention {
     /// Validates the setting `retention`.
-    pub fn new(product: Product, age: String, policy: String) -> Result<Self, String> {
+    pub(crate) fn new(product: Product, age: String, policy: String) -> Result<Self, String> {
         let count = age.strip_suffix(['d', 'h', 'm', 's']).filter(|count| !count.starts_with('+'));
         if count.is_none_or(|count| count.parse::<std::num::NonZeroU32>().is_err()) {
             return Err(

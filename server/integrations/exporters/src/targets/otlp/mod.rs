@@ -66,7 +66,7 @@ struct Otlp {
     saved_trackers: Arc<Mutex<SavedTrackers>>,
 }
 
-pub fn build(settings: Value, environment: &Environment) -> Result<Arc<dyn Target>, String> {
+pub(crate) fn build(settings: Value, environment: &Environment) -> Result<Arc<dyn Target>, String> {
     let options: Options = options(settings)?;
     let sample_ratio = options.sample_ratio.unwrap_or(1.0);
     if !(0.0..=1.0).contains(&sample_ratio) {

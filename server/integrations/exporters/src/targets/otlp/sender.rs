@@ -64,7 +64,7 @@ pub struct Receiver {
 
 impl Receiver {
     /// Validates the setting `headers`.
-    pub fn new(
+    pub(crate) fn new(
         endpoint: Endpoint,
         headers: &BTreeMap<String, SecretSource>,
         compression: Compression,

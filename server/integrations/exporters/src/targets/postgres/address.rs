@@ -33,7 +33,7 @@ fn is_local(config: &Config) -> bool {
 
 impl Address {
     /// The error does not quote the URL, which may contain a password.
-    pub fn parse(url: &str) -> Result<Self, String> {
+    pub(crate) fn parse(url: &str) -> Result<Self, String> {
         if !url.starts_with("postgres://") && !url.starts_with("postgresql://") {
             return Err(FORM.to_owned());
         }

@@ -54,7 +54,7 @@ pub struct Server {
 
 impl Server {
     /// Validates the settings.
-    pub fn new(options: &Options, access: &Access) -> Result<Self, String> {
+    pub(crate) fn new(options: &Options, access: &Access) -> Result<Self, String> {
         let url = match &options.url {
             Value::String(url) => {
                 let address = Address::parse(url)?;

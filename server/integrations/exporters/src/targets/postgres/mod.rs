@@ -54,7 +54,7 @@ struct Postgres {
     reader: Option<Arc<search::Reader>>,
 }
 
-pub fn build(
+pub(crate) fn build(
     settings: Value,
     Environment { access, clock, .. }: &Environment,
 ) -> Result<Arc<dyn Target>, String> {

@@ -1,0 +1,20 @@
+//! The error type of the reconciler and of orders to a shard.
+
+use tidemill_core::ids::PartitionId;
+
+/// Why a change of the cluster or its topics cannot be applied to a shard.
+#[derive(Debug, thiserror::Error)]
+pub enum ShardError {
+    /// The shard no longer accepts orders.
+    #[error("the shard has stopped")]
+    Stopped,
+    /// The shard cannot open more partitions until the broker is restarted.
+    #[error("{0}")]
+    Full(String),
+    /// A replica cannot be opened.
+    #[error("cannot open partition {0}: {1}")]
+    Open(PartitionId, String),
+    /// The data directory cannot be changed.
+    #[error("{0}")]
+    Storage(String),
+}

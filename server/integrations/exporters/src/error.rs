@@ -1,0 +1,32 @@
+//! The error type of managing exporters.
+
+use tidemill_cluster::MetadataError;
+
+/// Why an operation on the exporters failed.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ExporterError {
+    /// A name, a definition or a request is invalid.
+    #[error("{0}")]
+    Invalid(String),
+    /// There is no such sink.
+    #[error("{0}")]
+    NotFound(String),
+    /// The origin of the sink does not allow the operation.
+    #[error("{0}")]
+    Refused(String),
+    /// The target of the sink cannot be used.
+    #[error("{0}")]
+    Unavailable(String),
+    /// The state file cannot be read or written.
+    #[error("{0}")]
+    Storage(String),
+    /// A thread cannot be spawned.
+    #[error("cannot start a thread for the exporters: {0}")]
+    Thread(String),
+}
+
+impl From<ExporterError> for MetadataError {
+    fn from(error: ExporterError) -> Self {
+        Self::Invalid(error.to_string())
+    }
+}
