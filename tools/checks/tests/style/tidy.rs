@@ -1,7 +1,8 @@
 //! Style checks for all Rust files.
 //!
 //! Rules: length of files and lines; a module comment in every file; `unsafe` only in core and journal and only with a
-//! SAFETY line; clocks only in `core/src/time`; Linux only in `core/src/platform`; no leftovers.
+//! SAFETY line; clocks only in `core/src/time`; Linux only in `core/src/platform`; typed errors in public
+//! interfaces; no leftovers.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -220,5 +221,42 @@ fn threads_are_supervised_and_files_are_replaced_in_one_way() {
         let code = text.split("mod tests {").next().unwrap_or_default();
         let broken = rules.iter().filter(|(call, _, exempt)| code.contains(call) && !exempt.contains(&name));
         broken.filter(|_| is_broker).map(|(call, advice, _)| format!("{call}: {advice}")).collect()
+    });
+}
+
+/// Whether a signature contains a `Result` whose error type is `String`.
+fn has_string_error(signature: &str) -> bool {
+    let signature: String = signature.replace("->", "").split_whitespace().collect();
+    signature.match_indices("Result<").any(|(start, _)| {
+        let mut depth = 0;
+        let end = signature[start..].find(|character| {
+            depth += i32::from(character == '<') - i32::from(character == '>');
+            character == '>' && depth == 0
+        });
+        end.is_some_and(|end| signature[start..][..end].trim_end_matches(',').ends_with(",String"))
+    })
+}
+
+#[test]
+fn public_errors_are_not_strings() {
+    let exempt = ["cli/", "tools/simulator/", "tools/checks/", "bench/peers/"];
+    check(|name, text| {
+        if !name.contains("/src/") || exempt.iter().any(|it| name.starts_with(it)) {
+            return Vec::new();
+        }
+        let lines: Vec<&str> = text.lines().collect();
+        let (mut complaints, mut is_in_trait) = (Vec::new(), false);
+        for (number, line) in lines.iter().enumerate() {
+            is_in_trait = (is_in_trait || line.starts_with("pub trait ")) && !line.starts_with('}');
+            let code = line.trim_start().replace("async ", "").replace("const ", "").replace("unsafe ", "");
+            let is_public = code.starts_with("pub fn ") || (is_in_trait && code.starts_with("fn "));
+            let length = lines[number..].iter().position(|line| line.ends_with(['{', ';', '}']));
+            let signature = || lines[number..=number + length.unwrap_or(0)].concat();
+            let is_associated = code == "type Err = String;" || code == "type Error = String;";
+            if is_associated || (is_public && has_string_error(&signature())) {
+                complaints.push(format!("line {}: use a typed error instead of `String`", number + 1));
+            }
+        }
+        complaints
     });
 }
