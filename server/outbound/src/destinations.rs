@@ -165,10 +165,12 @@ impl Destinations {
     pub fn parse(entries: &[impl AsRef<str>]) -> Result<Self, InvalidValue> {
         let entries = entries.iter().map(|entry| entry.as_ref().trim()).filter(|entry| !entry.is_empty());
         let rules = entries.map(|entry| {
-            Rule::parse(entry).ok_or_else(|| InvalidValue(format!(
+            Rule::parse(entry).ok_or_else(|| {
+                InvalidValue(format!(
                     "'{entry}' is not a destination; expected a host name, *.DOMAIN, an IP address, a CIDR range, public, \
                      private or loopback, with an optional scheme and port but without a path"
-                )))
+                ))
+            })
         });
         rules.collect::<Result<_, _>>().map(Self)
     }

@@ -206,9 +206,10 @@ impl Restore {
         let copy = match self.copy {
             Some(copy) => copy,
             None => join_copy(store, metadata.id, cluster, identity.node_id, token).map_err(|error| {
-let message = format!("{error}; if the store is read-only, pass --copy N, using the same number for all brokers and a \
-                     different number for each restored cluster");
-Setting(message)
+                Setting(format!(
+                    "{error}; if the store is read-only, pass --copy N, using the same number for all brokers and a \
+                     different number for each restored cluster"
+                ))
             })?,
         };
         identity.cluster_id = checksum(format!("{named}\n{copy}").as_bytes());

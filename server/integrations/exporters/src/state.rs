@@ -142,11 +142,13 @@ impl SharedState {
             FORMAT => Ok(stored),
             format => Err(format!("its format {format} is from a later release")),
         });
-        let stored = stored.map_err(|error| ExporterError::Storage(format!(
+        let stored = stored.map_err(|error| {
+            ExporterError::Storage(format!(
                 "cannot read {}: {error}. If you remove the file, the broker gets the sinks' definitions and positions from \
                  its peers; a single broker loses them",
                 state.path.display()
-            )))?;
+            ))
+        })?;
         state.merge(stored.items, false);
         let mut items = state.lock();
         items.persisted = items
