@@ -14,6 +14,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 
 from h2.connection import H2Connection
 from h2.events import StreamEnded
@@ -132,6 +133,14 @@ def unsupported_keys():
         ]:
             error = broker.run(*words, check=False).stderr
             expect(f"{key}: unsupported private key" in error and "P-384" in error, error)
+
+
+@suite.check("`status --wait` waits for a TLS port that is not open yet")
+def late_tls_port():
+    require("openssl")
+    with Broker(tls=True, start=False) as broker:
+        threading.Timer(2, broker.launch).start()
+        broker.run("status", "--wait", 120)
 
 
 @suite.check("a broker survives SIGHUP and the loss of its terminal")

@@ -6,9 +6,10 @@ WORDs choose checks by title.
 """
 
 import sys
+import tomllib
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.harness import Broker, Suite, expect
+from tests.harness import Broker, Suite, expect, same
 
 CONFIGURATION = '[global-task-listeners.farewell]\ntype = "farewell"\nevent-types = ["canceling"]\npriority = 70\n'
 MODEL = """<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:zeebe="http://camunda.org/schema/zeebe/1.0"
@@ -127,6 +128,12 @@ def invalid_configuration():
         (folder / "invalid.toml").write_text(CONFIGURATION.replace(old, new))
         with Broker(flags=["--config", folder / "invalid.toml"], start=False) as invalid:
             invalid.fails_to_start(message, "farewell")
+
+
+@suite.check("`tidemill init` keeps the listeners of a configuration file")
+def initialization():
+    rewritten = tomllib.loads(broker.run("init", "-", "--config", folder / "broker.toml").stdout)
+    same(rewritten[LISTENERS]["farewell"]["event-types"], ["canceling"])
 
 
 def main():
