@@ -175,3 +175,30 @@ fn chains_match(append: &Append, entries: &[EntryMeta]) -> bool {
     }
     append.last_chain.is_none() || before.is_none() || before == append.last_chain
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Boot, Chain, Configuration, EntryId, EntryKind, HardState, Log, MemberSet, Options};
+
+    #[test]
+    fn a_replica_can_lead_after_a_truncation_has_emptied_its_cache() {
+        let entry = |index: u64, term: u64| EntryMeta {
+            index: Index::new(index),
+            term: Term::new(term),
+            chain_before: Chain::new(index - 1),
+            chain: Chain::new(index),
+            length: 1,
+            kind: EntryKind::Normal,
+        };
+        let mut log = Log::new(EntryId::default(), 2);
+        (1..=5).for_each(|index| log.push(&entry(index, 1)));
+        let hard_state = HardState { term: Term::new(1), vote: NodeId::NONE };
+        let configuration = Configuration::of_voters(MemberSet::of(&[1]).unwrap());
+        let mut raft = Raft::new(Options::new(NodeId::new(1)), Boot::new(hard_state, log, configuration));
+        raft.truncate(Index::new(2));
+        raft.campaign();
+        raft.hard_state_durable(raft.hard_state_version);
+        assert_eq!(raft.propose(&entry(3, 2)), Ok(()));
+    }
+}

@@ -464,7 +464,8 @@ fn a_requested_snapshot_is_not_sent_to_a_follower_that_has_caught_up() {
     // After a failed send, the leader probes from the last acknowledged entry, which it has compacted.
     raft.unreachable(follower);
     raft.propose(&entry(4, 1)).unwrap();
-    assert!(raft.progress()[2].snapshot_requested);
+    acknowledge(&mut raft, 3, 1, 2);
     acknowledge(&mut raft, 3, 1, 3);
+    assert!(raft.progress()[2].snapshot_requested);
     assert!(!raft.send_snapshot(follower, base, 1));
 }

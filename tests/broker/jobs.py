@@ -7,7 +7,7 @@ import concurrent.futures
 import json
 import sys
 
-from tests.harness import Broker, Suite, eventually, expect, expect_refused
+from tests.harness import Broker, Refused, Suite, eventually, expect, expect_refused, same
 from tests.harness.rpc import SERVICE, Client, protocol
 
 suite = Suite("jobs")
@@ -51,6 +51,22 @@ def priorities(broker, client):
     query = {"filter": {"type": "ranked"}, "sort": [{"field": "priority"}]}
     expected = [priority for priority, _ in found]
     eventually("they are sorted", lambda: [job["priority"] for job in broker.post("jobs/search", query)["items"]] == expected)
+
+
+@suite.check("errors name their reason, and the job that blocks a resolution")
+def error_headers(broker, client):
+    client.deploy_text("blocked.bpmn", model("blocked"))
+    broker.create("blocked")
+    (job,) = broker.activate("blocked")
+    broker.call("POST", f"jobs/{job['jobKey']}/failure", {"retries": 0})
+    (incident,) = eventually("the incident", lambda: broker.search("incidents", jobKey=job["jobKey"]))
+    key, by_grpc = incident["incidentKey"], {}
+    try:
+        client.call("ResolveIncident", protocol.ResolveIncidentRequest(incidentKey=int(key)))
+    except Refused as refused:
+        by_grpc = dict(refused.__context__.trailing_metadata())
+    for headers in (by_grpc, broker.request("POST", f"incidents/{key}/resolution", {}).headers):
+        same((headers["tidemill-reason"], headers["tidemill-job-key"]), ("UNSPECIFIED", job["jobKey"]))
 
 
 @suite.check("gRPC jobs have their priority in Camunda's field, and in that of release 0.3")

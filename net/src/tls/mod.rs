@@ -147,7 +147,7 @@ impl std::fmt::Debug for PeerTls {
 /// Reads a private key from a PEM file, for any use of TLS.
 ///
 /// # Errors
-/// The file contains no key, or one of an unsupported type. The message does not name the file.
+/// The file contains no key, or one of an unsupported type.
 pub fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let invalid = |message| TlsError::File { path: path.into(), message };
     let key = PrivateKeyDer::from_pem_file(path)

@@ -24,7 +24,7 @@ struct Machine<'a> {
     shards: &'a mut [ShardRun],
     seed: u64,
     now_ns: u64,
-    /// The names of the reconciler's actions, each with its partition or 0.
+    /// The names of the reconciler's actions, each with its partition if it has one.
     steps: Vec<(&'static str, Option<PartitionId>)>,
     opened: Vec<(PartitionId, JournalHandle)>,
 }
