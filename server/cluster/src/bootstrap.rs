@@ -216,11 +216,11 @@ impl Candidacy {
         elapsed_ns: u64,
     ) -> Decision {
         let count = self.initial.broker_count();
-        let founders = peers.iter().filter_map(|(broker, it)| Some((*broker, (*it)?)));
-        let mut founders: BTreeMap<BrokerId, Announcement> =
-            founders.filter(|(broker, it)| broker.get() < count && it.token != 0).collect();
-        founders.insert(self.broker, self.announcement(candidate));
-        let brokers: BTreeSet<BrokerId> = founders.keys().copied().collect();
+        let initial_members = peers.iter().filter_map(|(broker, it)| Some((*broker, (*it)?)));
+        let mut initial_members: BTreeMap<BrokerId, Announcement> =
+            initial_members.filter(|(broker, it)| broker.get() < count && it.token != 0).collect();
+        initial_members.insert(self.broker, self.announcement(candidate));
+        let brokers: BTreeSet<BrokerId> = initial_members.keys().copied().collect();
         let missing: Vec<BrokerId> =
             BrokerId::below(count).filter(|broker| !brokers.contains(broker)).collect();
         let is_silent = |broker: &BrokerId| *broker != self.broker && !peers.contains_key(broker);
@@ -237,7 +237,7 @@ impl Candidacy {
                 false => format!("it is waiting for these initial brokers: {}", joined(&missing)),
             });
         }
-        let tokens: Vec<u8> = founders.values().flat_map(|it| it.token.to_le_bytes()).collect();
+        let tokens: Vec<u8> = initial_members.values().flat_map(|it| it.token.to_le_bytes()).collect();
         let proposal = storable(twox_hash::XxHash3_64::oneshot(&tokens));
         if candidate.proposals.last() != Some(&proposal) {
             let earlier =
@@ -245,7 +245,7 @@ impl Candidacy {
             let (brokers, proposals) = (Vec::from_iter(brokers), [earlier, &[proposal]].concat());
             return Decision::Propose(Candidate { token: candidate.token, brokers, proposals });
         }
-        match founders.iter().find(|(_, it)| it.proposal != proposal) {
+        match initial_members.iter().find(|(_, it)| it.proposal != proposal) {
             Some((broker, _)) => {
                 Decision::Wait(format!("broker {broker} does not see the same initial brokers"))
             }

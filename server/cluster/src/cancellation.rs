@@ -135,7 +135,7 @@ mod tests {
         let view = ClusterView::new("h0:26500".into(), map);
         view.level().raise(Level::LATEST);
         set_alive(&view, &[1, 2, 3]);
-        (view, ReplicaPlacement::founded_by(3))
+        (view, ReplicaPlacement::with_initial_brokers(3))
     }
 
     fn set_alive(view: &ClusterView, brokers: &[u32]) {

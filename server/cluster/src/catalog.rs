@@ -332,7 +332,7 @@ mod tests {
 
     #[test]
     fn the_catalog_only_grows_at_its_end() {
-        let founded = ReplicaPlacement::founded_by(3);
+        let founded = ReplicaPlacement::with_initial_brokers(3);
         let catalog = Catalog::new(2, founded.clone());
         catalog.learn([topic("inside", 2, 1)].into_iter());
         assert!(catalog.is_empty());
@@ -355,7 +355,7 @@ mod tests {
 
     #[test]
     fn the_catalog_can_be_encoded_and_decoded() {
-        let catalog = Catalog::new(1, ReplicaPlacement::founded_by(2));
+        let catalog = Catalog::new(1, ReplicaPlacement::with_initial_brokers(2));
         let bound = Topic { tenant: "acme".into(), placement: Some(Policy::ByKey), ..topic("a", 2, 3) };
         catalog.learn([bound, topic("b", 5, 1)].into_iter());
         let (zones, preferred_zones) = (["a", "b", "b"].map(String::from).into(), vec!["b".into()]);

@@ -19,12 +19,12 @@ struct Contents {
     change: Vec<ClusterRow>,
 }
 
-/// Loads the placement of a cluster with `founder_count` initial brokers.
+/// Loads the placement of a cluster with `initial_broker_count` initial brokers.
 ///
 /// # Errors
 /// The file exists but cannot be read. Without it, a moved partition could be taken for one that never moved.
-pub fn load(directory: &Path, founder_count: u32) -> io::Result<ReplicaPlacement> {
-    let mut placement = ReplicaPlacement::founded_by(founder_count);
+pub fn load(directory: &Path, initial_broker_count: u32) -> io::Result<ReplicaPlacement> {
+    let mut placement = ReplicaPlacement::with_initial_brokers(initial_broker_count);
     let text = match fs::read_to_string(directory.join(NAME)) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(placement),
@@ -63,7 +63,7 @@ mod tests {
         let directory = std::env::temp_dir().join(format!("tidemill-changes-{}", std::process::id()));
         fs::create_dir_all(&directory).unwrap();
         let mut placement = load(&directory, 3).unwrap();
-        assert_eq!(placement, ReplicaPlacement::founded_by(3));
+        assert_eq!(placement, ReplicaPlacement::with_initial_brokers(3));
         let roster = ClusterRow {
             change: 1,
             brokers: BrokerId::list(&[0, 1, 2, 3]),

@@ -67,7 +67,7 @@ impl ClusterView {
             stage: TopicStage::Creating,
             ..topic.clone()
         };
-        let mut members = added.ids().flat_map(|id| placement.founders(id, added.replication_factor));
+        let mut members = added.ids().flat_map(|id| placement.initial_members(id, added.replication_factor));
         match members.find(|broker| !self.is_alive(*broker)) {
             Some(broker) => Err(ChangeError::Unreachable(format!(
                 "broker {broker} would get a replica of a new partition, but it is not reachable; start it, or remove it in \

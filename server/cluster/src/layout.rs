@@ -3,7 +3,7 @@
 //! The brokers form a ring in which their zones alternate. Partition `p` starts at position `p - 1`, and each of its
 //! replicas goes to the next broker whose zone has the fewest so far. Without zones, these are consecutive brokers.
 //!
-//! Invariant: the result for a stored layout never changes, because it names the founders of partitions.
+//! Invariant: the result for a stored layout never changes, because it names the initial members of partitions.
 
 use std::collections::BTreeMap;
 

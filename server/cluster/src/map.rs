@@ -42,7 +42,7 @@ pub struct PartitionMap {
 impl PartitionMap {
     /// The map of a broker with `shard_count` shards, containing the default topic.
     pub fn new(distribution: Distribution, broker: BrokerId, shard_count: usize) -> Self {
-        let placement = ReplicaPlacement::founded_by(distribution.broker_count());
+        let placement = ReplicaPlacement::with_initial_brokers(distribution.broker_count());
         Self::with_placement(distribution, placement, broker, shard_count)
     }
 
@@ -180,8 +180,8 @@ impl PartitionMap {
     }
 
     /// The initial brokers of a partition.
-    pub fn founders(&self, partition: PartitionId) -> Vec<BrokerId> {
-        self.placement().founders(partition, self.factor(partition))
+    pub fn initial_members(&self, partition: PartitionId) -> Vec<BrokerId> {
+        self.placement().initial_members(partition, self.factor(partition))
     }
 
     /// The broker that this map belongs to.
@@ -295,12 +295,13 @@ mod tests {
 
     #[test]
     fn a_broker_that_joins_leads_on_all_its_shards() {
-        for (founders, shards) in [(2, 2), (3, 2), (3, 4), (4, 3), (7, 8)] {
-            let distribution = Distribution::new(founders, 48, 2).unwrap();
-            let map = PartitionMap::new(distribution, BrokerId(founders), shards);
+        for (initial_members, shards) in [(2, 2), (3, 2), (3, 4), (4, 3), (7, 8)] {
+            let distribution = Distribution::new(initial_members, 48, 2).unwrap();
+            let map = PartitionMap::new(distribution, BrokerId(initial_members), shards);
             assert_eq!(map.held_count(), 0);
-            let grown = Distribution::new(founders + 1, 48, 2).unwrap();
-            let leads = |partition: &PartitionId| grown.rank(*partition, BrokerId(founders)) == Some(0);
+            let grown = Distribution::new(initial_members + 1, 48, 2).unwrap();
+            let leads =
+                |partition: &PartitionId| grown.rank(*partition, BrokerId(initial_members)) == Some(0);
             let led: Vec<PartitionId> = PartitionId::up_to(48).filter(leads).collect();
             let on = |shard| led.iter().filter(|partition| map.shard_of(**partition) == shard).count();
             let counts: Vec<usize> = (0..shards).map(on).collect();

@@ -113,7 +113,7 @@ impl ClusterRow {
 /// The brokers of the cluster, the formats that they have agreed on, and the placement of partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaPlacement {
-    founders: Vec<BrokerId>,
+    initial_members: Vec<BrokerId>,
     /// Lists of brokers, in the order of their changes.
     rosters: Vec<ClusterRow>,
     moved: BTreeMap<u32, ClusterRow>,
@@ -129,10 +129,10 @@ pub type Move = (PartitionId, Vec<BrokerId>, Vec<BrokerId>);
 
 impl ReplicaPlacement {
     /// The initial placement in a cluster of `broker_count` brokers.
-    pub fn founded_by(broker_count: u32) -> Self {
-        let founders = BrokerId::below(broker_count).collect();
+    pub fn with_initial_brokers(broker_count: u32) -> Self {
+        let initial_members = BrokerId::below(broker_count).collect();
         let level = Level::RELEASE_0_1;
-        Self { founders, rosters: Vec::new(), moved: BTreeMap::new(), change: 0, level }
+        Self { initial_members, rosters: Vec::new(), moved: BTreeMap::new(), change: 0, level }
     }
 
     /// The formats that all brokers have agreed on.
@@ -181,7 +181,7 @@ impl ReplicaPlacement {
 
     /// The current brokers of the cluster, in order.
     pub fn brokers(&self) -> &[BrokerId] {
-        self.rosters.last().map_or(&self.founders, |roster| &roster.brokers)
+        self.rosters.last().map_or(&self.initial_members, |roster| &roster.brokers)
     }
 
     /// The current layout.
@@ -202,7 +202,7 @@ impl ReplicaPlacement {
     /// The brokers and the layout before their last change.
     pub(crate) fn previous(&self) -> (&[BrokerId], &Layout) {
         let roster = self.rosters.iter().nth_back(1);
-        roster.map_or((&self.founders, &DEFAULT_LAYOUT), |roster| (&roster.brokers, &roster.layout))
+        roster.map_or((&self.initial_members, &DEFAULT_LAYOUT), |roster| (&roster.brokers, &roster.layout))
     }
 
     /// Applies a CHANGE command as the catalog would, if its next partition is `first_partition`.
@@ -252,13 +252,13 @@ impl ReplicaPlacement {
     /// Whether the broker is or was part of the cluster.
     pub fn has_had(&self, broker: BrokerId) -> bool {
         let lists = self.rosters.iter().map(|roster| &roster.brokers);
-        lists.chain([&self.founders]).any(|list| list.contains(&broker))
+        lists.chain([&self.initial_members]).any(|list| list.contains(&broker))
     }
 
     /// The highest number of brokers that the cluster has had.
     pub fn brokers_max(&self) -> u32 {
         let of_rosters = self.rosters.iter().map(|roster| roster.brokers.len());
-        of_rosters.max().unwrap_or(0).max(self.founders.len()) as u32
+        of_rosters.max().unwrap_or(0).max(self.initial_members.len()) as u32
     }
 
     /// The current brokers and those that still have a replica of these partitions, in order.
@@ -279,14 +279,14 @@ impl ReplicaPlacement {
 
     /// The initial brokers of a partition. They never change. Here and below, `factor` is the replication factor that
     /// the partition was created with.
-    pub fn founders(&self, partition: PartitionId, factor: u32) -> Vec<BrokerId> {
+    pub fn initial_members(&self, partition: PartitionId, factor: u32) -> Vec<BrokerId> {
         match self.roster_of(partition) {
             Some(roster) => roster.layout.distribute(&roster.brokers, partition, factor),
-            None => DEFAULT_LAYOUT.distribute(&self.founders, partition, factor),
+            None => DEFAULT_LAYOUT.distribute(&self.initial_members, partition, factor),
         }
     }
 
-    /// Whether a partition was ever moved. Its founders are then irrelevant.
+    /// Whether a partition was ever moved. Its initial members are then irrelevant.
     pub fn has_moved(&self, partition: PartitionId) -> bool {
         self.moved.contains_key(&partition.get())
     }
@@ -295,7 +295,7 @@ impl ReplicaPlacement {
     pub fn members(&self, partition: PartitionId, factor: u32) -> Vec<BrokerId> {
         self.moved
             .get(&partition.get())
-            .map_or_else(|| self.founders(partition, factor), |row| row.brokers.clone())
+            .map_or_else(|| self.initial_members(partition, factor), |row| row.brokers.clone())
     }
 
     /// Former members that keep their replicas until the move is complete.
@@ -374,7 +374,7 @@ mod tests {
 
     #[test]
     fn partitions_move_one_by_one_to_their_desired_brokers() {
-        let mut placement = ReplicaPlacement::founded_by(2);
+        let mut placement = ReplicaPlacement::with_initial_brokers(2);
         assert_eq!(placement.next_move(all(), &[], |_, _| true), None, "a new cluster is as it should be");
         assert!(placement.learn([roster(1, &[0, 1, 2], 5)]));
         let mut change = 1;
@@ -403,14 +403,17 @@ mod tests {
                 && placement.brokers_in_use(all()) == BrokerId::list(&[0, 1, 2])
         );
         assert_eq!(
-            (placement.founders(PartitionId::of(2), 2), placement.founders(PartitionId::of(5), 2)),
+            (
+                placement.initial_members(PartitionId::of(2), 2),
+                placement.initial_members(PartitionId::of(5), 2)
+            ),
             (BrokerId::list(&[1, 0]), BrokerId::list(&[1, 2]))
         );
     }
 
     #[test]
     fn a_blocked_partition_does_not_delay_others_and_targets_may_change() {
-        let mut placement = ReplicaPlacement::founded_by(2);
+        let mut placement = ReplicaPlacement::with_initial_brokers(2);
         placement.learn([roster(1, &[0, 1, 2], 5)]);
         let next = placement.next_move(all(), &[], |partition, _| partition.get() != 2);
         let (partition, to, _) = next.expect("a move");
@@ -426,7 +429,7 @@ mod tests {
     /// A partition that has lost its majority cannot finish its move. Others must move nevertheless.
     #[test]
     fn a_stuck_move_does_not_delay_others() {
-        let mut placement = ReplicaPlacement::founded_by(2);
+        let mut placement = ReplicaPlacement::with_initial_brokers(2);
         placement.learn([roster(1, &[0, 1, 2], 5), moved(2, 2, &[1, 2], &[0])]);
         let is_led = |partition: PartitionId, _: &[BrokerId]| partition.get() != 2;
         assert_eq!(placement.next_move(all(), &[], is_led), None, "one at a time");
@@ -446,9 +449,9 @@ mod tests {
     #[test]
     fn the_order_in_which_changes_are_learned_does_not_matter() {
         let rows = [roster(1, &[0, 1, 2], 5), moved(2, 1, &[1, 2], &[0]), moved(4, 1, &[1, 2], &[])];
-        let mut forth = ReplicaPlacement::founded_by(2);
+        let mut forth = ReplicaPlacement::with_initial_brokers(2);
         assert!(forth.learn(rows.clone()) && !forth.learn(rows.clone()));
-        let mut back = ReplicaPlacement::founded_by(2);
+        let mut back = ReplicaPlacement::with_initial_brokers(2);
         back.learn(rows.into_iter().rev());
         assert_eq!(forth, back);
         assert_eq!((forth.change(), forth.moving(PartitionId::FIRST)), (4, None));

@@ -108,7 +108,7 @@ mod tests {
         view.set_peers((1..=3).map(|broker| test_peer(broker, MemberState::Alive, Vec::new())).collect());
         let names = |text: &str| text.chars().map(String::from).collect::<Vec<_>>();
         let layout = Layout { zones: names("aabb"), preferred_zones: names("ba"), ..Layout::default() };
-        let mut placement = ReplicaPlacement::founded_by(4);
+        let mut placement = ReplicaPlacement::with_initial_brokers(4);
         placement.preview(
             ClusterRow {
                 brokers: BrokerId::list(&[0, 1, 2, 3]),

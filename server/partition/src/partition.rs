@@ -348,9 +348,9 @@ impl Partition {
 /// Runtime settings.
 impl Partition {
     /// Sets the memory that is available to this partition.
-    pub fn set_memory_headroom(&mut self, room: MemoryHeadroom) {
-        self.state.set_memory_headroom(room);
-        self.spill.set_hot_bytes_max(room.hot_rows);
+    pub fn set_memory_headroom(&mut self, headroom: MemoryHeadroom) {
+        self.state.set_memory_headroom(headroom);
+        self.spill.set_hot_bytes_max(headroom.hot_rows);
     }
 
     /// Frees memory that its tables and buffers have allocated and no longer use.
@@ -375,7 +375,7 @@ impl Partition {
         self.membership.set_target(members);
         // If this replica is reopened in this process, it must not act as the only initial member again.
         self.settings.consensus.has_moved |=
-            *self.membership.target() != self.settings.consensus.founders.voters;
+            *self.membership.target() != self.settings.consensus.initial_members.voters;
     }
 
     /// Sets the zone of each broker, as a number. Only clusters with the formats of release 0.3 have zones.

@@ -225,12 +225,12 @@ impl Partition {
             match alarm {
                 Alarm::Superseded { .. } | Alarm::Outvoted { .. } => {
                     is_superseded = true;
-                    let kept = self.settings.directory.join("superseded-journal");
+                    let superseded = self.settings.directory.join("superseded-journal");
                     tracing::error!(
                         partition = partition.get(),
                         "{}; this replica moves its files to {} and its sibling directories, and rejoins with an empty log",
                         alarm_text(&alarm),
-                        kept.display()
+                        superseded.display()
                     );
                 }
                 Alarm::SuspectTailDismissed { .. } => {

@@ -28,7 +28,7 @@ pub struct ConsensusSettings {
     /// This broker.
     pub node: NodeId,
     /// The initial members: the configuration before the first log entry.
-    pub founders: Configuration,
+    pub initial_members: Configuration,
     /// The desired voters, according to the catalog.
     pub target: MemberSet,
     /// Whether the group has been moved, or may have been. The initial members then no longer matter, and a replica
@@ -62,19 +62,22 @@ pub const COMPARE_EVERY_DEFAULT: u64 = 1024;
 pub const ELECTION_TICKS_DEFAULT: u32 = 10;
 
 impl ConsensusSettings {
-    /// Default settings. `founders` is ordered by rank. A node that is not among them joins as a learner.
+    /// Default settings. `initial_members` is ordered by rank. A node that is not among them joins as a learner.
     ///
     /// # Panics
-    /// If there are too many `founders`, or duplicates.
-    pub fn new(node: NodeId, founders: &[NodeId], seed: u64) -> Self {
-        let rank = founders.iter().position(|founder| *founder == node).unwrap_or(founders.len());
+    /// If there are too many `initial_members`, or duplicates.
+    pub fn new(node: NodeId, initial_members: &[NodeId], seed: u64) -> Self {
+        let rank = initial_members
+            .iter()
+            .position(|initial_member| *initial_member == node)
+            .unwrap_or(initial_members.len());
         let mut members = MemberSet::default();
-        for founder in founders {
-            assert!(members.insert(*founder), "too many or duplicate founders");
+        for initial_member in initial_members {
+            assert!(members.insert(*initial_member), "too many or duplicate initial members");
         }
         Self {
             node,
-            founders: Configuration::of_voters(members),
+            initial_members: Configuration::of_voters(members),
             target: members,
             has_moved: false,
             if_empty: EmptyReplica::QueriesPeers,
@@ -106,7 +109,7 @@ impl ConsensusSettings {
 
     /// Whether this replica is the only initial member and the group has not moved, so it needs no other vote.
     pub fn is_alone(&self) -> bool {
-        !self.has_moved && self.founders.voters.as_slice() == [self.node]
+        !self.has_moved && self.initial_members.voters.as_slice() == [self.node]
     }
 
     /// The settings of a standalone broker.

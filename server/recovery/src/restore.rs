@@ -141,14 +141,14 @@ fn prepare_directory(path: &Path) -> Result<u64, BackupError> {
 impl Restore {
     /// The identity of the new cluster, without its ID.
     fn identity(&self, metadata: &BackupMetadata) -> Result<Identity, BackupError> {
-        let cluster_size = self.cluster_size.unwrap_or(metadata.founder_count);
+        let cluster_size = self.cluster_size.unwrap_or(metadata.initial_broker_count);
         let default_factor = metadata.replication_factor.min(cluster_size);
         let cluster_name = self.cluster_name.clone().unwrap_or_else(|| metadata.cluster_name.clone());
-        if !metadata.changes.is_empty() && cluster_size != metadata.founder_count {
+        if !metadata.changes.is_empty() && cluster_size != metadata.initial_broker_count {
             return Err(Setting(format!(
                 "brokers were added or removed after the cluster was created; restore it with --cluster-size {} and \
                  brokers {:?}, then resize it once it is running",
-                metadata.founder_count, metadata.brokers
+                metadata.initial_broker_count, metadata.brokers
             )));
         }
         let identity = Identity {
@@ -233,7 +233,7 @@ impl Restore {
         self.write_directory(&store, restore_point, None, progress)
     }
 
-    /// Adds the catalog's changes since the backup to a moment, and checks that this broker can be restored to it.
+    /// Adds the catalog's changes since the backup to a restore point, and checks that this broker can use it.
     pub(super) fn prepare(
         &self,
         store: &Store,
@@ -257,7 +257,7 @@ impl Restore {
         layout(&identity, metadata)
     }
 
-    /// Writes the data directory for a moment that was prepared. A standby passes the store that it has followed.
+    /// Writes the data directory for a prepared restore point. A standby passes the store that it has followed.
     pub(super) fn write_directory(
         &self,
         store: &Store,
@@ -383,7 +383,7 @@ pub fn verify_backup(
     tidemill_backup::verify(&store, id, plan, progress)
 }
 
-/// Applies the changes of topics and brokers between the backup and the moment.
+/// Applies the changes of topics and brokers between the backup and the restore point.
 fn apply_catalog_changes(
     store: &Store,
     restore_point: &mut RestorePoint,
@@ -420,8 +420,11 @@ fn apply_catalog_changes(
 /// The brokers and partitions of the restored cluster.
 fn layout(identity: &Identity, metadata: &BackupMetadata) -> Result<Layout, BackupError> {
     let is_original = metadata.changes.is_empty();
-    let placement =
-        if is_original { ReplicaPlacement::founded_by(identity.cluster_size) } else { placement(metadata)? };
+    let placement = if is_original {
+        ReplicaPlacement::with_initial_brokers(identity.cluster_size)
+    } else {
+        placement(metadata)?
+    };
     let map = PartitionMap::with_placement(identity.distribution(), placement.clone(), identity.node_id, 1);
     metadata.topics.iter().for_each(|stored| map.add(&topic(stored)));
     // A broker that is being removed is still needed for the partitions that have not moved yet.
@@ -463,7 +466,7 @@ fn in_parallel(
 }
 
 fn placement(metadata: &BackupMetadata) -> Result<ReplicaPlacement, BackupError> {
-    let mut placement = ReplicaPlacement::founded_by(metadata.founder_count);
+    let mut placement = ReplicaPlacement::with_initial_brokers(metadata.initial_broker_count);
     let rows = metadata.changes.iter().map(|row| serde_json::from_value::<ClusterRow>(row.clone()));
     let rows: Vec<ClusterRow> =
         rows.collect::<Result<_, _>>().map_err(|error| Unusable(format!("the backup's brokers: {error}")))?;

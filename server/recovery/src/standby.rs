@@ -194,13 +194,13 @@ impl Standby {
     /// brokers had accepted the promotion.
     fn find_in_source(&self, point: RecoveryPoint) -> Result<(Arc<Store>, RestorePoint), BackupError> {
         let store = self.settings.source.open()?;
-        let moment = RestorePoint::find(&store, point.wanted())?;
-        if moment.metadata.began_ms != point.backup_ms {
+        let restore_point = RestorePoint::find(&store, point.wanted())?;
+        if restore_point.metadata.began_ms != point.backup_ms {
             let message =
                 format!("backup {} in {store} is a different backup with the same ID", point.backup);
             return Err(BackupError::Unusable(message));
         }
-        Ok((store, moment))
+        Ok((store, restore_point))
     }
 
     /// Checks the settings against a state, and adds the catalog's changes to it.
@@ -208,10 +208,10 @@ impl Standby {
         &self,
         restore: &Restore,
         store: &Store,
-        moment: &mut RestorePoint,
+        restore_point: &mut RestorePoint,
     ) -> Result<Layout, BackupError> {
-        let layout = restore.prepare(store, moment, &Progress::default())?;
-        let stored = moment.metadata.partition_count;
+        let layout = restore.prepare(store, restore_point, &Progress::default())?;
+        let stored = restore_point.metadata.partition_count;
         if let Some(given) = self.settings.partitions.filter(|given| *given != stored) {
             let message = format!("--partitions is {given}, but the primary was created with {stored}");
             return Err(BackupError::Setting(message));
@@ -233,12 +233,12 @@ impl Standby {
         }
         let restore = self.restore_of(point, None);
         match self.mirror.restore_point(point) {
-            Ok(mut moment) => self.prepare(&restore, self.mirror.store(), &mut moment),
+            Ok(mut restore_point) => self.prepare(&restore, self.mirror.store(), &mut restore_point),
             Err(error) => {
-                let (store, mut moment) = self
+                let (store, mut restore_point) = self
                     .find_in_source(point)
                     .map_err(|reason| BackupError::Unusable(format!("{error}; {reason}")))?;
-                self.prepare(&restore, &store, &mut moment)
+                self.prepare(&restore, &store, &mut restore_point)
             }
         }
     }
@@ -277,15 +277,18 @@ impl Standby {
     fn restore(&self, promotion: &Promotion) -> Result<(), String> {
         let (point, source) = (promotion.point, &self.settings.source.location);
         let restore = self.restore_of(point, Some(promotion.copy));
-        let run = |store: &Store, mut moment: RestorePoint| {
-            require_layout(promotion, &self.prepare(&restore, store, &mut moment)?)?;
+        let run = |store: &Store, mut restore_point: RestorePoint| {
+            require_layout(promotion, &self.prepare(&restore, store, &mut restore_point)?)?;
             self.progress.read_bytes.store(0, Ordering::Relaxed);
-            restore.write_directory(store, moment, Some(source.to_string()), &self.progress).map(drop)
+            restore.write_directory(store, restore_point, Some(source.to_string()), &self.progress).map(drop)
         };
-        let moment = self.mirror.restore_point(point);
-        let Err(reason) = moment.and_then(|moment| run(self.mirror.store(), moment)) else { return Ok(()) };
+        let restore_point = self.mirror.restore_point(point);
+        let Err(reason) = restore_point.and_then(|restore_point| run(self.mirror.store(), restore_point))
+        else {
+            return Ok(());
+        };
         tracing::warn!("cannot restore from the mirror: {reason}; trying {source}");
-        let result = self.find_in_source(point).and_then(|(store, moment)| run(&store, moment));
+        let result = self.find_in_source(point).and_then(|(store, restore_point)| run(&store, restore_point));
         let reason = reason.to_string();
         result.map_err(|error| error.to_string()).map_err(|second| {
             if second == reason { reason } else { format!("{reason}; from the store: {second}") }

@@ -20,7 +20,7 @@ impl CommittedCatalog {
     /// The catalog at the start of a run.
     pub fn new(swarm: &Swarm) -> Self {
         Self {
-            placement: ReplicaPlacement::founded_by(swarm.broker_count as u32),
+            placement: ReplicaPlacement::with_initial_brokers(swarm.broker_count as u32),
             rows: Vec::new(),
             topics: vec![Topic::default_one(swarm.partition_count, swarm.replication_factor)],
         }

@@ -126,7 +126,7 @@ impl Host {
             files: self.disk.files(),
             directory: &directory_of(partition),
             identity: Identity { cluster: self.site.cluster_id, partition: partition.get() },
-            founders: Bootstrap::default().consensus(&self.site.view(), partition).founders,
+            initial_members: Bootstrap::default().consensus(&self.site.view(), partition).initial_members,
         })
     }
 

@@ -108,7 +108,7 @@ impl Site {
         let (brokers, factor) = (swarm.broker_count as u32, swarm.replication_factor);
         let distribution = Distribution::new(brokers, swarm.partition_count, factor).expect("sound figures");
         let machine_count = swarm.broker_count + swarm.spare_count;
-        let mut placement = ReplicaPlacement::founded_by(brokers);
+        let mut placement = ReplicaPlacement::with_initial_brokers(brokers);
         placement.raise_level(Level::LATEST);
         let site = |number: usize| Self {
             number,
@@ -165,7 +165,7 @@ impl Site {
 
     /// Resets everything that a data directory stores. `random` must differ for each directory.
     pub fn empty_directory(&mut self, random: u64) {
-        self.placement = ReplicaPlacement::founded_by(self.distribution.broker_count());
+        self.placement = ReplicaPlacement::with_initial_brokers(self.distribution.broker_count());
         self.topics.clear();
         (self.cluster_id, self.bootstrap) = (DEFAULT_CLUSTER_ID, BootstrapRecord::of_candidate(random));
     }

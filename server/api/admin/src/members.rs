@@ -92,7 +92,7 @@ impl ClusterRoutes {
         let new_partitions = added.iter().flat_map(|added| {
             added
                 .ids()
-                .map(|id| json!({"partition": id, "replicas": after.founders(id, added.replication_factor)}))
+                .map(|id| json!({"partition": id, "replicas": after.initial_members(id, added.replication_factor)}))
         });
         json!({
             "brokers": after.brokers(), "change": after.change(), "moves": self.moves_left(after),

@@ -151,8 +151,9 @@ fn brokers_of(
 
 /// The operations that create added partitions.
 fn bootstraps(placement: &ReplicaPlacement, added: &[Topic]) -> Vec<Value> {
-    let partitions =
-        added.iter().flat_map(|it| it.ids().map(|id| (id, placement.founders(id, it.replication_factor))));
+    let partitions = added
+        .iter()
+        .flat_map(|it| it.ids().map(|id| (id, placement.initial_members(id, it.replication_factor))));
     let operation = "PARTITION_BOOTSTRAP";
     partitions
         .map(|(id, members)| json!({"operation": operation, "brokerId": members[0], "partitionId": id}))

@@ -361,9 +361,9 @@ impl DataDirectory {
         placement.raise_level(identity.level);
         let has_changed = placement.change() > 0;
         if let Some(size) = wanted.cluster_size.filter(|size| has_changed && *size != identity.cluster_size) {
-            let (founded_by, brokers) = (identity.cluster_size, placement.brokers());
+            let (with_initial_brokers, brokers) = (identity.cluster_size, placement.brokers());
             tracing::warn!(
-                founded_by,
+                with_initial_brokers,
                 ?brokers,
                 "ignoring --cluster-size {size}: the membership has changed since the cluster was created, so the \
                  membership stored in the data directory is used"

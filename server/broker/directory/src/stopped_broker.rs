@@ -90,13 +90,15 @@ impl StoppedBroker {
     }
 
     fn with_replica<T>(&self, partition: PartitionId, action: impl FnOnce(&StoppedReplica<'_>) -> T) -> T {
-        let founders: Vec<u64> =
-            self.map.founders(partition).iter().map(|it| NodeId::of(*it).get()).collect();
+        let initial_members: Vec<u64> =
+            self.map.initial_members(partition).iter().map(|it| NodeId::of(*it).get()).collect();
         action(&StoppedReplica {
             files: Arc::clone(&self.files),
             directory: &self.directory.partition_path(partition),
             identity: Identity { cluster: self.directory.identity().cluster_id, partition: partition.get() },
-            founders: Configuration::of_voters(MemberSet::of(&founders).expect("a bounded number of voters")),
+            initial_members: Configuration::of_voters(
+                MemberSet::of(&initial_members).expect("a bounded number of voters"),
+            ),
         })
     }
 }

@@ -82,17 +82,17 @@ impl OpenSink for BackfillingSink {
     fn with_state(
         &self,
         partition: PartitionId,
-        place: SinkPosition,
+        position: SinkPosition,
         take: &mut dyn FnMut(&mut dyn BackfillSource) -> Result<(), Failure>,
     ) -> Result<bool, Failure> {
         let (directory, identity) = self.snapshot_location(partition);
         let _guard = locked(&self.load_lock);
         let cold = SpillSettings::for_readers(&directory, HOT_BYTES_MAX);
-        let loaded = StoredState::load(&*self.files, (&directory, identity), place.index, &cold);
+        let loaded = StoredState::load(&*self.files, (&directory, identity), position.index, &cold);
         let Some(state) = loaded.map_err(Failure::of)? else { return Ok(false) };
         let meta = state.meta();
-        let is_same = place.chain.is_none_or(|chain| chain == meta.chain);
-        if !is_same || place.next_position != meta.next_position {
+        let is_same = position.chain.is_none_or(|chain| chain == meta.chain);
+        if !is_same || position.next_position != meta.next_position {
             // The snapshot covers entries that have been replaced since.
             return Ok(false);
         }

@@ -166,7 +166,7 @@ fn process_memory_bytes() -> u64 {
 
 /// Computes the limits of each of `partition_count` partitions, for new instances and for running ones. `row_bytes` is
 /// the part of `taken` that is used by rows.
-fn room(budget: u64, taken: u64, row_bytes: u64, partition_count: u64) -> MemoryHeadroom {
+fn headroom(budget: u64, taken: u64, row_bytes: u64, partition_count: u64) -> MemoryHeadroom {
     let for_rows = (budget / 100 * EVICTION_PERCENT).saturating_sub(taken.saturating_sub(row_bytes));
     let for_new = budget / 100 * (100 - RESERVE_PERCENT);
     let share = |bytes: u64| usize::try_from(bytes / partition_count.max(1)).unwrap_or(usize::MAX);
@@ -228,14 +228,15 @@ impl MemoryWatch {
         let budget = &*self.budget;
         self.publish_usage(partitions);
         let taken = budget.taken(by_process);
-        let room = room(budget.bytes, taken, budget.sum(|shard| &shard.by_use[0]), partition_count as u64);
-        partitions.iter_mut().for_each(|partition| partition.set_memory_headroom(room));
+        let headroom =
+            headroom(budget.bytes, taken, budget.sum(|shard| &shard.by_use[0]), partition_count as u64);
+        partitions.iter_mut().for_each(|partition| partition.set_memory_headroom(headroom));
         let is_near = taken > budget.bytes / 2;
         self.next_poll_ns = now_ns + if is_near { INTERVAL_NEAR_NS } else { INTERVAL_NS };
         // Large entries also use memory outside the tables, which only a measurement reveals.
-        self.next_entry_bytes = entry_bytes + (room.for_running as u64 / 4).max(ENTRY_BYTES_STEP_MIN);
+        self.next_entry_bytes = entry_bytes + (headroom.for_running as u64 / 4).max(ENTRY_BYTES_STEP_MIN);
         self.update_gauges(taken);
-        let is_exhausted = room.for_running == 0;
+        let is_exhausted = headroom.for_running == 0;
         if is_exhausted && !self.was_exhausted && self.shard == 0 {
             tracing::error!(
                 taken_bytes = taken,
@@ -244,7 +245,7 @@ impl MemoryWatch {
                  raise --memory"
             );
         }
-        self.was_exhausted = is_exhausted || self.was_exhausted && room.for_new == 0;
+        self.was_exhausted = is_exhausted || self.was_exhausted && headroom.for_new == 0;
     }
 
     /// Returns free memory to the kernel if that is due. Returns whether it was.
@@ -323,7 +324,7 @@ mod tests {
 
     #[test]
     fn rows_are_evicted_when_other_uses_fill_the_budget() {
-        let hot_rows = |other: u64| room(1_600, other + 400, 400, 1).hot_rows;
+        let hot_rows = |other: u64| headroom(1_600, other + 400, 400, 1).hot_rows;
         assert_eq!([0, 880, 1_080, 1_500].map(hot_rows), [400, 400, 200, 100]);
     }
 
@@ -331,14 +332,14 @@ mod tests {
     fn part_of_the_budget_is_reserved_for_running_instances() {
         let check = |taken, for_new, beyond, for_running| {
             let expected = MemoryHeadroom { for_new, beyond, for_running, for_instance: 125, hot_rows: 125 };
-            assert_eq!(room(1_000, taken, taken, 2), expected, "{taken} bytes in use");
+            assert_eq!(headroom(1_000, taken, taken, 2), expected, "{taken} bytes in use");
         };
         check(0, 450, 50, 525);
         check(800, 50, 50, 125);
         check(900, 0, 50, 75);
         check(960, 0, 20, 45);
         check(2_000, 0, 0, 0);
-        assert_eq!(room(1_000, 0, 0, 0), room(1_000, 0, 0, 1), "a broker without partitions");
+        assert_eq!(headroom(1_000, 0, 0, 0), headroom(1_000, 0, 0, 1), "a broker without partitions");
         assert_eq!([899, 900].map(|taken| is_full(1_000, taken, false)), [false, true]);
         assert_eq!([849, 850].map(|taken| is_full(1_000, taken, true)), [false, true]);
     }

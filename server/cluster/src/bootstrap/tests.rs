@@ -24,13 +24,14 @@ struct World {
     processes: Vec<Option<Process>>,
     random: SimRandom,
     /// Each cluster ID and broker with which a disk has become an initial member.
-    founders: BTreeSet<(u64, usize)>,
+    initial_members: BTreeSet<(u64, usize)>,
 }
 
 impl World {
     fn new(count: u32, factor: u32, seed: u64) -> Self {
         let (initial, random) = (Distribution::new(count, 3, factor).unwrap(), SimRandom::new(seed));
-        let mut world = Self { initial, disks: vec![], processes: vec![], random, founders: BTreeSet::new() };
+        let mut world =
+            Self { initial, disks: vec![], processes: vec![], random, initial_members: BTreeSet::new() };
         for broker in 0..count as usize {
             world.disks.push(Disk::Candidate(Candidate::default()));
             world.processes.push(None);
@@ -75,7 +76,7 @@ impl World {
             Decision::Join(cluster_id) => Disk::Member { cluster_id, is_initial: false },
             Decision::Bootstrap(cluster_id) => {
                 assert!(
-                    self.founders.insert((cluster_id, broker)),
+                    self.initial_members.insert((cluster_id, broker)),
                     "a second disk of {broker} is an initial member"
                 );
                 Disk::Member { cluster_id, is_initial: true }
@@ -121,8 +122,8 @@ fn restarts_and_outdated_gossip_never_found_two_clusters() {
         if !loses_disks {
             let members = Vec::from_iter(all.iter().map(|broker| world.member(*broker).expect("a member")));
             assert!(members.iter().all(|(id, _)| *id == members[0].0), "seed {seed}: {members:?}");
-            assert!(2 * world.founders.len() > all.len(), "seed {seed}: {members:?}");
-            majority_count += u32::from(world.founders.len() < all.len());
+            assert!(2 * world.initial_members.len() > all.len(), "seed {seed}: {members:?}");
+            majority_count += u32::from(world.initial_members.len() < all.len());
         }
     }
     assert!(majority_count > 20, "only {majority_count} clusters were bootstrapped without a broker");

@@ -196,7 +196,7 @@ impl Sink for LeaderSink {
     }
 
     fn deliver(&mut self, batch: &Batch) -> Result<(), Failure> {
-        self.place = batch.place();
+        self.place = batch.position();
         let rest;
         let batch = match self.checkpoint.since_ms {
             None => batch,

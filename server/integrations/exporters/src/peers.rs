@@ -311,7 +311,7 @@ fn respond(
             };
             let rest = batch.bytes().get(offset..).unwrap_or_default();
             let base64 = STANDARD.encode(&rest[..rest.len().min(CHUNK_BYTES)]);
-            Response::Chunk { end: batch.place(), length: batch.byte_count(), base64 }
+            Response::Chunk { end: batch.position(), length: batch.byte_count(), base64 }
         }
     })
 }

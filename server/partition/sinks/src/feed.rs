@@ -12,18 +12,18 @@ pub struct Batch {
     bytes: Vec<u8>,
     /// The offset in `bytes` of the last entry that has records.
     last_entry: usize,
-    place: Option<SinkPosition>,
+    position: Option<SinkPosition>,
 }
 
 impl Batch {
-    /// Creates a batch from the encoded records of the entries up to `place`.
-    pub fn new(bytes: Vec<u8>, place: SinkPosition) -> Self {
-        Self { bytes, last_entry: 0, place: Some(place) }
+    /// Creates a batch from the encoded records of the entries up to `position`.
+    pub fn new(bytes: Vec<u8>, position: SinkPosition) -> Self {
+        Self { bytes, last_entry: 0, position: Some(position) }
     }
 
     /// The position of a sink after it has consumed this batch.
-    pub fn place(&self) -> SinkPosition {
-        self.place.expect("a batch that is delivered has a place")
+    pub fn position(&self) -> SinkPosition {
+        self.position.expect("a batch that is delivered has a position")
     }
 
     /// Iterates over the records in order, and stops after a malformed one.
@@ -63,7 +63,7 @@ impl Batch {
         {
             rest = &rest[length..];
         }
-        (!rest.is_empty()).then(|| Self::new(rest.to_vec(), self.place()))
+        (!rest.is_empty()).then(|| Self::new(rest.to_vec(), self.position()))
     }
 
     /// The encoded records.
@@ -82,7 +82,7 @@ impl Batch {
         }
         compact::expand_into(entry.records(), &mut self.bytes);
         let (index, chain) = (entry.header.index, Some(entry.header.checksum));
-        self.place = Some(SinkPosition { index, next_position, chain });
+        self.position = Some(SinkPosition { index, next_position, chain });
     }
 }
 
@@ -101,39 +101,39 @@ pub enum Next {
     Diverged,
 }
 
-/// Fills `batch` with the committed records after `place`, up to entry `last` if it is given.
-pub fn next(journal: &JournalHandle, place: SinkPosition, last: Option<u64>, batch: &mut Batch) -> Next {
+/// Fills `batch` with the committed records after `position`, up to entry `last` if it is given.
+pub fn next(journal: &JournalHandle, position: SinkPosition, last: Option<u64>, batch: &mut Batch) -> Next {
     batch.bytes.clear();
     // A batch grows to the size of the largest entry.
     batch.bytes.shrink_to(2 * SINK_BATCH_BYTES);
     batch.last_entry = 0;
-    batch.place = None;
-    if journal.readable_index() <= place.index {
+    batch.position = None;
+    if journal.readable_index() <= position.index {
         // A log that has lost its tail will reuse those indexes for different entries.
-        return if journal.durable_index() < place.index { Next::Diverged } else { Next::End };
+        return if journal.durable_index() < position.index { Next::Diverged } else { Next::End };
     }
     // A long-lived reader would pin its segment while the sink is idle.
     let mut reader = journal.reader();
-    match fill(&mut reader, place, last, batch) {
+    match fill(&mut reader, position, last, batch) {
         Ok(next) => next,
-        Err(error) if batch.place.is_some() => {
+        Err(error) if batch.position.is_some() => {
             tracing::debug!("ending the batch before an unreadable entry: {error}");
             Next::Records
         }
-        Err(error) => failed(place, &error),
+        Err(error) => failed(position, &error),
     }
 }
 
-/// The committed records after `place`, up to entry `last` if it is given; `None` if this log does not have them.
-pub fn read_batch(journal: &JournalHandle, place: SinkPosition, last: Option<u64>) -> Option<Batch> {
+/// The committed records after `position`, up to entry `last` if it is given; `None` if this log does not have them.
+pub fn read_batch(journal: &JournalHandle, position: SinkPosition, last: Option<u64>) -> Option<Batch> {
     let mut batch = Batch::default();
-    matches!(next(journal, place, last, &mut batch), Next::Records).then_some(batch)
+    matches!(next(journal, position, last, &mut batch), Next::Records).then_some(batch)
 }
 
 /// The position before the oldest retained record.
 pub fn oldest_position(journal: &JournalHandle) -> SinkPosition {
     match journal.reader().seek_index(1).map_err(|error| failed(SinkPosition::START, &error)) {
-        Err(Next::Gap(_, place)) => place,
+        Err(Next::Gap(_, position)) => position,
         _ => SinkPosition::START,
     }
 }
@@ -175,23 +175,23 @@ pub fn position_after(journal: &JournalHandle, index: u64) -> SinkPosition {
 
 fn fill(
     reader: &mut Reader,
-    place: SinkPosition,
+    position: SinkPosition,
     last: Option<u64>,
     batch: &mut Batch,
 ) -> Result<Next, ReadError> {
-    reader.seek_index(place.index + 1)?;
-    let mut next_position = place.next_position;
+    reader.seek_index(position.index + 1)?;
+    let mut next_position = position.next_position;
     while batch.bytes.len() < SINK_BATCH_BYTES {
         let Some(entry) = reader.next()? else { break };
         let header = entry.header;
-        let is_first = batch.place.is_none();
-        if is_first && place.chain.is_some_and(|chain| chain != header.chain_before) {
+        let is_first = batch.position.is_none();
+        if is_first && position.chain.is_some_and(|chain| chain != header.chain_before) {
             return Ok(Next::Diverged);
         }
         if header.record_count > 0 && header.first_position != next_position {
             // Positions jump forward after corrupt entries were skipped.
             return Ok(match (is_first, header.first_position > next_position) {
-                (true, true) => gap_to(place, header.index, header.first_position),
+                (true, true) => gap_to(position, header.index, header.first_position),
                 (true, false) => Next::Diverged,
                 (false, _) => Next::Records,
             });
@@ -202,24 +202,26 @@ fn fill(
             break;
         }
     }
-    Ok(if batch.place.is_some() { Next::Records } else { Next::End })
+    Ok(if batch.position.is_some() { Next::Records } else { Next::End })
 }
 
-fn failed(place: SinkPosition, error: &ReadError) -> Next {
+fn failed(position: SinkPosition, error: &ReadError) -> Next {
     match error {
         // Positions only grow within one log.
-        ReadError::Compacted { first_position, .. } if *first_position < place.next_position => {
+        ReadError::Compacted { first_position, .. } if *first_position < position.next_position => {
             Next::Diverged
         }
-        ReadError::Compacted { first_index, first_position } => gap_to(place, *first_index, *first_position),
+        ReadError::Compacted { first_index, first_position } => {
+            gap_to(position, *first_index, *first_position)
+        }
         ReadError::Damaged(range) => {
             Next::Unreadable { reason: error.to_string(), next_index: range.last_index + 1 }
         }
-        ReadError::Io(_) => Next::Unreadable { reason: error.to_string(), next_index: place.index + 1 },
+        ReadError::Io(_) => Next::Unreadable { reason: error.to_string(), next_index: position.index + 1 },
     }
 }
 
-fn gap_to(place: SinkPosition, first_index: u64, first_position: i64) -> Next {
-    let gap = Gap { first_position: place.next_position, last_position: first_position - 1 };
+fn gap_to(position: SinkPosition, first_index: u64, first_position: i64) -> Next {
+    let gap = Gap { first_position: position.next_position, last_position: first_position - 1 };
     Next::Gap(gap, SinkPosition { index: first_index - 1, next_position: first_position, chain: None })
 }

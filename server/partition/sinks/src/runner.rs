@@ -73,7 +73,7 @@ pub struct SinkRunner {
 /// An open sink and its read position.
 struct Session {
     sink: Box<dyn Sink>,
-    place: SinkPosition,
+    position: SinkPosition,
     /// The position that the sink had acknowledged when it was opened.
     opened_at: SinkPosition,
     batch: Batch,
@@ -197,8 +197,8 @@ impl SinkRunner {
 
     /// Retains the log that this replica would need as the leader.
     fn stand_by(&self, duty: Duty) -> Option<Delay> {
-        let (place, next_index) = match duty {
-            Duty::Standby(Some(place)) => (place, place.index + 1),
+        let (position, next_index) = match duty {
+            Duty::Standby(Some(position)) => (position, position.index + 1),
             Duty::Standby(None) => (SinkPosition::START, self.journal.first_index()),
             _ => (SinkPosition::START, u64::MAX),
         };
@@ -207,7 +207,7 @@ impl SinkRunner {
         self.hold.admit_up_to(i64::MAX);
         self.hold.set_recovering(false);
         self.control.update(|state| {
-            (state.acknowledged, state.caught_up_ns) = (place, None);
+            (state.acknowledged, state.caught_up_ns) = (position, None);
             state.failure.clear();
             (!state.is_stopped).then_some(Delay::of(IDLE_POLL_INTERVAL))
         })
@@ -260,10 +260,10 @@ impl SinkRunner {
     /// Runs one step of a sink that reads the journal itself.
     fn poll(&self, session: &mut Session, is_last: bool) -> Result<(), Failure> {
         let blocked = session.sink.poll(is_last)?;
-        session.place = session.sink.acknowledged();
+        session.position = session.sink.acknowledged();
         self.hold_log(session);
         self.control.update(|state| {
-            (state.acknowledged, state.failure) = (session.place, blocked.unwrap_or_default())
+            (state.acknowledged, state.failure) = (session.position, blocked.unwrap_or_default())
         });
         Ok(())
     }
@@ -283,9 +283,9 @@ impl SinkRunner {
     /// Applies backpressure before the lag of a working sink grows. A lag that is already large may only shrink.
     fn limit_lag(&self, session: &mut Session) {
         let is_strict = self.is_strict();
-        let lag = self.journal.record_count_from(session.place.next_position);
+        let lag = self.journal.record_count_from(session.position.next_position);
         // The journal compares positions, so the limit in bytes is converted with the size of the unread records.
-        let lag_bytes = self.journal.written_bytes_from(session.place.index + 1);
+        let lag_bytes = self.journal.written_bytes_from(session.position.index + 1);
         let record_bytes =
             if lag_bytes < MEASURED_BYTES_MIN { 1 } else { (lag_bytes / lag.unsigned_abs().max(1)).max(1) };
         let limit = SINK_LAG_RECORDS_MAX.min((SINK_LAG_BYTES_MAX / record_bytes).max(1) as i64);
@@ -295,7 +295,7 @@ impl SinkRunner {
             self.control.lock().urgent_at_ns = Some(self.clock.monotonic_ns());
         }
         self.hold.admit_up_to(if is_strict {
-            session.place.next_position + session.excess_lag + limit
+            session.position.next_position + session.excess_lag + limit
         } else {
             i64::MAX
         });
@@ -303,15 +303,15 @@ impl SinkRunner {
 
     fn open(&self) -> Result<Session, Failure> {
         let sink = self.setup.sink.open(self.partition)?;
-        let place = sink.acknowledged();
+        let position = sink.acknowledged();
         // The repair that it expected has restored the records.
         if !sink.is_recovering() {
             self.control.lock().unreported_skip = None;
         }
         let session = Session {
             sink,
-            place,
-            opened_at: place,
+            position,
+            opened_at: position,
             batch: Batch::default(),
             unflushed_since_ns: None,
             empty_poll_count: 0,
@@ -322,15 +322,15 @@ impl SinkRunner {
         };
         // The failure is over only when the sink makes progress, or has nothing to do.
         self.hold_log(&session);
-        self.control.update(|state| state.acknowledged = place);
+        self.control.update(|state| state.acknowledged = position);
         Ok(session)
     }
 
     /// Reads the next batch and delivers it, or handles a gap, corruption or a diverged log.
     fn step(&self, session: &mut Session) -> Result<Delay, Failure> {
         let last = if session.sink.needs_backfill() { self.backfill(session)? } else { None };
-        let next = feed::next(&self.journal, session.place, last, &mut session.batch);
-        let read = if matches!(next, Next::Records) { session.batch.place() } else { session.place };
+        let next = feed::next(&self.journal, session.position, last, &mut session.batch);
+        let read = if matches!(next, Next::Records) { session.batch.position() } else { session.position };
         self.hold.read_on_from(read.index + 1);
         match next {
             Next::End => return self.wait_for_records(session),
@@ -347,7 +347,9 @@ impl SinkRunner {
                     return self.skip_corrupt(session, reason, next_index);
                 }
             }
-            Next::Diverged if session.may_be_ahead && self.journal.durable_index() < session.place.index => {
+            Next::Diverged
+                if session.may_be_ahead && self.journal.durable_index() < session.position.index =>
+            {
                 return self.wait_for_records(session);
             }
             Next::Diverged => {
@@ -358,8 +360,12 @@ impl SinkRunner {
                     "the sink's position does not match the log; restarting the sink from the beginning"
                 );
                 session.sink.restart()?;
-                session.place = session.sink.acknowledged();
-                assert_eq!(session.place, SinkPosition::START, "a restarted sink is at the start of the log");
+                session.position = session.sink.acknowledged();
+                assert_eq!(
+                    session.position,
+                    SinkPosition::START,
+                    "a restarted sink is at the start of the log"
+                );
                 self.acknowledge(session);
             }
         }
@@ -369,7 +375,7 @@ impl SinkRunner {
     /// Returns whether another replica had the next records. Only a sink that must not lose records waits for a replica
     /// that is unavailable.
     fn deliver_from_replica(&self, session: &mut Session) -> Result<bool, Failure> {
-        let batch = match self.setup.sink.fetch(self.partition, session.place) {
+        let batch = match self.setup.sink.fetch(self.partition, session.position) {
             Ok(Some(batch)) => batch,
             Err(failure) if self.is_strict() => {
                 // Otherwise, each retry would deliver the same records again.
@@ -378,7 +384,7 @@ impl SinkRunner {
             }
             Ok(None) | Err(_) => return Ok(false),
         };
-        assert!(batch.place().index > session.place.index, "a replica returns later entries");
+        assert!(batch.position().index > session.position.index, "a replica returns later entries");
         session.batch = batch;
         self.deliver(session).map(|()| true)
     }
@@ -389,32 +395,33 @@ impl SinkRunner {
 
     /// Backfills the sink if it is at a snapshot. Otherwise returns the next snapshot's index, where reading must stop.
     fn backfill(&self, session: &mut Session) -> Result<Option<u64>, Failure> {
-        let (now_ns, place) = (self.clock.monotonic_ns(), session.place);
+        let (now_ns, position) = (self.clock.monotonic_ns(), session.position);
         let is_old = |checked_ns: u64| now_ns - checked_ns >= BACKFILL_POLL_INTERVAL.as_nanos() as u64;
         let wanted = match session.backfill_target {
-            Some((_, Some(index))) if index >= place.index => Some(index),
+            Some((_, Some(index))) if index >= position.index => Some(index),
             Some((checked_ns, None)) if !is_old(checked_ns) => None,
             _ => {
-                let index = self.setup.sink.next_state(self.partition, place.index);
+                let index = self.setup.sink.next_state(self.partition, position.index);
                 session.backfill_target = Some((now_ns, index));
                 index
             }
         };
-        if wanted != Some(place.index) {
+        if wanted != Some(position.index) {
             return Ok(wanted);
         }
         self.flush(session)?;
         let sink = &mut session.sink;
-        let is_done = self.setup.sink.with_state(self.partition, place, &mut |state| sink.backfill(state))?;
+        let is_done =
+            self.setup.sink.with_state(self.partition, position, &mut |state| sink.backfill(state))?;
         // If the snapshot was replaced by a later one, the sink must not read past that one.
-        let later = (!is_done).then(|| self.setup.sink.next_state(self.partition, place.index + 1));
+        let later = (!is_done).then(|| self.setup.sink.next_state(self.partition, position.index + 1));
         session.backfill_target = later.map(|index| (now_ns, index));
         Ok(later.flatten())
     }
 
     fn deliver(&self, session: &mut Session) -> Result<(), Failure> {
         session.sink.deliver(&session.batch)?;
-        session.place = session.batch.place();
+        session.position = session.batch.position();
         (session.empty_poll_count, session.unreadable_since_ns) = (0, None);
         let now_ns = self.clock.monotonic_ns();
         session.unflushed_since_ns.get_or_insert(now_ns);
@@ -425,7 +432,7 @@ impl SinkRunner {
     fn flush_when_due(&self, session: &mut Session) -> Result<(), Failure> {
         let now_ns = self.clock.monotonic_ns();
         // After corrupt entries were skipped, the sink's position catches up only with the next record.
-        let needs_flush = || session.sink.acknowledged() == session.place && session.sink.needs_flush();
+        let needs_flush = || session.sink.acknowledged() == session.position && session.sink.needs_flush();
         if session.unflushed_since_ns.is_none() && !needs_flush() {
             return Ok(());
         }
@@ -438,7 +445,7 @@ impl SinkRunner {
             }
             state.first_wanted_index
         };
-        if acknowledged < wanted && wanted <= session.place.index {
+        if acknowledged < wanted && wanted <= session.position.index {
             self.publish(session)?;
         }
         if u128::from(waited_ns) >= self.setup.flush_after.as_nanos() {
@@ -449,14 +456,14 @@ impl SinkRunner {
 
     fn publish(&self, session: &mut Session) -> Result<(), Failure> {
         session.sink.publish()?;
-        assert_eq!(session.sink.acknowledged(), session.place, "all delivered records are published");
+        assert_eq!(session.sink.acknowledged(), session.position, "all delivered records are published");
         session.unflushed_since_ns.take_if(|_| !session.sink.needs_flush());
         self.acknowledge(session);
         Ok(())
     }
 
     fn should_publish_ahead(&self, session: &Session) -> bool {
-        let unpublished = session.place.next_position - session.sink.acknowledged().next_position;
+        let unpublished = session.position.next_position - session.sink.acknowledged().next_position;
         let is_recent = |at_ns: u64| self.clock.monotonic_ns() < at_ns + READERS_EXPECTED_NS;
         unpublished >= PUBLISH_AHEAD_RECORDS && self.control.lock().wanted_at_ns.is_some_and(is_recent)
     }
@@ -466,7 +473,7 @@ impl SinkRunner {
             session.sink.flush()?;
             assert_eq!(
                 session.sink.acknowledged(),
-                session.place,
+                session.position,
                 "a flush acknowledges all that was delivered"
             );
         }
@@ -475,12 +482,12 @@ impl SinkRunner {
     }
 
     fn acknowledge(&self, session: &mut Session) {
-        let place = session.sink.acknowledged();
+        let position = session.sink.acknowledged();
         self.hold_log(session);
         let dead_letter_count = session.sink.take_dead_letter_count();
         self.control.update(|state| {
             state.failure.clear();
-            state.acknowledged = place;
+            state.acknowledged = position;
             state.dead_letter_count += dead_letter_count;
         });
     }
@@ -510,15 +517,15 @@ impl SinkRunner {
             session.batch = Batch::default();
         }
         let time = if is_idle { IDLE_POLL_INTERVAL } else { POLL_INTERVAL };
-        Ok(Delay { time, read: session.place.index })
+        Ok(Delay { time, read: session.position.index })
     }
 
     fn skip(&self, session: &mut Session, gap: Gap, next: SinkPosition) -> Result<(), Failure> {
         self.flush(session)?;
-        let records = records_in(gap.record_count(), next.index.saturating_sub(session.place.index));
+        let records = records_in(gap.record_count(), next.index.saturating_sub(session.position.index));
         session.sink.skip(gap, next)?;
-        session.place = session.sink.acknowledged();
-        assert_eq!(session.place, next, "a sink resumes after the gap");
+        session.position = session.sink.acknowledged();
+        assert_eq!(session.position, next, "a sink resumes after the gap");
         self.control.update(|state| {
             if records > 0 {
                 let (count, first, _) = state.unreported_skip.unwrap_or((0, gap.first_position, 0));
@@ -553,11 +560,11 @@ impl SinkRunner {
         let now_ns = self.clock.monotonic_ns();
         let since_ns = *session.unreadable_since_ns.get_or_insert(now_ns);
         let has_timed_out = u128::from(now_ns - since_ns) >= SINK_REPAIR_WAIT.as_nanos();
-        if has_timed_out && next > session.place.index + 1 {
+        if has_timed_out && next > session.position.index + 1 {
             self.flush(session)?;
             session.unreadable_since_ns = None;
             // The size of the gap becomes known when the next record is read.
-            session.place = SinkPosition { index: next - 1, chain: None, ..session.place };
+            session.position = SinkPosition { index: next - 1, chain: None, ..session.position };
             return Ok(Delay::NONE);
         }
         self.flush(session)?;

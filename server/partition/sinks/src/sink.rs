@@ -181,7 +181,7 @@ pub trait OpenSink: Send + Sync {
         Duty::Run { term: 0 }
     }
 
-    /// Reads the records after `place` from another replica, because the local log has lost them. Returns `None` if
+    /// Reads the records after `position` from another replica, because the local log has lost them. Returns `None` if
     /// no replica has them.
     ///
     /// # Errors
@@ -223,7 +223,7 @@ pub trait OpenSink: Send + Sync {
         None
     }
 
-    /// Passes the partition's state at `place` to the callback. Returns `false` if that snapshot no longer exists.
+    /// Passes the partition's state at `position` to the callback. Returns `false` if that snapshot no longer exists.
     ///
     /// # Errors
     /// The snapshot cannot be read, or the callback fails.

@@ -119,7 +119,7 @@ fn a_standby_retains_the_log_after_the_leaders_position_and_takes_over_there() {
     replica.run();
     assert_eq!(log.compact(), 0, "the leader's position is unknown");
 
-    let place = read_batch(&log.handle(), SinkPosition::START, Some(50)).unwrap().place();
+    let place = read_batch(&log.handle(), SinkPosition::START, Some(50)).unwrap().position();
     replica.set_duty(Duty::Standby(Some(place)));
     replica.run();
     assert!(log.compact() > 0 && log.handle().first_index() <= 51);
@@ -147,7 +147,7 @@ fn a_new_term_discards_unflushed_records_and_continues_at_the_targets_position()
     assert!(replica.target.positions().is_empty(), "the records are delivered, but not flushed");
     // Another broker has led the partition in between.
     replica.target.durable.lock().unwrap().place =
-        read_batch(&log.handle(), SinkPosition::START, Some(50)).unwrap().place();
+        read_batch(&log.handle(), SinkPosition::START, Some(50)).unwrap().position();
     replica.set_duty(Duty::Run { term: 3 });
     replica.run();
     assert_eq!(replica.target.positions(), all()[100..]);

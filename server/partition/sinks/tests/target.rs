@@ -83,7 +83,7 @@ impl Sink for Opened {
     fn deliver(&mut self, batch: &Batch) -> Result<(), Failure> {
         self.target.fail()?;
         self.durable.positions.extend(batch.records().map(|record| record.unwrap().header.position));
-        self.durable.place = batch.place();
+        self.durable.place = batch.position();
         Ok(())
     }
 

@@ -1,11 +1,11 @@
-//! Determines whether an empty disk belongs to a *founder* (an initial member) of the group, or replaces a lost disk.
+//! Determines whether an empty disk belongs to an *initial member* of the group, or replaces a lost disk.
 //!
 //! The disk itself cannot show this, so a fresh replica queries its peers. The *core* of a group consists of the
-//! founders with the lowest IDs that form a majority.
+//! initial members with the lowest IDs that form a majority.
 //!
-//! - A fresh core replica is a founder if every other core replica is fresh too, or is a member that lists this disk
-//!   among the founders' disks.
-//! - Any other fresh replica is a founder if all core replicas are members and list its disk.
+//! - A fresh core replica is an initial member if every other core replica is fresh too, or is a member that lists this
+//!   disk among the initial members' disks.
+//! - Any other fresh replica is an initial member if all core replicas are members and list its disk.
 //! - If a core replica is no longer fresh and does not list the disk, the replica has lost its disk or started too
 //!   late. Both cases are handled alike: it waits for the leader to add it as a learner.
 //!
@@ -19,8 +19,8 @@
 //! which the last core replica becomes a member.
 //!
 //! Before t there is no majority, because no replica outside the core is a member and one core replica is missing. So
-//! no leader is elected and nothing is committed. A list of founders is created only by a replica that has seen the
-//! entire core fresh at one moment, which precedes t. The others copy the list. Every disk on the list therefore
+//! no leader is elected and nothing is committed. A list of initial members is created only by a replica that has seen
+//! the entire core fresh at one moment, which precedes t. The others copy the list. Every disk on the list therefore
 //! existed before t. Any promise made with an earlier disk was made before t, to a replica whose disk was empty later.
 //!
 //! A group waits for a core replica that is unreachable from the start. That replica may hold entries that were
@@ -28,14 +28,14 @@
 
 use tidemill_raft::{MemberSet, NodeId};
 
-use crate::membership::replica_state::{Founders, REPLICA_STATUS_BYTES, ReplicaState, ReplicaStatus};
+use crate::membership::replica_state::{InitialMembers, REPLICA_STATUS_BYTES, ReplicaState, ReplicaStatus};
 use crate::settings::TICK_NS_DEFAULT;
 
 /// Ticks between two queries to a replica.
 const QUERY_INTERVAL_TICKS: u32 = 2;
-/// Ticks for which the core waits for unresponsive founders, one of which may have the data that the core has lost. A
-/// running broker responds within this time even if its connection failed silently, so only a broker that is down or
-/// partitioned is left out.
+/// Ticks for which the core waits for unresponsive initial members, one of which may have the data that the core has
+/// lost. A running broker responds within this time even if its connection failed silently, so only a broker that is
+/// down or partitioned is left out.
 const GRACE_TICKS: u32 = 400;
 /// The bootstrap grace period in nanoseconds. The transport asserts that it detects a dead connection sooner.
 pub const BOOTSTRAP_GRACE_NS: u64 = GRACE_TICKS as u64 * TICK_NS_DEFAULT;
@@ -125,8 +125,8 @@ pub enum BootstrapStep {
     Wait,
     /// Send the queries now.
     SendQueries,
-    /// Become a founder of a group with these disks.
-    Founder(Founders),
+    /// Become an initial member of a group with these disks.
+    InitialMember(InitialMembers),
     /// Join as a learner, for this reason.
     Amnesiac(&'static str),
 }
@@ -140,7 +140,7 @@ pub struct Bootstrap {
     others: Vec<NodeId>,
     round: u64,
     replies: Vec<(NodeId, ReplicaStatus)>,
-    /// The replies of the previous round, if they qualified this replica as a founder.
+    /// The replies of the previous round, if they qualified this replica as an initial member.
     confirmed: Vec<(NodeId, ReplicaStatus)>,
     ticks: u32,
     leader_contact_ticks: u32,
@@ -149,17 +149,17 @@ pub struct Bootstrap {
 
 impl Bootstrap {
     /// `nonce` is a random number that distinguishes the replies to this run from those to earlier ones.
-    pub fn new(me: NodeId, incarnation: u64, founders: &MemberSet, nonce: u64) -> Self {
-        assert!(founders.contains(me) && founders.len() > 1, "one of several founders");
+    pub fn new(me: NodeId, incarnation: u64, initial_members: &MemberSet, nonce: u64) -> Self {
+        assert!(initial_members.contains(me) && initial_members.len() > 1, "one of several initial members");
         let mut core = MemberSet::default();
-        for founder in founders.iter().take(founders.len() / 2 + 1) {
-            assert!(core.insert(founder), "the core is a subset of the founders");
+        for initial_member in initial_members.iter().take(initial_members.len() / 2 + 1) {
+            assert!(core.insert(initial_member), "the core is a subset of the initial members");
         }
         Self {
             me,
             incarnation,
             core,
-            others: founders.iter().filter(|founder| *founder != me).collect(),
+            others: initial_members.iter().filter(|initial_member| *initial_member != me).collect(),
             round: nonce,
             replies: Vec::new(),
             confirmed: Vec::new(),
@@ -215,8 +215,8 @@ impl Bootstrap {
         (round, of): (u64, u64),
         status: ReplicaStatus,
     ) -> BootstrapStep {
-        let asked = round == self.round && of == self.incarnation && self.others.contains(&from);
-        if !asked {
+        let was_queried = round == self.round && of == self.incarnation && self.others.contains(&from);
+        if !was_queried {
             return BootstrapStep::Wait;
         }
         self.replies.retain(|(other, _)| *other != from);
@@ -238,7 +238,7 @@ impl Bootstrap {
     }
 
     fn lists_this_disk(&self, status: &ReplicaStatus) -> bool {
-        status.state == ReplicaState::Member && status.founders.contains(self.me, self.incarnation)
+        status.state == ReplicaState::Member && status.initial_members.contains(self.me, self.incarnation)
     }
 
     fn decide(&mut self) -> BootstrapStep {
@@ -253,7 +253,7 @@ impl Bootstrap {
         }
         let list =
             self.replies.iter().filter_map(of_core).find(|status| status.state == ReplicaState::Member);
-        let list = list.map(|member| member.founders);
+        let list = list.map(|member| member.initial_members);
         let founds = list.is_none();
         let has_log =
             |status: &ReplicaStatus| matches!(status.state, ReplicaState::Member | ReplicaState::Forced);
@@ -279,15 +279,15 @@ impl Bootstrap {
             self.next_round();
             return BootstrapStep::SendQueries;
         }
-        BootstrapStep::Founder(list.unwrap_or_else(|| {
-            let mut founders = Founders::default();
-            founders.insert(self.me, self.incarnation);
+        BootstrapStep::InitialMember(list.unwrap_or_else(|| {
+            let mut initial_members = InitialMembers::default();
+            initial_members.insert(self.me, self.incarnation);
             for reply in self.replies.iter().filter(|reply| same(reply)) {
                 if reply.1.state == ReplicaState::Fresh {
-                    founders.insert(reply.0, reply.1.incarnation);
+                    initial_members.insert(reply.0, reply.1.incarnation);
                 }
             }
-            founders
+            initial_members
         }))
     }
 }

@@ -33,8 +33,8 @@ pub(crate) struct JoinState {
 impl JoinState {
     pub(crate) fn new(partition: PartitionId, status: ReplicaStatus, consensus: &ConsensusSettings) -> Self {
         let bootstrap = (status.state == ReplicaState::Fresh).then(|| {
-            let (me, founders) = (consensus.node, &consensus.founders.voters);
-            Bootstrap::new(me, status.incarnation, founders, mixed(consensus.seed))
+            let (me, initial_members) = (consensus.node, &consensus.initial_members.voters);
+            Bootstrap::new(me, status.incarnation, initial_members, mixed(consensus.seed))
         });
         let seed_check = (status.state == ReplicaState::Forced && status.is_seed())
             .then(|| SeedCheck::new(consensus.node, &consensus.target, mixed(consensus.seed)));
@@ -80,7 +80,7 @@ impl JoinState {
         self.enter(ReplicaState::Superseded, hard_state);
     }
 
-    /// Changes the state, drops the list of founders, and queues the write.
+    /// Changes the state, drops the list of initial members, and queues the write.
     pub(crate) fn enter(&mut self, state: ReplicaState, hard_state: &mut HardStateFile) {
         self.status = ReplicaStatus::new(state, self.status.incarnation);
         (self.bootstrap, self.seed_check, self.undurable) = (None, None, None);
@@ -117,12 +117,12 @@ impl JoinState {
         let decided = match step {
             BootstrapStep::Wait => return,
             BootstrapStep::SendQueries => {
-                let (asked, query) = bootstrap.queries();
-                asked.into_iter().for_each(|to| self.send(to, query));
+                let (recipients, query) = bootstrap.queries();
+                recipients.into_iter().for_each(|to| self.send(to, query));
                 return;
             }
-            BootstrapStep::Founder(founders) => {
-                ReplicaStatus { state: ReplicaState::Member, incarnation, founders }
+            BootstrapStep::InitialMember(initial_members) => {
+                ReplicaStatus { state: ReplicaState::Member, incarnation, initial_members }
             }
             BootstrapStep::Amnesiac(why) => {
                 tracing::warn!(
@@ -238,13 +238,13 @@ impl ConsensusSettings {
 pub(crate) fn status_at_start(found: &Found, last: Index, consensus: &ConsensusSettings) -> ReplicaStatus {
     let disk = consensus.new_incarnation();
     let amnesiac = ReplicaStatus::new(ReplicaState::Amnesiac, disk);
-    let founders = &consensus.founders.voters;
+    let initial_members = &consensus.initial_members.voters;
     match found {
         Found::State(vote) if vote.status.state == ReplicaState::Forced && last > Index::ZERO => vote.status,
         _ if consensus.is_alone() => ReplicaStatus::new(ReplicaState::Member, disk),
         Found::Lost => amnesiac,
         Found::Absent | Found::Nothing
-            if last > Index::ZERO || consensus.has_moved || !founders.contains(consensus.node) =>
+            if last > Index::ZERO || consensus.has_moved || !initial_members.contains(consensus.node) =>
         {
             amnesiac
         }

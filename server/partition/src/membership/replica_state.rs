@@ -10,7 +10,7 @@
 //!   any ─ learns of a later generation, or is outvoted ─▶ superseded ─ its files are quarantined ─▶ amnesiac
 //!
 //!   0 state u64 (1 fresh, 2 member, 3 amnesiac, 4 forced, 5 superseded)    8 incarnation u64   16 count u64
-//!  24 founders: sixteen pairs of node u64, incarnation u64, zero beyond the count             all little-endian
+//!  24 initial members: sixteen pairs of node u64, incarnation u64, zero beyond the count      all little-endian
 //! ```
 
 use serde::{Deserialize, Serialize};
@@ -41,12 +41,12 @@ pub enum ReplicaState {
 
 /// The disks with which a group was bootstrapped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Founders {
+pub struct InitialMembers {
     disks: [(NodeId, u64); MEMBER_COUNT_MAX],
     count: usize,
 }
 
-impl Founders {
+impl InitialMembers {
     /// Adds a disk. One that exceeds the bound is left out, and its replica joins as a learner instead.
     pub fn insert(&mut self, node: NodeId, incarnation: u64) {
         if let Some(slot) = self.disks.get_mut(self.count) {
@@ -69,20 +69,20 @@ pub struct ReplicaStatus {
     /// Identifies its disk. It is a random number that is drawn whenever the disk is found empty or corrupt, or 0 if
     /// the disk predates this field.
     pub incarnation: u64,
-    /// The disks of all founders, for a member that is a founder.
-    pub founders: Founders,
+    /// The disks of all initial members, if this replica is one of them.
+    pub initial_members: InitialMembers,
 }
 
 impl ReplicaStatus {
-    /// A status without founders.
+    /// A status without initial members.
     pub fn new(state: ReplicaState, incarnation: u64) -> Self {
-        Self { state, incarnation, founders: Founders::default() }
+        Self { state, incarnation, initial_members: InitialMembers::default() }
     }
 
     /// Whether this is the seed of a restored group whose other members do not have the data yet (`seed.rs`). Any other
-    /// list of founders has at least two disks.
+    /// list of initial members has at least two disks.
     pub fn is_seed(&self) -> bool {
-        self.founders.count == 1
+        self.initial_members.count == 1
     }
 
     /// Encodes the status at the start of `bytes`.
@@ -94,8 +94,9 @@ impl ReplicaStatus {
             ReplicaState::Forced => 4,
             ReplicaState::Superseded => 5,
         };
-        let header = [state, self.incarnation, self.founders.count as u64];
-        let disks = self.founders.disks.iter().flat_map(|(node, incarnation)| [node.get(), *incarnation]);
+        let header = [state, self.incarnation, self.initial_members.count as u64];
+        let disks =
+            self.initial_members.disks.iter().flat_map(|(node, incarnation)| [node.get(), *incarnation]);
         for (slot, number) in header.into_iter().chain(disks).enumerate() {
             bytes[8 * slot..][..8].copy_from_slice(&number.to_le_bytes());
         }
@@ -118,7 +119,7 @@ impl ReplicaStatus {
         let mut status = Self::new(state, u64_at(bytes, 8));
         for slot in 0..count {
             let at = 24 + 16 * slot;
-            status.founders.insert(NodeId::new(u64_at(bytes, at)), u64_at(bytes, at + 8));
+            status.initial_members.insert(NodeId::new(u64_at(bytes, at)), u64_at(bytes, at + 8));
         }
         Some(status)
     }
@@ -144,8 +145,8 @@ mod tests {
                 status.encode(&mut bytes);
                 assert_eq!(ReplicaStatus::decode(&bytes), Some(status));
                 assert_eq!(ReplicaStatus::decode(&bytes[1..]), None);
-                assert_eq!(status.founders.contains(NodeId::new(1), 70), node > 0);
-                status.founders.insert(NodeId::new(node + 1), node + 70);
+                assert_eq!(status.initial_members.contains(NodeId::new(1), 70), node > 0);
+                status.initial_members.insert(NodeId::new(node + 1), node + 70);
             }
         }
         assert_eq!(ReplicaStatus::decode(&[9; REPLICA_STATUS_BYTES]), None);

@@ -13,7 +13,7 @@
 //! no entry before its disk says that it is a member, so a seed that asks again after a crash finds no trace of itself.
 //! It accepts no command before a majority of the members are voters, so no acknowledged command has only one copy.
 //!
-//! A seed is stored as a status whose list of founders contains nothing but its own disk.
+//! A seed is stored as a status whose list of initial members contains nothing but its own disk.
 
 use tidemill_core::ids::PartitionId;
 use tidemill_raft::{MemberSet, NodeId};

@@ -84,7 +84,7 @@ impl Partition {
         let settled = known.settled.get().max(if is_alone { report.watermark } else { 0 });
         let origin = EntryId { chain: Chain::new(chain_start(identity)), ..EntryId::default() };
         let mut start =
-            ReplayStart::find((&snapshots, loaded.as_ref()), &journal, origin, consensus.founders)
+            ReplayStart::find((&snapshots, loaded.as_ref()), &journal, origin, consensus.initial_members)
                 .map_err(|what| Fatal::new(ExitCode::Damage, format!("partition {id}: {what}")))?;
         // The covered log is needed only for other replicas, and to find job activations that may not have been sent.
         let is_covered_needed = !is_alone || settled < applied;

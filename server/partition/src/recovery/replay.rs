@@ -56,10 +56,10 @@ impl ReplayStart {
         (snapshots, loaded): (&Snapshots, Option<&SnapshotMeta>),
         journal: &Journal,
         origin: EntryId,
-        founders: Configuration,
+        initial_members: Configuration,
     ) -> Result<Self, String> {
         let Some(loaded) = loaded else {
-            return Ok(Self { base: origin, snapshot: origin, configuration: founders });
+            return Ok(Self { base: origin, snapshot: origin, configuration: initial_members });
         };
         let configuration = take_configuration(&loaded.configuration)
             .ok_or("the snapshot's Raft configuration has an unknown format")?;

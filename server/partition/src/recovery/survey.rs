@@ -57,7 +57,7 @@ pub struct StoppedReplica<'a> {
     /// Its cluster and partition.
     pub identity: Identity,
     /// The initial configuration of the group.
-    pub founders: Configuration,
+    pub initial_members: Configuration,
 }
 
 pub(super) fn brokers(set: &MemberSet) -> Vec<BrokerId> {
@@ -101,7 +101,7 @@ impl StoppedReplica<'_> {
         let snapshot = snapshot.map_err(|error| self.context("cannot read the snapshots")(&error))?;
         let mut survey =
             ReplicaSurvey { partition: self.identity.partition, state, is_seed, ..ReplicaSurvey::default() };
-        let mut configuration = self.founders;
+        let mut configuration = self.initial_members;
         if let Some(meta) = &snapshot {
             configuration = take_configuration(&meta.configuration)
                 .ok_or(UnknownFormat("the snapshot's Raft configuration has an unknown format"))?;
@@ -218,7 +218,7 @@ impl StoppedReplica<'_> {
         }
         let mut status = ReplicaStatus::new(ReplicaState::Forced, known.status.incarnation);
         if let Some(node) = seed {
-            status.founders.insert(node, status.incarnation);
+            status.initial_members.insert(node, status.incarnation);
         }
         let term = next_generation(known.state.term.max(Term::new(survey.last_term)));
         let vote = StoredState {

@@ -357,7 +357,7 @@ impl Spill {
         match outcome {
             Ok(row_count) => {
                 if let Purpose::Rows { waiter: Some(waiter), rows } = &read.purpose {
-                    self.budget.note_needed(rows.iter().map(|(_, place)| place.len()).sum());
+                    self.budget.note_needed(rows.iter().map(|(_, range)| range.len()).sum());
                     self.thawed_row_count += row_count as u64;
                     self.waiting.on_read(*waiter);
                 }

@@ -144,12 +144,12 @@ impl StateMachine {
     }
 
     /// Recomputes the memory limits from the current usage and the memory that is still available.
-    pub(crate) fn set_memory_headroom(&mut self, room: MemoryHeadroom) {
+    pub(crate) fn set_memory_headroom(&mut self, headroom: MemoryHeadroom) {
         self.memory_bytes = self.engine.memory_bytes();
-        self.memory_bytes_max = self.memory_bytes.saturating_add(room.for_new);
-        self.memory_bytes_beyond = room.beyond;
-        self.memory_bytes_exhausted = self.memory_bytes.saturating_add(room.for_running);
-        self.instance_bytes_max = room.for_instance;
+        self.memory_bytes_max = self.memory_bytes.saturating_add(headroom.for_new);
+        self.memory_bytes_beyond = headroom.beyond;
+        self.memory_bytes_exhausted = self.memory_bytes.saturating_add(headroom.for_running);
+        self.instance_bytes_max = headroom.for_instance;
         self.update_memory_limits();
     }
 

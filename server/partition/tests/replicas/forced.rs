@@ -17,12 +17,12 @@ use super::{check_acknowledged, seeds};
 
 fn with_replica<T>(world: &World, node: usize, ask: impl FnOnce(&StoppedReplica<'_>) -> T) -> T {
     assert!(world.replicas[node].partition.is_none(), "its broker is down");
-    let founders: Vec<u64> = (1..=world.initial_member_count as u64).collect();
+    let initial_members: Vec<u64> = (1..=world.initial_member_count as u64).collect();
     ask(&StoppedReplica {
         files: Arc::clone(&world.replicas[node].disk.files()),
         directory: Path::new("partition-1"),
         identity: Identity { cluster: 7, partition: 1 },
-        founders: Configuration::of_voters(MemberSet::of(&founders).expect("few")),
+        initial_members: Configuration::of_voters(MemberSet::of(&initial_members).expect("few")),
     })
 }
 

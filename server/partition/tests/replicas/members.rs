@@ -263,7 +263,7 @@ fn a_group_that_grows_from_one_to_three_survives_the_loss_of_a_new_disk() {
 
 /// Without its log, the initial member would consider itself the only voter.
 #[test]
-fn a_returning_founder_is_no_member_before_its_log_is_durable() {
+fn a_returning_initial_member_is_no_member_before_its_log_is_durable() {
     seeds(46_000, 8, |seed| {
         let mut world = bootstrapped_with_one(seed, 2);
         set_desired_voters(&mut world, &[2]);
@@ -275,9 +275,9 @@ fn a_returning_founder_is_no_member_before_its_log_is_durable() {
         world.start(0);
         world.replicas[0].disk.set_latency_ns(20_000, 4_000_000);
         until_reconfigured(&mut world, &[1, 2], |world| {
-            let founder = world.replicas[0].partition.as_ref().expect("it runs");
-            if founder.is_member() {
-                assert!(founder.journal().durable_index() > before, "{:?}", world.describe());
+            let initial_member = world.replicas[0].partition.as_ref().expect("it runs");
+            if initial_member.is_member() {
+                assert!(initial_member.journal().durable_index() > before, "{:?}", world.describe());
             }
         });
         check_acknowledged(&mut world);

@@ -161,7 +161,8 @@ pub struct BackupMetadata {
     /// The number of replicas of each of those partitions.
     pub replication_factor: u32,
     /// The initial number of brokers.
-    pub founder_count: u32,
+    #[serde(rename = "founderCount")]
+    pub initial_broker_count: u32,
     /// The brokers at the time of the backup.
     pub brokers: Vec<BrokerId>,
     /// The changes of membership and replica placement since the cluster was bootstrapped.

@@ -175,20 +175,22 @@ impl RestorePoint {
                 warnings.iter().fold(error.to_string(), |text, warning| format!("{text}; {warning}")),
             )
         })?;
-        let mut moment = Self { warnings, ..Self::of_backup(store, id)? };
-        let archive = archives.0.remove(&moment.complete.cluster_id);
+        let mut restore_point = Self { warnings, ..Self::of_backup(store, id)? };
+        let archive = archives.0.remove(&restore_point.complete.cluster_id);
         let archive =
             archive.ok_or_else(|| BackupError::Unusable(format!("backup {id} was replaced; try again")))?;
         if let (RestoreTarget::Time(..), Some(time_ms)) = (wanted, time_ms) {
-            check_deletions(&archive, (id, &moment.complete), time_ms)?;
+            check_deletions(&archive, (id, &restore_point.complete), time_ms)?;
         }
         if wanted == RestoreTarget::Latest {
-            for cut in &moment.complete.cuts {
-                moment.warnings.extend(archive.gap_after(cut).map(|gap| gap_text(cut.partition, &gap)));
+            for cut in &restore_point.complete.cuts {
+                restore_point
+                    .warnings
+                    .extend(archive.gap_after(cut).map(|gap| gap_text(cut.partition, &gap)));
             }
         }
-        moment.log = time_ms.map(|time_ms| LogReplay { time_ms, archive, catalog: None });
-        Ok(moment)
+        restore_point.log = time_ms.map(|time_ms| LogReplay { time_ms, archive, catalog: None });
+        Ok(restore_point)
     }
 
     /// A backup as it was made.
@@ -213,7 +215,7 @@ impl RestorePoint {
         self.log.as_ref().map(|log| log.time_ms)
     }
 
-    /// Calls `take` with each event that changes the topics or the brokers between the backup and the moment.
+    /// Calls `take` with each event that changes the topics or the brokers between the backup and the restore point.
     ///
     /// # Errors
     /// The store fails, or the archived log is corrupt.

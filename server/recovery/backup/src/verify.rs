@@ -34,7 +34,7 @@ pub struct Verified {
 /// Verifies a backup and its archived log up to the next backup.
 ///
 /// `plan` runs the steps that a restore takes before it reads the partitions: it adds the topics that were created
-/// after the backup to the moment, and checks that a cluster can be made of it.
+/// after the backup to the restore point, and checks that a cluster can be made of it.
 ///
 /// # Errors
 /// The first object that is missing or corrupt, a gap in the archived log, or the error of `plan`.

@@ -128,7 +128,7 @@ pub fn describe(id: BackupId, nonce: u64, (cut, began_ms): (Cut, i64)) -> Backup
         cluster_name: String::new(),
         partition_count: 1,
         replication_factor: 1,
-        founder_count: 1,
+        initial_broker_count: 1,
         brokers: vec![BrokerId(0)],
         changes: Vec::new(),
         topics: Vec::new(),

@@ -358,7 +358,7 @@ impl Coordinator {
             cluster_name: identity.cluster_name.clone(),
             partition_count: identity.partitions,
             replication_factor: identity.replication_factor,
-            founder_count: identity.cluster_size,
+            initial_broker_count: identity.cluster_size,
             brokers: placement.brokers().to_vec(),
             changes: placement.rows().map(row).collect(),
             topics: topics.iter().map(stored_topic).collect(),

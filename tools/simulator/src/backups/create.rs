@@ -129,7 +129,7 @@ impl Backups {
             cluster_name: String::new(),
             partition_count: world.swarm.partition_count,
             replication_factor: world.swarm.replication_factor,
-            founder_count: broker_count,
+            initial_broker_count: broker_count,
             brokers: BrokerId::below(broker_count).collect(),
             changes: Vec::new(),
             topics: Vec::new(),

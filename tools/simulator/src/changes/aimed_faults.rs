@@ -89,10 +89,11 @@ impl AimedFaults {
 
     /// Replaces a disk. The operator may forget `--join` where the other brokers can make up for it.
     pub fn lose_disk(&mut self, world: &mut World, host: usize) {
-        let founders = &world.hosts[..world.swarm.broker_count];
-        let is_change_known = founders.iter().all(|it| it.site.placement.change() > 0);
-        let is_detectable = founders.len() > 1 && (is_change_known || world.swarm.replication_factor > 1);
-        let omits_join = host < founders.len() && is_detectable && world.rng.permille(500);
+        let initial_members = &world.hosts[..world.swarm.broker_count];
+        let is_change_known = initial_members.iter().all(|it| it.site.placement.change() > 0);
+        let is_detectable =
+            initial_members.len() > 1 && (is_change_known || world.swarm.replication_factor > 1);
+        let omits_join = host < initial_members.len() && is_detectable && world.rng.permille(500);
         world.replace_disk(host);
         world.hosts[host].site.joined = !omits_join;
         world.counts.add_named("empty_disks_without_join", u64::from(omits_join));

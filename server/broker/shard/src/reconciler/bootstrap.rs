@@ -77,9 +77,9 @@ impl Bootstrap {
     /// stored the changes of the cluster, or until gossip shows a majority of the initial brokers and no change.
     fn may_ask(&self, view: &ClusterView, partition: PartitionId) -> bool {
         let (map, initial) = (view.map(), view.map().distribution());
-        let is_sole_founder =
+        let is_sole_initial_member =
             !self.joined && initial.replication_factor() == 1 && partition.get() <= initial.partition_count();
-        if !self.existing.is_empty() || !is_sole_founder || map.placement_change() > 0 {
+        if !self.existing.is_empty() || !is_sole_initial_member || map.placement_change() > 0 {
             return true;
         }
         let peers = view.peers();
@@ -92,11 +92,12 @@ impl Bootstrap {
     /// The initial and current members of a replica. The caller sets the random seed and the timeouts.
     pub fn consensus(&self, view: &ClusterView, partition: PartitionId) -> ConsensusSettings {
         let map = view.map();
-        let founders: Vec<NodeId> = map.founders(partition).into_iter().map(NodeId::of).collect();
+        let initial_members: Vec<NodeId> =
+            map.initial_members(partition).into_iter().map(NodeId::of).collect();
         let members: Vec<NodeId> = map.members(partition).into_iter().map(NodeId::of).collect();
         let settings = ConsensusSettings {
             if_empty: self.if_empty(view, partition),
-            ..ConsensusSettings::new(NodeId::of(view.broker_id()), &founders, 0)
+            ..ConsensusSettings::new(NodeId::of(view.broker_id()), &initial_members, 0)
         };
         // Only the initial partitions are opened without the catalog. A broker that has joined is still an initial
         // member of later ones.
@@ -136,9 +137,9 @@ impl Reconciler {
     ) -> Result<bool, ShardError> {
         let (first_partition, broker) = (range.first_partition, self.view.broker_id());
         let invitation = claims_entry(first_partition);
-        let is_founder =
-            |it: PartitionId| self.placement.founders(it, range.replication_factor).contains(&broker);
-        if range.is_deleted() || metadata.get(&invitation).is_none() || !range.ids().any(is_founder) {
+        let is_initial_member =
+            |it: PartitionId| self.placement.initial_members(it, range.replication_factor).contains(&broker);
+        if range.is_deleted() || metadata.get(&invitation).is_none() || !range.ids().any(is_initial_member) {
             return Ok(true);
         }
         let name = format!("{invitation}/{broker}");

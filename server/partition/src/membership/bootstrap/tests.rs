@@ -1,5 +1,5 @@
 //! Randomized tests of the bootstrap, with lost, delayed and reordered messages and lost disks. The safety property: if
-//! a replica becomes a founder, none of its earlier disks was ever part of a majority.
+//! a replica becomes an initial member, none of its earlier disks was ever part of a majority.
 
 use super::*;
 use tidemill_core::io::sim::SimRandom;
@@ -57,12 +57,12 @@ impl World {
     /// Restarts a replica from its durable status.
     fn start(&mut self, at: usize) {
         let ids: Vec<u64> = (1..=self.replicas.len() as u64).collect();
-        let founders = MemberSet::of(&ids).expect("a few");
+        let initial_members = MemberSet::of(&ids).expect("a few");
         let nonce = self.rng.below(u64::MAX);
         let replica = &mut self.replicas[at];
         let fresh = replica.status.state == ReplicaState::Fresh;
         replica.bootstrap =
-            fresh.then(|| Bootstrap::new(id(at), replica.status.incarnation, &founders, nonce));
+            fresh.then(|| Bootstrap::new(id(at), replica.status.incarnation, &initial_members, nonce));
         if let Some(bootstrap) = &mut replica.bootstrap {
             // Shorten the grace period, so that the core sometimes continues without the others.
             bootstrap.ticks = GRACE_TICKS - 10;
@@ -80,11 +80,11 @@ impl World {
                 self.network.extend(asked.into_iter().map(|to| (at, to.get() as usize - 1, message)));
                 return;
             }
-            BootstrapStep::Founder(founders) => {
+            BootstrapStep::InitialMember(initial_members) => {
                 let earlier =
                     self.in_majorities.iter().find(|(slot, disk)| *slot == at && *disk != incarnation);
                 assert_eq!(earlier, None, "replica {at} was part of a majority with another disk");
-                replica.status = ReplicaStatus { state: ReplicaState::Member, incarnation, founders };
+                replica.status = ReplicaStatus { state: ReplicaState::Member, incarnation, initial_members };
             }
             BootstrapStep::Amnesiac(_) => {
                 replica.status = ReplicaStatus::new(ReplicaState::Amnesiac, incarnation)
@@ -163,7 +163,7 @@ impl World {
 }
 
 #[test]
-fn a_founder_never_replaces_a_disk_that_was_in_a_majority() {
+fn an_initial_member_never_replaces_a_disk_that_was_in_a_majority() {
     let mut founded = 0;
     for seed in 0..4_000 {
         let mut world = World::new(seed, [3, 3, 4, 5][seed as usize % 4]);
@@ -255,8 +255,8 @@ fn a_core_that_lost_its_disks_waits_for_who_remembers() {
 /// its disk.
 #[test]
 fn replies_from_different_times_do_not_bootstrap_a_group() {
-    let founders = MemberSet::of(&[1, 2, 3, 4, 5]).expect("five");
-    let mut bootstrap = Bootstrap::new(id(0), 77, &founders, 1000);
+    let initial_members = MemberSet::of(&[1, 2, 3, 4, 5]).expect("five");
+    let mut bootstrap = Bootstrap::new(id(0), 77, &initial_members, 1000);
     for _ in 0..GRACE_TICKS {
         let _ = bootstrap.tick();
     }

@@ -375,7 +375,7 @@ impl Store {
             }
             self.take(&record, recent.get_or_insert_with(|| gate.recent()))?;
         }
-        self.marks.set_place(batch.place());
+        self.marks.set_place(batch.position());
         Ok(())
     }
 

@@ -93,7 +93,7 @@ struct Archiver {
 struct Partition {
     journal: JournalHandle,
     /// The log up to here is in the store, or is not needed.
-    place: SinkPosition,
+    position: SinkPosition,
     /// The last round that it has finished.
     round: u64,
     mark: Option<Mark>,
@@ -180,7 +180,7 @@ impl Archiver {
         for (id, it) in locked(&self.partitions).iter_mut().filter(|(_, it)| it.covered_ms.is_none()) {
             let last =
                 if stored.has_base() || stored.is_creating { stored.last_index(*id) } else { u64::MAX };
-            it.place = position_after(&it.journal, last.min(ends.get(id).copied().unwrap_or(0)));
+            it.position = position_after(&it.journal, last.min(ends.get(id).copied().unwrap_or(0)));
         }
         Ok(Listing { store, stored, round, ends })
     }
@@ -238,7 +238,7 @@ impl OpenSink for Opener {
     fn attach(&self, partition: PartitionId, journal: &JournalHandle) {
         let state = Partition {
             journal: journal.clone(),
-            place: SinkPosition::START,
+            position: SinkPosition::START,
             round: 0,
             mark: None,
             covered_ms: None,
@@ -251,7 +251,7 @@ impl OpenSink for Opener {
     fn duty(&self, partition: PartitionId) -> Duty {
         let (archiver, term, now_ms) = (&*self.0, self.0.view.own_term(partition), self.0.clock.wall().ms());
         let leader_term = archiver.view.leaders().leader(partition).map_or(0, |(_, term)| term);
-        let (place, covered_ms) =
+        let (position, covered_ms) =
             locked(&archiver.partitions).get_mut(&partition).map_or((None, None), |it| {
                 let has_new_leader = (1..leader_term).contains(&std::mem::replace(&mut it.term, leader_term));
                 let index = it.journal.readable_index();
@@ -262,7 +262,7 @@ impl OpenSink for Opener {
                     (None, None, handover) => handover,
                 };
                 let covered_ms = term.map(|_| it.covered_ms.unwrap_or(now_ms));
-                (Some(it.place), std::mem::replace(&mut it.covered_ms, covered_ms))
+                (Some(it.position), std::mem::replace(&mut it.covered_ms, covered_ms))
             });
         // The metric must also change while no round succeeds.
         let is_late =
@@ -278,7 +278,7 @@ impl OpenSink for Opener {
             // A failure is logged, and the log stays retained.
             let _ = archiver.stand_by(&mut session, partition);
         }
-        Duty::Standby(place)
+        Duty::Standby(position)
     }
 
     fn reads_journal(&self) -> bool {
@@ -287,8 +287,8 @@ impl OpenSink for Opener {
 
     fn open(&self, partition: PartitionId) -> Result<Box<dyn Sink>, Failure> {
         let archiver = Arc::clone(&self.0);
-        let local = locked(&archiver.partitions).get(&partition).map(|it| (it.journal.clone(), it.place));
-        let ((journal, place), term) = local
+        let local = locked(&archiver.partitions).get(&partition).map(|it| (it.journal.clone(), it.position));
+        let ((journal, position), term) = local
             .zip(archiver.view.own_term(partition))
             .ok_or_else(|| Failure::of("this broker no longer leads the partition"))?;
         let (stream, blocked, round) = (None, None, 0);
@@ -297,7 +297,7 @@ impl OpenSink for Opener {
             partition,
             term,
             journal,
-            place,
+            position,
             stream,
             blocked,
             round,
@@ -331,7 +331,7 @@ struct Upload {
     partition: PartitionId,
     term: u64,
     journal: JournalHandle,
-    place: SinkPosition,
+    position: SinkPosition,
     /// `None` until the store has a backup or a piece that the journal continues.
     stream: Option<LogStream>,
     /// Why the last round archived nothing.
@@ -371,14 +371,14 @@ impl Upload {
         self.blocked = None;
         let Some(mut stream) = stream else {
             if !stored.is_creating && !may_close {
-                self.place =
+                self.position =
                     position_after(&self.journal, listing.ends.get(&partition).copied().unwrap_or(0));
                 self.blocked = Some(if has_gap { GAP } else { NO_BASE }.to_owned());
             }
             return Ok(());
         };
         let sent = stream.send(&listing.store, end, &Progress::default());
-        self.place = position_after(&self.journal, stream.sent_index());
+        self.position = position_after(&self.journal, stream.sent_index());
         // An unreadable journal must not delay the other partitions.
         if let Err(error @ BackupError::Local(_)) = sent {
             tracing::warn!("cannot archive the log to the backup store: {error}; retrying");
@@ -392,7 +392,7 @@ impl Upload {
 
 impl JournalSink for Upload {
     fn position(&self) -> SinkPosition {
-        self.place
+        self.position
     }
 
     fn copy(&mut self, is_last: bool) -> Result<Option<String>, Failure> {
@@ -417,8 +417,8 @@ impl JournalSink for Upload {
             self.unmarked =
                 (committed > end).then(|| earlier.filter(|_| reached.is_none()).unwrap_or(current));
             if let Some(it) = locked(&archiver.partitions).get_mut(&self.partition) {
-                (it.place, it.round, it.mark) =
-                    (self.place, round, it.mark.filter(|_| listing.stored.has_base()));
+                (it.position, it.round, it.mark) =
+                    (self.position, round, it.mark.filter(|_| listing.stored.has_base()));
                 if let Some((index, (covered_ms, _))) =
                     self.stream.as_ref().map(LogStream::sent_index).zip(reached)
                 {

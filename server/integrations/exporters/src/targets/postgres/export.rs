@@ -77,7 +77,7 @@ impl Exporter for Export {
         let first = batch.records().next().transpose().map_err(Failure::of)?.map(|record| record.header);
         let starts_with_recovery = first.is_some_and(|header| is_recovery(header.value_type, header.intent));
         let first = Origin {
-            position: first.map_or(batch.place().next_position, |header| header.position),
+            position: first.map_or(batch.position().next_position, |header| header.position),
             time_ms: first.map_or_else(|| self.target.clock.wall().ms(), |header| header.timestamp),
         };
         if let Some(context) = self.context.take() {
@@ -220,8 +220,8 @@ impl Session {
                 self.note(&record).map_err(Failure::of)?;
             }
         }
-        if batch.place().index > self.place.index {
-            self.place = batch.place();
+        if batch.position().index > self.place.index {
+            self.place = batch.position();
             self.next_record = self.next_record.max(self.place.next_position);
             self.last_ms = batch.last_timestamp().unwrap_or(self.last_ms);
         }
