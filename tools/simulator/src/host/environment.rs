@@ -35,7 +35,8 @@ impl World {
     /// # Errors
     /// The step fails without an injected reason.
     pub fn run_reconciler(&mut self, host: usize) -> Result<(), String> {
-        let Host { process: Some(process), site, disk, sinks, .. } = &mut self.hosts[host] else {
+        let Host { process: Some(process), site, disk, sinks, io_error_asked, .. } = &mut self.hosts[host]
+        else {
             return Ok(());
         };
         if disk.is_crashed() {
@@ -54,7 +55,11 @@ impl World {
             steps: Vec::new(),
             opened: Vec::new(),
         };
-        let progress = process.reconciler.step(&mut machine).map_err(|it| format!("machine {host}: {it}"))?;
+        let progress = match process.reconciler.step(&mut machine) {
+            // An injected I/O error has hit the replica while it was opened. The reconciler tries again.
+            Err(ShardError::Open(..)) if *io_error_asked => Progress::Idle,
+            progress => progress.map_err(|error| format!("machine {host}: {error}"))?,
+        };
         let pause_ms_max = if progress == Progress::Idle { 100 } else { 20 };
         process.reconciler_ns = now_ns + self.rng.between(1, pause_ms_max * MS_NS);
         let Machine { steps, opened, .. } = machine;
