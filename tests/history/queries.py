@@ -37,13 +37,18 @@ def same_json(one, other):
     return one == other and isinstance(one, bool) == isinstance(other, bool)
 
 
-def like(rng, text):
+def as_in_variable(text):
+    """The JSON of a variable escapes emoji as surrogate pairs, and a pattern matches them in that form."""
+    return re.sub("[\U00010000-\U0010ffff]", lambda found: json.dumps(found[0])[1:-1].upper().replace("\\U", "\\u"), text)
+
+
+def like(rng, text, as_stored=str):
     start = rng.randint(0, len(text))
     part = text[start : start + rng.randint(0, 6)]
     before, after = rng.choice(["", "*", "?"]), rng.choice(["", "*", "*"])
     pattern = before + re.sub(r"([*?\\])", r"\\\1", part) + after
     wildcards = {"": "", "*": ".*", "?": "."}
-    regex = re.compile(wildcards[before] + re.escape(part) + wildcards[after], re.DOTALL)
+    regex = re.compile(wildcards[before] + re.escape(as_stored(part)) + wildcards[after], re.DOTALL)
     return {"$like": pattern}, lambda value: value is not None and regex.fullmatch(value) is not None
 
 
@@ -91,7 +96,7 @@ class Queries:
         """A condition on a variable, in any spelling of its value."""
         rng = self.rng
         if rng.random() < 0.15:
-            test, holds = like(rng, json.dumps(rng.choice(VALUES), ensure_ascii=False))
+            test, holds = like(rng, json.dumps(rng.choice(VALUES), ensure_ascii=False), as_in_variable)
             return test, lambda variable: holds(variable["_value"])
         values, operator = rng.sample(VALUES, rng.randint(1, 3)), rng.choice(["$eq", "$eq", "$neq", "$in", "$notIn"])
         texts = [json.dumps(value, ensure_ascii=rng.random() < 0.5, sort_keys=rng.random() < 0.5) for value in values]
