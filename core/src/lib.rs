@@ -32,4 +32,6 @@ pub mod task;
 pub mod time;
 pub mod wake;
 
-pub use tidemill_base::{InvalidValue, alloc_counter, huge_pages, ids, invariant, level, limits, text};
+pub use tidemill_base::{
+    InvalidValue, alloc_counter, huge_pages, ids, invariant, level, limits, random, text,
+};

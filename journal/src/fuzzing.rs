@@ -144,12 +144,12 @@ fn append(io: &mut dyn Io, journal: &mut Journal, count: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tidemill_core::io::sim::SimRandom;
+    use tidemill_core::random::Random;
 
     /// A short random test of the fuzz targets, for builds without a fuzzer.
     #[test]
     fn random_bytes_never_panic() {
-        let mut random = SimRandom::new(9);
+        let mut random = Random::new(9);
         for round in 0..300 {
             let mut bytes = vec![0; 200 + random.below(4) as usize * 4096];
             bytes.iter_mut().for_each(|byte| *byte = random.next_u64() as u8);

@@ -4,7 +4,8 @@ use crate::common;
 use std::path::Path;
 
 use crate::common::{Driver, assert_same, options, read_all};
-use tidemill_core::io::sim::{SimDisk, SimRandom};
+use tidemill_core::io::sim::SimDisk;
+use tidemill_core::random::Random;
 use tidemill_journal::{AppendError, EntryHeader, Journal, LogPosition, Reader};
 
 /// All entries of a reader.
@@ -29,7 +30,7 @@ fn place_of(header: &EntryHeader) -> LogPosition {
 #[test]
 fn truncation_during_writes_keeps_the_latest_entries() {
     for seed in 0..300 {
-        let mut random = SimRandom::new(seed);
+        let mut random = Random::new(seed);
         let (source, disk) = (SimDisk::new(seed), SimDisk::new(seed + 1000));
         let mut io = source.io(16);
         let (journal, _) = Journal::open(&mut io, Path::new("source"), options()).unwrap();

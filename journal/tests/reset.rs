@@ -5,7 +5,8 @@ use std::path::Path;
 use crate::common::{Driver, IDENTITY, assert_same, options, read_all, records_of};
 use tidemill_core::ids::Index;
 use tidemill_core::io::Io;
-use tidemill_core::io::sim::{SimDisk, SimRandom};
+use tidemill_core::io::sim::SimDisk;
+use tidemill_core::random::Random;
 use tidemill_journal::{Journal, LogPosition, OpenError, ReadError};
 
 const DIRECTORY: &str = "/data/journal";
@@ -71,7 +72,7 @@ fn open_behind(disk: &SimDisk, log_position: LogPosition) -> Result<Journal, Ope
 
 #[test]
 fn a_crash_during_a_reset_leaves_the_old_or_the_new_log() {
-    let mut random = SimRandom::new(1);
+    let mut random = Random::new(1);
     for crash_at in 0.. {
         let disk = SimDisk::new(crash_at);
         filled(&disk, 100);

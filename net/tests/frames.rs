@@ -1,6 +1,6 @@
 //! Reading frames from arbitrary bytes: valid frames are returned, corrupted ones detected, and memory is bounded.
 
-use tidemill_core::io::sim::SimRandom;
+use tidemill_core::random::Random;
 use tidemill_net::frame::HEADER_BYTES;
 use tidemill_net::limits::BODY_BYTES_MAX;
 use tidemill_net::{FrameError, FrameHeader, FrameReader, Hello};
@@ -11,7 +11,7 @@ fn frame(kind: u16, body: &[u8]) -> Vec<u8> {
     [&header.encode(body)[..], body].concat()
 }
 
-fn random_body(random: &mut SimRandom) -> Vec<u8> {
+fn random_body(random: &mut Random) -> Vec<u8> {
     let bytes = [0, 1, 100, 4000, 10_000, 200_000][random.below(6) as usize];
     (0..bytes).map(|_| random.next_u64() as u8).collect()
 }
@@ -20,7 +20,7 @@ fn random_body(random: &mut SimRandom) -> Vec<u8> {
 fn read_all(
     reader: &mut FrameReader,
     mut stream: &[u8],
-    random: &mut SimRandom,
+    random: &mut Random,
 ) -> (Vec<Vec<u8>>, Option<FrameError>) {
     let mut bodies = Vec::new();
     while !stream.is_empty() {
@@ -42,7 +42,7 @@ fn read_all(
 #[test]
 fn frames_are_read_from_parts_of_any_length() {
     for seed in 0..50 {
-        let mut random = SimRandom::new(seed);
+        let mut random = Random::new(seed);
         let bodies: Vec<_> = (0..1 + random.below(20)).map(|_| random_body(&mut random)).collect();
         let stream: Vec<u8> = bodies.iter().flat_map(|body| frame(7, body)).collect();
         let mut reader = FrameReader::new(8192);
@@ -56,7 +56,7 @@ fn frames_are_read_from_parts_of_any_length() {
 #[test]
 fn a_flipped_bit_is_detected_and_ends_the_stream() {
     for seed in 0..300 {
-        let mut random = SimRandom::new(seed);
+        let mut random = Random::new(seed);
         let bodies: Vec<_> = (0..5).map(|_| random_body(&mut random)).collect();
         let mut stream: Vec<u8> = bodies.iter().flat_map(|body| frame(7, body)).collect();
         let at = random.below(stream.len() as u64) as usize;
@@ -79,7 +79,7 @@ fn a_flipped_bit_is_detected_and_ends_the_stream() {
 #[test]
 fn random_bytes_are_refused_within_bounded_memory() {
     for seed in 0..2000 {
-        let mut random = SimRandom::new(seed);
+        let mut random = Random::new(seed);
         let mut bytes: Vec<u8> = (0..random.below(300)).map(|_| random.next_u64() as u8).collect();
         // The stream is valid up to a random offset. Otherwise its first bytes would always end it.
         let sound = frame(random.next_u64() as u16, &bytes);
@@ -96,7 +96,7 @@ fn random_bytes_are_refused_within_bounded_memory() {
 
 #[test]
 fn large_frames_do_not_keep_their_memory() {
-    let mut random = SimRandom::new(1);
+    let mut random = Random::new(1);
     let mut reader = FrameReader::new(4096);
     read_all(&mut reader, &frame(1, &vec![1; 3_000_000]), &mut random);
     assert!(reader.capacity_bytes() > 3_000_000);

@@ -4,7 +4,8 @@
 use std::sync::atomic::Ordering;
 
 use crate::world::World;
-use tidemill_core::io::sim::{NetworkRates, SimRandom};
+use tidemill_core::io::sim::NetworkRates;
+use tidemill_core::random::Random;
 
 const SECOND_NS: u64 = 1_000_000_000;
 
@@ -29,11 +30,11 @@ fn on_seeds(count: u64, check: impl Fn(u64) + std::panic::RefUnwindSafe) {
 
 /// Five simulated seconds with all faults. Returns a digest of the received frames.
 fn storm(seed: u64) -> u64 {
-    let mut random = SimRandom::new(seed ^ 0x5EED);
+    let mut random = Random::new(seed ^ 0x5EED);
     let shards: Vec<u16> = (0..3).map(|_| 1 << random.below(3)).collect();
     let mut world = World::new(seed, &shards);
     let rate =
-        |random: &mut SimRandom, most: u64| if random.below(2) == 0 { 0 } else { random.below(most) as u32 };
+        |random: &mut Random, most: u64| if random.below(2) == 0 { 0 } else { random.below(most) as u32 };
     world.network.set_rates(NetworkRates {
         delay_ns_max: 1 + 100_000 * (1 + random.below(300)),
         delay_ns_min: 1,
@@ -78,7 +79,7 @@ fn a_one_way_cut_ends_the_connections_and_others_go_on() {
         world.check_all_reach_all();
         let (one, two) = (world.address(0).ip(), world.address(1).ip());
         world.network.cut_one_way(one, two);
-        let mut random = SimRandom::new(seed);
+        let mut random = Random::new(seed);
         let until_ns = world.now_ns() + 8 * SECOND_NS;
         while world.now_ns() < until_ns {
             world.send_some(&mut random);
@@ -103,7 +104,7 @@ fn a_cut_both_ways_is_bounded_and_heals() {
         world.check_all_reach_all();
         let nodes: Vec<_> = (0..3).map(|node| world.address(node).ip()).collect();
         world.network.isolate(nodes[0], &nodes);
-        let mut random = SimRandom::new(seed);
+        let mut random = Random::new(seed);
         let until_ns = world.now_ns() + 20 * SECOND_NS;
         while world.now_ns() < until_ns {
             world.send_some(&mut random);
@@ -125,7 +126,7 @@ fn a_node_that_crashes_comes_back() {
         let mut world = World::new(seed, &[1, 2, 2]);
         world.check_all_reach_all();
         for (round, is_silent) in [true, false].into_iter().enumerate() {
-            let mut random = SimRandom::new(seed);
+            let mut random = Random::new(seed);
             world.crash(1, is_silent);
             let until_ns = world.now_ns() + 6 * SECOND_NS;
             while world.now_ns() < until_ns {

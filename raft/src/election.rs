@@ -294,13 +294,8 @@ impl Raft {
     }
 
     fn draw_election_timeout(&mut self) {
-        // SplitMix64 (Steele, Lea, Flood 2014).
-        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.random;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         let base = self.options.election_ticks;
-        let jitter = ((mixed ^ (mixed >> 31)) % u64::from(base)) as u32;
+        let jitter = self.random.below(u64::from(base)) as u32;
         let ranked = self.leaderless_elections < LEADERLESS_ELECTION_COUNT_MAX;
         let rank = if ranked { self.options.rank.saturating_mul(self.options.rank_ticks) } else { 0 };
         self.election_timeout = base.saturating_add(jitter).saturating_add(rank);

@@ -1,6 +1,7 @@
 //! The state of a replica and the driver's main entry points. The sibling modules implement the message handlers.
 
 use tidemill_core::ids::{Index, Term};
+use tidemill_core::random::Random;
 
 use crate::confchange::fresh_progress;
 use crate::configuration::Configuration;
@@ -60,7 +61,7 @@ pub struct Raft {
     pub(crate) leaderless_elections: u32,
     /// The remaining ticks during which this replica probes its peers for a later generation.
     pub(crate) generation_probe_ticks: u32,
-    pub(crate) random: u64,
+    pub(crate) random: Random,
     /// The version of the hard state that makes this candidate's vote for itself durable.
     pub(crate) own_vote: Option<u64>,
     pub(crate) transferee: NodeId,
@@ -113,7 +114,7 @@ impl Raft {
             election_timeout: 0,
             leaderless_elections: 0,
             generation_probe_ticks: options.generation_probe_ticks,
-            random: options.seed,
+            random: Random::new(options.seed),
             own_vote: None,
             transferee: NodeId::NONE,
             transfer_awaits_commit: false,

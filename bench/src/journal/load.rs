@@ -26,7 +26,7 @@ pub struct Round {
 
 /// Incompressible bytes, because some libraries compress. They are the same in each run.
 pub(crate) fn random_bytes(bytes: usize) -> Vec<u8> {
-    let mut random = tidemill_core::io::sim::SimRandom::new(1);
+    let mut random = tidemill_core::random::Random::new(1);
     (0..bytes).map(|_| random.next_u64() as u8).collect()
 }
 

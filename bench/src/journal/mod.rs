@@ -35,8 +35,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tidemill_core::InvalidValue;
-use tidemill_core::io::sim::SimRandom;
 use tidemill_core::io::{BackendChoice, DurableMethod, open_io};
+use tidemill_core::random::Random;
 use tidemill_journal::PACKED_HEADER_BYTES;
 use tidemill_journal::calibrate::{Calibration, calibrate};
 
@@ -234,7 +234,7 @@ fn run_point(settings: &Settings, work: &Work, calibration: &Calibration, peers:
         rounds.push((equal.name(), Vec::new()));
         subjects.push(Box::new(equal));
     }
-    let mut random = SimRandom::new(1);
+    let mut random = Random::new(1);
     let mut order: Vec<usize> = (0..subjects.len()).collect();
     for _ in 0..settings.rounds {
         // A random order, because a disk with a burst budget slows down the subject after a heavy one.

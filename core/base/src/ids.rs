@@ -20,6 +20,8 @@ pub struct PartitionId(u16);
 impl PartitionId {
     /// The first partition. It also distributes deployments.
     pub const FIRST: Self = Self(1);
+    /// The partition whose log stores the catalog of topics and brokers, and all other cluster-wide state.
+    pub const CATALOG: Self = Self::FIRST;
     /// The last partition. A key has 13 bits for the partition, but the topmost one would make it negative.
     pub const MAX: Self = Self((1 << 12) - 1);
 

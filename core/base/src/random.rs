@@ -2,9 +2,9 @@
 
 /// A seeded sequence of random numbers.
 #[derive(Debug, Clone, Default)]
-pub struct SimRandom(u64);
+pub struct Random(u64);
 
-impl SimRandom {
+impl Random {
     /// The sequence of `seed`.
     pub fn new(seed: u64) -> Self {
         Self(seed)

@@ -6,8 +6,9 @@
 use std::path::Path;
 
 use tidemill_core::ids::{Index, Term};
-use tidemill_core::io::sim::{SimDisk, SimIo, SimRandom};
+use tidemill_core::io::sim::{SimDisk, SimIo};
 use tidemill_core::io::{Completion, DurableMethod, Io, Token};
+use tidemill_core::random::Random;
 use tidemill_journal::{AppendError, Identity, Journal, Options};
 
 const DIRECTORY: &str = "/data/journal";
@@ -33,7 +34,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    pub fn new(random: &mut SimRandom) -> Self {
+    pub fn new(random: &mut Random) -> Self {
         let mut options = Options::new(Identity { cluster: 1, partition: 2 }, Token::new(3, 0));
         options.segment_bytes_min = (32 * 1024) << random.below(2);
         options.segment_bytes_max = 64 * 1024;
@@ -60,7 +61,7 @@ fn records_of(index: u64, term: u64, bytes: usize) -> Vec<u8> {
 
 /// A journal on a simulated disk, through several crashes and restarts.
 struct Scenario {
-    random: SimRandom,
+    random: Random,
     plan: Plan,
     disk: SimDisk,
     model: Model,
@@ -69,7 +70,7 @@ struct Scenario {
 
 impl Scenario {
     fn new(seed: u64) -> Self {
-        let mut random = SimRandom::new(seed);
+        let mut random = Random::new(seed);
         let plan = Plan::new(&mut random);
         let disk = SimDisk::new(random.next_u64());
         Self { random, plan, disk, model: Model::default(), counts: Counts::default() }

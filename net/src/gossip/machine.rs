@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_core::io::sim::SimRandom;
+use tidemill_core::random::Random;
 
 use super::dissemination::Dissemination;
 use super::member::{Member, MemberState, Status};
@@ -104,7 +104,7 @@ pub struct Gossip {
     /// All known members including this one.
     pub(super) members: BTreeMap<u32, Entry>,
     pub(super) updates: Dissemination,
-    pub(super) random: SimRandom,
+    pub(super) random: Random,
     pub(super) now_ms: u64,
     /// Members that are still to be pinged in the current round.
     pub(super) round: Vec<u32>,
@@ -121,7 +121,7 @@ impl Gossip {
     /// outdated and ignored.
     pub fn new(settings: Settings, known: Vec<Member>, now_ms: u64) -> Self {
         settings.assert_sound();
-        let mut random = SimRandom::new(settings.seed ^ (u64::from(settings.me.node) << 32));
+        let mut random = Random::new(settings.seed ^ (u64::from(settings.me.node) << 32));
         let me = settings.me.clone();
         let own = Entry {
             status: Some((me.incarnation, Status::default())),
@@ -365,7 +365,7 @@ impl Gossip {
 }
 
 /// Shuffles nodes (Fisher and Yates).
-pub(super) fn shuffle(random: &mut SimRandom, nodes: &mut [u32]) {
+pub(super) fn shuffle(random: &mut Random, nodes: &mut [u32]) {
     for last in (1..nodes.len()).rev() {
         nodes.swap(last, random.below(last as u64 + 1) as usize);
     }

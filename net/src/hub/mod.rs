@@ -18,9 +18,9 @@ mod settings;
 pub use settings::HubSettings;
 
 use tidemill_core::ids::BrokerId;
-use tidemill_core::io::sim::SimRandom;
 use tidemill_core::io::{Socket, Token};
 use tidemill_core::level::{AgreedLevel, Level};
+use tidemill_core::random::Random;
 
 use crate::counters::HubCounters;
 use crate::frame::{CONTROL_KIND_FIRST, FrameHeader};
@@ -92,7 +92,7 @@ pub struct PeerHub {
     /// The formats that other brokers have to know.
     level: AgreedLevel,
     next_release_warning_ns: u64,
-    random: SimRandom,
+    random: Random,
     counters: HubCounters,
     now_ns: u64,
     /// No link has a timeout earlier than this.
@@ -107,7 +107,7 @@ impl PeerHub {
     /// When the settings are inconsistent.
     pub fn new(settings: HubSettings) -> Self {
         settings.assert_sound();
-        let incarnation = SimRandom::new(settings.seed ^ u64::from(settings.node)).next_u64();
+        let incarnation = Random::new(settings.seed ^ u64::from(settings.node)).next_u64();
         Self {
             incarnation,
             peers: Vec::new(),
@@ -119,7 +119,7 @@ impl PeerHub {
             tls: None,
             level: AgreedLevel::new(Level::RELEASE_0_1),
             next_release_warning_ns: 0,
-            random: SimRandom::new(incarnation ^ u64::from(settings.shard) << 48),
+            random: Random::new(incarnation ^ u64::from(settings.shard) << 48),
             counters: HubCounters::default(),
             now_ns: 0,
             deadline_ns: u64::MAX,

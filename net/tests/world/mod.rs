@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::Receiver;
 
 use tidemill_core::io::Io;
-use tidemill_core::io::sim::{SimDisk, SimIo, SimNetwork, SimRandom, SimTime};
+use tidemill_core::io::sim::{SimDisk, SimIo, SimNetwork, SimTime};
+use tidemill_core::random::Random;
 use tidemill_net::{Adoption, Handoff, HubCounters, HubSettings, ListenerSettings, PeerHub, PeerListener};
 
 const CLUSTER: u64 = 77;
@@ -117,7 +118,7 @@ impl World {
     }
 
     /// Sends some frames between random nodes.
-    pub fn send_some(&mut self, random: &mut SimRandom) {
+    pub fn send_some(&mut self, random: &mut Random) {
         let count = self.nodes.len() as u64;
         for from in 0..self.nodes.len() {
             for shard in 0..self.nodes[from].as_ref().map_or(0, |node| node.shards.len()) {
@@ -255,17 +256,17 @@ impl World {
         panic!("a minute later these are not reached: {wanted:?}");
     }
 
-    pub fn cut(&mut self, random: &mut SimRandom, is_one_way: bool) {
+    pub fn cut(&mut self, random: &mut Random, is_one_way: bool) {
         let (one, other) = self.two(random);
         if is_one_way { self.network.cut_one_way(one, other) } else { self.network.cut(one, other) }
     }
 
-    pub fn reset(&mut self, random: &mut SimRandom) {
+    pub fn reset(&mut self, random: &mut Random) {
         let (one, other) = self.two(random);
         self.network.reset(one, other);
     }
 
-    fn two(&self, random: &mut SimRandom) -> (std::net::IpAddr, std::net::IpAddr) {
+    fn two(&self, random: &mut Random) -> (std::net::IpAddr, std::net::IpAddr) {
         let count = self.nodes.len() as u64;
         let one = random.below(count);
         let other = (one + 1 + random.below(count - 1)) % count;

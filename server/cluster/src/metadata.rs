@@ -200,7 +200,7 @@ impl MetadataUpdate {
         let is_due = self.sent.as_ref().is_none_or(|sent| now_ns >= sent.resend_ns);
         if !is_due
             || !self.view.catalog().is_confirmed()
-            || !self.view.live_leaders().contains_key(&PartitionId::FIRST)
+            || !self.view.live_leaders().contains_key(&PartitionId::CATALOG)
         {
             return Ok(UpdateStep::Wait);
         }

@@ -330,7 +330,7 @@ impl Restore {
         progress: &Progress,
     ) -> Result<(Vec<PartitionId>, Vec<PartitionId>), BackupError> {
         let held = directory.hosted();
-        let broker_data = StoppedBroker::of(Arc::new(directory)).map_err(BackupError::local)?;
+        let broker_data = StoppedBroker::of(Arc::new(directory));
         let (mut with_data, mut without_data) = (Vec::new(), Vec::new());
         for (partition, members) in broker_data.partitions() {
             if !held.contains(&partition) {

@@ -116,7 +116,7 @@ impl World {
     fn ask_for_io_error(&mut self, host: usize) {
         self.counts.io_errors += 1;
         let place = &mut self.hosts[host];
-        place.io_error_asked = true;
+        place.has_injected_io_error = true;
         let at = place.disk.index() + self.rng.below(6) as u64;
         let fault = if self.rng.permille(700) { Fault::Error(EIO) } else { Fault::ShortWrite };
         place.disk.inject(at, fault);

@@ -62,7 +62,7 @@ pub struct Host {
     /// Error of the wall clock, ms.
     pub wall_off_ms: i64,
     /// A disk error was injected, which may end the process.
-    pub io_error_asked: bool,
+    pub has_injected_io_error: bool,
     /// The disk was replaced, or everything on it was unusable, and not all replicas have rejoined their groups.
     pub is_wiped: bool,
     /// Value of `start_count` at that time.
@@ -91,7 +91,7 @@ impl Host {
             start_count: 0,
             restart_ns: 0,
             wall_off_ms: 0,
-            io_error_asked: false,
+            has_injected_io_error: false,
             is_wiped: false,
             wiped_at: 0,
             is_full: false,

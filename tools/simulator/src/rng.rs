@@ -1,15 +1,15 @@
 //! The random decisions of a run, all from one seed.
 
-use tidemill_core::io::sim::SimRandom;
+use tidemill_core::random::Random;
 
 /// A sequence of random decisions.
 #[derive(Clone, Debug)]
-pub struct Rng(SimRandom);
+pub struct Rng(Random);
 
 impl Rng {
     /// The sequence of a seed. Each `purpose` has its own.
     pub fn new(seed: u64, purpose: u64) -> Self {
-        let mut random = SimRandom::new(seed ^ purpose.wrapping_mul(0xD6E8_FEB8_6659_FD93));
+        let mut random = Random::new(seed ^ purpose.wrapping_mul(0xD6E8_FEB8_6659_FD93));
         random.next_u64();
         Self(random)
     }

@@ -344,7 +344,7 @@ impl World {
             return Ok(());
         }
         let expected = match fatal.code {
-            ExitCode::IoFailure => place.io_error_asked,
+            ExitCode::IoFailure => place.has_injected_io_error,
             ExitCode::Damage => self.injected_damage.is_on(host),
             _ => false,
         };
@@ -378,7 +378,7 @@ impl World {
         } else {
             place.disk.process_ended(seed);
         }
-        place.io_error_asked = false;
+        place.has_injected_io_error = false;
         place.restart_ns = self.now_ns + self.rng.between(MS_NS, 2 * SECOND_NS);
         for client in self.clients.iter_mut().filter(|client| client.host == host) {
             client.stream = None;

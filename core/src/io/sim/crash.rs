@@ -5,15 +5,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::SECTOR_BYTES;
-use super::SimRandom;
 use super::disk::{Inode, NameChange, SimDisk, State, put, set_length};
+use crate::random::Random;
 
 impl SimDisk {
     /// The process has ended, but the machine has not. Written data stays in the page cache, and each write in flight
     /// was either done or not. Files opened before remain valid.
     pub fn process_ended(&self, seed: u64) {
         let mut state = self.lock();
-        let mut random = SimRandom::new(seed);
+        let mut random = Random::new(seed);
         for write in std::mem::take(&mut state.writes_in_flight).into_values() {
             if random.happens(500_000) && state.inodes.contains_key(&write.inode) {
                 let bytes = write.buffer[write.range].to_vec();
@@ -41,7 +41,7 @@ impl SimDisk {
     /// Restores the power. `seed` decides what survived. Files opened before are stale.
     pub fn restart(&self, seed: u64) {
         let mut state = self.lock();
-        let mut random = SimRandom::new(seed);
+        let mut random = Random::new(seed);
         state.lose_writes(&mut random);
         state.lose_names(&mut random);
         state.is_crashed = false;
@@ -51,13 +51,7 @@ impl SimDisk {
 }
 
 /// Applies each sector of a write with probability `keep_per_million`.
-fn keep_some(
-    content: &mut Vec<u8>,
-    offset: usize,
-    bytes: &[u8],
-    keep_per_million: u32,
-    random: &mut SimRandom,
-) {
+fn keep_some(content: &mut Vec<u8>, offset: usize, bytes: &[u8], keep_per_million: u32, random: &mut Random) {
     for (at, sector) in bytes.chunks(SECTOR_BYTES).enumerate() {
         if random.happens(keep_per_million) {
             put(content, offset + at * SECTOR_BYTES, sector);
@@ -66,7 +60,7 @@ fn keep_some(
 }
 
 impl State {
-    fn lose_writes(&mut self, random: &mut SimRandom) {
+    fn lose_writes(&mut self, random: &mut Random) {
         let mut lost: BTreeMap<u64, Vec<(usize, Vec<u8>)>> = BTreeMap::new();
         for (inode, content) in &mut self.inodes {
             lost.entry(*inode).or_default().append(&mut content.unsynced);
@@ -99,7 +93,7 @@ impl State {
     }
 
     /// Keeps a prefix of the changes since the last sync of their directories.
-    fn lose_names(&mut self, random: &mut SimRandom) {
+    fn lose_names(&mut self, random: &mut Random) {
         let kept = random.below(self.name_changes.len() as u64 + 1) as usize;
         let changes: Vec<NameChange> = std::mem::take(&mut self.name_changes);
         for change in changes.into_iter().take(kept) {

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::SimRandom;
 use super::fault::{Fault, FaultRates};
 use super::network::SimNetwork;
 use super::sim_io::SimIo;
@@ -13,6 +12,7 @@ use super::time::SimTime;
 use super::{CRASHED_ERRNO, SECTOR_BYTES};
 use crate::io::buffer::WriteBuffer;
 use crate::io::{Files, IoError, OpenOptions};
+use crate::random::Random;
 
 /// A file's content as programs see it, and as it would be after a power loss. Mappings share `current` until it
 /// changes.
@@ -54,7 +54,7 @@ pub(super) struct WriteInFlight {
 
 #[derive(Default)]
 pub(super) struct State {
-    pub(super) random: SimRandom,
+    pub(super) random: Random,
     pub(super) time: SimTime,
     pub(super) index: u64,
     pub(super) crash_at: Option<u64>,
@@ -89,7 +89,7 @@ impl SimDisk {
     /// As [`SimDisk::new`], on the clock of a larger simulation.
     pub fn with_time(seed: u64, time: SimTime) -> Self {
         Self(Arc::new(Mutex::new(State {
-            random: SimRandom::new(seed),
+            random: Random::new(seed),
             time,
             next_inode: 1,
             latency_ns: (20_000, 200_000),

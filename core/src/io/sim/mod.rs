@@ -31,7 +31,6 @@ pub use fault::{Fault, FaultRates};
 pub(crate) use network::SimSocket;
 pub use network::{BACKLOG_COUNT_MAX, NetworkCounts, NetworkRates, Relay, SimNetwork, WINDOW_BYTES};
 pub use sim_io::{DueTime, SimIo};
-pub use tidemill_base::random::SimRandom;
 pub use time::SimTime;
 
 /// Unit in which a crash tears writes.

@@ -1,6 +1,6 @@
 //! Messages can be encoded and decoded, and arbitrary bytes are safe.
 
-use tidemill_core::io::sim::SimRandom;
+use tidemill_core::random::Random;
 
 use super::super::codec::{DecodeError, decode, encode};
 use super::super::*;
@@ -49,7 +49,7 @@ fn every_damaged_byte_is_noticed_and_nothing_panics() {
 /// Corrupted fields below a valid checksum are detected.
 #[test]
 fn fields_are_validated() {
-    let mut random = SimRandom::new(5);
+    let mut random = Random::new(5);
     let mut refused = 0;
     for round in 0..20_000 {
         let message = &messages()[round % 5];

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tidemill_core::io::sim::SimRandom;
+use tidemill_core::random::Random;
 
 use super::super::codec::{decode, encode};
 use super::super::*;
@@ -16,7 +16,7 @@ pub struct Network {
     /// Members on different sides cannot communicate.
     pub side: BTreeMap<u32, u32>,
     pub events: Vec<(u32, Event)>,
-    random: SimRandom,
+    random: Random,
     in_flight: BTreeMap<(u64, u64), (u32, u32, Vec<u8>)>,
     count: u64,
     incarnations: BTreeMap<u32, u64>,
@@ -46,7 +46,7 @@ impl Network {
             loss_percent: 0,
             side: BTreeMap::new(),
             events: Vec::new(),
-            random: SimRandom::new(seed),
+            random: Random::new(seed),
             in_flight: BTreeMap::new(),
             count: 0,
             incarnations: BTreeMap::new(),

@@ -16,7 +16,6 @@ use tidemill_dispatch::auth::declare::*;
 use tidemill_net::gossip::MemberState;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
-use super::members::CATALOG_PARTITION;
 use super::routes::{add_change, bind, body};
 
 use tidemill_cluster::{ChangeRequest, ClusterView, ViewTopology};
@@ -66,7 +65,7 @@ impl ClusterRoutes {
     pub(super) fn send_request(&self, request: ClusterRequest) -> Result<(), String> {
         let shards = locked(&self.shards);
         let shard = shards
-            .get(self.view.map().shard_of(CATALOG_PARTITION))
+            .get(self.view.map().shard_of(PartitionId::CATALOG))
             .ok_or("this broker is not part of a cluster")?;
         let sent = shard.changes.try_send(request);
         shard.waker.wake();

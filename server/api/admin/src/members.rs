@@ -24,8 +24,6 @@ const REACHABLE_TIME: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// A change that is not committed is sent again, because it may have been lost or have raced with another one.
 const RESEND_INTERVAL: Duration = Duration::from_millis(300);
-/// The partition that stores the catalog.
-pub(super) const CATALOG_PARTITION: PartitionId = PartitionId::FIRST;
 
 /// The placement before and after a change.
 pub(super) struct Change {
@@ -138,7 +136,8 @@ impl ClusterRoutes {
         let view = self.view();
         if !view.catalog().is_confirmed() {
             return Err(format!(
-                "this broker has not heard from the leader of partition {CATALOG_PARTITION} yet; try again"
+                "this broker has not heard from the leader of partition {} yet; try again",
+                PartitionId::CATALOG
             ));
         }
         let GrowthCancellation { ranges, mut refusals } =
@@ -217,8 +216,9 @@ impl ClusterRoutes {
             }
             if passed(*began_ns.get_or_insert_with(|| clock.monotonic_ns())) >= CHANGE_TIME {
                 return Err(format!(
-                    "partition {CATALOG_PARTITION}, which stores the cluster membership, did not commit the change \
+                    "partition {}, which stores the cluster membership, did not commit the change \
                      within {} s; run the same command again to continue",
+                    PartitionId::CATALOG,
                     CHANGE_TIME.as_secs()
                 ));
             }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::auth::Principal;
 use tidemill_cluster::TopicDirectory;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_identity::replication::{Page, Store, StoreError, StoreFuture, StoredSession, Write};
 use tidemill_record::frame::encoded;
@@ -15,7 +16,7 @@ use tidemill_record::{IdentityIntent, ListBuffer, ValueType};
 use tokio::time::timeout;
 
 use crate::commands::{Command, Header, Lane, Scratch};
-use crate::route::{CATALOG_PARTITION, Route};
+use crate::route::Route;
 use crate::{ApiError, ErrorCode, QueryResponse, RequestContext, call, query};
 
 /// Logins wait for reads, so an unreachable leader must be noticed soon.
@@ -45,7 +46,8 @@ impl StoreGateway for Arc<TopicDirectory> {
 
     async fn read(&self, frame: Vec<u8>) -> Result<QueryResponse, StoreError> {
         let response =
-            timeout(READ_TIMEOUT, query::send(&Principal::unrestricted(), CATALOG_PARTITION, &frame)).await;
+            timeout(READ_TIMEOUT, query::send(&Principal::unrestricted(), PartitionId::CATALOG, &frame))
+                .await;
         response.map_err(|_| unavailable("its leader does not respond"))?.map_err(unavailable)
     }
 }

@@ -24,6 +24,3 @@ pub enum Route {
     /// Any partition. A refused command moves to the next one.
     Anywhere,
 }
-
-/// The partition that stores the topic catalog.
-pub const CATALOG_PARTITION: PartitionId = PartitionId::FIRST;

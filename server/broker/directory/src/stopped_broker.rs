@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use tidemill_core::ids::{BrokerId, PartitionId};
-use tidemill_core::io::{BackendChoice, Files, open_io};
+use tidemill_core::io::{Files, RealFiles};
 use tidemill_journal::Identity;
 use tidemill_raft::{Configuration, MemberSet, NodeId};
 
@@ -33,14 +33,12 @@ impl StoppedBroker {
     /// # Errors
     /// The broker is running, or `path` is not a data directory.
     pub fn open(path: &Path) -> Result<Self, DataDirectoryError> {
-        Self::of(Arc::new(open_existing(path)?))
+        Ok(Self::of(Arc::new(open_existing(path)?)))
     }
 
     /// Uses a data directory that is already open.
-    pub fn of(directory: Arc<DataDirectory>) -> Result<Self, DataDirectoryError> {
-        let (io, _) = open_io(BackendChoice::Portable, 1)
-            .map_err(|error| DataDirectoryError::Unreadable(error.to_string()))?;
-        Ok(Self { map: directory.map(), directory, files: io.files() })
+    pub fn of(directory: Arc<DataDirectory>) -> Self {
+        Self { map: directory.map(), directory, files: Arc::new(RealFiles) }
     }
 
     /// The broker's node ID, from 0.

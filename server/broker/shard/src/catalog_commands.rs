@@ -2,7 +2,7 @@
 //! until the catalog shows its effect.
 
 use tidemill_cluster::peer_frames::PeerFrameKind;
-use tidemill_core::ids::BrokerId;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
 use tidemill_core::shard::Context;
 use tidemill_engine::Command;
@@ -10,7 +10,6 @@ use tidemill_record::value::{ClusterValue, MetadataValue, Value};
 use tidemill_record::{ClusterIntent, Intent, MetadataIntent, ValueType};
 
 use super::BrokerShard;
-use super::topics::CATALOG_PARTITION;
 
 impl BrokerShard {
     pub(super) fn put_metadata(&mut self, context: &Context<'_>, value: &[u8]) {
@@ -25,10 +24,10 @@ impl BrokerShard {
         intent: Intent,
         value: &[u8],
     ) {
-        if self.serving(CATALOG_PARTITION).is_some() {
+        if self.serving(PartitionId::CATALOG).is_some() {
             return self.process_catalog_command(context, kind, intent, value);
         }
-        let partition = CATALOG_PARTITION;
+        let partition = PartitionId::CATALOG;
         let (elsewhere, broker) = (self.outbound.leads_elsewhere(partition), self.outbound.broker_id());
         let Some(remote) = self.outbound.remote() else { return };
         let shard = remote.view.map().shard_of(partition);
@@ -73,7 +72,7 @@ impl BrokerShard {
             let known = [ClusterIntent::Change, ClusterIntent::Move, ClusterIntent::Arrive];
             (ValueType::Cluster, known.into_iter().any(|it| Intent::from(it) == intent))
         };
-        let Some(index) = self.serving(CATALOG_PARTITION).filter(|_| is_known) else { return };
+        let Some(index) = self.serving(PartitionId::CATALOG).filter(|_| is_known) else { return };
         let partition = &mut self.partitions[index];
         if partition.has_room() {
             let command =

@@ -4,12 +4,12 @@
 use std::collections::VecDeque;
 
 use tidemill_cluster::cut::{CLOCK_DIFFERENCE_MS_MAX, CutStep, LeaderStatus};
+use tidemill_core::ids::PartitionId;
 use tidemill_core::shard::Context;
 use tidemill_core::time::{Now, Timestamp};
 use tidemill_record::TopicStage;
 
 use super::BrokerShard;
-use super::topics::CATALOG_PARTITION;
 
 /// The longest time for which commands are held. A cut normally takes milliseconds. A slower one fails and is retried.
 const HOLD_NS_MAX: u64 = 5_000_000_000;
@@ -83,7 +83,7 @@ impl BrokerShard {
         for partition in self.partitions.iter_mut().filter(|partition| partition.unavailable().is_none()) {
             let mark = if marks { partition.mark_log() } else { None };
             let state = partition.engine().state();
-            let has_catalog = partition.id() == CATALOG_PARTITION;
+            let has_catalog = partition.id() == PartitionId::CATALOG;
             let deleted = state.all_topics().filter(|range| range.stage == TopicStage::Deleted);
             statuses.push(LeaderStatus {
                 partition: partition.id().get(),

@@ -1,5 +1,6 @@
 //! The error type of the reconciler and of orders to a shard.
 
+use tidemill_core::exit::Fatal;
 use tidemill_core::ids::PartitionId;
 
 /// Why a change of the cluster or its topics cannot be applied to a shard.
@@ -12,8 +13,8 @@ pub enum ShardError {
     #[error("{0}")]
     Full(String),
     /// A replica cannot be opened.
-    #[error("cannot open partition {0}: {1}")]
-    Open(PartitionId, String),
+    #[error("cannot open partition {0}: {reason}", reason = .1.reason)]
+    Open(PartitionId, Fatal),
     /// The data directory cannot be changed.
     #[error("{0}")]
     Storage(String),

@@ -14,7 +14,6 @@ use tidemill_record::value::{ClusterValue, Value};
 use super::BrokerShard;
 use super::failover::{Coordinator, FailoverHandle};
 use super::preferred_leaders::PreferredLeaders;
-use super::topics::CATALOG_PARTITION;
 use tidemill_cluster::peer_frames::PeerFrameKind;
 use tidemill_cluster::{ClusterRow, joined};
 
@@ -161,7 +160,7 @@ impl BrokerShard {
 
     /// The leader of the catalog records the zones that the brokers announce.
     fn record_zones(&mut self, context: &Context<'_>) {
-        if self.view.zone().is_none() || self.serving(CATALOG_PARTITION).is_none() {
+        if self.view.zone().is_none() || self.serving(PartitionId::CATALOG).is_none() {
             return;
         }
         let inputs = Some((self.view.peers_version(), self.view.catalog().change(), self.view.level().get()));
@@ -183,7 +182,7 @@ impl BrokerShard {
     /// Starts the next move, if this shard leads the catalog and has published all of its changes.
     fn decide_move(&mut self, context: &Context<'_>) {
         let view = self.view.clone();
-        let Some(index) = self.serving(CATALOG_PARTITION) else {
+        let Some(index) = self.serving(PartitionId::CATALOG) else {
             return self.moves.leaderless_since_ns.clear();
         };
         let known = view.catalog().change();

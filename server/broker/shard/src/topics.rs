@@ -18,8 +18,6 @@ use tidemill_cluster::peer_frames::PeerFrameKind;
 use tidemill_cluster::{Catalog, CatalogContents, ClusterRow, Metadata, OnlineSetting};
 use tidemill_partition::{Partition, PartitionSettings};
 
-/// The partition that keeps the catalog of topics.
-pub(super) const CATALOG_PARTITION: PartitionId = PartitionId::FIRST;
 /// The interval at which the leader of the catalog repeats it to all brokers.
 const BROADCAST_INTERVAL_NS: u64 = 5_000_000_000;
 /// After a broker has started, the interval is halved this many times, and then doubles with each broadcast.
@@ -221,7 +219,7 @@ impl BrokerShard {
     /// takes a copy and waits until the last entry in that copy is committed.
     pub(super) fn learn_topics(&mut self) {
         let view = &self.view;
-        let Some(index) = self.index_of(CATALOG_PARTITION) else { return };
+        let Some(index) = self.index_of(PartitionId::CATALOG) else { return };
         let partition = &self.partitions[index];
         if partition.has_founded() && view.level().get() < Level::LATEST {
             // Brokers that bootstrap a cluster run the same release, and there is no older data.
@@ -261,7 +259,7 @@ impl BrokerShard {
     /// A leader that cannot commit may be waiting for a broker that has lost its disk, and so does not know that it
     /// holds a replica. Its catalog may be outdated, so it is addressed to partition 0, which marks it as unconfirmed.
     pub(super) fn broadcast_topics(&mut self, now_ns: u64) {
-        let Some(index) = self.index_of(CATALOG_PARTITION) else { return };
+        let Some(index) = self.index_of(PartitionId::CATALOG) else { return };
         let is_leader = self.partitions[index].leadership().role == tidemill_raft::Role::Leader;
         let is_confirmed = self.partitions[index].unavailable().is_none();
         let Some(remote) = self.outbound.remote().filter(|_| is_leader) else { return };
@@ -276,7 +274,7 @@ impl BrokerShard {
         watch.broadcast = is_confirmed.then_some(current);
         watch.next_broadcast_ns = now_ns + (BROADCAST_INTERVAL_NS >> watch.repeat_count);
         watch.repeat_count = watch.repeat_count.saturating_sub(1);
-        let partition = if is_confirmed { CATALOG_PARTITION.get() } else { 0 };
+        let partition = if is_confirmed { PartitionId::CATALOG.get() } else { 0 };
         let bytes = catalog.encode(level);
         for broker in &remote.reachable {
             // The next broadcast replaces a lost frame.
@@ -298,7 +296,7 @@ impl BrokerShard {
                     catalog.raise_level(Level::RELEASE_0_4);
                 }
                 catalog.learn_contents(contents);
-                if partition == CATALOG_PARTITION.get() {
+                if partition == PartitionId::CATALOG.get() {
                     catalog.confirm(has_metadata);
                 }
             }

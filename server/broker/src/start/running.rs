@@ -155,7 +155,7 @@ impl Running {
             shards.push(start_shard(&plan, number, side, &mut clustering, (own, taken))?);
         }
         let peers = HistoryPeers { view: view.clone(), rpc: clustering.rpc.clone() };
-        let to_catalog = orders[view.map().shard_of(PartitionId::FIRST)].clone();
+        let to_catalog = orders[view.map().shard_of(PartitionId::CATALOG)].clone();
         // The writer repeats a command that is lost.
         let submit = move |command| drop(to_catalog.send(ShardOrder::PutMetadata(command)));
         let metadata = MetadataWriter::new(view.clone(), submit.clone(), clock.clone());
@@ -177,7 +177,7 @@ impl Running {
             HistoryBackup::new(consumers.history.clone(), consumers.audit.clone(), view.level().clone()),
             documents.clone(),
             clock.clone(),
-        )?;
+        );
         let backup = Arc::new(backup);
         let reconciler = start_reconciler(reconciler, plan, receivers)?;
         let peer_port = clustering.open_peer_port(config, directory.identity(), submit)?;

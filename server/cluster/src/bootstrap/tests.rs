@@ -1,6 +1,6 @@
 //! Runs candidates with restarts, lost disks and outdated gossip.
 
-use tidemill_core::io::sim::SimRandom;
+use tidemill_core::random::Random;
 
 use super::*;
 
@@ -22,14 +22,14 @@ struct World {
     initial: Distribution,
     disks: Vec<Disk>,
     processes: Vec<Option<Process>>,
-    random: SimRandom,
+    random: Random,
     /// Each cluster ID and broker with which a disk has become an initial member.
     initial_members: BTreeSet<(u64, usize)>,
 }
 
 impl World {
     fn new(count: u32, factor: u32, seed: u64) -> Self {
-        let (initial, random) = (Distribution::new(count, 3, factor).unwrap(), SimRandom::new(seed));
+        let (initial, random) = (Distribution::new(count, 3, factor).unwrap(), Random::new(seed));
         let mut world =
             Self { initial, disks: vec![], processes: vec![], random, initial_members: BTreeSet::new() };
         for broker in 0..count as usize {

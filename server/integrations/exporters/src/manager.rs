@@ -306,7 +306,7 @@ impl Exporters {
         let is_inherited =
             |entry: &Entry| self.settings.is_promoted && entry.is_inherited_by(view.cluster_id());
         let is_needed = entries.values().any(|entry| is_missing || is_inherited(entry));
-        if is_needed && view.catalog().has_metadata() && view.own_term(PartitionId::FIRST).is_some() {
+        if is_needed && view.catalog().has_metadata() && view.own_term(PartitionId::CATALOG).is_some() {
             // The next call repeats it.
             let _ = self.settings.metadata.update(SINKS_ENTRY, |metadata| {
                 let mut entries = entries_in(metadata, view.cluster_id(), || self.unimported_entries())?;
@@ -337,7 +337,7 @@ impl Exporters {
             return Ok(());
         }
         // Until the upgrade is finished, the entry is sent to the brokers that are reachable, as release 0.3 does.
-        if !view.live_leaders().contains_key(&PartitionId::FIRST) || !view.topic_directory().is_complete() {
+        if !view.live_leaders().contains_key(&PartitionId::CATALOG) || !view.topic_directory().is_complete() {
             return Err(MetadataError::Unavailable);
         }
         let mut running = self.lock();

@@ -140,7 +140,7 @@ impl EntryCache {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tidemill_core::io::sim::SimRandom;
+    use tidemill_core::random::Random;
 
     fn entry(index: u64, length: usize) -> Vec<u8> {
         (0..length).map(|at| (index * 7 + at as u64) as u8).collect()
@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn ranges_match_the_pushed_entries() {
         for seed in 0..12 {
-            let mut random = SimRandom::new(seed);
+            let mut random = Random::new(seed);
             let (mut recent, mut model) = (EntryCache::default(), Vec::new());
             for _ in 0..600 {
                 if random.below(10) == 0 && !model.is_empty() {

@@ -2,7 +2,7 @@
 //! the replicas have to query each other, and `raft/src/recovery.rs` explains how a replica with amnesia rejoins.
 
 use tidemill_core::ids::{BrokerId, Index, PartitionId, Term};
-use tidemill_core::io::sim::SimRandom;
+use tidemill_core::random::Random;
 use tidemill_raft::{NodeId, Raft};
 
 use super::bootstrap::{Bootstrap, BootstrapMessage, BootstrapStep};
@@ -224,7 +224,7 @@ impl JoinState {
 
 /// The first number of the random sequence of `seed`.
 fn mixed(seed: u64) -> u64 {
-    SimRandom::new(seed).next_u64()
+    Random::new(seed).next_u64()
 }
 
 impl ConsensusSettings {

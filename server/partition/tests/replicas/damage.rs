@@ -4,7 +4,8 @@
 use std::path::{Path, PathBuf};
 
 use tidemill_core::io::Token;
-use tidemill_core::io::sim::{FaultRates, SimDisk, SimRandom};
+use tidemill_core::io::sim::{FaultRates, SimDisk};
+use tidemill_core::random::Random;
 use tidemill_journal::{Identity, Journal, Options};
 use tidemill_partition::Partition;
 
@@ -155,7 +156,7 @@ fn what_was_committed_is_known_before_damaged_entries_are_back() {
 fn damage_in_one_log_is_repaired_by_the_others() {
     seeds(20_000, 24, |seed| {
         let mut world = stopped_group(seed);
-        let mut random = SimRandom::new(seed);
+        let mut random = Random::new(seed);
         let node = (seed % 3) as usize;
         let disk = world.replicas[node].disk.clone();
         let all = blocks(&disk);
@@ -203,7 +204,7 @@ fn damage_in_one_log_is_repaired_by_the_others() {
 fn disjoint_damage_in_all_logs_is_repaired() {
     seeds(21_000, 16, |seed| {
         let mut world = stopped_group(seed);
-        let mut random = SimRandom::new(seed);
+        let mut random = Random::new(seed);
         let mut hit: Vec<(u64, u64)> = Vec::new();
         let mut damaged = 0;
         for node in 0..3 {

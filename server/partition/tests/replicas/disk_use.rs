@@ -1,6 +1,6 @@
 //! The disk space of snapshots and spill files follows the size of the state.
 
-use tidemill_core::io::sim::SimRandom;
+use tidemill_core::random::Random;
 use tidemill_partition::snapshot::CheckpointSettings;
 
 use super::checkpoints::{QUICK, add_instances, fill, idle, next_snapshot, paths, read_all, restart, status};
@@ -25,7 +25,7 @@ fn disk_bytes(world: &World) -> u64 {
 
 #[test]
 fn disk_use_follows_the_state_while_instances_end_in_random_order() {
-    let (mut world, mut random) = (fill(World::with(120, 1, LARGE)), SimRandom::new(1));
+    let (mut world, mut random) = (fill(World::with(120, 1, LARGE)), Random::new(1));
     add_instances(&mut world, 9_000, 30);
     let (mut waiting, full_bytes) = (jobs(&world), disk_bytes(&world));
     for round in 0..6 {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use tidemill_core::ids::{BrokerId, PartitionId};
-use tidemill_core::io::sim::SimRandom;
+use tidemill_core::random::Random;
 use tidemill_engine::positions::RECOVERY_DELAY_NS;
 use tidemill_journal::Identity;
 use tidemill_partition::{BrokerSurvey, Verdict, judge};
@@ -94,7 +94,7 @@ fn forget(world: &mut World, lost: &[i64]) {
 #[test]
 fn a_forced_replica_continues_and_the_others_rejoin_with_old_or_new_disks() {
     seeds(60_000, 40, |seed| {
-        let mut random = SimRandom::new(seed ^ 0xf0);
+        let mut random = Random::new(seed ^ 0xf0);
         let mut world = World::new(seed, 3);
         world.heal();
         publish_some(&mut world, 6);
@@ -161,7 +161,7 @@ fn a_forced_replica_continues_and_the_others_rejoin_with_old_or_new_disks() {
 #[test]
 fn the_best_survivor_has_all_entries_that_any_survivor_committed() {
     seeds(61_000, 30, |seed| {
-        let mut random = SimRandom::new(seed ^ 0xf1);
+        let mut random = Random::new(seed ^ 0xf1);
         let mut world = World::new(seed, 5);
         world.heal();
         publish_some(&mut world, 4);

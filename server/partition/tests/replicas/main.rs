@@ -33,7 +33,7 @@ mod zones;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use tidemill_core::exit::ExitCode;
-use tidemill_core::io::sim::SimRandom;
+use tidemill_core::random::Random;
 use world::World;
 
 fn seeds(from: u64, count: u64, run: impl Fn(u64)) {
@@ -92,7 +92,7 @@ fn chaos(seed: u64, steps: u64, crashes: bool) -> World {
 }
 
 fn chaos_in(mut world: World, seed: u64, steps: u64, crashes: bool) -> World {
-    let mut random = SimRandom::new(seed ^ 0xfeed);
+    let mut random = Random::new(seed ^ 0xfeed);
     for _ in 0..steps {
         let node = random.below(3) as usize;
         match random.below(100) {

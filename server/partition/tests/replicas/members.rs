@@ -3,7 +3,7 @@
 
 use super::world::{Packet, World};
 use super::{check_acknowledged, seeds};
-use tidemill_core::io::sim::SimRandom;
+use tidemill_core::random::Random;
 use tidemill_partition::Partition;
 use tidemill_raft::{Configuration, MemberSet, NodeId};
 
@@ -75,7 +75,7 @@ fn half_round(world: &mut World) {
 }
 
 /// Randomly drops messages, and isolates or restarts a replica.
-fn disturb(world: &mut World, random: &mut SimRandom, running: &[usize]) {
+fn disturb(world: &mut World, random: &mut Random, running: &[usize]) {
     let node = running[random.below(running.len() as u64) as usize];
     match random.below(12) {
         0 => {
@@ -94,7 +94,7 @@ fn disturb(world: &mut World, random: &mut SimRandom, running: &[usize]) {
 #[test]
 fn a_replica_joins_and_another_one_leaves() {
     seeds(40_000, 24, |seed| {
-        let mut random = SimRandom::new(seed ^ 0x301);
+        let mut random = Random::new(seed ^ 0x301);
         let mut world = bootstrapped_with_three_of_four(seed);
         publish_some(&mut world, 6);
         half_round(&mut world);
@@ -201,7 +201,7 @@ fn the_desired_voters_may_change_during_a_reconfiguration() {
 #[test]
 fn a_group_of_one_moves() {
     seeds(44_000, 24, |seed| {
-        let mut random = SimRandom::new(seed ^ 0x77);
+        let mut random = Random::new(seed ^ 0x77);
         let mut world = World::idle(seed, 2);
         world.initial_member_count = 1;
         world.start(0);

@@ -4,7 +4,8 @@
 use std::path::PathBuf;
 
 use tidemill_core::io::OpenOptions;
-use tidemill_core::io::sim::{SimDisk, SimRandom};
+use tidemill_core::io::sim::SimDisk;
+use tidemill_core::random::Random;
 
 use super::world::{NO_SNAPSHOTS, Profile, World};
 use super::{seed_count, seeds};
@@ -152,7 +153,7 @@ fn a_newest_copy_that_wins_an_election_steps_down() {
 #[test]
 fn a_group_recovers_from_copies_taken_at_arbitrary_times() {
     seeds(40_000, seed_count() / 4, |seed| {
-        let mut random = SimRandom::new(seed);
+        let mut random = Random::new(seed);
         let profile = Profile { log_bytes: 8 << 10, ..NO_SNAPSHOTS };
         let mut world = World::with(seed, 3, if seed % 2 == 0 { profile } else { NO_SNAPSHOTS });
         let mut copies = Vec::new();

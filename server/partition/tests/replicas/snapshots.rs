@@ -1,6 +1,6 @@
 //! Snapshot transfers to replicas that are behind the leader's log, with loss, crashes, corruption and leader changes.
 
-use tidemill_core::io::sim::SimRandom;
+use tidemill_core::random::Random;
 use tidemill_partition::{Partition, ReplicaFrame};
 use tidemill_raft::message::codec::{FRAME_HEADER_BYTES, decode};
 use tidemill_raft::message::{Body, SnapshotChunk};
@@ -165,7 +165,7 @@ fn a_crash_in_a_transfer_leaves_the_old_state_or_the_new_one() {
     for seed in 200..224 {
         seeds(seed, 1, |seed| {
             let (mut world, node) = left_behind(seed);
-            let mut random = SimRandom::new(seed);
+            let mut random = Random::new(seed);
             // Crash either between chunks, or while the snapshot is being written, verified and installed.
             if until_chunk(&mut world, node, random.below(60)) {
                 (0..random.below(4)).for_each(|_| world.turn(node));
@@ -209,7 +209,7 @@ fn crashes_at_every_operation_of_a_receiver() {
 fn a_damaged_piece_is_refused_and_the_snapshot_comes_again() {
     seeds(400, 12, |seed| {
         let (mut world, node) = left_behind(seed);
-        let mut random = SimRandom::new(seed);
+        let mut random = Random::new(seed);
         assert!(until_chunk(&mut world, node, random.below(8)), "there are more chunks than that");
         let at = world.network.iter().position(|packet| chunk_of(packet).is_some()).expect("checked above");
         let bytes = &mut world.network[at].bytes;

@@ -3,7 +3,7 @@
 
 use super::world::World;
 use super::{check_acknowledged, seed_count, seeds};
-use tidemill_core::io::sim::SimRandom;
+use tidemill_core::random::Random;
 
 const ALL_NODES: [usize; 3] = [0, 1, 2];
 
@@ -188,7 +188,7 @@ fn a_crash_while_it_rejoins_changes_nothing() {
 }
 
 fn random_below(seed: u64, bound: u64) -> usize {
-    SimRandom::new(seed).below(bound) as usize
+    Random::new(seed).below(bound) as usize
 }
 
 /// Loses one disk at a time, combined with message loss, delays, crashes, isolation and a late first start.
@@ -198,7 +198,7 @@ fn disks_lost_one_at_a_time_lose_nothing() {
     let wipes = std::cell::Cell::new(0);
     seeds(20_000, 2 * seed_count(), |seed| {
         let mut world = World::idle(seed, 3);
-        let mut random = SimRandom::new(seed ^ 0xd15c);
+        let mut random = Random::new(seed ^ 0xd15c);
         let late = random.below(3) as usize;
         ALL_NODES.into_iter().filter(|node| *node != late).for_each(|node| world.start(node));
         let mut lost: Option<usize> = None;

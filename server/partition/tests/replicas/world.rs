@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
-use tidemill_core::io::sim::{SimDisk, SimIo, SimRandom};
+use tidemill_core::io::sim::{SimDisk, SimIo};
 use tidemill_core::io::{Io, Token};
 use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_core::metrics::Registry;
+use tidemill_core::random::Random;
 use tidemill_core::stages::StageHistograms;
 use tidemill_core::time::{Now, Timestamp};
 use tidemill_engine::{Command, EngineConfig};
@@ -55,7 +56,7 @@ pub struct Replica {
 }
 
 pub struct World {
-    pub random: SimRandom,
+    pub random: Random,
     pub replicas: Vec<Replica>,
     pub network: Vec<Packet>,
     pub clients: Clients,
@@ -186,7 +187,7 @@ impl World {
             })
             .collect();
         Self {
-            random: SimRandom::new(seed),
+            random: Random::new(seed),
             replicas,
             network: Vec::new(),
             clients: Clients::default(),

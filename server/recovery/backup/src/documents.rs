@@ -2,20 +2,20 @@
 
 use std::sync::atomic::Ordering;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_journal::checksum;
 
 use crate::chunk::{Progress, send_all};
 use crate::content::chunk;
 use crate::limits::CHUNK_BYTES_MIN;
 use crate::manifest::StoredFile;
-use crate::restore_point::CATALOG_PARTITION;
 use crate::upload::has_all;
 use crate::{BackupError, PartitionManifest, RestorePoint, Store};
 
 impl PartitionManifest {
     /// Whether the documents belong in this manifest.
     pub fn holds_documents(&self) -> bool {
-        self.cut.partition == CATALOG_PARTITION
+        self.cut.partition == PartitionId::CATALOG
     }
 
     /// Uploads a group of documents and adds it. `records` is not read if `earlier` has a group with the same name and
@@ -59,7 +59,7 @@ impl PartitionManifest {
 
 impl RestorePoint {
     fn document_groups(&self, store: &Store) -> Result<Vec<StoredFile>, BackupError> {
-        Ok(self.manifest(store, CATALOG_PARTITION)?.map(|manifest| manifest.documents).unwrap_or_default())
+        Ok(self.manifest(store, PartitionId::CATALOG)?.map(|manifest| manifest.documents).unwrap_or_default())
     }
 
     /// Whether the backup contains documents.

@@ -13,9 +13,6 @@ use crate::manifest::{Complete, PartitionManifest, parse};
 use crate::overview::{Archives, Overview, complete_backups};
 use crate::{BackupError, BackupId, BackupMetadata, Progress, Store};
 
-/// The partition whose log has topics and changes of the cluster.
-pub(crate) const CATALOG_PARTITION: PartitionId = PartitionId::FIRST;
-
 /// The target of a restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestoreTarget {
@@ -225,7 +222,7 @@ impl RestorePoint {
         take: &mut dyn FnMut(&RecordView<'_>),
         progress: &Progress,
     ) -> Result<(), BackupError> {
-        let cut = self.metadata.cuts.iter().find(|cut| cut.partition == CATALOG_PARTITION);
+        let cut = self.metadata.cuts.iter().find(|cut| cut.partition == PartitionId::CATALOG);
         let (Some(log), Some(cut)) = (&self.log, cut) else { return Ok(()) };
         let mut visit = |record: &RecordView<'_>| {
             if is_catalog_event(record) {
@@ -239,7 +236,7 @@ impl RestorePoint {
         // Record positions are not used here.
         let mut at =
             LogPosition { index: cut.index, chain: Some(cut.chain), term: cut.term, next_position: 1 };
-        let (pieces, until) = (log.archive.pieces(CATALOG_PARTITION), Until::Time(log.time_ms));
+        let (pieces, until) = (log.archive.pieces(PartitionId::CATALOG), Until::Time(log.time_ms));
         let mut read = |_: &_, entry: crate::content::StoredEntry<'_>| {
             entry.for_each_record(&mut visit);
             Ok(())

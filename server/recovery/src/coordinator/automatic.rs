@@ -17,8 +17,6 @@ use tidemill_shard::reconciler::is_recovered;
 
 use super::{Coordinator, Refused};
 
-/// The leader of this partition makes the scheduled backups.
-const CATALOG_PARTITION: PartitionId = PartitionId::FIRST;
 /// Time between two checks.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest pause between two attempts. It starts at twice [`POLL_INTERVAL`] and doubles.
@@ -113,15 +111,15 @@ impl Coordinator {
         if self.monitor.newest_ms().is_none() {
             schedule.newest_ms = 0;
         }
-        let leads = self.view.own_term(CATALOG_PARTITION).is_some();
+        let leads = self.view.own_term(PartitionId::CATALOG).is_some();
         let is_responsible = leads || schedule.has_gap();
         if schedule.purpose(now_ms).is_none() || !is_responsible || !self.may_coordinate() {
             return Ok(false);
         }
         let stored = StoreContents::read(&*self.local.open_store()?, self.view.cluster_id())?;
-        if let Some(journal) = (self.local.journals)(CATALOG_PARTITION).filter(|_| leads) {
+        if let Some(journal) = (self.local.journals)(PartitionId::CATALOG).filter(|_| leads) {
             schedule.may_lack_base &=
-                LogStream::resume(&journal, CATALOG_PARTITION, &stored, false).is_none();
+                LogStream::resume(&journal, PartitionId::CATALOG, &stored, false).is_none();
         }
         schedule.newest_ms = schedule.newest_ms.max(stored.newest_ms.unwrap_or(0));
         let Some(purpose) = schedule.purpose(now_ms).filter(|_| !stored.is_creating) else {
@@ -143,7 +141,7 @@ impl Coordinator {
         let inputs = (seconds, self.monitor.newest_ms().unwrap_or(0));
         let interval_ms = EXPIRY_INTERVAL_MS.min(i64::from(seconds) * 1000);
         let is_current = schedule.expired.is_some_and(|(it, ms)| it == inputs && now_ms - ms < interval_ms);
-        if is_current || self.view.own_term(CATALOG_PARTITION).is_none() || !self.may_coordinate() {
+        if is_current || self.view.own_term(PartitionId::CATALOG).is_none() || !self.may_coordinate() {
             return Ok(());
         }
         if !self.view.is_agreed(OnlineSetting::BackupRetentionSeconds) {

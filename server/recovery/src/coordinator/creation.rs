@@ -165,7 +165,7 @@ impl Coordinator {
         let has_store =
             |broker: &BrokerId| Some(self.view.settings_of(*broker)?.get("document-store")? == "set");
         let is_used = self.view.catalog().placement().brokers().iter().any(|it| has_store(it) == Some(true));
-        let leader = self.view.leaders().leader(PartitionId::FIRST).map(|(broker, _)| broker);
+        let leader = self.view.leaders().leader(PartitionId::CATALOG).map(|(broker, _)| broker);
         match leader.filter(|leader| is_used && has_store(leader) == Some(false)) {
             Some(leader) => Err(BackupError::Local(format!(
                 "broker {leader} leads partition 1 and has no --document-store, so the backup would lack the documents"

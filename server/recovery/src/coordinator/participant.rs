@@ -14,9 +14,8 @@ use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_core::background;
 use tidemill_core::background::locked;
-use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
-use tidemill_core::io::{BackendChoice, Files, open_io};
+use tidemill_core::io::{Files, RealFiles};
 use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
 use tidemill_directory::DataDirectory;
@@ -61,8 +60,7 @@ pub struct Participant {
 }
 
 impl Participant {
-    /// # Errors
-    /// File I/O cannot be initialized.
+    /// Creates a participant without an upload.
     pub fn new(
         settings: Option<StoreSettings>,
         shards: Vec<OrderSender>,
@@ -71,14 +69,11 @@ impl Participant {
         history: HistoryBackup,
         documents: MaybeDocuments,
         clock: Clock,
-    ) -> Result<Self, Fatal> {
-        let (io, _) = open_io(BackendChoice::Portable, 1)
-            .map_err(|error| Fatal::new(ExitCode::Machine, format!("cannot initialize file I/O: {error}")))?;
-        let files = io.files();
-        Ok(Self {
+    ) -> Self {
+        Self {
             settings,
             shards,
-            files,
+            files: Arc::new(RealFiles),
             directory,
             view,
             journals,
@@ -86,7 +81,7 @@ impl Participant {
             history,
             documents,
             upload: Mutex::default(),
-        })
+        }
     }
 
     pub(super) fn open_store(&self) -> Result<Arc<Store>, BackupError> {

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use tidemill_core::io::sim::SimRandom;
+use tidemill_core::random::Random;
 
 use super::{WAREHOUSES, checksum};
 
@@ -25,7 +25,7 @@ pub struct Order {
 /// The orders through which a run cycles.
 pub fn orders() -> &'static [Order] {
     static ORDERS: LazyLock<Vec<Order>> = LazyLock::new(|| {
-        let mut generator = Generator { random: SimRandom::new(1), vocabulary: Vec::new() };
+        let mut generator = Generator { random: Random::new(1), vocabulary: Vec::new() };
         generator.vocabulary = (0..VOCABULARY_SIZE).map(|_| generator.word()).collect();
         (0..ORDER_COUNT).map(|_| generator.order()).collect()
     });
@@ -33,7 +33,7 @@ pub fn orders() -> &'static [Order] {
 }
 
 struct Generator {
-    random: SimRandom,
+    random: Random,
     vocabulary: Vec<String>,
 }
 

@@ -2,6 +2,7 @@
 
 use tidemill_cluster::bootstrap::BootstrapRecord;
 use tidemill_cluster::{ReplicaPlacement, Topic};
+use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::io::sim::SimDisk;
 use tidemill_core::level::Level;
@@ -35,7 +36,8 @@ impl World {
     /// # Errors
     /// The step fails without an injected reason.
     pub fn run_reconciler(&mut self, host: usize) -> Result<(), String> {
-        let Host { process: Some(process), site, disk, sinks, io_error_asked, .. } = &mut self.hosts[host]
+        let Host { process: Some(process), site, disk, sinks, has_injected_io_error, .. } =
+            &mut self.hosts[host]
         else {
             return Ok(());
         };
@@ -57,7 +59,9 @@ impl World {
         };
         let progress = match process.reconciler.step(&mut machine) {
             // An injected I/O error has hit the replica while it was opened. The reconciler tries again.
-            Err(ShardError::Open(..)) if *io_error_asked => Progress::Idle,
+            Err(ShardError::Open(_, Fatal { code: ExitCode::IoFailure, .. })) if *has_injected_io_error => {
+                Progress::Idle
+            }
             progress => progress.map_err(|error| format!("machine {host}: {error}"))?,
         };
         let pause_ms_max = if progress == Progress::Idle { 100 } else { 20 };

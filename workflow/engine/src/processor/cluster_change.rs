@@ -12,14 +12,12 @@ use crate::context::{Context, Outcome};
 use crate::limits::{ROSTERS_MAX, TOPICS_MAX};
 use crate::state::FIRST_ROSTER;
 
-/// The partition that has the catalog of topics and brokers.
-pub const CATALOG_PARTITION: PartitionId = PartitionId::FIRST;
-
-/// The rejection of a command about the cluster on another partition than [`CATALOG_PARTITION`].
+/// The rejection of a command about the cluster on another partition than [`PartitionId::CATALOG`].
 pub fn catalog_error(context: &Context<'_, '_, '_>) -> Option<(RejectionType, String)> {
-    (context.config.partition_id != CATALOG_PARTITION).then(|| {
+    (context.config.partition_id != PartitionId::CATALOG).then(|| {
         let reason = format!(
-            "Expected to change the cluster on partition {CATALOG_PARTITION}, which keeps the catalog"
+            "Expected to change the cluster on partition {}, which keeps the catalog",
+            PartitionId::CATALOG
         );
         (RejectionType::InvalidState, reason)
     })

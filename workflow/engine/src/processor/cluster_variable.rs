@@ -7,12 +7,12 @@
 
 use std::ops::Range;
 
+use tidemill_base::ids::PartitionId;
 use tidemill_record::value::{ClusterVariableValue, Value};
 use tidemill_record::{
     ClusterVariableIntent, ClusterVariableScope as Scope, Intent, ListBuffer, RejectionType, ValueType,
 };
 
-use super::cluster_change::CATALOG_PARTITION;
 use super::{Processor, decode};
 use crate::behavior::distribute;
 use crate::context::{Context, Outcome};
@@ -95,7 +95,7 @@ fn check(
     let (intent, state) = (context.header.intent, &*context.state);
     let is_creation = intent == ClusterVariableIntent::Create.into();
     let source =
-        if variable.scope == Scope::Global { CATALOG_PARTITION } else { context.config.first_partition };
+        if variable.scope == Scope::Global { PartitionId::CATALOG } else { context.config.first_partition };
     if context.config.partition_id != source {
         return Err((
             RejectionType::InvalidState,

@@ -8,6 +8,7 @@
 
 use std::ops::Range;
 
+use tidemill_base::ids::PartitionId;
 use tidemill_base::level::Level;
 use tidemill_record::value::{GlobalListenerBatchValue, GlobalListenerValue, Value};
 use tidemill_record::{
@@ -15,7 +16,6 @@ use tidemill_record::{
     ValueType,
 };
 
-use super::cluster_change::CATALOG_PARTITION;
 use super::decode;
 use crate::behavior::{distribute, global_listeners};
 use crate::context::{Context, Outcome};
@@ -102,7 +102,7 @@ fn check(
 fn store_and_distribute(context: &mut Context<'_, '_, '_>, batch: &GlobalListenerBatchValue<'_>) {
     let key = context.next_key();
     let written = context.event(key, ValueType::GlobalListenerBatch, BatchIntent::Configured, batch);
-    if context.level >= Level::RELEASE_0_4 && context.config.partition_id == CATALOG_PARTITION {
+    if context.level >= Level::RELEASE_0_4 && context.config.partition_id == PartitionId::CATALOG {
         distribute::to_all_topics(context, key, CONFIGURE, batch, written);
     } else {
         distribute::command(context, key, CONFIGURE, batch, written);

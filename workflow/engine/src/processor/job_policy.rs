@@ -4,11 +4,12 @@
 //! the topic, and the client gets its response when all of them enforce it. A list has the key of its change, so a command that
 //! arrives late or twice never replaces a newer list.
 
+use tidemill_base::ids::PartitionId;
 use tidemill_record::frame::encoded;
 use tidemill_record::value::{JOB_POLICY_ENTRIES, JobPolicy, JobPolicyValue, JobSetting, Value};
 use tidemill_record::{Intent, JobPolicyIntent, ListBuffer, RejectionType, ValueType, serde_json};
 
-use super::cluster_change::{CATALOG_PARTITION, catalog_error};
+use super::cluster_change::catalog_error;
 use super::{Processor, decode, metadata};
 use crate::behavior::distribute;
 use crate::context::{Context, Outcome, Rejected};
@@ -257,7 +258,7 @@ pub fn store_list(context: &mut Context<'_, '_, '_>, list: &JobPolicyValue<'_>) 
 
 /// Starts the accounting of all limits again, because a purge or a recovery has removed some of this partition's records.
 pub fn restart_limits(context: &mut Context<'_, '_, '_>) {
-    if context.config.partition_id == CATALOG_PARTITION {
+    if context.config.partition_id == PartitionId::CATALOG {
         // Its unacknowledged lists for other topics may be lost too.
         renew_limits(context, None);
     } else if !context.state.job_policies.is_empty() {
@@ -267,7 +268,7 @@ pub fn restart_limits(context: &mut Context<'_, '_, '_>) {
         };
         distribute::to_partition(
             context,
-            CATALOG_PARTITION.into(),
+            PartitionId::CATALOG.into(),
             (VALUE_TYPE, JobPolicyIntent::Renew.into()),
             &command,
         );

@@ -1,12 +1,13 @@
 //! METADATA PUT: replaces an entry of the metadata store if it still has the expected revision. Repeating a command is
 //! therefore safe. The engine also writes some entries itself.
 
+use tidemill_base::ids::PartitionId;
 use tidemill_base::level::Level;
 use tidemill_record::limits::{METADATA_ENTRY_BYTES_MAX, METADATA_STORE_BYTES_MAX};
 use tidemill_record::value::{MetadataValue, RECOVERY_ENTRY, claims_entry};
 use tidemill_record::{MetadataIntent, RejectionType, ValueType};
 
-use super::cluster_change::{CATALOG_PARTITION, catalog_error};
+use super::cluster_change::catalog_error;
 use super::decode;
 use crate::context::{Context, Outcome};
 use crate::table::{AnyTable, Registry};
@@ -61,7 +62,7 @@ pub(super) fn invite_claims(context: &mut Context<'_, '_, '_>, first_partition: 
 /// Records a restore or forced recovery. Brokers may know revisions that the log has lost, so the revision skips ahead
 /// as far as the keys have.
 pub(super) fn record_recovery(context: &mut Context<'_, '_, '_>) {
-    if context.level >= Level::RELEASE_0_4 && context.config.partition_id == CATALOG_PARTITION {
+    if context.level >= Level::RELEASE_0_4 && context.config.partition_id == PartitionId::CATALOG {
         let revision = context.keys.last().max(context.state.metadata_revision() + 1);
         let time_ms = context.keys.now_ms().to_string();
         store(context, MetadataValue { name: RECOVERY_ENTRY, revision, content: &time_ms });

@@ -1,11 +1,11 @@
 //! TOPIC CREATE: creates a topic with the next free partitions. Partition 1 processes it, because it has the catalog. A
 //! repeated command gets the same answer. Another topic with the same name is rejected.
 
+use tidemill_base::ids::PartitionId;
 use tidemill_base::level::Level;
 use tidemill_record::value::TopicValue;
 use tidemill_record::{RejectionType, TopicIntent, TopicStage, ValueType};
 
-use super::cluster_change::CATALOG_PARTITION;
 use super::decode;
 use crate::context::{Context, Outcome, Rejected};
 use crate::growth::coordinator::ranges_of;
@@ -91,9 +91,11 @@ fn description(topic: &TopicValue<'_>) -> String {
 
 fn check(context: &Context<'_, '_, '_>, value: &TopicValue<'_>) -> Result<(), (RejectionType, String)> {
     let invalid = |reason: String| Err((RejectionType::InvalidArgument, reason));
-    if context.config.partition_id != CATALOG_PARTITION {
-        let reason =
-            format!("Expected to create a topic on partition {CATALOG_PARTITION}, which keeps the catalog");
+    if context.config.partition_id != PartitionId::CATALOG {
+        let reason = format!(
+            "Expected to create a topic on partition {}, which keeps the catalog",
+            PartitionId::CATALOG
+        );
         return Err((RejectionType::InvalidState, reason));
     }
     let has_valid_characters =

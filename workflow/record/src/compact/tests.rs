@@ -1,6 +1,6 @@
 //! Round trips, sizes and corrupt input of compact entries.
 
-use tidemill_base::random::SimRandom;
+use tidemill_base::random::Random;
 
 use super::*;
 use crate::value::{ProcessInstanceCreationValue, Value, VariableValue};
@@ -36,7 +36,7 @@ fn round_trip(compactor: &mut Compactor, plain: &[u8]) -> Vec<u8> {
 }
 
 /// Records with arbitrary headers, whose bodies mix new bytes, runs and parts of earlier records.
-fn random_records(random: &mut SimRandom) -> Vec<u8> {
+fn random_records(random: &mut Random) -> Vec<u8> {
     let (mut plain, mut header) = (Vec::new(), HEADER);
     for _ in 0..random.below(12) {
         let RecordHeader { position, key, source_position, timestamp, operation_reference, .. } = &mut header;
@@ -64,14 +64,14 @@ fn random_records(random: &mut SimRandom) -> Vec<u8> {
 
 #[test]
 fn random_entries_expand_to_their_records() {
-    let (mut random, mut compactor) = (SimRandom::new(1), Compactor::default());
+    let (mut random, mut compactor) = (Random::new(1), Compactor::default());
     let entries = (0..5_000).map(|_| round_trip(&mut compactor, &random_records(&mut random)));
     assert!(entries.filter(|entry| entry.starts_with(&MAGIC)).count() > 4_000);
 }
 
 #[test]
 fn corrupt_entries_do_not_panic_and_truncated_ones_are_malformed() {
-    let mut random = SimRandom::new(2);
+    let mut random = Random::new(2);
     for _ in 0..5_000 {
         let mut entry = round_trip(&mut Compactor::default(), &random_records(&mut random));
         if entry.starts_with(&MAGIC) {
@@ -111,7 +111,7 @@ fn the_format_is_stable() {
 
 #[test]
 fn variables_are_stored_once() {
-    let mut random = SimRandom::new(3);
+    let mut random = Random::new(3);
     for (variable_count, item_count) in [(1, 200), (8, 20), (40, 4), (5, 10_000), (300, 100)] {
         let mut item = || format!(r#"{{"description":"the same words","id":"{:x}"}}"#, random.next_u64());
         let mut value = || (0..item_count).map(|_| item()).collect::<Vec<_>>().join(",");

@@ -1,19 +1,19 @@
 //! Compares the conversions with serde_json and with a naive printer, on random and on corrupted values.
 
 use serde_json::Value;
-use tidemill_base::random::SimRandom;
+use tidemill_base::random::Random;
 
 use crate::json::{print_float, put_json_value};
 use crate::message_pack::{Reader, Token, is_well_formed};
 use crate::{Field, json_length, json_to_message_pack, message_pack_to_json};
 
-fn random_text(random: &mut SimRandom) -> String {
+fn random_text(random: &mut Random) -> String {
     let special = ['"', '\\', '\'', '\n', '\0', '\u{1f}', '\u{7f}', 'ä', '漢', '😀', ' ', ',', '}'];
     let length = [8, 40, 40, 300][random.below(4) as usize];
     (0..random.below(length)).map(|_| *special.get(random.below(400) as usize).unwrap_or(&'x')).collect()
 }
 
-fn random_value(random: &mut SimRandom, depth: u64) -> Value {
+fn random_value(random: &mut Random, depth: u64) -> Value {
     let number = random.next_u64() >> random.below(64);
     match random.below(if depth == 0 { 8 } else { 8 + 4 * depth }) {
         0 => [Value::Null, true.into(), false.into()][random.below(3) as usize].clone(),
@@ -79,7 +79,7 @@ fn check_readers(bytes: &[u8]) {
 
 #[test]
 fn random_values_are_converted_in_both_directions() {
-    let mut random = SimRandom::new(1);
+    let mut random = Random::new(1);
     for _ in 0..1_000 {
         let (value, mut expected) = (random_value(&mut random, 2), Vec::new());
         assert!(put_json_value(&value, &mut expected));
@@ -99,10 +99,9 @@ fn random_values_are_converted_in_both_directions() {
 /// The fast paths are not taken near the end of the text.
 #[test]
 fn trailing_space_does_not_change_the_result() {
-    let (mut random, alphabet) = (SimRandom::new(2), b"00012359..eE-+,\"\"'\\\t]");
+    let (mut random, alphabet) = (Random::new(2), b"00012359..eE-+,\"\"'\\\t]");
     for _ in 0..50_000 {
-        let pick =
-            |random: &mut SimRandom| char::from(alphabet[random.below(alphabet.len() as u64) as usize]);
+        let pick = |random: &mut Random| char::from(alphabet[random.below(alphabet.len() as u64) as usize]);
         let text = format!("[{}]\n!", (0..random.below(8)).map(|_| pick(&mut random)).collect::<String>());
         let [slow, fast] = [0, 40].map(|spaces| {
             let mut bytes = Vec::new();

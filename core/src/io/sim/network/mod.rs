@@ -22,8 +22,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::SimRandom;
 use super::time::SimTime;
+use crate::random::Random;
 use connection::Connection;
 use operations::NetworkOperation;
 use socket::Role;
@@ -93,7 +93,7 @@ pub type Relay = Box<dyn FnMut(u64, &[u8]) -> Vec<u8> + Send>;
 #[derive(Default)]
 pub(super) struct NetworkState {
     relay: Option<Relay>,
-    random: SimRandom,
+    random: Random,
     time: SimTime,
     rates: NetworkRates,
     counts: NetworkCounts,
@@ -127,7 +127,7 @@ impl SimNetwork {
     /// A network whose random choices follow from `seed`. Its disks must use the same `time`.
     pub fn new(seed: u64, time: SimTime) -> Self {
         Self(Arc::new(Mutex::new(NetworkState {
-            random: SimRandom::new(seed),
+            random: Random::new(seed),
             time,
             next_id: 1,
             next_port: 32_768,

@@ -17,7 +17,7 @@ use super::open_requests::{OpenRequest, Outcome};
 use super::shard_link::{RESERVED, SendError};
 use super::{Attempt, JobFilter, PendingRequests, Refusal, Reply};
 use crate::commands::{ActivateJobs, Command, Header, Lane, put_value};
-use crate::route::{CATALOG_PARTITION, Route};
+use crate::route::Route;
 use crate::{ApiError, CallOptions, RequestContext, error};
 
 impl PendingRequests {
@@ -146,7 +146,7 @@ impl PendingRequests {
                 });
             }
             Route::Deployment => known.topic.first(),
-            Route::Catalog => CATALOG_PARTITION,
+            Route::Catalog => PartitionId::CATALOG,
             Route::Partition(id) => id,
             Route::IdempotencyKey(hash) => known.topic.business_id_partition(hash),
             Route::Correlation(hash) => {

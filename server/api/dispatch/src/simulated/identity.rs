@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tidemill_cluster::TopicDirectory;
+use tidemill_core::ids::PartitionId;
 use tidemill_identity::replication::{Store, StoreError};
 use tokio::sync::{mpsc, oneshot};
 
@@ -11,7 +12,6 @@ use super::{CallId, CallResult, ClientCall, Reply, SimulatedGateway};
 use crate::commands::Command;
 use crate::error::shutting_down;
 use crate::identity_store::{StoreGateway, unavailable};
-use crate::route::CATALOG_PARTITION;
 use crate::{ApiError, IdentityStore, QueryResponse};
 
 type Responder = oneshot::Sender<CallResult>;
@@ -88,7 +88,7 @@ impl StoreGateway for Connection {
     }
 
     async fn read(&self, frame: Vec<u8>) -> Result<QueryResponse, StoreError> {
-        let request = ClientCall::Query(frame, CATALOG_PARTITION);
+        let request = ClientCall::Query(frame, PartitionId::CATALOG);
         match self.request(request).await.map_err(unavailable)? {
             Reply::Query(response) => Ok(response),
             Reply::Event(_) => unreachable!("a query has no event"),

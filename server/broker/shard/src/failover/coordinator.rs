@@ -11,7 +11,7 @@ use tidemill_net::limits::BACK_OFF_NS_MAX;
 use tidemill_partition::{FailoverVerdict, ReplicaReport, judge_failover};
 
 use super::status::{PartitionAction, PartitionPlan};
-use super::{CATALOG_PARTITION, FailoverHandle, FailoverPhase, FailoverStatus, Message, QueryId};
+use super::{FailoverHandle, FailoverPhase, FailoverStatus, Message, QueryId};
 use crate::partition_moves::POLL_INTERVAL_NS;
 
 /// The lost zone must be silent for this many rounds. A report counts for as long.
@@ -210,7 +210,7 @@ fn plan(
     skip_unsafe: bool,
 ) -> Result<Vec<PartitionPlan>, String> {
     let plan_one = |(&partition, verdict): (&PartitionId, &FailoverVerdict)| {
-        let can_skip = partition != CATALOG_PARTITION;
+        let can_skip = partition != PartitionId::CATALOG;
         let (action, survivors, reason) = match verdict.clone() {
             FailoverVerdict::HasQuorum(survivors) => (PartitionAction::Continue, survivors, None),
             FailoverVerdict::FailOver(order) => (PartitionAction::FailOver, order.survivors, None),

@@ -13,7 +13,6 @@ use tidemill_core::shard::Context;
 use tidemill_partition::{FailoverOrder, ReplicaReport};
 
 use super::BrokerShard;
-use super::topics::CATALOG_PARTITION;
 pub(super) use coordinator::Coordinator;
 pub use status::{FailoverHandle, FailoverPhase, FailoverRequest, FailoverStatus};
 
@@ -107,7 +106,7 @@ impl BrokerShard {
                 let is_held = || PartitionId::new(partition).is_some_and(|id| self.view.map().is_held(id));
                 let report = report.or_else(|| (!is_held()).then(ReplicaReport::default));
                 let response = Message::Response { id, partition, report };
-                self.send_failover_message(context, from, CATALOG_PARTITION.get(), &response);
+                self.send_failover_message(context, from, PartitionId::CATALOG.get(), &response);
             }
             Ok(Message::Response { id, partition, report }) => {
                 if let Some(coordinator) =

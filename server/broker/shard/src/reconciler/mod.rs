@@ -137,7 +137,7 @@ pub fn engine_config(view: &ClusterView, partition: PartitionId) -> EngineConfig
 
 /// Whether partition 1 was ever restored or forced; `None` while it has had no known leader.
 pub fn is_recovered(view: &ClusterView) -> Option<bool> {
-    view.leaders().leader(PartitionId::FIRST).map(|(_, term)| generation_of(Term::new(term)) > 0)
+    view.leaders().leader(PartitionId::CATALOG).map(|(_, term)| generation_of(Term::new(term)) > 0)
 }
 
 /// The partitions whose files a broker deletes at startup.
@@ -272,7 +272,7 @@ impl Reconciler {
         let is_old = |broker: BrokerId| {
             self.view.is_reachable_broker(broker) && self.view.known_level(broker) < Level::RELEASE_0_4
         };
-        self.view.leads_elsewhere(PartitionId::FIRST).is_some_and(is_old)
+        self.view.leads_elsewhere(PartitionId::CATALOG).is_some_and(is_old)
     }
 
     fn store_placement(
@@ -381,12 +381,12 @@ impl Reconciler {
     fn take_opened(&mut self, environment: &mut impl Environment) -> Result<(), ShardError> {
         while let Some(entry) = self.opening.first_entry() {
             let opened = match entry.get().try_recv() {
-                Ok(opened) => opened.map_err(|fatal| fatal.reason),
-                Err(TryRecvError::Disconnected) => Err("its shard has stopped".to_owned()),
+                Ok(opened) => opened.map_err(|fatal| ShardError::Open(*entry.key(), fatal)),
+                Err(TryRecvError::Disconnected) => Err(ShardError::Stopped),
                 Err(TryRecvError::Empty) => break,
             };
             let (partition, _) = entry.remove_entry();
-            let OpenedLog { journal, hold } = opened.map_err(|reason| ShardError::Open(partition, reason))?;
+            let OpenedLog { journal, hold } = opened?;
             self.open.insert(partition);
             self.bootstrap.existing.insert(partition);
             environment.attach(partition, journal);

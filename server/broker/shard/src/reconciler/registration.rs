@@ -23,7 +23,7 @@ impl Reconciler {
         if now_ns >= self.next_put_ns {
             self.next_put_ns = now_ns + METADATA_RESEND_INTERVAL.as_nanos() as u64;
             environment
-                .send(self.view.map().shard_of(PartitionId::FIRST), ShardOrder::PutMetadata(command))?;
+                .send(self.view.map().shard_of(PartitionId::CATALOG), ShardOrder::PutMetadata(command))?;
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 //! a replica becomes an initial member, none of its earlier disks was ever part of a majority.
 
 use super::*;
-use tidemill_core::io::sim::SimRandom;
+use tidemill_core::random::Random;
 
 struct Replica {
     status: ReplicaStatus,
@@ -11,7 +11,7 @@ struct Replica {
 }
 
 struct World {
-    rng: SimRandom,
+    rng: Random,
     replicas: Vec<Replica>,
     /// The messages in flight, each with its sender and recipient.
     network: Vec<(usize, usize, BootstrapMessage)>,
@@ -27,7 +27,7 @@ fn id(at: usize) -> NodeId {
 impl World {
     fn new(seed: u64, count: usize) -> Self {
         let mut world = Self {
-            rng: SimRandom::new(seed),
+            rng: Random::new(seed),
             replicas: Vec::new(),
             network: Vec::new(),
             next_disk: 1,

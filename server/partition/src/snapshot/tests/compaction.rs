@@ -2,7 +2,8 @@
 
 use std::sync::LazyLock;
 
-use tidemill_core::io::sim::{SimDisk, SimRandom, SimTime};
+use tidemill_core::io::sim::{SimDisk, SimTime};
+use tidemill_core::random::Random;
 
 use super::node::{Node, Recording, Setup};
 
@@ -16,7 +17,7 @@ fn spare_bytes(node: &Node<'_>) -> u64 {
 fn check_spare_segments_are_deleted(end: impl FnOnce(&mut Node<'_>, &SimTime)) {
     static INPUT: LazyLock<Recording> = LazyLock::new(|| Recording::new(3, 3_000));
     let input = &*INPUT;
-    let (mut random, time) = (SimRandom::new(1), SimTime::new());
+    let (mut random, time) = (Random::new(1), SimTime::new());
     let mut setup = Setup::new(&mut random);
     setup.settings.log_bytes = 8 * setup.options.segment_bytes_max;
     let disk = SimDisk::with_time(1, time.clone());

@@ -1,7 +1,8 @@
 //! Injects a crash at every I/O operation of writing, verifying, renaming and deleting snapshots, and of log
 //! compaction.
 
-use tidemill_core::io::sim::{SimDisk, SimRandom};
+use tidemill_core::io::sim::SimDisk;
+use tidemill_core::random::Random;
 
 use super::node::{Node, Recording, Setup};
 
@@ -16,7 +17,7 @@ struct Counts {
 
 /// Crashes at operation `crash_at`, restarts, and runs to the end. Returns false if the run ends before the crash.
 fn crash_once(seed: u64, crash_at: u64, input: &Recording, counts: &mut Counts) -> bool {
-    let mut random = SimRandom::new(seed);
+    let mut random = Random::new(seed);
     let setup = Setup::new(&mut random);
     let disk = SimDisk::new(random.next_u64());
     disk.crash_at(crash_at);

@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use tidemill_core::exit::ExitCode;
-use tidemill_core::io::sim::{Fault, SimDisk, SimRandom};
+use tidemill_core::io::sim::{Fault, SimDisk};
+use tidemill_core::random::Random;
 
 use super::node::{IDENTITY, Node, Recording, Setup, directory};
 use crate::snapshot::LoadAhead;
@@ -11,7 +12,7 @@ use crate::snapshot::read::{load, verify};
 
 /// Returns a disk after a complete run that took at least two snapshots, and the setup of that run.
 fn completed_run(seed: u64, input: &Recording) -> (SimDisk, Setup) {
-    let mut random = SimRandom::new(seed);
+    let mut random = Random::new(seed);
     let mut setup = Setup::new(&mut random);
     setup.settings.log_bytes = 25_000;
     let disk = SimDisk::new(random.next_u64());
@@ -66,7 +67,7 @@ fn a_preloaded_snapshot_is_used_only_once() {
 #[test]
 fn frequent_restarts_leave_a_short_log() {
     let input = Recording::new(30, 60);
-    let mut random = SimRandom::new(1);
+    let mut random = Random::new(1);
     let mut setup = Setup::new(&mut random);
     setup.settings.log_bytes = 100_000;
     let disk = SimDisk::new(1);
@@ -81,7 +82,7 @@ fn frequent_restarts_leave_a_short_log() {
 #[test]
 fn a_damaged_newest_one_gives_way_to_the_one_before() {
     let input = Recording::new(31, 150);
-    let mut random = SimRandom::new(31);
+    let mut random = Random::new(31);
     for _ in 0..25 {
         let (disk, setup) = completed_run(7, &input);
         let [older, newest] = snapshots(&disk).try_into().expect("two are kept");
@@ -109,7 +110,7 @@ fn a_damaged_newest_one_gives_way_to_the_one_before() {
 fn both_damaged_is_told_unless_the_log_is_whole() {
     let input = Recording::new(33, 150);
     for is_compacted in [true, false] {
-        let mut random = SimRandom::new(3);
+        let mut random = Random::new(3);
         let mut setup = Setup::new(&mut random);
         setup.settings.log_bytes = 25_000;
         setup.settings.retention_bytes = if is_compacted { 0 } else { u64::MAX };
@@ -139,7 +140,7 @@ fn both_damaged_is_told_unless_the_log_is_whole() {
 fn a_full_or_failing_disk_fails_only_the_snapshot() {
     let input = Recording::new(35, 150);
     for seed in 0..24 {
-        let mut random = SimRandom::new(seed);
+        let mut random = Random::new(seed);
         let mut setup = Setup::new(&mut random);
         setup.settings.log_bytes = u64::MAX;
         let disk = SimDisk::new(seed);
@@ -163,7 +164,7 @@ fn a_full_or_failing_disk_fails_only_the_snapshot() {
 fn rolling_back_the_entry_of_a_snapshot_aborts_it() {
     let input = Recording::new(37, 120);
     for turns in 0..30 {
-        let mut random = SimRandom::new(turns);
+        let mut random = Random::new(turns);
         let mut setup = Setup::new(&mut random);
         setup.settings.log_bytes = u64::MAX;
         let disk = SimDisk::new(turns);
@@ -229,7 +230,7 @@ fn mutated_files_fail_to_load_or_load_correctly() {
     let path = snapshots(&disk).pop().expect("kept");
     let index = index_of(&path);
     let good = disk.content(&path).expect("the file exists");
-    let mut random = SimRandom::new(1);
+    let mut random = Random::new(1);
     let mut refused = 0;
     for _ in 0..400 {
         let mut bytes = good.clone();

@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use tidemill_core::io::sim::{SimDisk, SimRandom};
+use tidemill_core::io::sim::SimDisk;
 use tidemill_core::io::{Files, OpenOptions};
+use tidemill_core::random::Random;
 
 use super::node::{IDENTITY, Node, Recording, Setup, directory};
 use crate::snapshot::export::Export;
@@ -13,7 +14,7 @@ use crate::spill::{BlockingSpill, SpillFiles, SpillSettings};
 
 #[test]
 fn an_export_is_a_full_snapshot_in_whatever_order_it_is_read() {
-    let (input, mut random, disk) = (Recording::new(5, 300), SimRandom::new(1), SimDisk::new(1));
+    let (input, mut random, disk) = (Recording::new(5, 300), Random::new(1), SimDisk::new(1));
     let mut setup = Setup::new(&mut random);
     (setup.settings.log_bytes, setup.settings.slice_bytes) = (u64::MAX, 2_000);
     let mut node = Node::open(&disk, &setup, &input).unwrap();

@@ -5,14 +5,15 @@ use std::path::{Path, PathBuf};
 
 use tidemill_core::exit::Fatal;
 use tidemill_core::ids::Term;
-use tidemill_core::io::sim::{SimDisk, SimIo, SimRandom};
+use tidemill_core::io::sim::{SimDisk, SimIo};
 use tidemill_core::io::{Io, Token};
+use tidemill_core::random::Random;
 use tidemill_engine::{Engine, EngineConfig};
 use tidemill_journal::{AppendError, Identity, Journal, Options};
 
 use super::workload::harness::Harness;
 use super::workload::random_commands::{FILES, step};
-use super::workload::random_numbers::Random;
+use super::workload::random_numbers;
 use crate::snapshot::{
     CheckpointSettings, Helper, LoadedPartition, SnapshotPoint, SnapshotSettings, Snapshots, load_partition,
 };
@@ -33,7 +34,7 @@ impl Recording {
         let mut harness = Harness::new();
         // Deploy only a few models, so that the first entry and the snapshots are not much larger than other entries.
         harness.deploy(&FILES[..18]);
-        let mut random = Random::new(seed);
+        let mut random = random_numbers::Random::new(seed);
         while harness.log.len() < length {
             step(&mut harness, &mut random);
         }
@@ -61,7 +62,7 @@ pub struct Setup {
 }
 
 impl Setup {
-    pub fn new(random: &mut SimRandom) -> Self {
+    pub fn new(random: &mut Random) -> Self {
         let mut options = Options::new(IDENTITY, Token::new(0, 0));
         options.segment_bytes_min = 64 * 1024;
         options.segment_bytes_max = 64 * 1024;
@@ -218,7 +219,7 @@ impl<'a> Node<'a> {
     }
 
     /// Runs until entry `until` is durable and no I/O is in flight. Returns false if the disk crashed.
-    pub fn run_until(&mut self, random: &mut SimRandom, until: u64) -> bool {
+    pub fn run_until(&mut self, random: &mut Random, until: u64) -> bool {
         for _ in 0..100_000 {
             let burst = random.below(4);
             for _ in 0..burst {

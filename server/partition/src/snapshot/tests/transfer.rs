@@ -1,6 +1,7 @@
 //! Receives and installs a snapshot, with a crash injected at every I/O operation.
 
-use tidemill_core::io::sim::{SimDisk, SimRandom};
+use tidemill_core::io::sim::SimDisk;
+use tidemill_core::random::Random;
 
 use super::node::{Node, Recording, Setup};
 use crate::snapshot::{ChunkResult, IncomingId, SnapshotMeta};
@@ -9,7 +10,7 @@ const CHUNK_BYTES: usize = 3000;
 
 /// The bytes and the metadata of the snapshot that a leader would send.
 fn sender(input: &Recording) -> (Vec<u8>, SnapshotMeta) {
-    let mut random = SimRandom::new(2);
+    let mut random = Random::new(2);
     let mut setup = Setup::new(&mut random);
     setup.settings.log_bytes = 25_000;
     let disk = SimDisk::new(2);
@@ -24,7 +25,7 @@ fn sender(input: &Recording) -> (Vec<u8>, SnapshotMeta) {
 /// Sends all chunks, some duplicated or out of order, and installs the snapshot. Returns false if the disk crashed.
 fn transfer(
     node: &mut Node<'_>,
-    random: &mut SimRandom,
+    random: &mut Random,
     bytes: &[u8],
     meta: &SnapshotMeta,
 ) -> Result<bool, String> {
@@ -72,7 +73,7 @@ fn receive_once(
     input: &Recording,
     sent: &(Vec<u8>, SnapshotMeta),
 ) -> Option<bool> {
-    let mut random = SimRandom::new(seed);
+    let mut random = Random::new(seed);
     let mut setup = Setup::new(&mut random);
     setup.settings.log_bytes = u64::MAX;
     let disk = SimDisk::new(seed);
@@ -112,7 +113,7 @@ fn receive_once(
 /// Kills the receiver at operation `crash_at`, restarts it, and then cuts the power. Returns whether the restart loaded
 /// the snapshot, or `None` if the installation finished before the kill.
 fn kill_once(seed: u64, crash_at: u64, input: &Recording, sent: &(Vec<u8>, SnapshotMeta)) -> Option<bool> {
-    let mut random = SimRandom::new(5);
+    let mut random = Random::new(5);
     let mut setup = Setup::new(&mut random);
     setup.settings.log_bytes = u64::MAX;
     let disk = SimDisk::new(seed);
@@ -161,7 +162,7 @@ fn a_snapshot_corrupted_in_transit_is_refused() {
     let input = Recording::new(41, 120);
     let (mut bytes, meta) = sender(&input);
     bytes[5000] ^= 4;
-    let mut random = SimRandom::new(3);
+    let mut random = Random::new(3);
     let mut setup = Setup::new(&mut random);
     setup.settings.log_bytes = u64::MAX;
     let disk = SimDisk::new(3);

@@ -13,7 +13,6 @@ use crate::content::{StoredEntry, put_entry};
 use crate::limits::{BASE_COUNT_MAX, LOG_PIECE_BYTES_MAX};
 use crate::manifest::Complete;
 use crate::overview::{complete_backups, is_creating};
-use crate::restore_point::CATALOG_PARTITION;
 use crate::{BackupError, BackupId, Progress, Store};
 
 /// A cluster's backups and archived log, as read from the store.
@@ -227,7 +226,7 @@ impl LogStream {
             encoded.bytes.extend_from_slice(entry.payload());
             encoded.end = Point { index: header.index, chain: header.checksum };
             let entry = StoredEntry::of(&header, entry.payload());
-            if self.identity.partition == CATALOG_PARTITION.get() {
+            if self.identity.partition == PartitionId::CATALOG.get() {
                 entry.for_each_record(|record| encoded.topics.extend(TopicChange::of_record(record)));
             }
             // All records of an entry have the same timestamp.

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use tidemill_core::ids::PartitionId;
 use tidemill_journal::{EntryHeader, Identity, LogPosition, PACKED_HEADER_BYTES};
 
 use super::Mirror;
@@ -10,7 +11,7 @@ use super::mirror::local;
 use crate::archive::{Piece, TopicChange, decode, list_pieces_after};
 use crate::content::StoredEntry;
 use crate::key::hex;
-use crate::restore_point::{CATALOG_PARTITION, is_catalog_event};
+use crate::restore_point::is_catalog_event;
 use crate::{BackupError, Store};
 
 /// The pieces that one update copies per partition and backup, so that all partitions advance together.
@@ -108,7 +109,7 @@ impl LogCopy<'_> {
         entries: &[(EntryHeader, StoredEntry<'_>)],
     ) -> (Vec<CatalogEntry>, Vec<TopicChange>) {
         let (mut catalog, mut topics) = (Vec::new(), Vec::new());
-        for (_, entry) in entries.iter().filter(|_| self.identity.partition == CATALOG_PARTITION.get()) {
+        for (_, entry) in entries.iter().filter(|_| self.identity.partition == PartitionId::CATALOG.get()) {
             let mut time_ms = None;
             entry.for_each_record(|record| {
                 if is_catalog_event(record) {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_json::json;
-use tidemill_core::io::sim::SimRandom as Random;
+use tidemill_core::random::Random;
 
 use super::super::rows::{Entries, document_of, entries_of};
 use super::super::{edited_rows, merge};
