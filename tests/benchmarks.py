@@ -203,6 +203,13 @@ def verdicts() -> None:
             findings.write(verdict := findings.judge())
             expect(verdict == ("failed" if leaking else "passed"), f"{leaking}: {verdict}")
             expect(not leaking or f"{leaking}, broker 0: unbounded growth" in findings.page.read_text(), "the page")
+        for line, expected in (("history", "passed"), ("partitions", "failed")):
+            findings = soak["Findings"](pathlib.Path(name) / "report.html", {}, soak["GROWING_BY_DEFAULT"])
+            findings.charts = {chart: {} for chart in soak["NOISE"]}
+            for minute in range(90):
+                findings.start -= 60
+                findings.record(soak["DISK"], line, 100 + 2 * minute)
+            expect(findings.judge() == expected, f"a growing {line} directory with the default retention")
 
 
 @suite.check("the scaling curve ends at the last core, and clients have their own cores while enough remain")
