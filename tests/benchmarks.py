@@ -148,6 +148,14 @@ def arguments() -> None:
         expect(done.returncode == 2 and reason in done.stderr, f"{words}: {done.returncode}, {done.stderr}")
 
 
+@suite.check("the files of the repository that the benchmark scripts name exist")
+def paths() -> None:
+    listed = subprocess.check_output(["git", "grep", "-ohE", 'ROOT / "[^"{]+"', "bench"], cwd=ROOT, text=True)
+    named = {line.split('"')[1] for line in listed.splitlines()}
+    missing = [path for path in named if not path.startswith(("target", ".cache")) and not (ROOT / path).exists()]
+    expect(named and not missing, missing)
+
+
 @suite.check("a binary that does not start ends the run with what it said")
 def no_start() -> None:
     with tempfile.TemporaryDirectory() as name:

@@ -201,7 +201,7 @@ class Operaton(OnPostgres):
         url = f"jdbc:postgresql://{self.start_postgres()}/postgres?user=postgres"
         orders = []
         if self.options.is_order:
-            orders = [self.order_data(), ROOT / "tools/src/load/order/discount.dmn", self.options.work_ms, self.options.payment_ms]
+            orders = [self.order_data(), ROOT / "tools/load/src/order/discount.dmn", self.options.work_ms, self.options.payment_ms]
         heap = ["-Xms1g", "-Xmx1g", "-XX:+UseParallelGC"]
         self.load_program = JavaLoad(self, self.java("OperatonLoad", url, self.options.history_level, *orders, options=heap))
         self.servers.append(self.load_program.process)

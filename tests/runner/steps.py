@@ -368,7 +368,7 @@ def static_checks() -> Iterator[Step]:
     yield Step("loom", ALL, models, ["install/crates"], environment=loom)
     oracle = ["nice", "cargo", "test", "--locked", "--manifest-path", "raft/oracle/Cargo.toml"]
     yield Step("raft-oracle", RELEASE, oracle, ["install/crates"], environment={"CARGO_TARGET_DIR": str(TARGET / "oracle")})
-    yield Step("benchmark-scripts", ALL, [PYTHON, "-m", "tests.benchmarks"], cores=0.3)
+    yield Step("benchmark-scripts", ALL, [PYTHON, "-m", "tests.benchmarks"], needs=["git"], cores=0.3)
 
 
 def release_checks() -> Iterator[Step]:

@@ -1,6 +1,6 @@
 package main
 
-// The order workload for Temporal, equivalent to tools/src/load/order.
+// The order workload for Temporal, equivalent to tools/load/src/order.
 
 import (
 	"context"

@@ -11,7 +11,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.function.ToLongFunction;
 
-/** The data and the tasks of the order workload, equivalent to tools/src/load/order. */
+/** The data and the tasks of the order workload, equivalent to tools/load/src/order. */
 final class Orders {
     /** {@code receipt} is the expected result, after the ID of the instance. */
     record Order(Map<String, Object> variables, String receipt) {}
