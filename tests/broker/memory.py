@@ -93,12 +93,20 @@ def cancellations():
 def refused_expression():
     with Broker(partitions=1, flags=FLAGS) as broker, Client(broker.grpc) as client:
         deploy(client, "task", TASK)
-        before, anonymous_before = broker.resident_bytes(), broker.resident_bytes("RssAnon")
-        expression = {"expression": "=count(for x in 1..1000000 return {a: x})"}
-        expect_refused("INVALID_ARGUMENT", "64 MiB of memory", broker.post, "expression/evaluation", expression)
+        before = broker.resident_bytes()
+
+        def evaluate():
+            expression = {"expression": "=count(for x in 1..1000000 return {a: x})"}
+            expect_refused("INVALID_ARGUMENT", "64 MiB of memory", broker.post, "expression/evaluation", expression)
+            # The broker returns free memory to the kernel only while it uses more than half of its budget.
+            eventually("free memory", lambda: broker.resident_bytes("RssAnon") <= (BUDGET_MIB << 20) // 2)
+
+        evaluate()
         growth = (broker.resident_bytes("VmHWM") - before) >> 20
         expect(growth <= 1.25 * 64, f"the evaluation took {growth} MiB")
-        eventually("free memory", lambda: broker.resident_bytes("RssAnon") < anonymous_before + (20 << 20))
+        # A leak of a tenth of the limit in each evaluation would add up to more than half of the budget.
+        for _ in range(9):
+            evaluate()
         retry(MEMORY_FULL, client.create, "task")
         return f"{growth} MiB"
 
