@@ -93,13 +93,15 @@ def cancellations():
 def refused_expression():
     with Broker(partitions=1, flags=FLAGS) as broker, Client(broker.grpc) as client:
         deploy(client, "task", TASK)
-        before = broker.resident_bytes()
+        before, anonymous_before = broker.resident_bytes(), broker.resident_bytes("RssAnon")
 
         def evaluate():
+            """Returns how much more anonymous memory the broker has afterwards than at the start."""
             expression = {"expression": "=count(for x in 1..1000000 return {a: x})"}
             expect_refused("INVALID_ARGUMENT", "64 MiB of memory", broker.post, "expression/evaluation", expression)
             # The broker returns free memory to the kernel only while it uses more than half of its budget.
             eventually("free memory", lambda: broker.resident_bytes("RssAnon") <= (BUDGET_MIB << 20) // 2)
+            return broker.resident_bytes("RssAnon") - anonymous_before
 
         evaluate()
         growth = (broker.resident_bytes("VmHWM") - before) >> 20
@@ -107,6 +109,8 @@ def refused_expression():
         # A leak of a tenth of the limit in each evaluation would add up to more than half of the budget.
         for _ in range(9):
             evaluate()
+        # Free memory stays resident only if a release interrupts the deallocation, and the next evaluation reuses it.
+        eventually("an evaluation that retains less than 20 MiB", lambda: evaluate() < 20 << 20)
         retry(MEMORY_FULL, client.create, "task")
         return f"{growth} MiB"
 
