@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
-from tests.harness import eventually  # noqa: E402
+from tests.harness import eventually, pause_process, threads_of  # noqa: E402
 
 Result = dict[str, Any]
 
@@ -40,8 +40,9 @@ def read(pid: int, name: str) -> str:
 def family(pid: int) -> Iterator[int]:
     """A process and its descendants, parents first. Children are looked up after the caller had its parent."""
     yield pid
-    for child in read(pid, f"task/{pid}/children").split():
-        yield from family(int(child))
+    for thread in threads_of(pid):
+        for child in read(pid, f"task/{thread}/children").split():
+            yield from family(int(child))
 
 
 class System:
@@ -54,15 +55,20 @@ class System:
         self.servers: list[subprocess.Popen] = []
         self.clients: list[subprocess.Popen] = []
 
-    def signal(self, number: int) -> None:
+    def pids(self) -> Iterator[int]:
         for process in [*self.clients, *self.servers]:
-            # A parent that stands still has no new children that would go on.
-            for pid in family(process.pid) if process.poll() is None else ():
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(pid, number)
+            if process.poll() is None:
+                yield from family(process.pid)
+
+    def signal(self, number: int) -> None:
+        for pid in self.pids():
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
 
     def pause(self) -> None:
-        self.signal(signal.SIGSTOP)
+        # Each parent has stopped before its children are listed, so none of them is missed.
+        for pid in self.pids():
+            pause_process(pid)
 
     def go_on(self) -> None:
         self.signal(signal.SIGCONT)

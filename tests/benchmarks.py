@@ -8,9 +8,11 @@ import os
 import pathlib
 import random
 import runpy
+import signal
 import subprocess
 import sys
 import tempfile
+import time
 import types
 
 from bench import drift, in_turn, scaling
@@ -32,8 +34,8 @@ class Sleeper(in_turn.System):
         self.clients = [subprocess.Popen(["sleep", "60"], stdout=subprocess.DEVNULL)]
 
     def states(self) -> set[str]:
-        pids = [pid for process in [*self.servers, *self.clients] for pid in in_turn.family(process.pid)]
-        return {in_turn.read(pid, "stat").rpartition(")")[2].split()[0] for pid in pids}
+        # A process that has just exited has no state.
+        return {state for pid in self.pids() for state in in_turn.read(pid, "stat").rpartition(")")[2].split()[:1]}
 
     def until(self, is_still: bool) -> None:
         """All its processes, or none of them. The system takes a moment to stop one."""
@@ -56,6 +58,22 @@ def turns() -> None:
             system.end()
     left = [process for system in systems for process in [*system.servers, *system.clients] if process.poll() is None]
     expect(not left, f"still running: {left}")
+
+
+@suite.check("a pause stops the child of a server that is forking")
+def pause_during_fork() -> None:
+    system = Sleeper("the server")
+    forking = subprocess.Popen(["sh", "-c", "while :; do sleep 600 & kill -KILL $!; wait; done"], start_new_session=True)
+    system.servers.append(forking)
+    try:
+        for _ in range(300):
+            system.pause()
+            eventually(lambda: f"the pause of all processes: {system.states()}", lambda: system.states() <= {"T", "Z"})
+            system.go_on()
+            time.sleep(random.random() / 1000)
+    finally:
+        os.killpg(forking.pid, signal.SIGKILL)
+        system.end()
 
 
 def results(name: str, rates: dict[int, float]) -> list[in_turn.Result]:

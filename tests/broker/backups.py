@@ -37,6 +37,7 @@ from tests.harness import (
     expect,
     free_address,
     is_listening,
+    pause_process,
     same,
 )
 
@@ -485,7 +486,7 @@ def bucket_moments():
                     traffic.until(len(traffic.created) + 20)
                     if name == "early":
                         until_logged(broker, wanted[0][1])
-                        there.process.send_signal(signal.SIGSTOP)
+                        pause_process(there.process.pid)
                         traffic.until(len(traffic.created) + 200)
                         there.process.send_signal(signal.SIGCONT)
                 until_logged(broker, wanted[-1][1])

@@ -7,7 +7,7 @@ import sys
 
 from tests.cluster.members import members_of, moves_of, replicas_of
 from tests.cluster.partitions import MESSAGE_WAIT, Orders
-from tests.harness import Cluster, Suite, contains, eventually, same, temporary_directory
+from tests.harness import Cluster, Suite, contains, eventually, retry, same, temporary_directory
 
 suite = Suite("cancellation")
 CANCEL = ["cluster", "change", "--cancel"]
@@ -19,6 +19,20 @@ def wait_until_alive(broker, other):
         return {it["nodeId"]: it["state"] for it in broker.get("/cluster")["brokers"]}
 
     eventually(f"broker {other.node} to be alive", lambda: states().get(other.node) == "ALIVE")
+
+
+def change_and_kill(broker, absent, change):
+    """Starts a change that needs `absent`, which is killed before it can take part."""
+
+    def attempt():
+        absent.resume()
+        wait_until_alive(broker, absent)
+        # Gossip reports the broker as alive for a moment longer. A request that misses that moment has no effect.
+        absent.pause()
+        broker.post("/cluster/change", change)
+
+    retry({"HTTP 409": "is not reachable"}, attempt)
+    absent.kill()
 
 
 def wait_for_stage(broker, stage):
@@ -40,11 +54,7 @@ def dead_broker():
         orders.add(20)
 
         fourth.start()
-        wait_until_alive(first, fourth)
-        # Gossip reports the broker as alive for a moment longer.
-        fourth.pause()
-        first.post("/cluster/change", {"add": [3], "replicationFactor": 4})
-        fourth.kill()
+        change_and_kill(first, fourth, {"add": [3], "replicationFactor": 4})
         eventually("a move that waits for the broker", lambda: "broker 3" in moves_of(second).values())
         plan = second.json(*CANCEL, "--dry-run")
         same((plan["cancelled"], plan["brokers"], members_of(second)), (True, [0, 1, 2], [0, 1, 2, 3]))
@@ -103,10 +113,7 @@ def growth():
             first.run("backup", "create", number)
             orders.add(10)
 
-        # Gossip reports the broker as alive for a moment longer.
-        third.pause()
-        first.post("/cluster/change", {"partitions": 3})
-        third.kill()
+        change_and_kill(first, third, {"partitions": 3})
         wait_for_stage(first, "CREATING")
         cancel_and_check(1, third)
         announce_without_second()

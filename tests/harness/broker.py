@@ -19,6 +19,7 @@ from .errors import DISCONNECTED
 from .http_client import basic
 from .paths import TIDEMILL
 from .ports import free_address
+from .processes import pause_process
 from .waiting import TIMEOUT_SECONDS, eventually
 
 
@@ -167,7 +168,7 @@ class Broker(Api):
         expect(code in (0, -signal.SIGKILL), f"broker {self.node} had already exited with code {code}")
 
     def pause(self) -> None:
-        self.process.send_signal(signal.SIGSTOP)
+        pause_process(self.process.pid)
 
     def resume(self) -> None:
         self.process.send_signal(signal.SIGCONT)

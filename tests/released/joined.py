@@ -6,7 +6,7 @@ import sys
 import tarfile
 
 from tests.broker.documents import Documents
-from tests.cluster.cancellation import CANCEL, wait_for_stage, wait_until_alive
+from tests.cluster.cancellation import CANCEL, change_and_kill, wait_for_stage
 from tests.cluster.joining import strip
 from tests.cluster.members import members_of
 from tests.harness import PROCESSES, Cluster, Suite, contains, same
@@ -36,10 +36,7 @@ def record():
         first.run("topic", "create", "orders", "--partitions", 1)
         first.run("deploy", PROCESS)
         expected = {"key": first.create(PROCESS.stem, {"type": "work"}), "document": Documents(first).upload(b"invoice")}
-        wait_until_alive(first, third)
-        third.pause()
-        first.post("/cluster/change", {"add": [2], "replicationFactor": 3, "partitions": 2})
-        third.kill()
+        change_and_kill(first, third, {"add": [2], "replicationFactor": 3, "partitions": 2})
         wait_for_stage(first, "CREATING")
         first.run(*CANCEL)
         cluster.wait_until_healthy()
