@@ -17,7 +17,8 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
-from tests.harness import eventually, pause_process, threads_of  # noqa: E402
+from tests.harness import eventually  # noqa: E402
+from tests.harness.processes import pause_process, read_proc, stat_of, threads_of  # noqa: E402
 
 Result = dict[str, Any]
 
@@ -29,19 +30,11 @@ class Failed(SystemExit):
     """Why there is no figure. It ends the script unless it is caught."""
 
 
-def read(pid: int, name: str) -> str:
-    """A file of a process; empty for one that has just ended."""
-    try:
-        return pathlib.Path(f"/proc/{pid}/{name}").read_text(encoding="ascii", errors="replace")
-    except (FileNotFoundError, ProcessLookupError):
-        return ""
-
-
 def family(pid: int) -> Iterator[int]:
     """A process and its descendants, parents first. Children are looked up after the caller had its parent."""
     yield pid
     for thread in threads_of(pid):
-        for child in read(pid, f"task/{thread}/children").split():
+        for child in read_proc(pid, f"task/{thread}/children").split():
             yield from family(int(child))
 
 
@@ -78,13 +71,13 @@ class System:
         ticks = 0
         for server in self.servers:
             for pid in family(server.pid):
-                ticks += sum(map(int, read(pid, "stat").rpartition(")")[2].split()[11:15]))
+                ticks += sum(map(int, stat_of(pid)[11:15]))
         return ticks / os.sysconf("SC_CLK_TCK")
 
     def memory_mb(self) -> float:
         """Memory that processes share counts once."""
         lines = (line for server in self.servers for pid in family(server.pid)
-                 for line in read(pid, "smaps_rollup").splitlines())
+                 for line in read_proc(pid, "smaps_rollup").splitlines())
         return round(sum(int(line.split()[1]) for line in lines if line.startswith("Pss:")) / 1024, 1)
 
     def accounted(self, load: Callable[[], Result]) -> Result:

@@ -33,6 +33,7 @@ from in_turn import Failed, Result
 from loaded_broker import ROOT, START_SECONDS_MAX, LoadedBroker
 
 from tests.harness import RESOURCE_EXHAUSTED, UNAVAILABLE, eventually
+from tests.harness.processes import read_proc
 
 FEW = 10_000
 VARIABLE_BYTES = 580
@@ -127,7 +128,7 @@ class Waiting(LoadedBroker):
 
     def written_bytes(self) -> int:
         """Since its start."""
-        fields = dict(line.split(": ") for line in in_turn.read(self.servers[0].pid, "io").splitlines())
+        fields = dict(line.split(": ") for line in read_proc(self.servers[0].pid, "io").splitlines())
         return int(fields["write_bytes"])
 
     def round(self, seconds: float) -> Result:

@@ -18,6 +18,7 @@ import types
 from bench import drift, in_turn, scaling
 from bench.engines import programs
 from tests.harness import ROOT, Suite, eventually, expect
+from tests.harness.processes import EXITED_STATES, state_of
 
 suite = Suite("benchmarks")
 RATE = in_turn.Figure("rate", lambda result: result["rate"], more_is_better=True)
@@ -34,8 +35,7 @@ class Sleeper(in_turn.System):
         self.clients = [subprocess.Popen(["sleep", "60"], stdout=subprocess.DEVNULL)]
 
     def states(self) -> set[str]:
-        # A process that has just exited has no state.
-        return {state for pid in self.pids() for state in in_turn.read(pid, "stat").rpartition(")")[2].split()[:1]}
+        return {state_of(pid) for process in [*self.servers, *self.clients] for pid in in_turn.family(process.pid)}
 
     def until(self, is_still: bool) -> None:
         """All its processes, or none of them. The system takes a moment to stop one."""
@@ -68,7 +68,7 @@ def pause_during_fork() -> None:
     try:
         for _ in range(300):
             system.pause()
-            eventually(lambda: f"the pause of all processes: {system.states()}", lambda: system.states() <= {"T", "Z"})
+            eventually(lambda: f"the pause of all processes: {system.states()}", lambda: system.states() <= {"T"} | EXITED_STATES)
             system.go_on()
             time.sleep(random.random() / 1000)
     finally:

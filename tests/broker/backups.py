@@ -37,9 +37,9 @@ from tests.harness import (
     expect,
     free_address,
     is_listening,
-    pause_process,
     same,
 )
+from tests.harness.processes import pause_process
 
 suite = Suite("backups")
 PROCESS = PROCESSES / "message_wait.bpmn"

@@ -7,12 +7,12 @@ The effects of commands are checked through the REST API and the records. WORDs 
 
 import json
 import os
-import pathlib
 import random
 import socket
 import sys
 
 from tests.harness import ROOT, TIMEOUT_SECONDS, Broker, Skipped, Suite, eventually, expect, same, tidemill
+from tests.harness.processes import EXITED_STATES, state_of
 
 DECISIONS = ROOT / "tests" / "records" / "scenarios" / "decision_by_tag_1.dmn"
 suite = Suite("cli_commands")
@@ -117,10 +117,7 @@ class World:
 
 
 def is_running(pid):
-    try:
-        return pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(") ", 1)[1][0] != "Z"
-    except OSError:
-        return False
+    return state_of(int(pid)) not in EXITED_STATES
 
 
 @suite.check("a directory is deployed atomically, and again without new versions")

@@ -23,7 +23,6 @@ from .events import Events, check_history
 from .http_client import Http, basic, form_part, multipart
 from .paths import ORDER, PROCESSES, ROOT, TARGET, TIDEMILL, temporary_directory
 from .ports import free_address, free_port, is_listening
-from .processes import pause_process, threads_of
 from .waiting import TIMEOUT_SECONDS, eventually, retry
 
 __all__ = [
@@ -31,6 +30,5 @@ __all__ = [
     "TARGET", "TIDEMILL", "TIMEOUT_SECONDS", "UNAVAILABLE", "Api", "Authority", "Broker", "Cluster", "Events", "Http",
     "Refused", "Skipped", "Suite", "add_user", "basic", "check_history", "contains", "eventually", "expect",
     "expect_refused", "form_part", "free_address", "free_port", "is_listening", "is_optimised", "multipart",
-    "partition_for", "partition_of", "pause_process", "require", "retry", "same", "temporary_directory", "threads_of",
-    "tidemill",
+    "partition_for", "partition_of", "require", "retry", "same", "temporary_directory", "tidemill",
 ]

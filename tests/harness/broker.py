@@ -19,7 +19,7 @@ from .errors import DISCONNECTED
 from .http_client import basic
 from .paths import TIDEMILL
 from .ports import free_address
-from .processes import pause_process
+from .processes import pause_process, stat_of
 from .waiting import TIMEOUT_SECONDS, eventually
 
 
@@ -184,7 +184,7 @@ class Broker(Api):
         return int(Path(f"/proc/{self.process.pid}/status").read_text().split(f"\n{field}:")[1].split()[0]) * 1024
 
     def cpu_seconds(self) -> float:
-        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
+        fields = stat_of(self.process.pid)
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
     def log_in(self, user: str, password: str = PASSWORD) -> None:
