@@ -6,6 +6,7 @@
 use super::cold_file::ColdFile;
 use super::random_numbers::Random;
 use serde_json::Value;
+use std::cell::RefCell;
 use std::collections::HashMap;
 use tidemill_engine::table::Registry;
 use tidemill_engine::{Command, Effect, Effects, Engine, EngineConfig, Processed};
@@ -18,6 +19,11 @@ use tidemill_record::{Intent, RejectionType, SliceOut, ValueType, records};
 pub const START_MS: i64 = 1_700_000_000_000;
 /// As the broker has it.
 const BUFFER_BYTES: usize = 24 << 20;
+
+thread_local! {
+    /// The entry that is being written. Random tests create thousands of harnesses, which share it.
+    static BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; BUFFER_BYTES]);
+}
 
 /// A client command.
 #[derive(Clone, Debug)]
@@ -82,7 +88,6 @@ pub struct Harness {
     pub entry_index: u64,
     /// The effects of the last entry. The buffer is reused.
     effects: Effects,
-    buffer: Vec<u8>,
     request_id: i64,
     /// If set, a random number of leftover commands is processed after each command instead of all.
     pub random_draining: Option<Random>,
@@ -122,7 +127,6 @@ impl Harness {
             config,
             entry_index: 0,
             effects: Effects::default(),
-            buffer: vec![0; BUFFER_BYTES],
             request_id: 0,
             random_draining: None,
             after_entry: None,
@@ -220,7 +224,7 @@ impl Harness {
     pub fn run(&mut self, cause: Cause) -> Processed {
         let index = self.entry_index + 1;
         let (processed, bytes) = loop {
-            let written = self.attempt(&cause, index);
+            let written = BUFFER.with_borrow_mut(|buffer| self.attempt(&cause, index, buffer));
             let missing = self.engine.take_missing();
             if missing.is_empty() {
                 break written;
@@ -257,8 +261,8 @@ impl Harness {
         processed
     }
 
-    fn attempt(&mut self, cause: &Cause, index: u64) -> (Processed, Vec<u8>) {
-        let mut out = SliceOut::new(&mut self.buffer);
+    fn attempt(&mut self, cause: &Cause, index: u64, buffer: &mut [u8]) -> (Processed, Vec<u8>) {
+        let mut out = SliceOut::new(buffer);
         self.effects.clear();
         let processed = match cause {
             Cause::Command(given) => {
