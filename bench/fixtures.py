@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Times the pytest fixture: its start, 100 isolated tests of the sample order, and eight such test processes at once.
 
-    .cache/examples/venv/bin/python bench/fixtures.py
+    target/tools/example-python/bin/python bench/fixtures.py
 
-It needs pytest and Camunda's Python client, which `python3 -m tests.examples.run install python` installs there.
+It needs pytest and Camunda's Python client, which `./test install/example-python` installs there.
 """
 from __future__ import annotations
 

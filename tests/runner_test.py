@@ -7,7 +7,6 @@ import sys
 import tempfile
 
 from tests.harness import Suite, expect
-from tests.runner import rotation
 from tests.runner.main import matching, summarize
 from tests.runner.scheduler import Scheduler
 from tests.runner.step import Step, Tier, with_dependencies
@@ -84,13 +83,13 @@ def optional_data():
     check([shell("true", needs=["no-such-program"])], 1, "0 passed, 1 failed, 0 skipped", is_ci=True, has_shared=False)
 
 
-@suite.check("consecutive rotations run every step, and each runs the crash tests and the stored data")
-def rotations():
+@suite.check("`all` has the crash tests and the stored data, and no random seed")
+def gate():
     steps = all_steps()
-    always, count = matching(steps, ["all"]), max(len(rotation.shares(steps)), len(matching(steps, ["fuzz"])))
-    rotated = {name for number in range(1000, 1000 + count) for name in rotation.select(steps, number)}
-    expect(always | rotated == matching(steps, ["release"]), matching(steps, ["release"]) - always - rotated)
-    expect(matching(steps, ["kills", "crash", "compat"]) <= always, "a crash or compatibility step is rotated")
+    names = matching(steps, ["all"])
+    expect(matching(steps, ["kills", "crash", "compat"]) <= names, "a crash or compatibility step is only in the release tier")
+    random = {step.name for step in steps if "--fresh" in step.command or "random" in step.environment.values()}
+    expect(random and not random & names, random & names)
 
 
 @suite.check("an exclusive step runs alone")

@@ -1,7 +1,7 @@
 """Compares the Kafka sink with a librdkafka producer that sends the same keys and values to the same server.
 
-    python3 -m tests.runner.install kafka
-    .cache/clients/python/venv/bin/python -m bench.sinks.kafka
+    ./test install/kafka
+    target/tools/suites/bin/python -m bench.sinks.kafka
 
 Both write to one topic with one partition, without compression, and wait for all in-sync replicas. The loader has its
 messages in memory, and keeps several requests in flight. See common.py for the method.

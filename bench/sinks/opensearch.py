@@ -3,7 +3,7 @@
     python3 -m bench.sinks.opensearch [--tidemill BINARY] [--instances N] [--rounds N] [--seconds N] [--out FILE]
 
 Both write the same documents under the same templates, with one request of 1,000 documents at a time. The sink's time
-includes the installation of its templates. Install the server with `python3 -m tests.runner.install opensearch`.
+includes the installation of its templates. Install the server with `./test install/opensearch`.
 """
 
 import contextlib

@@ -1,7 +1,7 @@
 """Compares the otlp sink with a program that posts the same requests, encoded in advance, to the same receiver.
 
 The receiver is a Python process that decodes each request and stores its spans and their attributes in an in-memory SQLite
-database. It needs the package opentelemetry-proto, which .cache/clients/python/venv has. See common.py for the method.
+database. It needs the package opentelemetry-proto, which target/tools/suites has. See common.py for the method.
 """
 
 import contextlib

@@ -1,4 +1,4 @@
-//! The simulator's seeds; `SEEDS` sets their number, and `./test all` runs 5,000. To run one seed:
+//! The simulator's seeds; `SEEDS` sets their number, and `./test release` runs 5,000. To run one seed:
 //! `SEED=42 ./test -p raft simulation::one_seed --nocapture`.
 
 #![allow(clippy::print_stderr)]

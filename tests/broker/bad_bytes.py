@@ -2,13 +2,12 @@
 
 import concurrent.futures
 import contextlib
-import os
 import random
 import socket
 import struct
 import time
 
-from tests.harness import Refused, eventually, expect, expect_refused
+from tests.harness import Refused, default_seed, eventually, expect, expect_refused
 from tests.harness.rpc import Client
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -185,7 +184,7 @@ def floods():
 
 def noise(broker, count, where):
     """Random bytes, some behind a right beginning; the seed is in the message of what fails."""
-    seed = int.from_bytes(os.urandom(4), "big")
+    seed = default_seed()
     chance = random.Random(seed)
     beginnings = [b"", PREFACE, PREFACE + frame(SETTINGS, 0, 0), b"GET / HTTP/1.1\r\n"]
     noises = [chance.choice(beginnings) + chance.randbytes(chance.randint(0, 5000)) for _ in range(count)]

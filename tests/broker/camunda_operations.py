@@ -7,8 +7,8 @@ from dataclasses import dataclass
 
 from tests.harness import TARGET
 
-SCHEMAS = TARGET / "tools" / "camunda-schemas"
-CLIENT = SCHEMAS / "python" / "camunda_orchestration_sdk"
+SCHEMAS = TARGET / "tools" / "modeler-schema"
+(CLIENT,) = (TARGET / "tools" / "client-rest_python").glob("lib/*/site-packages/camunda_orchestration_sdk")
 # A key that nothing has, on a partition that exists.
 UNKNOWN_KEY = str((1 << 51) + 10**12)
 DATE = "2030-01-01T00:00:00Z"

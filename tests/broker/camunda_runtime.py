@@ -2,7 +2,7 @@
 
   python -m tests.broker.camunda_runtime [WORD...]
 
-Needs `python3 -m tests.runner.install connector-runtime`. The connectors are in tests/clients/connector_runtime.
+Needs `./test install/connector-runtime`. The connectors are in tests/clients/connector_runtime.
 """
 
 import re

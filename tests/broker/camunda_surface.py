@@ -2,7 +2,7 @@
 
   python -m tests.broker.camunda_surface [WORD...]
 
-Needs `python3 -m tests.runner.install camunda-schemas`. WORDs choose checks by title.
+Needs `./test install/modeler-schema install/client-rest_python`. WORDs choose checks by title.
 """
 
 import functools

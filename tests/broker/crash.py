@@ -16,7 +16,7 @@ import tempfile
 import time
 
 from tests.cluster.load import read_ledger
-from tests.harness import TARGET, Broker, Events, Suite, check_history, eventually, expect
+from tests.harness import TARGET, Broker, Events, Suite, check_history, default_seed, eventually, expect
 
 
 class ForgetfulDisk:
@@ -106,7 +106,7 @@ def main():
     parser.add_argument("--forget", action="store_true")
     parser.add_argument("--flush-off", action="store_true")
     parser.add_argument("--rate", type=float, default=1000, help="instances per second")
-    parser.add_argument("--seed", type=int, default=int(time.time()))
+    parser.add_argument("--seed", type=int, default=default_seed())
     options = parser.parse_args()
     suite = Suite(f"crash {options.io}")
     suite.one(f"{options.rounds} kills under load, seed {options.seed}", crash_repeatedly, options)

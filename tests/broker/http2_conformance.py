@@ -1,35 +1,23 @@
 """Runs h2spec, the HTTP/2 conformance suite, against the gRPC port of a broker.
 
-Needs Go for the first run, which installs h2spec into .cache/.
+Needs `./test install/h2spec`.
 """
 
-import os
 import pathlib
 import subprocess
 import sys
 import tempfile
 from xml.etree import ElementTree
 
-from tests.harness import ROOT, Broker, Suite, expect, require
+from tests.harness import TARGET, Broker, Suite, expect, require
 
-VERSION = "v2.2.1+incompatible"
-PROGRAM = ROOT / ".cache" / f"h2spec-{VERSION}" / "h2spec"
+PROGRAM = TARGET / "tools" / "h2spec" / "bin" / "h2spec"
 CASE_COUNT = 146
 # Cases that h2spec fails or skips although the server is right, by section and title.
 EXPECTED_FAILURES = {}
 EARLY_RESPONSE = "DATA Frame (length:0, flags:0x01, stream_id:1)"
 
 suite = Suite("http2 conformance")
-
-
-def install():
-    if PROGRAM.exists():
-        return
-    require("go")
-    command = ["go", "install", f"github.com/summerwind/h2spec/cmd/h2spec@{VERSION}"]
-    environment = {**os.environ, "GOBIN": str(PROGRAM.parent), "CGO_ENABLED": "0"}
-    done = subprocess.run(command, env=environment, capture_output=True, text=True)
-    expect(done.returncode == 0, done.stderr)
 
 
 def h2spec(broker):
@@ -48,7 +36,7 @@ def h2spec(broker):
 
 @suite.check("h2spec fails only the expected cases")
 def conformance():
-    install()
+    require(str(PROGRAM))
     with Broker(partitions=1) as broker:
         results = h2spec(broker)
         expect(len(results) == CASE_COUNT, f"h2spec ran {len(results)} cases")

@@ -15,7 +15,7 @@ import tempfile
 import time
 
 from tests.broker.backups import PROCESS, Traffic, backup, check_waiting, text_of, until_logged
-from tests.harness import TIMEOUT_SECONDS, Broker, Events, check_history, eventually, expect
+from tests.harness import TIMEOUT_SECONDS, Broker, Events, check_history, default_seed, eventually, expect
 from tests.released import released
 
 # Kills of the running broker between two restores, of one restore, of one old data directory, and of a broker with little memory.
@@ -153,7 +153,7 @@ class Kills:
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--kills", type=int, default=14)
-    parser.add_argument("--seed", type=int, default=int(time.time()))
+    parser.add_argument("--seed", type=int, default=default_seed())
     options = parser.parse_args()
     kills = Kills(options.kills, options.seed)
     print(f"kills: {options.kills}, seed {options.seed}", flush=True)

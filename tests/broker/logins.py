@@ -3,7 +3,7 @@ and without it; what happens while the provider is away and while its keys chang
 
   python -m tests.broker.logins [WORD...]
 
-`tests/clients/run.sh install provider` fetches it. One broker; WORDs choose checks by title.
+`./test install/keycloak` installs it. One broker; WORDs choose checks by title.
 """
 
 import base64
@@ -24,12 +24,11 @@ import urllib.request
 from tests.harness import (
     DISCONNECTED,
     ORDER,
-    ROOT,
+    TARGET,
     TIMEOUT_SECONDS,
     UNAVAILABLE,
     Broker,
     Http,
-    Skipped,
     Suite,
     eventually,
     expect,
@@ -37,8 +36,7 @@ from tests.harness import (
     retry,
 )
 
-CLIENTS = ROOT / "tests" / "clients" / "run.sh"
-KEYCLOAK = ROOT / ".cache" / "clients" / "provider" / "keycloak"
+KEYCLOAK = TARGET / "tools" / "keycloak" / "server"
 # Tokens count for a minute more than they say.
 TOLERANCE_SECONDS = 60
 USERS = """
@@ -309,18 +307,9 @@ def gone(world):
         expect(ended == 0, text)
 
 
-def install():
-    """Why there is no provider; it is fetched unless that was done before."""
-    done = subprocess.run([CLIENTS, "install", "provider"], capture_output=True, text=True)
-    if done.returncode or not (KEYCLOAK / "data" / "h2").exists():
-        raise Skipped((done.stdout + done.stderr).strip().splitlines()[-1])
-
-
 def main():
-    try:
-        install()
-    except Skipped as reason:
-        print(f"skipped: the identity provider cannot be installed: {reason}")
+    if not KEYCLOAK.exists():
+        print("SKIP logins: needs ./test install/keycloak")
         print("logins: 0 passed, 0 failed, 1 skipped")
         return 0
     with tempfile.TemporaryDirectory(prefix="tidemill-logins-") as folder:

@@ -2,7 +2,7 @@
 
   python -m tests.broker.mcp [WORD...]
 
-`python3 -m tests.runner.install mcp-clients` installs the clients.
+`./test install/mcp-clients` installs the clients.
 """
 
 import json

@@ -28,6 +28,7 @@ from tests.harness import (
     Refused,
     Suite,
     basic,
+    default_seed,
     eventually,
     expect,
     retry,
@@ -328,7 +329,7 @@ def main(suite, folder, options):
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--kills", type=int, default=2)
-    parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
+    parser.add_argument("--seed", type=int, default=default_seed())
     parser.add_argument("--old")
     arguments, checks = parser.parse_args(), Suite("identities")
     with tempfile.TemporaryDirectory(prefix="tidemill-identities-") as directory:

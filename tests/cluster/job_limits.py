@@ -21,7 +21,7 @@ from pyzeebe import Job, ZeebeWorker
 
 from tests.broker.idempotency import create
 from tests.broker.job_policies import model
-from tests.harness import OUTAGE, Cluster, Events, Suite, eventually, expect, retry, same
+from tests.harness import OUTAGE, Cluster, Events, Suite, default_seed, eventually, expect, retry, same
 from tests.harness.rpc import OPTIONS
 
 # The limit of each job type, the jobs of an instance, and the number of instances that no worker has seen yet.
@@ -136,7 +136,7 @@ def check(kill_count, chance):
 if __name__ == "__main__":
     parser = argparse.ArgumentParser()
     parser.add_argument("--kills", type=int, default=4)
-    parser.add_argument("--seed", type=int, default=int(time.time()))
+    parser.add_argument("--seed", type=int, default=default_seed())
     options, suite = parser.parse_args(), Suite("job_limits")
     logging.disable()
     suite.one(f"limits are reached and never exceeded across {options.kills} kills, seed {options.seed}",

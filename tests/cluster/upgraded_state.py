@@ -1,6 +1,6 @@
-"""A rolling upgrade from release 0.3 keeps sinks and their positions, users, backups and a running standby.
+"""A rolling upgrade from release 0.3 or later keeps sinks and their positions, users, backups and a running standby.
 
-  python -m tests.cluster.upgraded_state OLD_BINARY
+  python -m tests.cluster.upgraded_state OLD_BINARY [WORD...]
 """
 
 import shutil
@@ -133,4 +133,4 @@ def identities(old):
 
 
 if __name__ == "__main__":
-    sys.exit(suite.main(sys.argv[1], only=[]))
+    sys.exit(suite.main(sys.argv[1], only=sys.argv[2:]))

@@ -1,62 +1,23 @@
-"""Downloads what the examples need, so that their documented commands also work without a network.
+"""What the examples need to run their documented commands without a network. `./test install/example-LANGUAGE` downloads it."""
 
-Python and npm packages go to .cache/examples. Maven and Go use their usual local caches.
-"""
-
-import fcntl
-import hashlib
-import os
-import re
 import shutil
 import subprocess
-import sys
-import tempfile
-import time
 from pathlib import Path
 
 from tests.harness import ROOT, TARGET
+from tests.runner.install import TOOLS
+from tests.runner.installers import GO_FLAGS, JAVA_OPTIONS
 
-CACHE = ROOT / ".cache" / "examples"
-WHEELS, VENV, NPM = CACHE / "wheels", CACHE / "venv", CACHE / "npm"
+# Resolved, because the cache of mypy depends on these paths, which are then the same in every clone.
+VENV, NPM, MAVEN, GO = ((TOOLS / f"example-{name}").resolve() for name in ("python", "typescript", "java", "go"))
 # The language packages, which `python -m tests.examples.run package` makes from the binary under test.
 PACKAGES = TARGET / "test-packages"
 FIXTURES = ROOT / "packaging" / "fixtures"
-# A registry can be unavailable for a moment.
-RETRY_PAUSES_SECONDS = (5, 20, 60, 120)
 
 PROGRAMS = {"python": ["python3"], "typescript": ["node", "npm"], "java": ["java", "mvn"], "go": ["go", "gofmt"]}
-MANIFESTS = {"python": "requirements.txt", "typescript": "package-lock.json", "java": "pom.xml", "go": "go.sum"}
-INSTALL_COMMANDS: dict[str, list[list[str | Path]]] = {
-    "python": [
-        [sys.executable, "-m", "venv", "--clear", VENV],
-        [VENV / "bin" / "pip", "--quiet", "download", "--dest", WHEELS, "-r", "requirements.txt"],
-        [
-            VENV / "bin" / "pip",
-            "--quiet",
-            "install",
-            "--no-compile",
-            "--no-index",
-            "-f",
-            WHEELS,
-            "-r",
-            "requirements.txt",
-        ],
-    ],
-    "typescript": [
-        ["npm", "ci", "--cache", NPM, "--ignore-scripts"],
-        # A project without a lock file also needs the metadata of the packages.
-        ["npm", "install", "--cache", NPM, "--ignore-scripts", "--prefix", "empty", "@camunda8/orchestration-cluster-api@9.1.5"],
-    ],
-    # No test has this tag, so Maven downloads the test runner and runs nothing.
-    "java": [
-        ["mvn", "--batch-mode", "--quiet", "package", "-Dgroups=none"],
-        ["mvn", "--batch-mode", "--quiet", "compiler:compile", "-f", "../../packaging/fixtures/java"],
-    ],
-    "go": [["go", "mod", "download"], ["go", "test", "-c", "-o", os.devnull]],
-}
 # These settings save CPU time in short runs.
 TOOL_SETTINGS = {
-    "JAVA_TOOL_OPTIONS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData",
+    "JAVA_TOOL_OPTIONS": JAVA_OPTIONS,
     "PIP_COMPILE": "false",
     "PIP_DISABLE_PIP_VERSION_CHECK": "true",
     "npm_config_audit": "false",
@@ -65,9 +26,11 @@ TOOL_SETTINGS = {
 }
 OFFLINE_SETTINGS = {
     "PIP_NO_INDEX": "true",
-    "PIP_FIND_LINKS": str(WHEELS),
+    "PIP_FIND_LINKS": str(VENV / "wheels"),
     "npm_config_offline": "true",
     "npm_config_cache": str(NPM),
+    "GOMODCACHE": str(GO / "modules"),
+    "GOFLAGS": GO_FLAGS,
     "GOPROXY": "off",
     "GOSUMDB": "off",
 }
@@ -92,44 +55,10 @@ def copy_sources(destination: Path) -> None:
         shutil.copy(path, copy)
 
 
-def run_with_retries(command: list[str | Path], directory: Path) -> None:
-    environment = {**os.environ, **TOOL_SETTINGS}
-    for pause in RETRY_PAUSES_SECONDS:
-        if subprocess.run(command, cwd=directory, env=environment).returncode == 0:
-            return
-        time.sleep(pause)
-    subprocess.run(command, cwd=directory, env=environment, check=True)
-
-
-def inline_java_fixture(project: Path) -> None:
-    """Replaces the dependency on the fixture, which is not packaged yet, with its sources."""
-    pom = project / "pom.xml"
-    pom.write_text(re.sub(r"(?s)<dependency>\s*<groupId>io.tidemill<.*?</dependency>", "", pom.read_text()))
-    shutil.copytree(FIXTURES / "java/src/main/java", project / "src/test/java", dirs_exist_ok=True)
-
-
 def link_maven_repository(repository: Path) -> None:
-    """Makes a local Maven repository with the user's downloads, but without any Tidemill package."""
-    own = Path.home() / ".m2" / "repository"
+    """Makes a local Maven repository with the downloads, to which a test can add Tidemill's packages."""
+    own = MAVEN / "repository"
     (repository / "io").mkdir(parents=True)
     for path in [*own.glob("*"), *own.glob("io/*")]:
-        if path.name not in ("io", "tidemill"):
+        if path.name != "io":
             (repository / path.relative_to(own)).symlink_to(path)
-
-
-def install(language: str) -> None:
-    """Does nothing if the same dependencies are already installed. Concurrent runs wait for each other."""
-    manifest = (ROOT / "examples" / language / MANIFESTS[language]).read_bytes()
-    digest, stamp = hashlib.sha256(manifest + repr(INSTALL_COMMANDS[language]).encode()).hexdigest(), CACHE / f"{language}.installed"
-    CACHE.mkdir(parents=True, exist_ok=True)
-    with open(CACHE / f"{language}.lock", "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if stamp.exists() and stamp.read_text() == digest:
-            return
-        with tempfile.TemporaryDirectory(prefix="tidemill-examples-") as directory:
-            copy_sources(Path(directory))
-            if language == "java":
-                inline_java_fixture(Path(directory) / "examples" / "java")
-            for command in INSTALL_COMMANDS[language]:
-                run_with_retries(command, Path(directory) / "examples" / language)
-        stamp.write_text(digest)

@@ -62,7 +62,8 @@ def package() -> int:
         subprocess.run(["strip", "-o", directory / "tidemill", TIDEMILL], check=True)
         languages = ["python", "node", "go", *([] if dependencies.missing_programs("java") else ["java"])]
         options = ["--binary", directory / "tidemill", "--out", dependencies.PACKAGES, *(f"--only={it}" for it in languages)]
-        return subprocess.run([sys.executable, ROOT / "package", *options], env=os.environ | dependencies.TOOL_SETTINGS).returncode
+        settings = dependencies.TOOL_SETTINGS | {"MAVEN_OPTS": f"-Dmaven.repo.local={dependencies.MAVEN}/repository"}
+        return subprocess.run([sys.executable, ROOT / "package", *options], env=os.environ | settings).returncode
 
 
 def failure(reader: Reader, command: str) -> str:

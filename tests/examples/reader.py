@@ -95,7 +95,7 @@ class Reader:
         self.background: list[Process] = []
 
         dependencies.copy_sources(self.repository)
-        binaries = self.repository / "target" / "release"
+        binaries = self.repository / "target" / "debug"
         for directory in (binaries, self.home):
             directory.mkdir(parents=True)
         (binaries / "tidemill").symlink_to(TIDEMILL.resolve())

@@ -1,14 +1,12 @@
 """Tests the example applications, the tutorial and the README's quick start by running their documented commands.
 
   python -m tests.examples.run [python | typescript | java | go | docs]...
-  python -m tests.examples.run install [python | typescript | java | go]...
   python -m tests.examples.run package
 
 `package` makes the language packages that the suites install.
 
 The pages use the default ports, so the checks run in a private network namespace. That needs `ip`, and `unshare` with
-root or user namespaces. `install` only downloads the dependencies, which a run otherwise does first. The `python` and
-`docs` suites use the project's linters (`python3 -m tests.runner.install linters`).
+root or user namespaces. `./test examples` installs the dependencies and the linters first.
 """
 
 import os
@@ -25,8 +23,7 @@ from tests.harness import ROOT, TARGET, Skipped, Suite, expect
 
 IN_NAMESPACE = "EXAMPLES_IN_NAMESPACE"
 LINTERS = TARGET / "tools" / "linters" / "bin"
-# The language whose dependencies each suite needs.
-SUITES = {language: language for language in dependencies.PROGRAMS} | {"docs": "python"}
+SUITES = [*dependencies.PROGRAMS, "docs"]
 # What each example's test command prints if all of its tests have run.
 TEST_SUMMARIES = {
     "python": r"= 5 passed in ",
@@ -50,8 +47,10 @@ def restart_in_namespace() -> None:
 def require(language: str) -> None:
     if missing := dependencies.missing_programs(language):
         raise Skipped(f"needs {' and '.join(missing)}")
+    if not (TARGET / "tools" / f"example-{language}").exists():
+        raise Skipped(f"needs ./test install/example-{language}")
     if language == "python" and not (LINTERS / "mypy").exists():
-        raise Skipped("needs the linters: python3 -m tests.runner.install linters")
+        raise Skipped("needs the linters: ./test install/linters")
     if IN_NAMESPACE not in os.environ:
         raise Skipped("a network namespace needs `ip`, and `unshare` with root or user namespaces")
 
@@ -59,7 +58,7 @@ def require(language: str) -> None:
 def python_lint() -> str:
     """Returns a script that checks the Python files in the working directory."""
     ruff, mypy, configuration = LINTERS / "ruff", LINTERS / "mypy", ROOT / "examples" / "python" / "pyproject.toml"
-    python, cache = dependencies.VENV / "bin" / "python", dependencies.CACHE / "mypy"
+    python, cache = dependencies.VENV / "bin" / "python", dependencies.VENV / "mypy"
     commands: list[list[str | Path]] = [
         [ruff, "check", "--no-cache", "--config", configuration],
         [ruff, "format", "--no-cache", "--check", "--config", configuration],
@@ -145,7 +144,7 @@ def check_tutorial() -> None:
         reader.stop()
         # The first terminal is still in the repository.
         reader.run("cd ~/expenses")
-        reader.follow(heading + approval.replace("target/release", shlex.quote(str(reader.repository / "target/release"))))
+        reader.follow(heading + approval.replace("target/debug", shlex.quote(str(reader.repository / "target/debug"))))
         check_approval(reader)
 
 
@@ -199,17 +198,9 @@ def check_fixture(language: str) -> None:
 def main() -> int:
     if sys.argv[1:] == ["package"]:
         return fixtures.package()
-    install_only = sys.argv[1:2] == ["install"]
-    names = sys.argv[1 + install_only :] or list(SUITES)
+    names = sys.argv[1:] or list(SUITES)
     if unknown := [name for name in names if name not in SUITES]:
         sys.exit(f"unknown suite {unknown[0]!r}: expected one of {', '.join(SUITES)}")
-    if IN_NAMESPACE not in os.environ:
-        for language in dict.fromkeys(SUITES[name] for name in names):
-            if not dependencies.missing_programs(language):
-                dependencies.install(language)
-    if install_only:
-        return 0
-
     restart_in_namespace()
     suite = Suite("examples")
     for name in names:

@@ -6,7 +6,7 @@ Only `tests.harness.rpc` needs more than the standard library. tests/README.md h
 from .api import Api, partition_for, partition_of
 from .broker import Broker
 from .certificates import Authority
-from .checks import Skipped, Suite, contains, expect, require, same
+from .checks import Skipped, Suite, contains, default_seed, expect, require, same
 from .cli import PASSWORD, add_user, is_optimised, tidemill
 from .cluster import Cluster
 from .errors import (
@@ -28,7 +28,7 @@ from .waiting import TIMEOUT_SECONDS, eventually, retry
 __all__ = [
     "ABORTED", "BACKPRESSURE", "DISCONNECTED", "ORDER", "OUTAGE", "PASSWORD", "PROCESSES", "RESOURCE_EXHAUSTED", "ROOT",
     "TARGET", "TIDEMILL", "TIMEOUT_SECONDS", "UNAVAILABLE", "Api", "Authority", "Broker", "Cluster", "Events", "Http",
-    "Refused", "Skipped", "Suite", "add_user", "basic", "check_history", "contains", "eventually", "expect",
+    "Refused", "Skipped", "Suite", "add_user", "basic", "check_history", "contains", "default_seed", "eventually", "expect",
     "expect_refused", "form_part", "free_address", "free_port", "is_listening", "is_optimised", "multipart",
     "partition_for", "partition_of", "require", "retry", "same", "temporary_directory", "tidemill",
 ]

@@ -5,6 +5,7 @@ A check passes if it returns, and its result is printed as a note. With CI=true,
 
 import collections
 import os
+import random
 import shutil
 import sys
 import time
@@ -75,6 +76,15 @@ def same(found: object, expected: object) -> None:
 def contains(text: str, *parts: str) -> None:
     for part in parts:
         expect(part in text, f"{part!r} is not in: {text:.2000}")
+
+
+def default_seed() -> int:
+    """The value of TEST_SEED, which is 1 by default and can be "random"."""
+    chosen = os.environ.get("TEST_SEED", "1")
+    if chosen == "random":
+        chosen = os.environ["TEST_SEED"] = str(random.randrange(1 << 32))
+        print(f"TEST_SEED={chosen} repeats this run", flush=True)
+    return int(chosen)
 
 
 def require(program: str) -> str:

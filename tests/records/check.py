@@ -4,7 +4,7 @@
 
 A part is every second scenario or so: they mostly wait, and parts run beside each other.
 
-The scenarios in unsupported.txt must differ. The streams are kept in FOLDER (default: .cache/records) for show.py.
+The scenarios in unsupported.txt must differ. The streams are kept in FOLDER (default: target/records) for show.py.
 
 As in the recording of the golden streams, the next step starts when no record has arrived for a moment. If the driver
 measures that the machine has stalled, the steps may have overlapped. Only then is a scenario that differs run again.
@@ -60,7 +60,7 @@ def groups(names):
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--io", default="auto")
-    parser.add_argument("--out", type=pathlib.Path, default=ROOT / ".cache" / "records")
+    parser.add_argument("--out", type=pathlib.Path, default=ROOT / "target" / "records")
     parser.add_argument("--part", default="1/1", metavar="NUMBER/COUNT")
     parser.add_argument("names", nargs="*", metavar="scenario")
     options = parser.parse_args()

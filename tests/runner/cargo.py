@@ -1,6 +1,6 @@
 """Builds and runs the Rust test programs.
 
-All commands select the same features as `./build test`, so nothing is compiled twice. The programs run without Cargo,
+All commands select the same settings and features as `./build dev`, so nothing is compiled twice. The programs run without Cargo,
 which would wait for its lock while another step builds.
 
   python3 -m tests.runner.cargo build
@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from .step import ROOT, TARGET
 
+SETTINGS = ["--locked", "--config", ".cargo/scripts.toml"]
 FEATURES = ["--features", "tidemill/sabotage"]
 WORKSPACE = ["--workspace", *FEATURES]
 PROGRAMS = TARGET / "test-programs.json"
@@ -38,7 +39,7 @@ def crates() -> dict[str, Path]:
 
 
 def build(arguments: Sequence[str]) -> list[Program]:
-    command = ["cargo", "test", "--no-run", "--locked", "--message-format", "json-render-diagnostics", *arguments]
+    command = ["cargo", "test", "--no-run", *SETTINGS, "--message-format", "json-render-diagnostics", *arguments]
     done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True)
     if done.returncode:
         sys.exit(done.returncode)

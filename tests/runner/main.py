@@ -1,11 +1,12 @@
 """Runs a tier of tests, some steps, or the tests of one crate.
 
   ./test                  one build, all crates' tests with few seeds, and a real client against a real broker
-  ./test all              adds linters, all clients, the browser, clusters, the simulator, loom and compatibility
-  ./test release          adds slow steps, fuzzing, the optimised build, packages and upgrades from earlier releases
-  ./test ci               `all`, and the share of `release` that the current commit selects
+  ./test all              adds linters, all clients, clusters, crashes, the simulator and compatibility; CI runs this
+  ./test release          adds slow steps, the browser, fuzzing, the optimized build, packages and upgrades from earlier releases
   ./test STEP...          these steps, or those that start with "STEP/"; `./test release --list` prints all names
   ./test -p CRATE [NAME]  the tests of one crate (engine, gateway, cli, ...) whose names contain NAME
+
+`./test release` omits the steps that have already passed for the current files, so it continues after an interruption.
 
 A step that needs something this machine lacks is skipped and listed. With CI=true, a skip is a failure,
 unless the optional test data in ../shared is absent. The logs are in target/test-logs.
@@ -13,18 +14,21 @@ unless the optional test data in ../shared is absent. The logs are in target/tes
 
 import argparse
 import os
-import shutil
 import signal
+import subprocess
 import sys
 from collections.abc import Mapping, Sequence
 
-from . import cargo, rotation
-from .install import PROGRAM_DIRECTORIES
+from . import cargo, compiled
+from .install import TOOLS
+from .progress import Progress
 from .scheduler import Scheduler
-from .step import SHARED, SHARED_NAME, TARGET, Result, Step, Tier, with_dependencies
+from .step import ROOT, SHARED, SHARED_NAME, TARGET, Result, Step, Tier, with_dependencies
 from .steps import all_steps, optimised
 
-TIERS = {tier.name.lower(): tier for tier in Tier}
+TIERS = {tier.name.lower(): tier for tier in Tier} | {"ci": Tier.ALL}
+# Suites find these programs on the PATH.
+PROGRAM_DIRECTORIES = [TOOLS / name / "bin" for name in ("helm", "promtool")]
 
 
 def matching(steps: Sequence[Step], words: Sequence[str]) -> set[str]:
@@ -34,7 +38,7 @@ def matching(steps: Sequence[Step], words: Sequence[str]) -> set[str]:
         if word in TIERS:
             found = [step for step in steps if step.tier is not None and step.tier <= TIERS[word]]
         else:
-            found = [step for step in steps if f"{step.name}/".startswith(f"{word}/")]
+            found = [step for step in steps if step.matches(word)]
         if not found:
             sys.exit(f"test: no tier or step is called {word}; see ./test release --list")
         names.update(step.name for step in found)
@@ -51,8 +55,9 @@ def summarize(results: Mapping[str, Result], checks: set[str], is_ci: bool, has_
     for skip in skips:
         print(f"{'FAIL (skipped in CI)' if skip in forbidden else 'SKIP'} {skip}")
     for name, result in results.items():
-        if result.failed:
-            print(f"FAIL {name}", *result.causes, sep="\n    ")
+        if result.failed and not result.blocked_by:
+            blocked = sum(other.blocked_by == name for other in results.values())
+            print(f"FAIL {name}" + (f" (dependent steps that did not run: {blocked})" if blocked else ""), *result.causes, sep="\n    ")
     failed, skipped = failed + len(forbidden), len(skips) - len(forbidden)
     print(f"{passed} passed, {failed} failed, {skipped} skipped")
     if seeds := [seed for result in results.values() for seed in result.failed_seeds]:
@@ -60,42 +65,58 @@ def summarize(results: Mapping[str, Result], checks: set[str], is_ci: bool, has_
     return 1 if failed else 0
 
 
-def main() -> int:
+def earlier_results(progress: Progress, checks: Sequence[Step]) -> dict[str, Result]:
+    results = {step.name: result for step in checks if (result := progress.passed(step))}
+    if not progress.is_enabled():
+        print("Git cannot list the files of this directory, so this run cannot be resumed.", flush=True)
+    elif results:
+        print(f"{len(results)} of {len(checks)} steps have already passed for these files. --restart runs them again.", flush=True)
+    return results
+
+
+def main(steps: Sequence[Step]) -> int:
     parser = argparse.ArgumentParser("./test", description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("selection", nargs="*", default=["quick"], metavar="TIER|STEP")
     parser.add_argument("--except", dest="excluded", nargs="+", default=[], metavar="TIER|STEP", help="omit these")
-    parser.add_argument("--rotation", type=int, metavar="N", help="for `ci`: select the share by N instead of the commit")
+    parser.add_argument("--resume", action="store_true", help="omit the steps that have passed, as `release` always does")
+    parser.add_argument("--restart", action="store_true", help="forget that the selected steps have passed")
+    parser.add_argument("--cache-dependencies", action="store_true", help="keep compiled dependencies in the user's cache")
     parser.add_argument("--list", action="store_true", help="print the selected steps instead of running them")
     parser.add_argument("--verbose", action="store_true", help="also print the output of steps that pass")
     parser.add_argument("-p", dest="crate", nargs=argparse.REMAINDER, help="CRATE [--lib | --test TARGET] [NAME]")
     options = parser.parse_args(["--help"] if sys.argv[1:] == ["help"] else None)
-    if not shutil.which("cargo"):
-        sys.exit("test: cargo is missing; install Rust first (rustup.rs)")
+    if not options.list and subprocess.run([ROOT / "build", "fetch"]).returncode:
+        return 1
     if options.crate is not None:
         return cargo.test_one_crate(options.crate)
 
-    steps = all_steps()
-    checks = matching(steps, ["all" if word == "ci" else word for word in options.selection])
-    if "ci" in options.selection:
-        number = rotation.number_of_commit() if options.rotation is None else options.rotation
-        share = rotation.runnable(steps, rotation.select(steps, number))
-        print(f"./test ci --rotation {number} adds: {' '.join(share)}", flush=True)
-        checks |= set(share)
-        os.environ.setdefault("FUZZ_SEED", str(number))
-    elif "TEST_BINARY" not in os.environ:
+    if "TEST_BINARY" not in os.environ:
         steps = [optimised(step) if step.prefers_optimised else step for step in steps]
-    checks -= matching(steps, options.excluded)
+    names = matching(steps, options.selection) - matching(steps, options.excluded)
+    checks = [step for step in steps if step.name in names]
+    progress = Progress(TARGET / "test-progress", ROOT, SHARED)
     if options.list:
         signal.signal(signal.SIGPIPE, signal.SIG_DFL)
-        for step in steps:
-            if step.name in checks and step.tier is not None:
-                print(f"{step.tier.name.lower():8} {step.name}")
+        for step in checks:
+            print(f"{step.tier.name.lower() if step.tier else 'setup':8} {step.name}{' (passed)' if progress.passed(step) else ''}")
         return 0
+    if options.restart:
+        for step in checks:
+            progress.forget(step)
+    results = earlier_results(progress, checks) if options.resume or "release" in options.selection else {}
     os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
-    (TARGET / "tools").mkdir(parents=True, exist_ok=True)
-    os.environ["PATH"] = os.pathsep.join([os.environ["PATH"], *map(str, PROGRAM_DIRECTORIES)])
+    os.environ["PATH"] = os.pathsep.join([*map(str, PROGRAM_DIRECTORIES), os.environ["PATH"]])
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda received, _: sys.exit(128 + received))
-    scheduler = Scheduler(TARGET / "test-logs", len(os.sched_getaffinity(0)), options.verbose)
-    results = scheduler.run(with_dependencies(steps, checks))
-    return summarize(results, checks, os.environ.get("CI") == "true", SHARED.exists())
+    scheduler = Scheduler(TARGET / "test-logs", len(os.sched_getaffinity(0)), options.verbose, progress.record)
+    if options.cache_dependencies:
+        compiled.restore(ROOT, TARGET)
+    # A step that has passed runs again if a remaining one depends on it, because that one may read its output.
+    results |= scheduler.run(with_dependencies(steps, names - results.keys()))
+    if options.cache_dependencies:
+        compiled.save(ROOT, TARGET)
+    return summarize(results, names, os.environ.get("CI") == "true", SHARED.exists())
+
+
+if __name__ == "__main__":
+    sys.exit(main(all_steps()))

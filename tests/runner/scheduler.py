@@ -7,7 +7,7 @@ import signal
 import subprocess
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from .step import ROOT, Result, Step, result_of
@@ -21,7 +21,10 @@ PRINTED_CHARACTERS_MAX = 20_000
 class Scheduler:
     """Starts each step when its dependencies have passed and cores are free. Earlier steps go first."""
 
-    def __init__(self, logs: Path, cores: float, is_verbose: bool = False) -> None:
+    def __init__(
+        self, logs: Path, cores: float, is_verbose: bool = False, on_finish: Callable[[Step, Result], None] = lambda *_: None
+    ) -> None:
+        self.on_finish = on_finish
         self.logs, self.capacity, self.is_verbose = logs, cores * OVERCOMMITMENT, is_verbose
         self.results: dict[str, Result] = {}
         self.running: dict[str, tuple[Step, subprocess.Popen[bytes]]] = {}
@@ -54,7 +57,7 @@ class Scheduler:
             return False
         for name in step.after:
             if self.results[name].failed:
-                self.report(step, Result(failed=1), f"not run, because {name} failed")
+                self.results[step.name] = Result(failed=1, blocked_by=self.results[name].blocked_by or name)
                 return True
             if self.results[name].skips:
                 self.skip(step, self.results[name].skips[0].split(": ", 1)[-1])
@@ -91,7 +94,7 @@ class Scheduler:
                 self.report(step, Result(failed=1), str(error))
                 return
         if step.tier is None:
-            print(f"{self.clock()} ...  {step.name}", flush=True)
+            print(f"{self.clock()} ...  {step.name} (log: {os.path.relpath(self.log_of(step))})", flush=True)
         self.running[step.name] = (step, process)
         threading.Thread(target=self.wait, args=(step, process), daemon=True).start()
 
@@ -111,6 +114,7 @@ class Scheduler:
         del self.running[step.name]
         output = self.log_of(step).read_text(errors="replace")
         result = result_of(step, exit_code, output)
+        self.on_finish(step, result)
         if result.failed or self.is_verbose:
             print(f"--- {self.log_of(step)}\n{output[-PRINTED_CHARACTERS_MAX:].rstrip()}")
         notes = [f"{result.passed} passed"] if result.passed > 1 else []

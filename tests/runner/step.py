@@ -51,14 +51,19 @@ class Step:
     cores: float = 1.0
     environment: Mapping[str, str] = field(default_factory=dict)
     seconds_max: int = 1800
-    # It uses the optimised binary, except in CI, which has no time to build one for it.
+    # It uses the optimized binary, unless TEST_BINARY selects another one.
     prefers_optimised: bool = False
     # No other step runs at the same time.
     is_exclusive: bool = False
 
+    def matches(self, prefix: str) -> bool:
+        return f"{self.name}/".startswith(f"{prefix}/")
+
     def missing(self) -> list[str]:
-        """The requirements that this machine does not meet."""
-        return [SHARED_NAME if need == SHARED else str(need) for need in self.needs if not is_available(need)]
+        """The requirements that this machine does not meet. A command with a path in SHARED requires that directory."""
+        if not SHARED.exists() and any(Path(word).is_relative_to(SHARED) for word in self.command):
+            return [SHARED_NAME]
+        return [str(need) for need in self.needs if not is_available(need)]
 
 
 def with_dependencies(steps: Sequence[Step], names: set[str]) -> list[Step]:
@@ -89,6 +94,8 @@ class Result:
     failed_seeds: list[str] = field(default_factory=list)
     # Excerpts from the output of a failed step.
     causes: list[str] = field(default_factory=list)
+    # The failed dependency that kept the step from running.
+    blocked_by: str | None = None
 
 
 def result_of(step: Step, exit_code: int, output: str) -> Result:
@@ -104,4 +111,7 @@ def result_of(step: Step, exit_code: int, output: str) -> Result:
         passed = 1
     if not failed:
         return Result(passed, failed, skips)
-    return Result(passed, failed, skips, FAILED_SEED.findall(output), CAUSE.findall(output)[:CAUSES_MAX])
+    # The last one has the advice of a failed build or installation.
+    causes = CAUSE.findall(output)
+    del causes[CAUSES_MAX - 1 : -1]
+    return Result(passed, failed, skips, FAILED_SEED.findall(output), causes)

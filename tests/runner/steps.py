@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from . import cargo
-from .install import RELEASES, TOOLS
+from .install import CACHED, RELEASES, TOOLS
 from .step import GIT_HISTORY, ROOT, SHARED, TARGET, Step, Tier
 
 QUICK, ALL, RELEASE = Tier.QUICK, Tier.ALL, Tier.RELEASE
@@ -14,26 +14,33 @@ BINARY = TARGET / "debug" / "tidemill"
 RELEASE_BINARY = TARGET / "release" / "tidemill"
 PORTABLE_BINARY = TARGET / "portable" / "debug" / "tidemill"
 PYTHON = sys.executable
-# The environment of the Python client, whose libraries the broker suites use as well.
-CLIENT_PYTHON = ROOT / ".cache" / "clients" / "python" / "venv" / "bin" / "python"
-CLIENT_NEEDS = {
-    "python": [],
-    "node": ["node", "npm"],
-    "java": ["java", "mvn"],
-    "go": ["go"],
-    "rest_python": [],
-    "rest_node": ["node", "npm"],
-    "rest_java": ["java", "mvn"],
-}
+SUITE_PYTHON = TOOLS / "suites" / "bin" / "python"
+CLIENTS = ("python", "node", "java", "go", "rest_python", "rest_node", "rest_java")
+BUILD_SECONDS_MAX = 7200
 CONSOLE = "server/console/web"
 # Built by itself, because it enables more features of libraries that the broker uses.
 FUSE_FILESYSTEM = ["-p", "tidemill-forgetful", "--features", "mount"]
+# Filters for the crates' tests with many seeds or much data. They belong to the tier `all`, and the others to `./test`.
+LONG_CRATE_TESTS = {
+    "engine": ["equivalence::", "job_policies::random", "growth::messages", "expensive_expressions::", "large_models::", "memory_limits::"],
+    "partition": ["pacing::a_stalled_sink", "checkpoints::", "disk_use::"],
+    "history": ["scale::", "recent::", "searches::three", "tasks::random"],
+    "analysis": ["the_engine_gets_stuck"],
+}
+# These steps use the development build, but belong to the release tier, so that CI stays within an hour on two slow cores.
+RELEASE_ONLY = (
+    # They drive a large program of another project.
+    "logins", "sinks/kafka", "sinks/opensearch", "sinks/postgres-network", "features/camunda_runtime", "operaton", "browser",
+    # They repeat a step of `all` with more seeds, another scenario or another backend.
+    "seeds", "simulator/clusters", "simulator/losses", "simulator/crash-in-checkpoints",
+    "bad-input/portable", "start-stop/portable",
+    # They need a build of their own.
+    "loom", "lint/clippy-release",
+)
 # The previous release's steps that test its API, its clients and its command line.
 PREVIOUS_STEPS = {
-    "clients": [f"clients/{name}" for name in CLIENT_NEEDS],
-    "cli": ["cli_commands", "dev", "topics/auto", "dashboards", "sinks/basics", "cluster/identities"],
-    # Their assertions hold only with the setting for which they were written.
-    "history-off": ["verbs", "backups"],
+    "clients": [f"clients/{name}" for name in CLIENTS],
+    "cli": ["verbs", "backups", "analysis", "cli_commands", "dev", "topics/auto", "dashboards", "sinks/basics", "cluster/identities"],
     "api": ["records/auto", "features", "tenant_jobs", "batches", "selection", "search_filters", "isolation", "history/auto",
             "bad-input/auto", "protocols"],
 }
@@ -52,8 +59,8 @@ def suite(
     needs: Sequence[str | Path] = (),
 ) -> Step:
     """A Python suite that starts real brokers. `path` is its module in the package `tests`."""
-    command = [CLIENT_PYTHON, "-m", f"tests.{path}", *arguments]
-    return Step(name, ALL, command, ["build", "install/python", *after], needs, cores)
+    command = [SUITE_PYTHON, "-m", f"tests.{path}", *arguments]
+    return Step(name, ALL, command, ["build", "install/suites", *after], needs, cores)
 
 
 def slow(step: Step) -> Step:
@@ -62,7 +69,7 @@ def slow(step: Step) -> Step:
 
 
 def optimised(step: Step) -> Step:
-    """The same step in the release tier, on the optimised binary even in CI."""
+    """The same step in the release tier, on the optimized binary even if TEST_BINARY is set."""
     after = ["release-build" if name == "build" else name for name in step.after]
     command = [RELEASE_BINARY if word == BINARY else word for word in step.command]
     environment = {**step.environment, "TEST_BINARY": str(RELEASE_BINARY)}
@@ -70,52 +77,47 @@ def optimised(step: Step) -> Step:
 
 
 def seed_ranges(seeds: range, count: int) -> Iterator[tuple[int, int, int]]:
-    """Divides a long run into parts that fit into CI. Yields each part's number, its first seed and its end."""
+    """Divides a long run into parts that pass separately. Yields each part's number, its first seed and its end."""
     for part in range(count):
         yield part + 1, seeds.start + len(seeds) * part // count, seeds.start + len(seeds) * (part + 1) // count
 
 
 def preparations() -> Iterator[Step]:
-    yield Step("install/python", None, ["tests/clients/run.sh", "install", "python"], cores=0.2)
+    yield Step("build", None, ["./build", "dev"], cores=2, seconds_max=BUILD_SECONDS_MAX)
+    yield Step("build-tests", None, module("cargo", "build"), ["build"], cores=2, seconds_max=BUILD_SECONDS_MAX)
+    for name, tool in CACHED.items():
+        step = Step(f"install/{name}", None, module("install", name), needs=tool.needs, cores=0.5)
+        yield replace(step, cores=2, seconds_max=BUILD_SECONDS_MAX) if name.startswith("release-") else step
+    # Unlike `./build fetch`, it includes the dependencies of other platforms.
     yield Step("install/crates", None, module("install", "crates"), cores=0.2)
-    yield Step("build", None, ["./build", "test"], ["install/crates"], cores=2, seconds_max=3600)
-    yield Step("build-tests", None, module("cargo", "build"), ["build"], cores=2, seconds_max=3600)
-    for name, needs in {**CLIENT_NEEDS, "provider": ["java", "mvn", "unzip"]}.items():
-        if name != "python":
-            yield Step(f"install/{name}", None, ["tests/clients/run.sh", "install", name], needs=needs, cores=0.5)
-    for name in ("linters", "cargo-deny", "moto", "helm", "promtool"):
-        yield Step(f"install/{name}", None, module("install", name), cores=0.3)
-    for name, program in (("octokit", "npm"), ("azurite", "npm"), ("gcs", "go")):
-        yield Step(f"install/{name}", None, module("install", name), needs=[program], cores=0.5)
-    yield Step("install/kafka", None, module("install", "kafka"), needs=["java", "mvn"], cores=0.5)
-    yield Step("install/operaton", None, module("install", "operaton"), needs=["mvn"], cores=0.5)
-    yield Step("install/connector-runtime", None, module("install", "connector-runtime"), needs=["mvn"], cores=0.5)
-    yield Step("install/opensearch", None, module("install", "opensearch"), cores=0.3)
-    yield Step("install/camunda-schemas", None, module("install", "camunda-schemas"), needs=["npm"], cores=0.5)
-    yield Step("install/mcp-clients", None, module("install", "mcp-clients"), needs=["npm"], cores=0.5)
     yield Step("install/console", None, module("install", "console"), needs=["npm"], cores=0.5)
 
 
 def crate_tests() -> Iterator[Step]:
     slowest = ["partition", "engine", "history", "gateway", "simulator", "net", "feel", "cli", "journal"]
     for crate in dict.fromkeys([*slowest, *cargo.crates()]):
-        if crate != "testkit":
-            yield Step(f"crates/{crate}", QUICK, module("cargo", "run", crate), ["build-tests"], cores=0.8)
+        if crate not in ("testkit", "test-features"):
+            run, long = module("cargo", "run", crate), LONG_CRATE_TESTS.get(crate, [])
+            yield Step(f"crates/{crate}", QUICK, [*run, *(f"--skip={name}" for name in long)], ["build-tests"], cores=0.8)
+            if long:
+                yield Step(f"crates/{crate}/long", ALL, [*run, *long], ["build-tests"])
     yield Step("runner", QUICK, [PYTHON, "-m", "tests.runner_test"], cores=0.2)
+    yield Step("scripts", ALL, [PYTHON, "-m", "tests.scripts_test"], needs=["git"])
+
+
+def client(name: str, options: Sequence[str], client: str) -> Step:
+    command = [PYTHON, "-m", "tests.broker.with_broker", *options, "tests/clients/run.sh", client]
+    return Step(f"clients/{name}", ALL, command, ["build", f"install/client-{client}"], cores=0.5)
 
 
 def clients() -> Iterator[Step]:
-    def client(name: str, options: Sequence[str], client: str) -> Step:
-        arguments = [*options, "tests/clients/run.sh", client]
-        return suite(f"clients/{name}", "broker.with_broker", *arguments, after=[f"install/{client}"])
-
-    for name in CLIENT_NEEDS:
+    for name in CLIENTS:
         yield replace(client(name, [], name), tier=QUICK if name == "python" else ALL)
         # In CI, one client for each protocol uses TLS and a login.
         yield replace(client(f"login/{name}", ["--login"], name), tier=ALL if name in ("node", "rest_java") else RELEASE)
     # The backends differ below the gateway, so one client is enough for the second one.
     yield client("portable/python", ["--io", "portable"], "python")
-    for name in CLIENT_NEEDS:
+    for name in CLIENTS:
         if name != "python":
             step = client(f"portable/{name}", ["--io", "portable"], name)
             yield slow(step)
@@ -123,10 +125,8 @@ def clients() -> Iterator[Step]:
 
 def examples() -> Iterator[Step]:
     """Each runs the commands of its page in a private network namespace."""
-    tools = {"python": [], "typescript": ["node", "npm"], "java": ["java", "mvn"], "go": ["go"]}
+    tools = ("python", "typescript", "java", "go")
     run = [PYTHON, "-m", "tests.examples.run"]
-    for name, needs in tools.items():
-        yield Step(f"install/example-{name}", None, [*run, "install", name], needs=needs, cores=0.5)
     packaging = ["build", "install/example-java"]
     yield Step("test-packages", None, [*run, "package"], packaging)
     for name in (*tools, "docs"):
@@ -136,8 +136,8 @@ def examples() -> Iterator[Step]:
 
 def history_oracle(name: str, *arguments: str) -> Step:
     """It validates responses with the models of Camunda's Python SDK."""
-    python = ROOT / ".cache" / "clients" / "rest_python" / "venv" / "bin" / "python"
-    return Step(name, ALL, [python, "-m", "tests.history.oracle", *arguments], ["build", "install/rest_python"], cores=0.8)
+    python = TOOLS / "client-rest_python" / "bin" / "python"
+    return Step(name, ALL, [python, "-m", "tests.history.oracle", *arguments], ["build", "install/client-rest_python"], cores=0.8)
 
 
 def broker_suites() -> Iterator[Step]:
@@ -150,7 +150,7 @@ def broker_suites() -> Iterator[Step]:
     yield slow(
         suite("standby/long", "broker.standby", "a single", "a bucket", needs=["root", "ip"], after=["install/moto"])
     )
-    yield suite("logins", "broker.logins", after=["install/provider"], cores=0.8)
+    yield suite("logins", "broker.logins", after=["install/keycloak"], cores=0.8)
     for io in ("auto", "portable"):
         for part in (1, 2):
             arguments: list[str | Path] = ["--io", io, "--part", f"{part}/2", "--out", TARGET / f"records-{io}-{part}"]
@@ -197,7 +197,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("features/secret_store", "broker.secret_store")
     yield suite("features/camunda_runtime", "broker.camunda_runtime", after=["install/connector-runtime"], cores=0.8)
     yield suite("features/documents", "broker.documents", after=["install/moto"])
-    yield suite("features/camunda_surface", "broker.camunda_surface", after=["install/camunda-schemas"])
+    yield suite("features/camunda_surface", "broker.camunda_surface", after=["install/modeler-schema", "install/client-rest_python"])
     yield suite("cluster/growth", "cluster.growth", needs=["openssl"], cores=1)
     yield suite("cluster/failover", "cluster.regions", "disconnected", needs=["root", "ip"], cores=0.7)
     yield suite("cluster/partitions", "cluster.partitions", cores=1)
@@ -212,7 +212,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("cluster/health", "cluster.health", needs=["root"])
     yield suite("cluster/slow-links", "cluster.slow_links", needs=["curl", "openssl", "ip", "unshare"])
     yield suite("cluster/restored", "broker.restored_clusters")
-    yield suite("http2-conformance", "broker.http2_conformance", needs=["go"])
+    yield suite("http2-conformance", "broker.http2_conformance", after=["install/h2spec"])
     yield suite("protocols", "broker.protocols", needs=["curl", "nginx", "openssl"])
     yield suite("proxies", "broker.proxies", needs=["nginx"])
     yield suite("backup-stores", "broker.backup_stores", needs=["strace", "openssl"], cores=0.3)
@@ -222,7 +222,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("deployment", "packages.deployment", after=["install/helm"], needs=["openssl", "unshare"])
     yield suite("chart-values", "packages.chart_values", after=["install/helm"], needs=["openssl"])
     fuse: list[str | Path] = ["root", Path("/dev/fuse")]
-    build = ["cargo", "build", "--locked", "--profile", "test", *FUSE_FILESYSTEM]
+    build = ["cargo", "build", *cargo.SETTINGS, *FUSE_FILESYSTEM]
     yield Step("build-forgetful", None, build, ["build"], fuse)
     for name, more in (("power-loss", []), ("power-loss-unflushed", ["--flush-off"])):
         step = suite(f"crash/{name}", "broker.crash", "--forget", "--rounds", "3", *more, after=["build-forgetful"])
@@ -235,7 +235,7 @@ def broker_suites() -> Iterator[Step]:
 def compatibility() -> Iterator[Step]:
     def shared(name: str, script: str, *arguments: str | Path) -> Step:
         wrapper = ["-m", "tests.runner.findings"] if script == "findings/run.py" else []
-        return Step(name, ALL, [PYTHON, *wrapper, SHARED / script, BINARY, *arguments], ["build"], [SHARED], cores=0.3)
+        return Step(name, ALL, [PYTHON, *wrapper, SHARED / script, BINARY, *arguments], ["build"], cores=0.3)
 
     yield suite("compat/mirror", "released.mirror", cores=0.3)
     yield suite("compat/released", "released.check", cores=0.3)
@@ -273,16 +273,13 @@ def compatibility() -> Iterator[Step]:
         yield slow(replace(step, after=["build", "install/helm"], is_exclusive=name == "history"))
     for name, steps in PREVIOUS_STEPS.items():
         command: list[str | Path] = [*module("previous_release"), BINARY, *steps]
-        # The suites of release 0.3 disable the history unless this variable is set.
-        environment = {"TIDEMILL_HISTORY": "off" if name == "history-off" else "full"}
-        yield slow(Step(f"previous/{name}", ALL, command, ["build"], [GIT_HISTORY], cores=1.5, environment=environment))
+        yield slow(Step(f"previous/{name}", ALL, command, ["build"], [GIT_HISTORY], cores=1.5))
 
 
 def simulations() -> Iterator[Step]:
     runs = {
         "full": "--full --seeds 1..5",
         "short": "--seeds 1..41 --seconds 5",
-        "fresh": "--full --fresh 2",
         "clusters": "--scenario clusters --seed 3 --seconds 8",
         "losses": "--scenario losses --seed 1 --seconds 6",
         "sinks": "--scenario sinks --seeds 5..9 --seconds 5",
@@ -296,7 +293,7 @@ def simulations() -> Iterator[Step]:
     for name, arguments in runs.items():
         yield Step(f"simulator/{name}", ALL, ["nice", BINARY, "sim", *arguments.split()], ["build"])
     long_runs = {"crash-everywhere": "--scenario crash-everywhere --seed 1"}
-    long_runs |= {f"fresh/{part}": "--full --fresh 15" for part in (1, 2)}
+    long_runs |= {f"fresh/{part}": "--full --fresh 16" for part in (1, 2)}
     for name, arguments, seeds, count in (
         ("full", "--full", range(5, 51), 2),
         ("short", "--seconds 5", range(41, 241), 1),
@@ -337,42 +334,46 @@ def simulations() -> Iterator[Step]:
     for part, first, end in seed_ranges(range(1, 5_001), 2):
         environment = {**home, "FIRST_SEED": str(first), "SEEDS": str(end - 1)}
         yield replace(operaton, name=f"operaton-long/{part}", tier=RELEASE, environment=environment)
-    replicas = ["nice", *module("cargo", "run", "partition", "--test", "replicas")]
+    # The modules with a fixed number of seeds would only repeat `crates/partition`.
+    fixed = [path.stem for path in sorted(ROOT.glob("server/partition/tests/replicas/*.rs")) if "seed_count" not in path.read_text()]
+    replicas = ["nice", *module("cargo", "run", "partition", "--test", "replicas", *(f"--skip={name}::" for name in fixed))]
     yield Step("seeds/replicas", ALL, replicas, ["build-tests"], environment={"TIDEMILL_SEEDS": "120"})
 
 
 def static_checks() -> Iterator[Step]:
-    clippy = ["nice", "cargo", "clippy", "--locked", "--all-targets"]
+    clippy = ["nice", "cargo", "clippy", *cargo.SETTINGS, "--all-targets"]
     fuzz_targets = ["--features", "targets"]
     workspace = [*clippy, *cargo.WORKSPACE, *fuzz_targets, "--", "-D", "warnings"]
     yield Step("lint/clippy", ALL, workspace, ["build-tests"], cores=1.3)
     # A release has no planted faults. The test program keeps the libraries' features as they are above.
-    released = ["nice", "cargo", "clippy", "--locked", "-p", "tidemill", "--bin", "tidemill", "--test", "bench"]
+    released = ["nice", "cargo", "clippy", *cargo.SETTINGS, "-p", "tidemill", "--bin", "tidemill", "--test", "bench"]
     yield Step("lint/clippy-release", ALL, [*released, "--", "-D", "warnings"], ["lint/clippy"])
-    portable = ["nice", "cargo", "clippy", "--locked", "-p", "tidemill-core", "--features", "portable", "--", "-D", "warnings"]
+    portable = ["nice", "cargo", "clippy", *cargo.SETTINGS, "-p", "tidemill-core", "--features", "portable", "--", "-D", "warnings"]
     yield Step("lint/clippy-portable", ALL, portable, ["lint/clippy-fuse"])
     # Cargo locks the build directory, so concurrent runs would only wait for each other.
-    yield Step("lint/clippy-fuse", ALL, [*clippy, *FUSE_FILESYSTEM, "--", "-D", "warnings"], ["lint/clippy-release"])
+    yield Step("lint/clippy-fuse", ALL, [*clippy, *FUSE_FILESYSTEM, "--", "-D", "warnings"], ["lint/clippy"])
     yield Step("lint/format", ALL, ["cargo", "fmt", "--all", "--check"])
     for tool in ("ruff", "mypy"):
         yield Step(f"lint/{tool}", ALL, module("python_lint", tool), ["install/linters"], ["git"])
     yield Step("lint/console", ALL, ["npm", "--prefix", CONSOLE, "run", "--silent", "check"], ["install/console"])
-    deny: list[str | Path] = [TOOLS / "deny" / "bin" / "cargo-deny", "--log-level", "error"]
+    deny: list[str | Path] = [TOOLS / "cargo-deny" / "bin" / "cargo-deny", "--log-level", "error"]
     libraries = ["install/crates", "install/cargo-deny"]
     yield Step("lint/licences", ALL, [*deny, "check", "bans", "licenses", "sources"], libraries)
     yield Step("lint/advisories", ALL, ["tests/advisories"], libraries, ["git"])
-    doctests = ["cargo", "test", "--locked", "--doc", *cargo.WORKSPACE, "--exclude", "*-fuzz"]
+    doctests = ["cargo", "test", *cargo.SETTINGS, "--doc", *cargo.WORKSPACE, "--exclude", "*-fuzz"]
     yield Step("doctests", RELEASE, doctests, ["build-tests"])
+    plain: list[str | Path] = [PYTHON, "-m", "tests.plain_cargo"]
+    yield Step("plain-cargo", RELEASE, plain, needs=["git"], cores=2, seconds_max=BUILD_SECONDS_MAX)
     loom = {"RUSTFLAGS": "--cfg loom", "CARGO_TARGET_DIR": str(TARGET / "loom")}
-    models = ["nice", "cargo", "test", "--locked", "-p", "tidemill-core", "--test", "core"]
-    yield Step("loom", ALL, models, ["install/crates"], environment=loom)
+    models = ["nice", "cargo", "test", *cargo.SETTINGS, "-p", "tidemill-core", "--test", "core"]
+    yield Step("loom", ALL, models, environment=loom)
     oracle = ["nice", "cargo", "test", "--locked", "--manifest-path", "raft/oracle/Cargo.toml"]
-    yield Step("raft-oracle", RELEASE, oracle, ["install/crates"], environment={"CARGO_TARGET_DIR": str(TARGET / "oracle")})
+    yield Step("raft-oracle", RELEASE, oracle, environment={"CARGO_TARGET_DIR": str(TARGET / "oracle")})
     yield Step("benchmark-scripts", ALL, [PYTHON, "-m", "tests.benchmarks"], needs=["git"], cores=0.3)
 
 
 def release_checks() -> Iterator[Step]:
-    yield Step("release-build", None, ["./build"], ["install/crates"], cores=2, seconds_max=3600)
+    yield Step("release-build", None, ["./build"], cores=2, seconds_max=BUILD_SECONDS_MAX)
     instructions: list[str | Path] = [RELEASE_BINARY, "bench", "instructions", "--baseline", "bench/instructions.json"]
     yield Step("instructions", RELEASE, instructions, ["release-build"], ["valgrind"])
     packages: list[str | Path] = [PYTHON, "-m", "tests.packages.check", RELEASE_BINARY]
@@ -380,7 +381,7 @@ def release_checks() -> Iterator[Step]:
     for processor in ("aarch64", "x86_64"):
         # The builds share their tools and their directory.
         command: list[str | Path] = ["flock", TARGET / "macos.lock", PYTHON, "-m", "tests.packages.macos", processor]
-        yield Step(f"macos/{processor}", RELEASE, command, ["install/crates"], ["micromamba"], cores=2, seconds_max=3600)
+        yield Step(f"macos/{processor}", RELEASE, command, ["install/crates"], ["micromamba"], cores=2, seconds_max=BUILD_SECONDS_MAX)
     # The containers have no shared libraries.
     yield optimised(suite("rolling-restart", "packages.rolling_upgrade"))
     yield slow(suite("rest-connector-kills", "broker.rest_connector", "--kills", "50", "kills"))
@@ -394,23 +395,24 @@ def release_checks() -> Iterator[Step]:
     yield slow(suite("cluster/identities-long", "cluster.identities", "--kills", "30"))
     yield slow(suite("cluster/topics", "cluster.topics", cores=1))
     yield slow(suite("cluster/regions", "cluster.regions", needs=["root", "ip"], cores=1))
-    for release, commit in RELEASES.items():
+    for release in RELEASES:
         install = f"install/release-{release}"
-        yield Step(install, None, module("install", "release", commit), needs=[GIT_HISTORY], cores=2, seconds_max=3600)
-        old = TOOLS / "releases" / commit
+        old = TOOLS / f"release-{release}" / "tidemill"
         yield slow(
             suite(f"upgrade/{release}", "cluster.run", "upgrade", "--old", old, after=[install], cores=1)
         )
-        if release == "0.3":
-            yield slow(suite("upgrade/state", "cluster.upgraded_state", old, after=[install]))
+        if release not in ("0.1", "0.2"):
+            # Later releases already give each cluster its own ID.
+            only = [] if release == "0.3" else ["survive"]
+            yield slow(suite(f"upgrade/state/{release}", "cluster.upgraded_state", old, *only, after=[install]))
         if release == "0.2":
             yield slow(suite("upgrade/identities", "cluster.identities", "--old", old, after=[install]))
 
 
 def portable_platform() -> Iterator[Step]:
     """Runs suites on Linux with the platform code of macOS."""
-    yield Step("portable-build", None, ["./build", "portable"], ["build-tests"], cores=2, seconds_max=3600)
-    core = ["cargo", "test", "--locked", "-p", "tidemill-core", "--features", "portable", "--tests"]
+    yield Step("portable-build", None, ["./build", "portable"], ["build-tests"], cores=2, seconds_max=BUILD_SECONDS_MAX)
+    core = ["cargo", "test", *cargo.SETTINGS, "-p", "tidemill-core", "--features", "portable", "--tests"]
     yield Step("portable/core", RELEASE, core, ["portable-build"])
     for step in (
         suite("portable/dev", "broker.dev"),
@@ -418,10 +420,17 @@ def portable_platform() -> Iterator[Step]:
         suite("portable/bad-input", "broker.bad_input"),
         suite("portable/history", "broker.history"),
         suite("portable/crash", "broker.crash", "--rounds", "3"),
-        suite("portable/client", "broker.with_broker", "tests/clients/run.sh", "python"),
+        replace(client("python", [], "python"), name="portable/client"),
         suite("portable/cluster", "cluster.run", "--seconds", "5", "quick", cores=1),
     ):
         yield replace(step, tier=RELEASE, after=[*step.after, "portable-build"], environment={"TEST_BINARY": str(PORTABLE_BINARY)})
+
+
+def fresh_seeds() -> Iterator[Step]:
+    """The tier `all` runs these suites with a fixed seed."""
+    for step in broker_suites():
+        if step.name in ("kills", "cluster/job-limits", "cluster/identities", "bad-input/auto") or step.name.startswith("crash/"):
+            yield slow(replace(step, name=f"fresh-seeds/{step.name}", environment={"TEST_SEED": "random"}))
 
 
 def fuzzing() -> Iterator[Step]:
@@ -434,6 +443,7 @@ def fuzzing() -> Iterator[Step]:
 
 def all_steps() -> list[Step]:
     groups = (preparations, crate_tests, broker_suites, clients, examples, compatibility, static_checks, simulations)
-    steps = [step for group in (*groups, release_checks, portable_platform, fuzzing) for step in group()]
+    steps = [step for group in (*groups, release_checks, portable_platform, fresh_seeds, fuzzing) for step in group()]
+    steps = [replace(step, tier=RELEASE) if any(map(step.matches, RELEASE_ONLY)) else step for step in steps]
     # Preparations go first, and then the long steps of the release tier.
     return sorted(steps, key=lambda step: (step.tier is not None, step.tier != RELEASE))

@@ -39,7 +39,7 @@ class Server:
 
     def __init__(self, directory, tls=None, joins=None, jvm=QUICK_JVM, settings=None):
         if not shutil.which("java") or not any(LIBRARIES.glob("kafka_*.jar")):
-            raise Skipped("Kafka needs Java and `python3 -m tests.runner.install kafka`")
+            raise Skipped("Kafka needs Java and `./test install/kafka`")
         self.node = 2 if joins else 1
         self.directory, self.jvm, self.process = pathlib.Path(directory) / f"kafka{self.node}", jvm, None
         protocols = {"DIRECT": "PLAINTEXT", "LINKED": "PLAINTEXT"} | ({"SASL": "SASL_SSL", "MUTUAL": "SSL"} if tls else {})

@@ -1,4 +1,4 @@
-"""A real OpenSearch server on loopback, which `python3 -m tests.runner.install opensearch` installs."""
+"""A real OpenSearch server on loopback, which `./test install/opensearch` installs."""
 
 import json
 import os
@@ -35,7 +35,7 @@ class Server(Http):
 
     def __init__(self, java_options=QUICK_START, settings=None):
         if not (INSTALLATION / "installed").exists():
-            raise Skipped("OpenSearch is not installed; run python3 -m tests.runner.install opensearch")
+            raise Skipped("OpenSearch is not installed; run ./test install/opensearch")
         self.directory = tempfile.TemporaryDirectory(prefix="tidemill-opensearch-")
         self.home, self.port, self.process = pathlib.Path(self.directory.name), free_port(), None
         super().__init__(f"127.0.0.1:{self.port}", {"content-type": "application/json"})

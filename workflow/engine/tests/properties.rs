@@ -18,7 +18,7 @@ fn deployed() -> Harness {
     harness
 }
 
-/// A setting from the environment. `./test all` sets `SEEDS=25`.
+/// A setting from the environment. `./test release` sets `SEEDS=25`.
 fn number(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().map_or(default, |text| text.parse().expect("a number"))
 }

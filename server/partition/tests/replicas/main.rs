@@ -82,7 +82,7 @@ fn assert_exits(world: &mut World, node: usize, code: ExitCode) {
     assert_eq!((exited, fatal.code), (node, code), "{fatal}");
 }
 
-/// The number of seeds per test, from `TIDEMILL_SEEDS`. `./test all` runs 120.
+/// The number of seeds per test, from `TIDEMILL_SEEDS`. `./test release` runs 120.
 fn seed_count() -> u64 {
     std::env::var("TIDEMILL_SEEDS").map_or(12, |count| count.parse().expect("a number"))
 }

@@ -98,7 +98,7 @@ impl Operaton {
                 "-Dslf4j.internal.verbosity=ERROR",
                 "-cp",
             ])
-            .args([&format!("{0}/classes:{0}/*", home.display()), "Oracle"])
+            .args([&format!("{0}/classes:{0}/lib/*", home.display()), "Oracle"])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
