@@ -22,9 +22,11 @@ import threading
 import time
 import tomllib
 
+from tests.broker.backup_manifests import incremental_backup
 from tests.harness import (
     OUTAGE,
     PROCESSES,
+    TARGET,
     TIMEOUT_SECONDS,
     Broker,
     Events,
@@ -295,9 +297,11 @@ def snapshots():
         waiting = traffic.waiting()
         check_history(broker, traffic.created.values())
         first = backup(broker)
-        # A backup appends to the log. That can trigger a snapshot or change a history file, which the next one sends.
-        second = min((backup(broker) for _ in range(4)), key=lambda later: later["sentBytes"])
-        expect(second["sentBytes"] < first["sentBytes"] / 2, f"{second['sentBytes']} bytes again: {first}")
+        second, reused = first, set()
+        for _ in range(4):
+            second = incremental_backup(broker, pathlib.Path(folder, "store"), second)
+            reused |= second["reusedParts"]
+        expect("snapshot" in reused, "no backup had a snapshot in common with the previous one")
         broker.kill()
         with restored(broker, store, str(second["id"])) as new:
             waited = check_waiting(new, waiting)
@@ -423,9 +427,9 @@ class Bucket:
         self.address, self.prefix = address or free_address(), prefix
 
     def __enter__(self):
-        program = shutil.which("moto_server", path=f"{pathlib.Path(sys.executable).parent}:{os.environ.get('PATH', '')}")
+        program = shutil.which("moto_server", path=TARGET / "tools" / "moto" / "bin")
         if program is None:
-            raise Skipped("moto is missing")
+            raise Skipped("needs ./test install/moto")
         host, port = self.address.rsplit(":", 1)
         command = [*self.prefix, program, "-H", host, "-p", port]
         self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)

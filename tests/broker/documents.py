@@ -7,10 +7,12 @@ import datetime
 import hashlib
 import json
 import os
+import pathlib
 import sys
 import tempfile
 import urllib.parse
 
+from tests.broker.backup_manifests import incremental_backup
 from tests.broker.backups import Bucket
 from tests.harness import (
     Api,
@@ -202,11 +204,11 @@ def cluster():
             contents = [os.urandom(size) for size in (0, 10, 3 << 20)]
             # These IDs fall into different groups. A backup sends a group again if one of its documents has changed.
             references = [first.upload(content, f"?documentId={len(content)}") for content in contents]
-            second.broker.run("backup", "create")
+            backup = second.broker.json("backup", "create")
             same(third.delete(references[1]), 204)
             contents[1] = b"later"
             deleted, references[1] = references[1], first.upload(contents[1], "?documentId=later")
-            backup = second.broker.json("backup", "create")
+            backup = incremental_backup(second.broker, pathlib.Path(folder, "backups"), backup)
             expect(backup["sentBytes"] < 3 << 20 < backup["bytes"], f"the second backup is not incremental: {backup}")
             first.broker.kill()
             for reference, content in zip(references, contents):
