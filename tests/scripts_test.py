@@ -4,7 +4,6 @@ import contextlib
 import os
 import re
 import shutil
-import signal
 import subprocess
 import sys
 
@@ -83,11 +82,13 @@ def small_release_tier():
 @suite.check("the release tier continues after an interruption, and repeats steps that failed or were skipped")
 def resume():
     with small_release_tier() as clone:
-        clone.write("target/b", "touch target/started; sleep 600")
+        clone.write("target/b", "flock target/lock sh -c 'touch target/started; sleep 600'")
         process = clone.start("./test", "release")
         eventually("the second step", (clone.root / "target/started").exists)
-        process.send_signal(signal.SIGTERM)
-        same(process.wait(), 128 + signal.SIGTERM)
+        process.kill()
+        process.wait()
+        # The step does not outlive the runner.
+        clone.run("flock", "--timeout", "120", "target/lock", "true")
         clone.write("target/b", "exit 1")
         same(clone.steps_run("release", code=1), "bc")
         clone.write("target/b", "echo 'SKIP b: needs root'")
@@ -97,7 +98,7 @@ def resume():
         same(clone.steps_run("release"), "")
         contains(clone.output, "3 of 3 steps", "7 passed, 0 failed, 0 skipped")
         same(clone.steps_run("release", "--restart"), "abc")
-        clone.write("target/a", "exit 1")
+        clone.write("target/a", "touch src/main.rs; exit 1")
         same(clone.steps_run("a", code=1), "a")
         same(clone.steps_run("release", code=1), "a")
 

@@ -1,6 +1,6 @@
 """Compares the Kafka sink with a librdkafka producer that sends the same keys and values to the same server.
 
-    ./test install/kafka
+    ./test install/kafka install/suites
     target/tools/suites/bin/python -m bench.sinks.kafka
 
 Both write to one topic with one partition, without compression, and wait for all in-sync replicas. The loader has its

@@ -35,6 +35,7 @@ from tests.harness import (
     Skipped,
     Suite,
     check_history,
+    default_seed,
     eventually,
     expect,
     free_address,
@@ -342,9 +343,10 @@ def interrupted():
         expect(listed(broker) == {"5": "complete", "7": "unfinished"}, listed(broker))
         refused = broker.run("backup", "restore", "7", "--backup-store", store, "--data-dir", f"{folder}/x", check=False)
         expect(refused.returncode == 1 and "not complete" in refused.stderr, refused.stderr)
+        rng = random.Random(default_seed())
         for number in range(8, 12):
             making = broker.spawn("backup", "create", number)
-            time.sleep(random.uniform(0, 0.4))
+            time.sleep(rng.uniform(0, 0.4))
             broker.kill()
             making.wait(timeout=TIMEOUT_SECONDS)
             broker.start()

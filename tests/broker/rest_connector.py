@@ -38,6 +38,7 @@ from tests.harness import (
     Refused,
     Suite,
     contains,
+    default_seed,
     eventually,
     expect,
     free_address,
@@ -613,10 +614,10 @@ def kills():
         if request.path.endswith("-0") and sum(it.path == request.path for it in mock.requests) == 1:
             running.set()
             time.sleep(TIMEOUT_SECONDS)
-        time.sleep(random.random() / 50)
+        time.sleep(rng.random() / 50)
         return 200, [], b""
 
-    mock, instances = Mock(respond), []
+    mock, instances, rng = Mock(respond), [], random.Random(default_seed())
     with Broker(flags=connectors()) as broker:
         tasks = Tasks(broker)
         process_id = tasks.deploy_task({"method": "POST", "url": f'="{mock.url}/" + id'}, {"jobTimeout": "PT1S"}, retries=1)
@@ -625,7 +626,7 @@ def kills():
             instances.append(tasks.start(process_id, {"id": f"{kill}-0"}))
             expect(running.wait(TIMEOUT_SECONDS), "no call arrived")
             instances += [tasks.start(process_id, {"id": f"{kill}-{number}"}) for number in range(1, 10)]
-            time.sleep(random.random() / 20)
+            time.sleep(rng.random() / 20)
             broker.kill()
             broker.start()
         eventually("the completion of all instances", lambda: not any(map(tasks.is_running, instances)), pause=0.5)

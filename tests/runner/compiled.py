@@ -4,6 +4,7 @@ The project's own crates are never cached. Cargo judges them by the modification
 another clone's build for a current one. Cargo still checks the features and flags of each restored dependency.
 """
 
+import contextlib
 import shutil
 import subprocess
 import tomllib
@@ -34,8 +35,19 @@ def versions(root: Path, target: Path) -> set[tuple[Path, int]]:
     return {(path.relative_to(target), path.stat().st_mtime_ns) for path in artifacts(root, target) if path.is_file()}
 
 
-def save(root: Path, target: Path) -> None:
+@contextlib.contextmanager
+def optional_entry(root: Path) -> Iterator[Path]:
+    """The tests do not depend on this entry, so an I/O error only discards it."""
     with cache.locked_entry(NAME, inputs(root)) as entry:
+        try:
+            yield entry
+        except OSError as error:
+            print(f"warning: discarding {entry}: {error!s:.300}", flush=True)
+            cache.remove(entry)
+
+
+def save(root: Path, target: Path) -> None:
+    with optional_entry(root) as entry:
         if versions(root, target) <= (versions(root, entry) if cache.is_valid(entry) else set()):
             return
         cache.remove(entry)
@@ -52,7 +64,7 @@ def save(root: Path, target: Path) -> None:
 
 def restore(root: Path, target: Path) -> None:
     """Leaves an existing build as it is."""
-    with cache.locked_entry(NAME, inputs(root)) as entry:
+    with optional_entry(root) as entry:
         if not cache.is_valid(entry) or (target / "debug").exists():
             return
         partial = target / "debug.partial"

@@ -57,7 +57,8 @@ def download(*command: str | Path, cwd: Path = ROOT, **variables: str) -> None:
 def python_environment(prefix: Path, lock: Path) -> None:
     if subprocess.run([sys.executable, "-m", "venv", prefix]).returncode:
         sys.exit("error: Python cannot create a virtual environment. On Debian and Ubuntu, install the package python3-venv.")
-    download(prefix / "bin/pip", "--quiet", "--disable-pip-version-check", "install", "--no-deps", "--requirement", lock)
+    # With PYTHONPATH, pip would take the packages there as installed.
+    download(prefix / "bin/pip", "--quiet", "--disable-pip-version-check", "install", "--no-deps", "-r", lock, PYTHONPATH="")
 
 
 def node_packages(prefix: Path, manifest: Path, lock: Path) -> None:

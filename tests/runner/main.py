@@ -93,6 +93,8 @@ def main(steps: Sequence[Step]) -> int:
     if "TEST_BINARY" not in os.environ:
         steps = [optimised(step) if step.prefers_optimised else step for step in steps]
     names = matching(steps, options.selection) - matching(steps, options.excluded)
+    if not names:
+        sys.exit("test: --except leaves no step to run")
     checks = [step for step in steps if step.name in names]
     progress = Progress(TARGET / "test-progress", ROOT, SHARED)
     if options.list:
@@ -107,7 +109,8 @@ def main(steps: Sequence[Step]) -> int:
     os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
     os.environ["PATH"] = os.pathsep.join([*map(str, PROGRAM_DIRECTORIES), os.environ["PATH"]])
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, lambda received, _: sys.exit(128 + received))
+        if signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, lambda received, _: sys.exit(128 + received))
     scheduler = Scheduler(TARGET / "test-logs", len(os.sched_getaffinity(0)), options.verbose, progress.record)
     if options.cache_dependencies:
         compiled.restore(ROOT, TARGET)

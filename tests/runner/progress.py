@@ -16,8 +16,8 @@ SETTINGS = re.compile(
     r"(TEST|TIDEMILL|FUZZ|CARGO_PROFILE|CAMUNDA|ZEEBE|PYTEST)_.*|.*RUSTFLAGS|RUSTUP_TOOLCHAIN|PYTHONOPTIMIZE"
     r"|FIRST_SEED|SEEDS?|CASE|SCRIPT|MODELS|ONLY|FILES|PAGES"
 )
-# The progress of older trees is deleted.
-TREES_MAX = 8
+# Combinations of files and settings. The progress of older ones is deleted.
+TREES_MAX = 100
 
 
 class Progress:
@@ -30,11 +30,6 @@ class Progress:
         for path in sorted(self.versions):
             inputs += [f"{path} {os.access(path, os.X_OK)}", Path(path)]
         self.directory = directory / cache.digest(inputs)
-        self.directory.mkdir(parents=True, exist_ok=True)
-        self.directory.touch()
-        others = sorted(set(directory.iterdir()) - {self.directory}, key=lambda path: path.stat().st_mtime_ns, reverse=True)
-        for old in others[TREES_MAX - 1 :]:
-            shutil.rmtree(old, ignore_errors=True)
         # The first file that was seen to change during this run.
         self.changed: str | None = None
 
@@ -47,7 +42,7 @@ class Progress:
         if listed.returncode:
             return {}
         names = [*os.fsdecode(listed.stdout).split("\0"), os.environ.get("TEST_BINARY", "")]
-        names += [f"{parent}/{name}" for parent, _, files in os.walk(self.shared) for name in files if not name.endswith(".pyc")]
+        names += [f"{parent}/{name}" for parent, _, files in os.walk(self.shared) for name in files if not name.endswith((".pyc", ".md"))]
         versions = {}
         for path in (os.path.join(self.root, name) for name in names):
             with contextlib.suppress(OSError):
@@ -72,14 +67,17 @@ class Progress:
         self.path_of(step).unlink(missing_ok=True)
 
     def record(self, step: Step, result: Result) -> None:
+        if result.failed:
+            self.forget(step)
+            return
         # Builds and installations decide for themselves whether they are current.
         if step.tier is None or not self.is_enabled() or self.changed:
             return
         if differences := self.read_versions().items() ^ self.versions.items():
             self.changed = min(differences)[0]
-            print(f"{self.changed} changed during this run, so further results are not remembered.", flush=True)
-        elif result.failed:
-            self.forget(step)
+            print(f"{self.changed} changed during this run, so further results are not remembered. Keep output in target/.", flush=True)
         elif not result.skips:
             self.directory.mkdir(parents=True, exist_ok=True)
             self.path_of(step).write_text(str(result.passed))
+            for old in sorted(self.directory.parent.iterdir(), key=os.path.getmtime)[:-TREES_MAX]:
+                shutil.rmtree(old, ignore_errors=True)

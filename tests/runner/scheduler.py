@@ -103,11 +103,12 @@ class Scheduler:
         timeout = threading.Timer(step.seconds_max, kill_group, [process])
         timeout.daemon = True
         timeout.start()
-        _, status, usage = os.wait4(process.pid, 0)
+        # The watchdog kills the step's process group when its pipe closes: after the step, so that a broker that a failed
+        # suite left behind does not slow down the others, and also if the runner is killed.
+        with subprocess.Popen(["/bin/sh", "-c", "read _; kill -KILL 0"], stdin=subprocess.PIPE, process_group=process.pid):
+            _, status, usage = os.wait4(process.pid, 0)
         timeout.cancel()
         process.returncode = os.waitstatus_to_exitcode(status)
-        # A broker that a failed suite left behind must not slow down the other steps.
-        kill_group(process)
         self.finished.put((step, process.returncode, time.monotonic() - started, usage.ru_utime + usage.ru_stime))
 
     def finish(self, step: Step, exit_code: int, seconds: float, cpu_seconds: float) -> None:

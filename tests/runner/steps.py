@@ -429,7 +429,7 @@ def portable_platform() -> Iterator[Step]:
 def fresh_seeds() -> Iterator[Step]:
     """The tier `all` runs these suites with a fixed seed."""
     for step in broker_suites():
-        if step.name in ("kills", "cluster/job-limits", "cluster/identities", "bad-input/auto") or step.name.startswith("crash/"):
+        if step.name in ("kills", "backups", "cluster/job-limits", "cluster/identities", "bad-input/auto") or step.name.startswith("crash/"):
             yield slow(replace(step, name=f"fresh-seeds/{step.name}", environment={"TEST_SEED": "random"}))
 
 

@@ -12,7 +12,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.harness import OUTAGE, PROCESSES, Cluster, Refused, eventually, expect
+from tests.harness import OUTAGE, PROCESSES, Cluster, Refused, default_seed, eventually, expect
 
 
 def add(broker, name, settings):
@@ -112,10 +112,11 @@ class Link:
 @contextlib.contextmanager
 def background_load(cluster):
     def run():
+        rng = random.Random(default_seed())
         while not done.wait(0.02):
-            body = {"processDefinitionId": "straight", "variables": {"text": 'naïve "東京"\n', "n": random.random()}}
+            body = {"processDefinitionId": "straight", "variables": {"text": 'naïve "東京"\n', "n": rng.random()}}
             try:
-                random.choice(cluster.brokers).post("process-instances", body, timeout=2)
+                rng.choice(cluster.brokers).post("process-instances", body, timeout=2)
             except Refused as refused:
                 expect(refused.matches(OUTAGE), refused)
 
