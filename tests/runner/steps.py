@@ -180,8 +180,10 @@ def broker_suites() -> Iterator[Step]:
     yield history_oracle("history/oracle", "--seeds", "0..16", "--per-cluster", "8")
     yield slow(suite("shares", "broker.shares", cores=0.6))
     yield slow(suite("parallel", "broker.parallel", cores=0.6))
-    for name in ("verbs", "cli_commands", "dev", "tenant_jobs", "dashboards", "batches", "selection", "search_filters", "isolation", "memory"):
+    for name in ("verbs", "cli_commands", "dev", "tenant_jobs", "dashboards", "batches", "selection", "search_filters", "isolation"):
         yield suite(name, f"broker.{name}")
+    # On a share of a slow core, ten large cancellations can exceed the gateway's request timeout.
+    yield replace(suite("memory", "broker.memory"), is_exclusive=True)
     features = ("ad_hoc", "called_instances", "conditional_events", "context", "deployments", "jobs", "plans", "stuck")
     for name in (*features, "suspension", "task_listeners", "job_policies", "idempotency"):
         yield suite(f"features/{name}", f"broker.{name}")
