@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 from tests.harness import ROOT, Suite, contains, eventually, expect, free_address, require, same, temporary_directory
-from tests.runner import cache
+from tests.runner import cache, progress
 
 suite = Suite("scripts")
 # Each step appends its name to target/ran, and then runs the script target/NAME if it exists.
@@ -122,6 +122,17 @@ def progress_key():
         clone.write("target/b", "echo other >untracked; printf changed >untracked")
         same(clone.steps_run("release", "--restart"), "abc")
         same(clone.steps_run("release"), "bc")
+
+
+@suite.check("only the progress of the oldest tree is evicted at the limit")
+def progress_limit():
+    with small_release_tier() as clone:
+        trees = [clone.root / f"target/test-progress/{number}" for number in range(progress.TREES_MAX)]
+        for seconds, tree in enumerate(trees):
+            tree.mkdir(parents=True)
+            os.utime(tree, (seconds, seconds))
+        same([clone.steps_run("release"), clone.steps_run("release")], ["abc", ""])
+        same([tree for tree in trees if not tree.exists()], trees[:1])
 
 
 @suite.check("without the optional test data, CI skips every step that reads it")

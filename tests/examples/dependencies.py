@@ -1,12 +1,12 @@
 """What the examples need to run their documented commands without a network. `./test install/example-LANGUAGE` downloads it."""
 
 import shutil
-import subprocess
 from pathlib import Path
 
 from tests.harness import ROOT, TARGET
 from tests.runner.install import TOOLS
 from tests.runner.installers import GO_FLAGS, JAVA_OPTIONS
+from tests.runner.step import source_names
 
 # Resolved, because the cache of mypy depends on these paths, which are then the same in every clone.
 VENV, NPM, MAVEN, GO = ((TOOLS / f"example-{name}").resolve() for name in ("python", "typescript", "java", "go"))
@@ -42,9 +42,7 @@ def missing_programs(language: str) -> list[str]:
 
 def source_files(*directories: str) -> list[Path]:
     """The tracked and new files in these directories, without build output."""
-    command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", *directories]
-    names = subprocess.check_output(command, cwd=ROOT, text=True).split("\0")
-    return sorted(ROOT / name for name in set(names) if (ROOT / name).is_file())
+    return sorted(ROOT / name for name in set(source_names(*directories)) if (ROOT / name).is_file())
 
 
 def copy_sources(destination: Path) -> None:

@@ -9,7 +9,7 @@ import subprocess
 from pathlib import Path
 
 from . import cache
-from .step import Result, Step
+from .step import Result, Step, source_names
 
 # Variables that change what is built or tested. A pass with `SEEDS=1` must not count for a full run.
 SETTINGS = re.compile(
@@ -37,11 +37,10 @@ class Progress:
         """The modification time of each input, or nothing if Git cannot tell sources from build output."""
         if not shutil.which("git") or not (self.root / ".git").exists():
             return {}
-        command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
-        listed = subprocess.run(command, cwd=self.root, capture_output=True)
-        if listed.returncode:
+        try:
+            names = [*source_names(root=self.root), os.environ.get("TEST_BINARY", "")]
+        except subprocess.CalledProcessError:
             return {}
-        names = [*os.fsdecode(listed.stdout).split("\0"), os.environ.get("TEST_BINARY", "")]
         names += [f"{parent}/{name}" for parent, _, files in os.walk(self.shared) for name in files if not name.endswith((".pyc", ".md"))]
         versions = {}
         for path in (os.path.join(self.root, name) for name in names):

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 from .install import LINTERS
-from .step import ROOT, TARGET
+from .step import ROOT, TARGET, source_names
 
 UNTYPED = Path(__file__).with_name("untyped.txt")
 
@@ -24,11 +24,7 @@ def is_python(path: Path) -> bool:
 
 
 def python_files() -> list[str]:
-    """The tracked files and the new ones."""
-    command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
-    return [
-        name for name in subprocess.check_output(command, cwd=ROOT, text=True).split("\0") if is_python(ROOT / name)
-    ]
+    return [name for name in source_names() if is_python(ROOT / name)]
 
 
 def is_source(name: str) -> bool:

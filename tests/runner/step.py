@@ -73,6 +73,12 @@ def with_dependencies(steps: Sequence[Step], names: set[str]) -> list[Step]:
     return [step for step in steps if step.name in names]
 
 
+def source_names(*directories: str, root: Path = ROOT) -> list[str]:
+    """The tracked files, even deleted ones, and the new files that Git does not ignore. The paths are relative to `root`."""
+    command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", *directories]
+    return os.fsdecode(subprocess.check_output(command, cwd=root)).split("\0")[:-1]
+
+
 def is_available(need: str | Path) -> bool:
     if isinstance(need, Path):
         return need.exists()

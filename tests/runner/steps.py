@@ -27,7 +27,7 @@ LONG_CRATE_TESTS = {
     "history": ["scale::", "recent::", "searches::three", "tasks::random"],
     "analysis": ["the_engine_gets_stuck"],
 }
-# These steps use the development build, but belong to the release tier, so that CI stays within an hour on two slow cores.
+# These steps use the development build, but belong to the release tier, to keep CI short.
 RELEASE_ONLY = (
     # They drive a large program of another project.
     "logins", "sinks/kafka", "sinks/opensearch", "sinks/postgres-network", "features/camunda_runtime", "operaton", "browser",
