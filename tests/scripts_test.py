@@ -188,6 +188,30 @@ def compiled():
             contains(output, f"from {clone.root.name}")
 
 
+@suite.check("steps test the current sources or TEST_BINARY, whatever Cargo's configuration and the modification times")
+def current_binary():
+    with temporary_directory() as directory:
+        clone = Clone(directory)
+        for name in ("Cargo.toml", "Cargo.lock"):
+            clone.write(name, (clone.root / name).read_text().replace('"own"', '"tidemill"'))
+        clone.write("Cargo.toml", "[features]\nsabotage = []\n", "a")
+        clone.write("tests/bench.rs", "")
+        clone.run(require("git"), "init")
+        host = clone.run("rustc", "--print", "host-tuple").strip()
+        for number, variables in enumerate([{}, {}, {"CARGO_BUILD_TARGET_DIR": str(directory / "other")}, {"CARGO_BUILD_TARGET": host}, {}]):
+            clone.write("src/main.rs", f'fn main() {{ println!("version {number}"); }}')
+            os.utime(clone.root / "src/main.rs", (1, 1))
+            contains(clone.run("./test", "simulator/short", "--verbose", **variables), f"version {number}")
+        contains(clone.run("./test", "simulator/short", code=1, TEST_BINARY=shutil.which("false")), "FAIL simulator/short")
+
+
+@suite.check("steps bypass a proxy only for this machine and for the user's exceptions")
+def proxy():
+    with small_release_tier() as clone:
+        clone.write("target/a", 'echo "[$no_proxy $NO_PROXY]"')
+        contains(clone.run("./test", "b", "--verbose", "a/", no_proxy="", NO_PROXY="x"), "[x,127.0.0.1,localhost x,127.0.0.1,localhost]")
+
+
 @suite.check("a missing compiler, Python or registry is reported with a remedy")
 def prerequisites():
     with temporary_directory() as directory:

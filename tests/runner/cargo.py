@@ -63,6 +63,9 @@ def run(programs: Sequence[Program], crate: str, arguments: Sequence[str]) -> in
     chosen = [program for program in programs if program.crate == crate and selector in ([], program.selector)]
     if not chosen:
         sys.exit(f"test: {crate} has no test program {' '.join(selector)}")
+    listings = (subprocess.run([program.path, "--list", *arguments], capture_output=True) for program in chosen)
+    if arguments and all(listing.stdout.startswith(b"0 tests") for listing in listings):
+        sys.exit(f"test: no test of {crate} matches {' '.join(arguments)}")
     codes = [
         subprocess.run([program.path, "--quiet", *arguments], cwd=crates()[crate]).returncode for program in chosen
     ]

@@ -83,12 +83,15 @@ def main(steps: Sequence[Step]) -> int:
     parser.add_argument("--cache-dependencies", action="store_true", help="keep compiled dependencies in the user's cache")
     parser.add_argument("--list", action="store_true", help="print the selected steps instead of running them")
     parser.add_argument("--verbose", action="store_true", help="also print the output of steps that pass")
-    parser.add_argument("-p", dest="crate", nargs=argparse.REMAINDER, help="CRATE [--lib | --test TARGET] [NAME]")
-    options = parser.parse_args(["--help"] if sys.argv[1:] == ["help"] else None)
+    is_for_crate = sys.argv[1:2] == ["-p"]
+    options = parser.parse_intermixed_args([] if is_for_crate else ["--help"] if sys.argv[1:] == ["help"] else None)
     if not options.list and subprocess.run([ROOT / "build", "fetch"]).returncode:
         return 1
-    if options.crate is not None:
-        return cargo.test_one_crate(options.crate)
+    # Installers may need a proxy, but clients must reach the brokers directly.
+    direct = [os.environ.get("no_proxy") or os.environ.get("NO_PROXY"), "127.0.0.1", "localhost"]
+    os.environ["no_proxy"] = os.environ["NO_PROXY"] = "*" if "*" in direct else ",".join(filter(None, direct))
+    if is_for_crate:
+        return cargo.test_one_crate(sys.argv[2:])
 
     if "TEST_BINARY" not in os.environ:
         steps = [optimised(step) if step.prefers_optimised else step for step in steps]

@@ -57,7 +57,7 @@ class Step:
     is_exclusive: bool = False
 
     def matches(self, prefix: str) -> bool:
-        return f"{self.name}/".startswith(f"{prefix}/")
+        return f"{self.name}/".startswith(f"{prefix.rstrip('/')}/")
 
     def missing(self) -> list[str]:
         """The requirements that this machine does not meet. A command with a path in SHARED requires that directory."""

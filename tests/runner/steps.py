@@ -1,5 +1,6 @@
 """Every check of the project, with its tier. Steps start in this order, so the long ones come first."""
 
+import os
 import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -10,7 +11,8 @@ from .install import CACHED, RELEASES, TOOLS
 from .step import GIT_HISTORY, ROOT, SHARED, TARGET, Step, Tier
 
 QUICK, ALL, RELEASE = Tier.QUICK, Tier.ALL, Tier.RELEASE
-BINARY = TARGET / "debug" / "tidemill"
+DEVELOPMENT_BINARY = TARGET / "debug" / "tidemill"
+BINARY = Path(os.environ.get("TEST_BINARY", DEVELOPMENT_BINARY)).absolute()
 RELEASE_BINARY = TARGET / "release" / "tidemill"
 PORTABLE_BINARY = TARGET / "portable" / "debug" / "tidemill"
 PYTHON = sys.executable
@@ -310,7 +312,8 @@ def simulations() -> Iterator[Step]:
         yield slow(Step(f"simulator-long/{name}", ALL, ["nice", BINARY, "sim", *arguments.split()], ["build"]))
     for fault in ("skip-undo", "acknowledge-before-quorum", "retry-after-hand-over", "apply-twice"):
         arguments = f"--sabotage {fault} --seeds 1..201 --seconds 20 --brokers 3"
-        yield Step(f"sabotage/{fault}", ALL, ["nice", BINARY, "sim", *arguments.split()], ["build"])
+        # No other build contains the planted faults.
+        yield Step(f"sabotage/{fault}", ALL, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"])
     raft = ["nice", *module("cargo", "run", "raft", "--test", "raft", "simulation::seeds")]
     yield Step("seeds/raft", ALL, raft, ["build-tests"], environment={"SEEDS": "5000"})
     engine = ["nice", *module("cargo", "run", "engine", "--test", "engine", "properties::")]
