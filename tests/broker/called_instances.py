@@ -6,8 +6,8 @@ Usage: python -m tests.broker.called_instances [WORD...]
 import sys
 from typing import Any
 
-from tests.broker.modeler_extensions import definitions, node
 from tests.harness import Broker, Suite, eventually, same
+from tests.harness.models import definitions, node
 
 suite = Suite("called_instances")
 

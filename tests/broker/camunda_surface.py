@@ -14,8 +14,9 @@ from typing import Any
 
 from tests.broker import modeler_extensions as extensions
 from tests.broker.camunda_operations import UNKNOWN_KEY, operations, variants
-from tests.broker.modeler_extensions import JOB, definitions, node
+from tests.broker.modeler_extensions import JOB
 from tests.harness import ROOT, Broker, Suite, eventually, expect, same
+from tests.harness.models import definitions, node
 
 suite = Suite("camunda_surface")
 broker = Broker(partitions=1)

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from xml.sax.saxutils import quoteattr
 
 from tests.broker.camunda_operations import SCHEMAS
+from tests.harness.models import definitions, node
 
 # Attributes that Zeebe's engine does not read either. `element.*` stands for all attributes of an element.
 WITHOUT_EFFECT = {
@@ -16,18 +17,6 @@ WITHOUT_EFFECT = {
 }
 VARIABLES = {"one": 1, "items": [1, 2]}
 JOB = '<zeebe:taskDefinition type="work"/>'
-
-
-def definitions(process_id, content, extensions="", after=""):
-    """A process whose start event leads to the element `e`."""
-    return f"""<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" id="d" targetNamespace="t"
-      xmlns:zeebe="http://camunda.org/schema/zeebe/1.0"><process id="{process_id}" isExecutable="true">
-      <extensionElements>{extensions}</extensionElements><startEvent id="s"/>
-      <sequenceFlow id="f" sourceRef="s" targetRef="e"/>{content}</process>{after}</definitions>"""
-
-
-def node(kind, extensions, inside="", id_="e"):
-    return f'<{kind} id="{id_}"><extensionElements>{extensions}</extensionElements>{inside}</{kind}>'
 
 
 def targets(tag):

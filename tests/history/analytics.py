@@ -15,8 +15,8 @@ import sqlite3
 import sys
 import time
 
-from tests.broker.modeler_extensions import definitions
 from tests.harness import PASSWORD, Broker, Cluster, Suite, contains, eventually, expect, same
+from tests.harness.models import definitions
 from tests.history.model import milliseconds
 from tests.sinks.exports import add
 from tests.sinks.postgres_server import Database, Server

@@ -8,8 +8,8 @@ import sys
 import tarfile
 from pathlib import Path
 
-from tests.broker.modeler_extensions import definitions
 from tests.harness import Broker, Suite, expect, same
+from tests.harness.models import definitions
 from tests.released.make import force_snapshots
 from tests.released.released import HERE, unpack
 from tests.released.running import flows, task

@@ -9,9 +9,9 @@ import tarfile
 from pathlib import Path
 from typing import Any
 
-from tests.broker.modeler_extensions import definitions
 from tests.broker.stuck import DEADLOCK
 from tests.harness import Broker, Suite, eventually, same
+from tests.harness.models import definitions
 from tests.released.make import force_snapshots
 from tests.released.released import HERE, unpack
 
