@@ -120,8 +120,8 @@ def progress_key():
             same(clone.steps_run("release", TEST_BINARY="target/binary"), "abc")
         # This edit is undone before the step ends.
         clone.write("target/b", "echo other >untracked; printf changed >untracked")
-        same(clone.steps_run("release", "--restart"), "abc")
-        same(clone.steps_run("release"), "bc")
+        same(clone.steps_run("release", "--restart", code=1), "abc")
+        same(clone.steps_run("release", code=1), "bc")
 
 
 @suite.check("only the progress of the oldest tree is evicted at the limit")
@@ -203,6 +203,10 @@ def current_binary():
             os.utime(clone.root / "src/main.rs", (1, 1))
             contains(clone.run("./test", "simulator/short", "--verbose", **variables), f"version {number}")
         contains(clone.run("./test", "simulator/short", code=1, TEST_BINARY=shutil.which("false")), "FAIL simulator/short")
+        for other_build in ("cargo build", "cp -p src/main.rs old; echo >>src/main.rs; ./build fetch; mv old src/main.rs"):
+            clone.write("src/main.rs", f'fn main() {{ std::process::Command::new("sh").args(["-c", "{other_build}"]).status().unwrap(); }}')
+            for _ in range(2):
+                contains(clone.run("./test", "simulator/short", "--resume", code=1), "ok   simulator/short", "FAIL unchanged files")
 
 
 @suite.check("steps bypass a proxy only for this machine and for the user's exceptions")

@@ -108,7 +108,8 @@ def main(steps: Sequence[Step]) -> int:
     if options.restart:
         for step in checks:
             progress.forget(step)
-    results = earlier_results(progress, checks) if options.resume or "release" in options.selection else {}
+    resumes = options.resume or "release" in options.selection
+    results = earlier_results(progress, checks) if resumes else {}
     os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
     os.environ["PATH"] = os.pathsep.join([*map(str, PROGRAM_DIRECTORIES), os.environ["PATH"]])
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
@@ -119,7 +120,10 @@ def main(steps: Sequence[Step]) -> int:
         compiled.restore(ROOT, TARGET)
     # A step that has passed runs again if a remaining one depends on it, because that one may read its output.
     results |= scheduler.run(with_dependencies(steps, names - results.keys()))
-    if options.cache_dependencies:
+    if resumes and progress.changed:
+        results["unchanged files"] = Result(failed=1, causes=[f"{progress.changed} changed during this run. Run the command again."])
+    # A corrupt dependency may be the cause of a failed build.
+    if options.cache_dependencies and not any(result.failed for name, result in results.items() if name.startswith("build")):
         compiled.save(ROOT, TARGET)
     return summarize(results, names, os.environ.get("CI") == "true", SHARED.exists())
 

@@ -6,6 +6,7 @@ import re
 import shutil
 import stat
 import subprocess
+from collections.abc import Iterable
 from pathlib import Path
 
 from . import cache
@@ -20,6 +21,16 @@ SETTINGS = re.compile(
 TREES_MAX = 100
 
 
+def modification_times(paths: Iterable[str | Path]) -> dict[str, int]:
+    """Omits the paths that are not regular files."""
+    times = {}
+    for path in paths:
+        with contextlib.suppress(OSError):
+            if stat.S_ISREG((status := os.stat(path)).st_mode):
+                times[str(path)] = status.st_mtime_ns
+    return times
+
+
 class Progress:
     """One file per passed step, in a directory that is named after everything that the steps read."""
 
@@ -30,6 +41,8 @@ class Progress:
         for path in sorted(self.versions):
             inputs += [f"{path} {os.access(path, os.X_OK)}", Path(path)]
         self.directory = directory / cache.digest(inputs)
+        # The modification times that the builds of this run have left.
+        self.outputs: dict[str, int] = {}
         # The first file that was seen to change during this run.
         self.changed: str | None = None
 
@@ -42,12 +55,7 @@ class Progress:
         except subprocess.CalledProcessError:
             return {}
         names += [f"{parent}/{name}" for parent, _, files in os.walk(self.shared) for name in files if not name.endswith((".pyc", ".md"))]
-        versions = {}
-        for path in (os.path.join(self.root, name) for name in names):
-            with contextlib.suppress(OSError):
-                if stat.S_ISREG((status := os.stat(path)).st_mode):
-                    versions[path] = status.st_mtime_ns
-        return versions
+        return modification_times(os.path.join(self.root, name) for name in names)
 
     def is_enabled(self) -> bool:
         return bool(self.versions)
@@ -69,10 +77,12 @@ class Progress:
         if result.failed:
             self.forget(step)
             return
+        self.outputs |= modification_times(step.outputs)
         # Builds and installations decide for themselves whether they are current.
         if step.tier is None or not self.is_enabled() or self.changed:
             return
-        if differences := self.read_versions().items() ^ self.versions.items():
+        current = self.read_versions() | modification_times(self.outputs)
+        if differences := current.items() ^ (self.versions | self.outputs).items():
             self.changed = min(differences)[0]
             print(f"{self.changed} changed during this run, so further results are not remembered. Keep output in target/.", flush=True)
         elif not result.skips:

@@ -55,6 +55,8 @@ class Step:
     prefers_optimised: bool = False
     # No other step runs at the same time.
     is_exclusive: bool = False
+    # Files that a build leaves for later steps. Nothing else may replace them during the run.
+    outputs: Sequence[Path] = ()
 
     def matches(self, prefix: str) -> bool:
         return f"{self.name}/".startswith(f"{prefix.rstrip('/')}/")

@@ -85,7 +85,8 @@ def seed_ranges(seeds: range, count: int) -> Iterator[tuple[int, int, int]]:
 
 
 def preparations() -> Iterator[Step]:
-    yield Step("build", None, ["./build", "dev"], cores=2, seconds_max=BUILD_SECONDS_MAX)
+    outputs = [DEVELOPMENT_BINARY, TARGET / "source-checksums"]
+    yield Step("build", None, ["./build", "dev"], cores=2, seconds_max=BUILD_SECONDS_MAX, outputs=outputs)
     yield Step("build-tests", None, module("cargo", "build"), ["build"], cores=2, seconds_max=BUILD_SECONDS_MAX)
     for name, tool in CACHED.items():
         step = Step(f"install/{name}", None, module("install", name), needs=tool.needs, cores=0.5)
@@ -378,7 +379,7 @@ def static_checks() -> Iterator[Step]:
 
 
 def release_checks() -> Iterator[Step]:
-    yield Step("release-build", None, ["./build"], cores=2, seconds_max=BUILD_SECONDS_MAX)
+    yield Step("release-build", None, ["./build"], cores=2, seconds_max=BUILD_SECONDS_MAX, outputs=[RELEASE_BINARY])
     instructions: list[str | Path] = [RELEASE_BINARY, "bench", "instructions", "--baseline", "bench/instructions.json"]
     yield Step("instructions", RELEASE, instructions, ["release-build"], ["valgrind"])
     packages: list[str | Path] = [PYTHON, "-m", "tests.packages.check", RELEASE_BINARY]
@@ -416,7 +417,8 @@ def release_checks() -> Iterator[Step]:
 
 def portable_platform() -> Iterator[Step]:
     """Runs suites on Linux with the platform code of macOS."""
-    yield Step("portable-build", None, ["./build", "portable"], ["build-tests"], cores=2, seconds_max=BUILD_SECONDS_MAX)
+    build = ["./build", "portable"]
+    yield Step("portable-build", None, build, ["build-tests"], cores=2, seconds_max=BUILD_SECONDS_MAX, outputs=[PORTABLE_BINARY])
     core = ["cargo", "test", *cargo.SETTINGS, "-p", "tidemill-core", "--features", "portable", "--tests"]
     yield Step("portable/core", RELEASE, core, ["portable-build"])
     for step in (
