@@ -1,6 +1,7 @@
 """Runs `./test`, `./demo` and the caches in small clones that have no optional test data and their own cache."""
 
 import contextlib
+import json
 import os
 import re
 import shutil
@@ -245,6 +246,18 @@ def features():
     same(resolved("--workspace", "--edges", "no-dev") - tested, set())
     same(resolved("-p", "tidemill") - tested, set())
     expect("test-util" not in str(resolved("-p", "tidemill", "--edges", "no-dev")), "a release has Tokio's test clock")
+
+
+@suite.check("cargo test compiles the libraries of cargo build with the same settings")
+def settings():
+    def libraries(subcommand):
+        # Only this unstable option shows the settings without compiling.
+        command = ["cargo", subcommand, "--locked", "--unit-graph", "-Zunstable-options"]
+        units = json.loads(subprocess.check_output(command, cwd=ROOT, env=os.environ | {"RUSTC_BOOTSTRAP": "1"}))["units"]
+        built = (it for it in units if it["mode"] == "build" and it["target"]["kind"] != ["example"])
+        return {(it["pkg_id"], it["target"]["name"], str(it["profile"] | {"name": ""}), *it["features"]) for it in built}
+
+    same(libraries("test") - libraries("build"), set())
 
 
 sys.exit(suite.main())
