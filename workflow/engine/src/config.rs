@@ -8,6 +8,7 @@ use tidemill_feel::Zone;
 use tidemill_record::slots;
 
 use crate::limits;
+use crate::work_limits::WorkLimits;
 
 /// The configuration of an engine.
 #[derive(Clone, Debug)]
@@ -20,6 +21,8 @@ pub struct EngineConfig {
     pub partition_count: u32,
     /// The maximal number of commands in a batch.
     pub max_commands_in_batch: usize,
+    /// The other limits that divide work.
+    pub work: WorkLimits,
     /// The maximal size of a message to a client, bytes.
     pub max_message_bytes: usize,
     /// The size of the cache of compiled processes and decisions, bytes.
@@ -81,6 +84,7 @@ impl EngineConfig {
             first_partition,
             partition_count,
             max_commands_in_batch: limits::COMMANDS_IN_BATCH,
+work: WorkLimits::DEFAULT,
             max_message_bytes: limits::MESSAGE_BYTES,
             compiled_bytes_max: limits::COMPILED_BYTES,
             inline_model_bytes_max: limits::INLINE_MODEL_BYTES,

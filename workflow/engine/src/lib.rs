@@ -45,6 +45,7 @@ mod processor;
 pub mod state;
 mod streams;
 pub mod table;
+mod work_limits;
 
 pub use command::{Command, Processed};
 pub use config::{EngineConfig, Overrides};
@@ -56,3 +57,4 @@ pub use engine::{
     StateCheckpointLoader, StateLoader, instance_of_row,
 };
 pub use tidemill_feel::budget::Reading;
+pub use work_limits::WorkLimits;

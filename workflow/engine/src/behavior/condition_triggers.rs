@@ -21,7 +21,6 @@ use crate::context::Context;
 use crate::expression::{self, Property};
 use crate::failure::Failure;
 use crate::instance::Instance;
-use crate::limits::{BATCH_BYTES_SOFT, CONDITIONS_PER_COMMAND_MAX};
 use crate::state::{ConditionId, ElementState, MultiInstanceRow, NumberRow, State};
 
 const FIRST: ConditionId = (i64::MIN, i64::MIN);
@@ -114,7 +113,7 @@ pub fn evaluate(context: &mut Context<'_, '_, '_>, mut evaluation: Evaluation<'_
         let bytes = context.buffers.copy(bytes);
         let value = ConditionalSubscriptionValue::take(&bytes).expect("rows contain valid values");
         let has_full_budget = count == 0 && evaluation.end_key.is_some();
-        let is_full = count == CONDITIONS_PER_COMMAND_MAX || context.log.end() >= BATCH_BYTES_SOFT;
+        let is_full = count == context.config.work.conditions_per_command || context.log.end() >= context.config.work.batch_bytes;
         let is_done = !is_deferred
             && (has_full_budget || !is_full)
             && evaluation

@@ -13,7 +13,6 @@ use tidemill_record::{PackedValue, ValueType, VariableItemIntent};
 use super::condition_triggers;
 use super::variables::{self, Owner};
 use crate::context::Context;
-use crate::limits::LIST_BYTES_WRITTEN_WHOLE;
 use crate::state::State;
 
 /// An empty list in MessagePack.
@@ -39,7 +38,7 @@ pub fn set_item(
     if at >= context.state.list_size(scope_key, &row).ok_or(NoSuchItem)?.length {
         return Err(NoSuchItem);
     }
-    let is_short = row.value.0.len() <= LIST_BYTES_WRITTEN_WHOLE || context.level < Level::RELEASE_0_2;
+    let is_short = row.value.0.len() <= context.config.work.whole_list_bytes || context.level < Level::RELEASE_0_2;
     if is_short && !context.state.has_changed_items(scope_key, name) {
         let mut list = context.buffers.take();
         let row = context.state.local_variable(scope_key, name).expect("it was read before");
@@ -67,7 +66,7 @@ pub fn append_item(
         context.state.local_variable(scope_key, name).filter(|_| context.level >= Level::RELEASE_0_4)
     {
         let size = context.state.list_size(scope_key, &row).expect("the caller checked the type");
-        if size.bytes > LIST_BYTES_WRITTEN_WHOLE {
+        if size.bytes > context.config.work.whole_list_bytes {
             return write_item(context, owner, (scope_key, name, row.key), size.length, item);
         }
     }

@@ -20,8 +20,7 @@ use crate::backlog::root_of;
 use crate::context::{Context, FollowUp};
 use crate::instance::Instance;
 use crate::limits::{
-    BATCH_BYTES_SOFT, LEFTOVERS_SEARCHED_MAX, RELEASE_ATTEMPTS_MAX, RELEASED_PER_COMMAND_MAX,
-};
+    LEFTOVERS_SEARCHED_MAX, RELEASE_ATTEMPTS_MAX, };
 use crate::state::{ElementState, JobState};
 
 /// Writes PROCESS_INSTANCE RESUMED and requests the release of the deferrals.
@@ -110,9 +109,9 @@ fn released(context: &mut Context<'_, '_, '_>, process_instance_key: i64, key: i
 pub fn release(context: &mut Context<'_, '_, '_>, instance_key: i64, attempt: i32) {
     let is_ending = is_terminating(context, instance_key);
     let mut previous_time = None;
-    for count in 0..RELEASED_PER_COMMAND_MAX {
+    for count in 0..context.config.work.releases_per_command {
         let Some((key, next)) = context.state.next_deferral(instance_key) else { return };
-        if context.log.overflowed() || (count > 0 && context.log.end() >= BATCH_BYTES_SOFT) {
+        if context.log.overflowed() || (count > 0 && context.log.end() >= context.config.work.batch_bytes) {
             break;
         }
         let is_ordered = !is_ending && context.state.is_catching_up(instance_key);

@@ -6,7 +6,6 @@ use tidemill_record::{ProcessInstanceBatchIntent, ValueType};
 use super::transitions;
 use crate::context::Context;
 use crate::instance::{Instance, with_instance};
-use crate::limits::CHILDREN_IN_TERMINATE_BATCH;
 
 /// Requests the termination of all children of a scope. Returns false if there are none.
 pub fn terminate_children(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>) -> bool {
@@ -27,7 +26,7 @@ pub fn terminate_children(context: &mut Context<'_, '_, '_>, scope: &Instance<'_
 pub fn terminate_each_child(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>) -> bool {
     let count =
         context.state.element(scope.key).expect("the caller checked that the scope exists").child_count;
-    if count as usize > CHILDREN_IN_TERMINATE_BATCH {
+    if count as usize > context.config.work.terminations_per_command {
         return terminate_children(context, scope);
     }
     let mut from = i64::MIN;

@@ -19,8 +19,8 @@ use crate::definition::MissingModel;
 use crate::effects::{Effects, EffectsSavepoint};
 use crate::keys::KeyGenerator;
 use crate::limits::{
-    AUTOMATIC_TIMER_MS_MIN, BATCH_BYTES_SOFT, BYTES_PER_CHAIN_COMMAND, FOLLOW_UP_BYTES_WITHOUT_MEMORY,
-    RECORDS_IN_BATCH_MAX, RECORDS_IN_BATCH_SOFT, STEPS_IN_BATCH_SOFT, STEPS_PER_CHAIN_COMMAND,
+    AUTOMATIC_TIMER_MS_MIN, BYTES_PER_CHAIN_COMMAND, FOLLOW_UP_BYTES_WITHOUT_MEMORY,
+    RECORDS_IN_BATCH_MAX, STEPS_PER_CHAIN_COMMAND,
     THROTTLED_CHAIN_COMMANDS,
 };
 use crate::log::{Log, LogSavepoint, WrittenRecord};
@@ -105,7 +105,7 @@ impl Engine {
             if self.is_memory_exhausted() { log.end() + FOLLOW_UP_BYTES_WITHOUT_MEMORY } else { usize::MAX };
         while let Some(follow_up) = self.queue.front().copied() {
             let records = (log.record_count - first_record) as usize;
-            let is_full = records >= RECORDS_IN_BATCH_SOFT || log.end() >= BATCH_BYTES_SOFT;
+            let is_full = records >= self.config.work.batch_records || log.end() >= self.config.work.batch_bytes;
             if is_full || self.is_out_of_steps() || command_count >= self.config.max_commands_in_batch {
                 break;
             }
@@ -139,7 +139,7 @@ impl Engine {
 
     /// Whether the current entry has used its share of evaluation work and must yield to other commands.
     pub(super) fn is_out_of_steps(&self) -> bool {
-        self.entry_start.steps_since() >= STEPS_IN_BATCH_SOFT
+        self.entry_start.steps_since() >= self.config.work.batch_steps as u64
     }
 
     fn run_first_command(&mut self, log: &mut Log<'_, '_>, effects: &mut Effects, request_id: i64) {

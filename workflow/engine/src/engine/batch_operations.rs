@@ -203,6 +203,7 @@ impl Engine {
     fn execute_items(&mut self, key: i64, end: i64, log: &mut Log<'_, '_>, effects: &mut Effects) {
         let row = self.state.batch_lifecycle(key).expect("it has a step to do");
         let count = items_in_sweep(&row.lifecycle, self.state.partitions(&self.config).count() as u32);
+        let count = count.min(self.config.work.items_per_sweep as i64);
         let reference = self.state.batch_operation(key).expect("it has a step to do").operation_reference;
         let reference = if reference >= 0 { reference } else { key };
         let first = self.state.batch_progress(key).expect("it has a step to do").next;

@@ -18,7 +18,7 @@ use crate::behavior::idempotency;
 use crate::command::{Command, Processed};
 use crate::effects::Effects;
 use crate::limits::{
-    BATCH_BYTES_SOFT, DUE_IN_SWEEP_MAX, EXPIRED_IN_SWEEP_MAX, RECORDS_IN_BATCH_SOFT, RESEND_INTERVAL_MS,
+    RESEND_INTERVAL_MS,
 };
 use crate::log::{Log, WrittenRecord};
 use crate::state::ShownTime;
@@ -126,14 +126,14 @@ impl Engine {
         }
         let kinds = [Due::Timers, Due::Deadlines, Due::Backoffs];
         for due in kinds.into_iter().skip(usize::from(self.is_memory_exhausted())) {
-            if self.has_unprocessed_due() || log.record_count as usize > RECORDS_IN_BATCH_SOFT {
+            if self.has_unprocessed_due() || log.record_count as usize > self.config.work.batch_records {
                 break;
             }
             self.sweep(due, now_ms, &mut log, effects);
         }
         self.expire_messages(now_ms, &mut log, effects);
         self.run_upkeep(now_ms, &mut log, effects);
-        if log.record_count as usize <= RECORDS_IN_BATCH_SOFT && log.end() < BATCH_BYTES_SOFT {
+        if log.record_count as usize <= self.config.work.batch_records && log.end() < self.config.work.batch_bytes {
             self.run_batch_operations(&mut log, effects);
         }
         let scan = self.continue_dead_end_scan(&mut log, effects);
@@ -166,7 +166,7 @@ impl Engine {
     /// Runs those that are due. If one fails, they are retried after a pause.
     fn run_upkeep(&mut self, now_ms: i64, log: &mut Log<'_, '_>, effects: &mut Effects) {
         for (at_ms, (value_type, intent)) in self.next_upkeep() {
-            let has_room = log.record_count as usize <= RECORDS_IN_BATCH_SOFT && log.end() < BATCH_BYTES_SOFT;
+            let has_room = log.record_count as usize <= self.config.work.batch_records && log.end() < self.config.work.batch_bytes;
             if !has_room || at_ms.is_none_or(|at_ms| at_ms.max(self.upkeep_at_ms) > now_ms) {
                 continue;
             }
@@ -214,7 +214,7 @@ impl Engine {
         for position in first..end {
             let written = log.written_at(at);
             at = written.end;
-            let is_full = log.record_count as usize > RECORDS_IN_BATCH_SOFT;
+            let is_full = log.record_count as usize > self.config.work.batch_records;
             let is_throttled = matches!(due, Due::Timers) && self.exceeds_timer_share(log.bytes(written));
             if is_full
                 || self.is_out_of_steps()
@@ -243,7 +243,7 @@ impl Engine {
             Due::Backoffs => &self.state.backoffs,
         };
         let items = index.range_from((i64::MIN, i64::MIN)).take_while(|(at_ms, _)| *at_ms <= now_ms);
-        for (_, key) in items.take(DUE_IN_SWEEP_MAX) {
+        for (_, key) in items.take(self.config.work.due_per_sweep) {
             let savepoint = log.savepoint();
             match due {
                 Due::Timers => {
@@ -284,9 +284,9 @@ impl Engine {
         let due = self.state.message_deadlines.range_from((i64::MIN, i64::MIN));
         let mut keys = tidemill_record::ListBuffer::default();
         due.take_while(|(at_ms, _)| *at_ms <= now_ms)
-            .take(EXPIRED_IN_SWEEP_MAX)
+            .take(self.config.work.expirations_per_sweep)
             .for_each(|(_, key)| keys.push(&key));
-        if keys.is_empty() || log.record_count as usize > RECORDS_IN_BATCH_SOFT {
+        if keys.is_empty() || log.record_count as usize > self.config.work.batch_records {
             return;
         }
         let mut value = self.buffers.take();

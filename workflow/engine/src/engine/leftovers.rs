@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use super::Engine;
 use crate::backlog::Leftover;
-use crate::limits::{LEFTOVERS_INDEXED_MAX, THROTTLED_CHAIN_COMMANDS};
+use crate::limits::{THROTTLED_CHAIN_COMMANDS};
 
 /// The lengths of the chains of leftover commands, in processed commands.
 #[derive(Debug, Default)]
@@ -96,7 +96,7 @@ impl Engine {
     /// The root process instance of a leftover command, if it is the command's turn. Indexes a limited number of the
     /// commands that a new leader has found in the table.
     pub(super) fn take_turn(&mut self, position: i64) -> Option<i64> {
-        for unindexed in self.backlog.unindexed(&self.state).take(LEFTOVERS_INDEXED_MAX) {
+        for unindexed in self.backlog.unindexed(&self.state).take(self.config.work.indexed_per_turn) {
             let leftover = self.classify(unindexed);
             self.backlog.push(leftover);
         }

@@ -79,7 +79,7 @@ fn push_waiting(context: &mut Context<'_, '_, '_>, job_type: &str) {
     let (hash, policy) = (text_hash_wide(job_type), context.state.job_gate(job_type));
     let resumed = context.streams.next_job_key(job_type);
     if let Some(policy) = policy.filter(|_| resumed.is_none()) {
-        let keys = context.state.next_jobs(&policy, hash, PUSHED_PER_ENTRY_MAX);
+        let keys = context.state.next_jobs(&policy, hash, context.config.work.pushes_per_entry);
         if keys.is_empty() {
             return context.streams.no_jobs_left(job_type);
         }
@@ -91,7 +91,7 @@ fn push_waiting(context: &mut Context<'_, '_, '_>, job_type: &str) {
         }
     }
     let mut from = resumed.unwrap_or(i64::MIN);
-    for _ in 0..PUSHED_PER_ENTRY_MAX {
+    for _ in 0..context.config.work.pushes_per_entry {
         let has_permits = policy.is_none_or(|policy| context.state.free_permits(&policy) > 0);
         let Some(key) = context.state.activatable_from(hash, from).filter(|_| has_permits) else {
             return context.streams.no_jobs_left(job_type);

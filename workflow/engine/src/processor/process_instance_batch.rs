@@ -8,7 +8,6 @@ use super::decode;
 use crate::behavior::{multi_instance, transitions};
 use crate::context::{Context, Outcome};
 use crate::instance::{Instance, with_instance};
-use crate::limits::{CHILDREN_IN_TERMINATE_BATCH, INSTANCES_IN_ACTIVATE_BATCH};
 use crate::state::ElementState;
 
 /// Processes TERMINATE.
@@ -16,7 +15,7 @@ pub fn terminate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: ProcessInstanceBatchValue<'_> = decode(context, body)?;
     let scope_key = value.batch_element_instance_key;
     let mut from = value.index.max(0);
-    for _ in 0..CHILDREN_IN_TERMINATE_BATCH {
+    for _ in 0..context.config.work.terminations_per_command {
         let Some(child) = context.state.child_from(scope_key, from) else { return Ok(()) };
         with_instance(context, child, transitions::request_termination);
         from = child + 1;
@@ -42,7 +41,7 @@ pub fn activate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let definition =
         context.definition(row.process_definition_key).expect("the definition of an instance exists");
     let scope = Instance::from_row(&definition, scope_key, &row);
-    let count = value.index.clamp(0, INSTANCES_IN_ACTIVATE_BATCH as i64);
+    let count = value.index.clamp(0, context.config.work.activations_per_command as i64);
     (0..count).for_each(|_| multi_instance::activate(context, &scope));
     if value.index > count {
         let rest = ProcessInstanceBatchValue { index: value.index - count, ..value };

@@ -10,7 +10,6 @@ use super::decode;
 use crate::behavior::{distribute, events, start_events};
 use crate::context::{Context, Outcome};
 use crate::instance::Instance;
-use crate::limits::{BATCH_BYTES_SOFT, SIGNALLED_PER_COMMAND_MAX};
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: SignalValue<'_> = decode(context, body)?;
@@ -49,8 +48,8 @@ fn trigger_subscriptions(context: &mut Context<'_, '_, '_>, signal: &SignalValue
         let next = context.state.next_signal_subscription(signal.signal_name, last_subscription_key);
         let Some(key) = next.filter(|key| *key < end_key) else { return };
         // Each subscription writes a copy of the variables, and all copies together may not fit into a batch.
-        let is_full = count > 0 && context.log.end() >= BATCH_BYTES_SOFT;
-        if is_full || count == SIGNALLED_PER_COMMAND_MAX {
+        let is_full = count > 0 && context.log.end() >= context.config.work.batch_bytes;
+        if is_full || count == context.config.work.signals_per_command {
             break;
         }
         let row = context.state.signal_subscriptions.get(&key).expect("an indexed subscription exists");

@@ -188,6 +188,7 @@ pub enum Step {
 
 #[derive(Clone, Debug)]
 pub struct Case {
+    pub seed: u64,
     pub process: Path,
     /// Selects the element of a runtime instruction.
     pub stop_after: Option<u64>,

@@ -29,6 +29,8 @@ pub struct Profile {
     pub timing: bool,
     /// Many events that compete with each other, and frequent disturbances.
     pub races: bool,
+    /// Many signal events and manual tasks, and more items.
+    pub signals: bool,
 }
 
 impl Profile {
@@ -44,6 +46,7 @@ impl Profile {
         execution_listeners: false,
         timing: false,
         races: false,
+        signals: false,
     };
     /// What Operaton also executes.
     pub const OPERATON: Self = Self {
@@ -63,6 +66,7 @@ impl Profile {
         timing: true,
         ..Self::OPERATON
     };
+    pub const SIGNALS: Self = Self { signals: true, execution_listeners: false, ..Self::EVERYTHING };
     pub const RACES: Self = Self {
         races: true,
         extensions: false,
@@ -130,6 +134,7 @@ impl Generator {
     fn waiting_trigger(&mut self, kind: u64, (variable, value): (usize, u64)) -> Trigger {
         let has_timing = self.profile.timing;
         match kind {
+            2 | 4 if self.profile.signals => Trigger::Signal,
             0 | 4 if has_timing => {
                 Trigger::Timer { hours: 1 + self.random.below(3), repetitions: 1 + self.random.below(3) }
             }
@@ -249,6 +254,8 @@ impl Generator {
             return Shape::Loop(2 + self.random.below(2));
         }
         match self.random.below(if may_nest { 15 } else { 7 }) {
+            0 if self.profile.signals => Shape::Manual,
+            1 if self.profile.signals => Shape::Catch(Trigger::Signal),
             0..3 if extensions => Shape::Service { priority: self.random.below(3) },
             3 if data => Shape::Script,
             3 | 4 if extensions => Shape::User(Listeners {
@@ -274,7 +281,7 @@ impl Generator {
     fn items(&mut self) -> Items {
         let Profile { data, completion_conditions, .. } = self.profile;
         Items {
-            count: self.random.below(4),
+            count: self.random.below(if self.profile.signals { 6 } else { 4 }),
             is_sequential: self.one_in(2),
             is_variable: data && self.one_in(2),
             has_output: data && self.one_in(2),
@@ -403,6 +410,7 @@ impl Case {
     pub fn generate(seed: u64, profile: Profile) -> Self {
         let mut generator = Generator { random: Random::new(2 * seed), profile, blocks_left: 4 + seed % 12 };
         Self {
+seed,
             steps: generator.steps(),
             process: generator.scope(0),
             stop_after: generator.one_in(8).then(|| generator.random.below(60)),

@@ -38,6 +38,8 @@ pub struct Work {
     pub due_ms: Option<i64>,
     /// The message of an incident.
     pub message: String,
+    /// Distinguishes it from earlier work of its owner with the same label.
+    pub serial: String,
     /// The position of the command that created it.
     source_position: i64,
 }
@@ -203,7 +205,8 @@ impl Observer {
             _ => return Some(()),
         };
         let source_position = record.header.source_position;
-        self.work.insert(key, Work { owner, value_type, label, due_ms, message, source_position });
+        let serial = self.elements.get_mut(&owner).map(|it| it.next_path(&format!("#{label}"))).unwrap_or_default();
+        self.work.insert(key, Work { serial, owner, value_type, label, due_ms, message, source_position });
         Some(())
     }
 
@@ -272,7 +275,9 @@ impl Observer {
             } else {
                 value.parent_element_instance_key
             };
-            let path = self.elements.get_mut(&parent).map_or(id.clone(), |parent| parent.next_path(&id));
+            let offset = self.early_variables.get(&key).and_then(|variables| variables.get("offset"));
+            let root_path = offset.map_or(id.clone(), |offset| format!("{id}+{offset}"));
+            let path = self.elements.get_mut(&parent).map_or(root_path, |parent| parent.next_path(&id));
             let (element_type, counts) = (value.bpmn_element_type.name(), BTreeMap::new());
             let variables = self.early_variables.remove(&key).unwrap_or_default();
             self.changes
@@ -323,6 +328,10 @@ impl Observer {
         let (name, mut text) = (variable.name.to_owned(), String::new());
         message_pack_to_json(variable.value.0, &mut text);
         if let Some(scope) = self.elements.get_mut(&variable.scope_key) {
+            // A long output collection has other records until it leaves its body.
+            if scope.element_type == "MULTI_INSTANCE_BODY" {
+                return Some(());
+            }
             self.changes.insert(format!("{} {name}", scope.path), text.clone());
             scope.variables.insert(name, text);
         } else {

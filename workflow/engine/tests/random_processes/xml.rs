@@ -27,6 +27,8 @@ pub struct Xml<'g> {
     prefix: char,
     /// Whether every property is an expression that fails while the cluster variable `broken` contains its number.
     is_breakable: bool,
+    /// Whether signal events share two names, and signal throw events replace the manual tasks.
+    throws_signals: bool,
 }
 
 /// The number of the expression that has caused an incident with this message.
@@ -43,17 +45,26 @@ pub fn message_of(graph: &Graph, at: usize) -> Option<(String, String)> {
     }
 }
 
+/// The name of an event's signal in a model that throws signals.
+pub fn shared_signal(at: usize) -> String {
+    format!("shared{}", at % 2)
+}
+
 fn extension_elements(inside: &str) -> String {
     format!("<bpmn:extensionElements>{inside}</bpmn:extensionElements>")
 }
 
 impl<'g> Xml<'g> {
     pub fn plain(graph: &'g Graph) -> Self {
-        Self { graph, prefix: 'n', is_breakable: false }
+        Self { graph, prefix: 'n', is_breakable: false, throws_signals: false }
     }
 
     pub fn breakable(graph: &'g Graph) -> Self {
         Self { is_breakable: true, ..Self::plain(graph) }
+    }
+
+    pub fn throwing_signals(self, throws_signals: bool) -> Self {
+        Self { throws_signals, ..self }
     }
 
     /// An equal model with other ids, whose elements have other positions in the files.
@@ -141,11 +152,16 @@ impl<'g> Xml<'g> {
     fn declaration(self, at: usize) -> String {
         let id = format!("d{at}");
         if let Some((name, key)) = message_of(self.graph, at) {
+            // Each root instance has its own keys.
+            let key = format!("{key} + get or else(offset, 0)");
             let subscription =
                 format!("<zeebe:subscription correlationKey='{}'/>", self.expression(at, Slot::Main, &key));
             return node("message", &id, &format!("name='{name}'"), &extension_elements(&subscription));
         }
         match (self.graph.0[at].trigger, self.graph.0[at].kind) {
+            (Some(Trigger::Signal), _) | (_, Kind::Manual) if self.throws_signals => {
+                node("signal", &id, &format!("name='{}'", self.text(at, Slot::Main, &shared_signal(at))), "")
+            }
             (Some(Trigger::Signal), _) => {
                 node("signal", &id, &format!("name='{}'", self.text(at, Slot::Main, &format!("n{at}"))), "")
             }
@@ -225,6 +241,7 @@ impl<'g> Xml<'g> {
             };
         }
         match trigger {
+            None if kind == Kind::Manual && self.throws_signals => declared("signal"),
             None => String::new(),
             Some(Trigger::Message(_)) => declared("message"),
             Some(Trigger::Signal) => declared("signal"),
@@ -405,6 +422,7 @@ impl<'g> Xml<'g> {
             Kind::AdHoc { .. } => "adHocSubProcess",
             Kind::Service { .. } => "serviceTask",
             Kind::User(_) => "userTask",
+            Kind::Manual if self.throws_signals => "intermediateThrowEvent",
             Kind::Manual => "manualTask",
             Kind::Script | Kind::Counter => "scriptTask",
             Kind::Start => "startEvent",

@@ -3,6 +3,7 @@
 //! variables, and wait for the same things. No expected values are needed.
 
 mod incidents;
+mod limits;
 mod migration;
 mod replay;
 mod run;
@@ -24,6 +25,10 @@ const CANCELLATION_INTERVAL: usize = 5;
 
 /// A kind of disturbance, and its state in one case.
 trait Disturbance: Default {
+    const PROFILES: &[Profile] = &[Profile::EVERYTHING, Profile::RACES];
+    /// Whether time passes only in [`Step::Wait`], and then all at once, as in an outage.
+    const SKIPS_TIME: bool = false;
+
     /// The two runs, with their definitions.
     fn prepare<'g>(&mut self, graph: &'g Graph, case: &Case) -> Result<Runs<'g>, String>;
 
@@ -61,7 +66,10 @@ impl<'g> Runs<'g> {
     }
 
     fn without_definitions(graph: &'g Graph, partition_count: u32, commands_in_batch: [usize; 2]) -> Self {
-        let [undisturbed, disturbed] = commands_in_batch.map(|count| Run::new(graph, partition_count, count));
+        Self::of(commands_in_batch.map(|count| Run::new(graph, partition_count, count)))
+    }
+
+    fn of([undisturbed, disturbed]: [Run<'g>; 2]) -> Self {
         Self {
             undisturbed,
             disturbed,
@@ -75,6 +83,11 @@ impl<'g> Runs<'g> {
 
     /// Compares what has changed since the last comparison, and the open work.
     fn compare(&mut self) -> Checked {
+        if self.compare_facts()? { self.check_invariants() } else { Ok(()) }
+    }
+
+    /// Returns whether anything has changed.
+    fn compare_facts(&mut self) -> Result<bool, String> {
         let has_changed = !self.undisturbed.observer.changes.is_empty();
         let [expected, actual] = [&mut self.undisturbed, &mut self.disturbed].map(|run| {
             let mut facts: BTreeMap<String, String> = std::mem::take(&mut run.observer.changes);
@@ -99,7 +112,7 @@ impl<'g> Runs<'g> {
             return Err(format!("the runs differ{}", differing.take(8).map(line).collect::<String>()));
         }
         self.comparison_count += usize::from(has_changed);
-        if has_changed { self.check_invariants() } else { Ok(()) }
+        Ok(has_changed)
     }
 
     /// Checks the wait states, and that the instance can be canceled.
@@ -141,7 +154,7 @@ impl<'g> Runs<'g> {
         Ok(())
     }
 
-    fn follow(&mut self, disturbance: &mut impl Disturbance, steps: &[Step]) -> Checked {
+    fn follow<D: Disturbance>(&mut self, disturbance: &mut D, steps: &[Step]) -> Checked {
         let mut is_created = false;
         for step in steps {
             if self.is_over {
@@ -158,7 +171,12 @@ impl<'g> Runs<'g> {
                 break;
             }
             let step = script::applicable(&self.undisturbed, *step);
-            self.wait(disturbance, script::duration_ms(step))?;
+            if !D::SKIPS_TIME {
+                self.wait(disturbance, script::duration_ms(step))?;
+            } else if matches!(step, Step::Wait { .. }) {
+                let end_ms = self.undisturbed.home().now_ms + script::duration_ms(step);
+                self.perform(disturbance, &Action::AdvanceTo(end_ms))?;
+            }
             for action in script::actions(&self.undisturbed, step).unwrap_or_default() {
                 self.perform(disturbance, &action)?;
             }
@@ -174,7 +192,7 @@ impl<'g> Runs<'g> {
 /// Runs the seeds with one kind of disturbance.
 fn check<D: Disturbance>(name: &str, regressions: &[u64], default_count: u64) {
     let [cases, comparisons, disturbances] =
-        check_seeds(&[Profile::EVERYTHING, Profile::RACES], regressions, default_count, |case| {
+        check_seeds(D::PROFILES, regressions, default_count, |case| {
             let (graph, mut disturbance) = (Graph::new(&case.process), D::default());
             let mut runs = disturbance.prepare(&graph, case)?;
             let followed = runs.follow(&mut disturbance, &case.steps);
@@ -184,7 +202,7 @@ fn check<D: Disturbance>(name: &str, regressions: &[u64], default_count: u64) {
                     && !node.interrupts
                     && matches!(node.trigger, Some(Trigger::Escalation(_)))
             };
-            if runs.undisturbed.is_endless && graph.0.iter().any(may_restart) {
+            if runs.undisturbed.is_endless && (runs.undisturbed.throws_signals || graph.0.iter().any(may_restart)) {
                 return Ok([0; 3]);
             }
             followed.map_err(|problem| format!("{problem}\nafter\n  {}", runs.history.join("\n  ")))?;

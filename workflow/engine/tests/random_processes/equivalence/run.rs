@@ -51,7 +51,7 @@ pub struct Definition {
 
 pub struct Run<'g> {
     pub graph: &'g Graph,
-    cluster: Cluster,
+    pub cluster: Cluster,
     /// Observes the first partition, which has the instances.
     pub observer: Observer,
     pub definitions: Vec<Definition>,
@@ -61,14 +61,18 @@ pub struct Run<'g> {
     pub expressions: Vec<usize>,
     /// Whether an action has not come to an end.
     pub is_endless: bool,
+    pub throws_signals: bool,
+    /// The number of commands that partitions have received from each other.
+    pub delivered_count: usize,
 }
 
 impl<'g> Run<'g> {
     pub fn new(graph: &'g Graph, partition_count: u32, commands_in_batch: usize) -> Self {
-        let mut cluster = Cluster::configured(partition_count, 1, |config| EngineConfig {
-            max_commands_in_batch: commands_in_batch,
-            ..config
-        });
+        Self::configured(graph, partition_count, |config| EngineConfig { max_commands_in_batch: commands_in_batch, ..config })
+    }
+
+    pub fn configured(graph: &'g Graph, partition_count: u32, change: impl Fn(EngineConfig) -> EngineConfig) -> Self {
+        let mut cluster = Cluster::configured(partition_count, 1, change);
         cluster.partitions.iter_mut().for_each(|partition| partition.keeps_records = false);
         Self {
             graph,
@@ -77,6 +81,8 @@ impl<'g> Run<'g> {
             definitions: Vec::new(),
             broken: None,
             is_endless: false,
+throws_signals: false,
+delivered_count: 0,
             expressions: Xml::breakable(graph).expressions(),
         }
     }
@@ -94,7 +100,7 @@ impl<'g> Run<'g> {
     }
 
     pub fn deploy(&mut self, is_renamed: bool) -> Checked {
-        let xml = Xml::breakable(self.graph);
+        let xml = Xml::breakable(self.graph).throwing_signals(self.throws_signals);
         let home = &mut self.cluster.partitions[0];
         let first = home.log.len();
         home.deploy_bytes(&if is_renamed { xml.renamed() } else { xml }.resources());
@@ -163,7 +169,7 @@ impl<'g> Run<'g> {
         self.expect_accepted("the cluster variable")
     }
 
-    fn begin(&mut self, action: &Action) -> Checked {
+    pub fn begin(&mut self, action: &Action) -> Checked {
         let root = self.observer.root().unwrap_or(-1);
         match action {
             Action::Create => {
@@ -235,7 +241,9 @@ impl<'g> Run<'g> {
                 self.cluster.partitions.iter_mut().find_map(|it| Some((cause_of(it)?, it)))
             {
                 partition.run(cause);
-            } else if !self.cluster.deliver_next() {
+            } else if self.cluster.deliver_next() {
+                self.delivered_count += 1;
+            } else {
                 return Ok(());
             }
         }
