@@ -27,7 +27,7 @@ class Correction(NamedTuple):
 CORRECTIONS: list[Correction] = []
 
 # Scenarios whose outcome was corrected; see tests/records/corrected/README.md. Their current versions are used.
-CORRECTED_SCENARIOS: list[str] = []
+CORRECTED_SCENARIOS = ["listener_again", "messages_for_boundary", "messages_for_gateway", "multi_large", "multi_numbers_sequential"]
 
 
 def main(binary: str, *steps: str) -> int:

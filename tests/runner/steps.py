@@ -181,6 +181,8 @@ def broker_suites() -> Iterator[Step]:
     yield suite("history/lifecycle", "history.lifecycle")
     yield suite("history/durability", "history.durability")
     yield history_oracle("history/oracle", "--seeds", "0..16", "--per-cluster", "8")
+    yield suite("sizes/small", "broker.sizes", "--sizes", "10,1000")
+    yield slow(suite("sizes/large", "broker.sizes", "--sizes", "10000,100000", cores=2))
     yield slow(suite("shares", "broker.shares", cores=0.6))
     yield slow(suite("parallel", "broker.parallel", cores=0.6))
     for name in ("verbs", "cli_commands", "dev", "tenant_jobs", "dashboards", "batches", "selection", "search_filters", "isolation"):
@@ -251,6 +253,7 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/running", "released.running", cores=0.3)
     yield suite("compat/analytics", "released.analytics", cores=0.3)
     yield suite("compat/policies", "released.policies", cores=0.3)
+    yield suite("compat/schedules", "released.schedules", cores=0.3)
     yield suite("compat/redo", "released.redo", cores=0.3)
     yield shared("compat/data", "compat/check.py")
     yield shared("compat/stores", "compat/stores.py")
@@ -262,6 +265,7 @@ def compatibility() -> Iterator[Step]:
     timed = SHARED / "findings" / "multi_instance_quadratic.py"
     yield shared("findings/fixed", "findings/run.py", *sorted(set(timed.parent.glob("*.py")) - {timed}))
     yield shared("findings/engine", "findings/run.py", timed.parent / "engine")
+    yield slow(replace(shared("findings/outcomes", "findings/run.py", timed.parent / "outcomes"), is_exclusive=True))
     yield shared("findings/install", "findings/run.py", timed.parent / "install")
     yield shared("findings/access", "findings/run.py", timed.parent / "access")
     yield replace(shared("findings/console", "findings/run.py", timed.parent / "console"), needs=["chromium"])
@@ -321,6 +325,7 @@ def simulations() -> Iterator[Step]:
     yield Step("seeds/engine", ALL, engine, ["build-tests"], environment={"SEEDS": "25"})
     for name, tests, last, count in (
         ("processes", "random_processes::agreement", 20_000, 4),
+        ("limits", "equivalence::limits", 20_000, 4),
         ("suspensions", "equivalence::suspension", 4_000, 2),
         ("migrations", "equivalence::migration", 4_000, 2),
         ("incidents", "equivalence::incidents", 4_000, 2),

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 /// The first release that knows each level.
-const RELEASES: [&str; 4] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0"];
+const RELEASES: [&str; 5] = ["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"];
 
 /// What a client is told whose request needs a later level.
 pub const UPGRADE_UNFINISHED: &str = "Brokers of an earlier release could not read what follows from this request. Run \
@@ -30,8 +30,10 @@ impl Level {
     pub const RELEASE_0_3: Self = Self(2);
     /// The formats of release 0.4.
     pub const RELEASE_0_4: Self = Self(3);
+    /// The formats of release 0.5.
+    pub const RELEASE_0_5: Self = Self(4);
     /// The newest formats that this release knows.
-    pub const LATEST: Self = Self::RELEASE_0_4;
+    pub const LATEST: Self = Self::RELEASE_0_5;
 
     /// The level with this number; `None` when this release does not know it.
     pub const fn from_number(number: u8) -> Option<Self> {

@@ -139,6 +139,9 @@ impl Partition {
         self.refuse_deferred();
         self.refuse_paced();
         let committed = self.log.committed();
+        for request_id in self.state.engine.take_held_requests() {
+            self.state.refuse_request(request_id, committed);
+        }
         for work in self.spill.waiting.take_all() {
             match work {
                 Work::Command(waiting) => self.state.refuse_request(waiting.request_id, committed),

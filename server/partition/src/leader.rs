@@ -20,6 +20,8 @@ use crate::state_machine::is_out_of_space;
 
 /// The maximum number of undelivered jobs that are yielded per turn.
 const YIELDED_IN_TURN_MAX: usize = 64;
+/// The maximum number of held inputs that are processed per turn.
+const HELD_IN_TURN_MAX: usize = 16;
 
 /// A command that the partition issues itself, so no client waits for a response.
 fn internal_command<'a>(
@@ -173,15 +175,24 @@ impl Partition {
         self.can_append() && !self.spill.waiting.has_own()
     }
 
-    /// Processes the next leftover command.
+    /// Processes one batch of leftover commands, and the held inputs that have their turns before it.
     fn process_leftover(&mut self, now: Now, scratch: &mut [u8]) {
-        let Some(leftover) = self.next_leftover(now).filter(|_| self.can_run_internal_work()) else { return };
-        let bytes_before = self.state.entry_bytes;
-        let written = self.append_internal(now, scratch, |engine, index, now_ms, out, effects| {
-            engine.process_pending(index, leftover, now_ms, out, effects)
-        });
-        if let Some(written) = written.filter(|_| leftover.is_throttled) {
-            self.state.throttle(written, self.state.entry_bytes - bytes_before, now.monotonic_ns);
+        for _ in 0..HELD_IN_TURN_MAX {
+            let Some(leftover) = self.next_leftover(now).filter(|_| self.can_run_internal_work()) else {
+                return;
+            };
+            let bytes_before = self.state.entry_bytes;
+            let is_throttled =
+                leftover.is_throttled && (self.is_congested() || !self.state.engine.is_awaited(leftover));
+            let written = self.append_internal(now, scratch, |engine, index, now_ms, out, effects| {
+                engine.process_pending(index, leftover, now_ms, out, effects)
+            });
+            if let Some(written) = written.filter(|_| is_throttled) {
+                self.state.throttle(written, self.state.entry_bytes - bytes_before, now.monotonic_ns);
+            }
+            if !leftover.is_input() {
+                return;
+            }
         }
     }
 
@@ -197,10 +208,12 @@ impl Partition {
         self.pacing.note_sweep(self.state.engine.next_due_ms().unwrap_or(0), now.wall.ms());
         let holds_starts = is_out_of_space(&self.pressure(now));
         self.state.engine.postpone_starts(holds_starts);
+        let held_count = self.state.engine.held_timer_count();
         let written = self.append_internal(now, scratch, |engine, index, now_ms, out, effects| {
             engine.process_due(index, now_ms, out, effects)
         });
-        if let Some(written) = written {
+        // A sweep that has held timers has made progress without records, and other timers may be behind those.
+        if let Some(written) = written.filter(|_| self.state.engine.held_timer_count() <= held_count) {
             self.state.note_sweep(written, now.monotonic_ns);
         }
     }

@@ -294,6 +294,7 @@ fn partition_settings(swarm: &Swarm, site: &Site, replica: ReplicaSpec, seed: u6
     PartitionSettings {
         engine: EngineConfig {
             max_commands_in_batch: swarm.max_commands_in_batch,
+            work: swarm.work,
             is_restored: site.cluster_id != CLUSTER_ID,
             inline_model_bytes_max: if swarm.defers_compilation { 0 } else { engine.inline_model_bytes_max },
             failing_on: Some(POISON.as_bytes()),

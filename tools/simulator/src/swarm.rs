@@ -3,6 +3,7 @@
 
 use tidemill_core::io::DurableMethod;
 use tidemill_core::io::sim::NetworkRates;
+use tidemill_engine::WorkLimits;
 use tidemill_partition::snapshot::CheckpointSettings;
 
 use super::rng::Rng;
@@ -105,6 +106,7 @@ pub struct Swarm {
     pub segment_bytes_min: u64,
     pub segment_bytes_max: u64,
     pub max_commands_in_batch: usize,
+    pub work: WorkLimits,
     /// Length of log between snapshots, and length of the slices in which they are written.
     pub snapshot_log_bytes: u64,
     pub slice_bytes: usize,
@@ -152,6 +154,14 @@ const SMALL_CHECKPOINTS: CheckpointSettings =
 
 /// Default duration of the faults, seconds.
 pub const FAULTS_SECONDS: u64 = 60;
+
+/// Every third seed shrinks about half of the engine's limits.
+fn work_limits(seed: u64) -> WorkLimits {
+    let mut rng = Rng::new(seed, 75);
+    let shrinks = rng.pick(&[true, false, false]);
+    WorkLimits::DEFAULT
+        .map(|default| if shrinks { rng.pick(&[1, 2, 3, default, default, default]) } else { default })
+}
 
 impl Swarm {
     /// The parameters for a seed, which also chooses the number of brokers unless `brokers` is given.
@@ -229,6 +239,7 @@ impl Swarm {
             piece_bytes: 256 << 10,
             compare_every: 1024,
             max_commands_in_batch: rng.pick(&[1, 2, 10, 100, 100]),
+            work: work_limits(seed),
             latency_ns: rng.pick(&[(20_000, 200_000), (20_000, 200_000), (100_000, 5_000_000)]),
             repeat_permille: rng.pick(&[0, 50, 500]),
             delay_permille: rng.pick(&[0, 100, 500]),

@@ -109,7 +109,9 @@ impl World {
             clients,
             common: Common::default(),
             oracle: Oracle::new(&swarm),
-            history: History::new(swarm.max_commands_in_batch < 100),
+            history: History::new(
+                swarm.max_commands_in_batch < 100 || swarm.work != tidemill_engine::WorkLimits::DEFAULT,
+            ),
             counts: Counts::default(),
             trace,
             traced_replicas: BTreeMap::new(),

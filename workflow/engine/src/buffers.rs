@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use hashbrown::HashMap;
+use tidemill_model::ElementIndex;
 use tidemill_record::ListBuffer;
 
+use crate::behavior::cycles::Occurrence;
 use crate::expression::Property;
 use crate::limits::SCRATCH_BYTES_RETAINED;
 use crate::state::VariableCollector;
@@ -12,6 +14,10 @@ use crate::state::VariableCollector;
 /// A pool of buffers.
 #[derive(Debug, Default)]
 pub struct Buffers {
+    /// Whether the current batch may have begun or continued a termination.
+    pub has_terminations: bool,
+    /// The timers that an element instance is about to create.
+    pub timers: Vec<(ElementIndex, Occurrence)>,
     free: Vec<Vec<u8>>,
     lists: Vec<ListBuffer>,
     /// The buffer for collecting variables.

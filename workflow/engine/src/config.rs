@@ -48,6 +48,9 @@ pub struct EngineConfig {
     /// The global task listeners of the configuration file, as an encoded `GlobalListenerBatchValue`. Events contain the
     /// listeners that they use, so replicas can have different ones.
     pub global_listeners: Vec<u8>,
+    /// For tests: the number of commands that an instance counts as having processed when its first batch ends. This makes
+    /// small instances behave like expensive ones, or like loops.
+    pub assumed_commands: u64,
     /// For tests: processing panics for a command whose value contains these bytes.
     pub failing_on: Option<&'static [u8]>,
     /// For tests: commands that another partition repeats are executed twice.
@@ -84,7 +87,7 @@ impl EngineConfig {
             first_partition,
             partition_count,
             max_commands_in_batch: limits::COMMANDS_IN_BATCH,
-work: WorkLimits::DEFAULT,
+            work: WorkLimits::DEFAULT,
             max_message_bytes: limits::MESSAGE_BYTES,
             compiled_bytes_max: limits::COMPILED_BYTES,
             inline_model_bytes_max: limits::INLINE_MODEL_BYTES,
@@ -96,6 +99,7 @@ work: WorkLimits::DEFAULT,
             idempotency_ms: limits::IDEMPOTENCY_MS,
             checks_webhooks: false,
             global_listeners: Vec::new(),
+            assumed_commands: 0,
             failing_on: None,
             #[cfg(feature = "sabotage")]
             repeats: false,

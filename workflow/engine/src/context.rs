@@ -24,7 +24,7 @@ use tidemill_record::{
 use crate::answer::{rejected_for_client, value_for_client};
 use crate::applier;
 use crate::awaiting_clients::{AwaitingClient, AwaitingClients};
-use crate::backlog::Backlog;
+use crate::backlog::{Backlog, Role};
 use crate::buffers::Buffers;
 use crate::config::EngineConfig;
 use crate::definition::{Definition, Definitions};
@@ -69,6 +69,8 @@ pub struct FollowUp {
     pub written: WrittenRecord,
     /// What it activates, if that is known without reading it.
     pub target: Option<Target>,
+    /// Its role. [`Role::of`] gives the same for its record.
+    pub role: Role,
 }
 
 /// The context of processing a command.
@@ -197,7 +199,7 @@ impl Context<'_, '_, '_> {
         }
     }
 
-    /// Writes a follow-up command. It is processed after those that were written before.
+    /// Writes a follow-up command. It is processed after those that were written before, unless it is a continuation.
     pub fn command<'a>(
         &mut self,
         key: i64,
@@ -206,7 +208,16 @@ impl Context<'_, '_, '_> {
         value: &impl Value<'a>,
     ) {
         let written = self.log.command(key, value_type, intent, value);
-        self.queue.push_back(FollowUp { written, target: None });
+        let role = match value_type {
+            ValueType::MessageSubscription | ValueType::ProcessMessageSubscription => Role::Step,
+            _ => self.log.view(written).map_or(Role::Step, |record| Role::of(&record)),
+        };
+        let follow_up = FollowUp { written, target: None, role };
+        if role == Role::Continuation {
+            self.queue.push_front(follow_up)
+        } else {
+            self.queue.push_back(follow_up)
+        }
     }
 
     /// Writes an event and applies it with `apply`: the part of its applier that follows on reading the record.
@@ -262,7 +273,7 @@ impl Context<'_, '_, '_> {
     pub fn element_command(&mut self, instance: &Instance<'_>, intent: ProcessInstanceIntent) {
         let written = self.log.element_command(instance, intent);
         let target = (intent == ProcessInstanceIntent::ActivateElement).then(|| instance.into());
-        self.queue.push_back(FollowUp { written, target });
+        self.queue.push_back(FollowUp { written, target, role: Role::Step });
     }
 
     /// Rejects the current command and answers the client.

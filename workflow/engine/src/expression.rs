@@ -269,7 +269,7 @@ pub fn retries(
     scope_key: i64,
 ) -> Result<i32, Failure> {
     evaluate(context, property, scope_key, &[ResultType::Number], |value| match value {
-        Value::Number(number) => Some(number.to_i64_wrapping() as i32),
+        Value::Number(number) => Some(number.to_i32_saturating()),
         _ => None,
     })
 }
@@ -329,7 +329,11 @@ pub fn correlation_key(
         match value {
             Value::String(text) => out.extend_from_slice(text.as_bytes()),
             Value::Number(number) => {
-                write!(out, "{}", number.to_i64_wrapping()).expect("a Vec takes everything");
+                match number.to_i64() {
+                    Some(number) => write!(out, "{number}"),
+                    None => write!(out, "{}", number.truncated()?),
+                }
+                .expect("a Vec takes everything");
             }
             _ => return None,
         }

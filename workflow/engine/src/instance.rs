@@ -151,7 +151,7 @@ pub type StepResult = Result<(), Failure>;
 pub fn with_instance(
     context: &mut Context<'_, '_, '_>,
     key: i64,
-    transition: fn(&mut Context<'_, '_, '_>, &Instance<'_>),
+    transition: impl FnOnce(&mut Context<'_, '_, '_>, &Instance<'_>),
 ) {
     let row = context.state.element(key).expect("the caller checked that the instance exists");
     with_row(context, key, &row, transition);
@@ -162,7 +162,7 @@ pub fn with_row(
     context: &mut Context<'_, '_, '_>,
     key: i64,
     row: &ElementRow,
-    transition: fn(&mut Context<'_, '_, '_>, &Instance<'_>),
+    transition: impl FnOnce(&mut Context<'_, '_, '_>, &Instance<'_>),
 ) {
     let definition =
         context.definition(row.process_definition_key).expect("the definition of an instance exists");

@@ -21,9 +21,9 @@ pub const RECORDS_IN_BATCH_SOFT: usize = 4_000;
 pub const BATCH_BYTES_SOFT: usize = 8 << 20;
 /// The number of evaluation steps after which a batch or a sweep starts no further command, about 10 ms.
 pub const STEPS_IN_BATCH_SOFT: u64 = 300_000;
-/// The number of evaluation steps that count as one command towards [`THROTTLED_CHAIN_COMMANDS`]. A batch that runs out
+/// The number of evaluation steps that count as one command towards [`EXPENSIVE_COMMANDS`]. A batch that runs out
 /// of steps throttles its instance.
-pub const STEPS_PER_CHAIN_COMMAND: u64 = STEPS_IN_BATCH_SOFT / THROTTLED_CHAIN_COMMANDS as u64;
+pub const STEPS_PER_COMMAND: u64 = STEPS_IN_BATCH_SOFT / EXPENSIVE_COMMANDS;
 /// The approximate duration of an evaluation step, ns.
 pub const NS_PER_STEP: u64 = tidemill_feel::budget::STEP as u64;
 /// The number of bytes of records that take as long to write and replicate as one evaluation step.
@@ -44,15 +44,38 @@ pub const JOB_FIELDS_BYTES: usize = 200;
 /// The number of leftover commands at which the partition refuses new commands. One root process instance counts with
 /// [`LONG_QUEUE_COMMANDS`] at most, because its share of the memory bounds the rest.
 pub const PENDING_COMMANDS_MAX: usize = 1 << 20;
-/// The number of leftover commands of one root process instance above which it takes turns with other instances.
+/// The number of leftover commands of one root process instance above which its queue is long.
 pub const LONG_QUEUE_COMMANDS: usize = 1_024;
 /// The maximal number of leftover commands that a new leader indexes at a time.
 pub const LEFTOVERS_INDEXED_MAX: usize = 1_024;
 /// The size of the records that the follow-up commands of a batch may write while the memory is exhausted, bytes. Small
 /// steps continue, because they let instances end.
 pub const FOLLOW_UP_BYTES_WITHOUT_MEMORY: usize = 32 << 10;
-/// The number of consecutive commands without a wait state after which an instance is throttled.
-pub const THROTTLED_CHAIN_COMMANDS: u32 = 6_400;
+/// The number of consecutive commands without a wait state after which an instance is expensive, and is throttled.
+pub const EXPENSIVE_COMMANDS: u64 = 6_400;
+/// An instance with a long queue is throttled only after this many commands, because many tokens share them.
+pub const LONG_QUEUE_THROTTLED_COMMANDS: u64 = 10 * EXPENSIVE_COMMANDS;
+/// Inputs overtake the steps of an expensive instance once one of its scopes has repeated a step this often, ...
+pub const LOOPING_REPETITIONS: u32 = 100;
+/// ... or its work has passed from one instance to another this often, ...
+pub const LOOPING_HOPS: u32 = 64;
+/// ... or it has processed this many commands, in case a loop is not recognized.
+pub const LOOPING_COMMANDS: u64 = 5_000_000;
+/// After this many repetitions, the tokens of an expensive instance no longer advance in lockstep. Otherwise, many short loops
+/// would look like one that never ends.
+pub const DEPTH_FIRST_REPETITIONS: u32 = 3;
+/// The total size of the commands that wait for the steps of instances, bytes. Further ones are refused.
+pub const HELD_BYTES_MAX: usize = 32 << 20;
+/// The size that such a command counts with besides its value, bytes.
+pub const HELD_COMMAND_BYTES: usize = 512;
+/// The time after which such a command is refused, ms. It is below the gateway's request timeout.
+pub const HELD_MS_MAX: i64 = 10_000;
+/// A message with this time to live does not wait for an expensive instance, which will find it in the buffer, ms.
+pub const BUFFERED_MESSAGE_MS_MIN: i64 = 600_000;
+/// A timer that has been due for this long fires before the next input of its element, ms.
+pub const LATE_TIMER_MS: i64 = 100;
+/// The number of element instances that are searched for the other events of an instance.
+pub const RELATED_ELEMENTS_MAX: usize = 64;
 /// While the leader is congested, an instance is throttled once its leftover commands have written this many records.
 pub const CONGESTED_RECORDS_MAX: u32 = 1_500;
 /// An instance is also throttled while more than this many of its timers fire within [`TIMER_SHARE_MS`].
@@ -61,13 +84,13 @@ pub const TIMERS_PER_INSTANCE_MAX: u32 = 256;
 pub const CONGESTED_TIMERS_PER_INSTANCE_MAX: u32 = 16;
 /// The period for which the timers of an instance are counted, ms.
 pub const TIMER_SHARE_MS: i64 = 1_000;
-/// A batch counts at least one command for this many bytes of its records, so a chain is throttled after 16 MiB.
-pub const BYTES_PER_CHAIN_COMMAND: usize = (16 << 20) / THROTTLED_CHAIN_COMMANDS as usize;
+/// A batch counts at least one command for this many bytes of its records, so an instance is expensive after 16 MiB.
+pub const BYTES_PER_COMMAND: usize = (16 << 20) / EXPENSIVE_COMMANDS as usize;
 /// A loop without a wait state gets an incident when it has written this many bytes of records ...
 pub const LOOP_WINDOW_BYTES: usize = 128 << 20;
 /// ... in at least this many iterations.
 pub const LOOP_ITERATIONS_MIN: u32 = 10;
-/// The maximal number of leftover commands that an inclusive join searches for tokens.
+/// The maximal number of leftover commands that a resumed instance searches for its steps.
 pub const LEFTOVERS_SEARCHED_MAX: usize = 64;
 /// The maximal number of leftover commands of its call hierarchy that a migration searches for those of its instance.
 pub const LEFTOVERS_IN_MIGRATION_MAX: usize = 20_000;
@@ -183,9 +206,8 @@ pub const STARTED_BY_EVALUATION_MAX: usize = 1_000;
 pub const CHILDREN_IN_TERMINATE_BATCH: usize = 1_000;
 /// The maximal number of deferrals that one command releases after a resumption. A further command continues with the rest.
 pub const RELEASED_PER_COMMAND_MAX: usize = 200;
-/// The number of times that a deferred event waits for the steps of its instance. Then it is released anyway, because it may
-/// be the deadline of an endless loop.
-pub const RELEASE_ATTEMPTS_MAX: i32 = 1_000;
+/// The maximal number of compensation subscriptions that one command triggers or deletes.
+pub const COMPENSATIONS_PER_COMMAND_MAX: usize = 200;
 /// The number of earlier process ids that a migrated instance remembers.
 pub const FORMER_PROCESS_IDS_MAX: usize = 16;
 /// The time after which the failed cycle of a timer start event is evaluated again, ms.

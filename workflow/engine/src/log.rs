@@ -225,6 +225,11 @@ impl<'b, 'm> Log<'b, 'm> {
         &self.out.bytes()[written.start..written.end]
     }
 
+    /// All records so far.
+    pub fn entry(&self) -> &[u8] {
+        self.out.bytes()
+    }
+
     /// The offset of the next record.
     pub fn end(&self) -> usize {
         self.out.position()

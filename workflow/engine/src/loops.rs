@@ -6,7 +6,7 @@
 
 use hashbrown::{HashMap, HashSet};
 use tidemill_record::value::{ProcessInstanceValue, Value};
-use tidemill_record::{ProcessInstanceIntent, ValueType, records};
+use tidemill_record::{BpmnElementType, ProcessInstanceIntent, ValueType, records};
 
 use crate::limits::{LOOP_ITERATIONS_MIN, LOOP_WINDOW_BYTES};
 
@@ -15,6 +15,7 @@ const TRACKED_FLOWS_MAX: usize = 256;
 
 #[derive(Debug)]
 struct Repetition {
+    is_flow: bool,
     count: u32,
     /// The offsets of the first and the last time in the window, bytes.
     first: usize,
@@ -30,30 +31,42 @@ pub struct LoopWindow {
     /// The flows that were repeated throughout the previous window.
     suspects: HashSet<(i64, Box<str>)>,
     repeated_flow: Option<Box<str>>,
+    /// The highest number of times that a scope has taken one flow or started one event sub-process in a window.
+    pub repetition_count: u32,
 }
 
 impl LoopWindow {
     /// Adds the records of an entry.
     pub fn note(&mut self, entry: &[u8]) {
-        let taken = (ValueType::ProcessInstance, ProcessInstanceIntent::SequenceFlowTaken.into());
-        for record in records(entry)
-            .flatten()
-            .filter(|record| (record.header.value_type, record.header.intent) == taken)
+        for record in
+            records(entry).flatten().filter(|record| record.header.value_type == ValueType::ProcessInstance)
         {
+            let is_flow = record.header.intent == ProcessInstanceIntent::SequenceFlowTaken.into();
+            if !is_flow && record.header.intent != ProcessInstanceIntent::ElementActivating.into() {
+                continue;
+            }
             let value = ProcessInstanceValue::take(record.body).expect("the engine wrote it");
+            if !is_flow && value.bpmn_element_type != BpmnElementType::EventSubProcess {
+                continue;
+            }
             let flow = (value.flow_scope_key, value.element_id.into());
             if self.suspects.contains(&flow) {
                 self.repeated_flow.get_or_insert(flow.1);
             } else if self.flows.len() < TRACKED_FLOWS_MAX || self.flows.contains_key(&flow) {
-                let repetition =
-                    self.flows.entry(flow).or_insert(Repetition { count: 0, first: self.bytes, last: 0 });
+                let repetition = self.flows.entry(flow).or_insert(Repetition {
+                    is_flow,
+                    count: 0,
+                    first: self.bytes,
+                    last: 0,
+                });
                 (repetition.count, repetition.last) = (repetition.count + 1, self.bytes);
+                self.repetition_count = self.repetition_count.max(repetition.count);
             }
         }
         self.bytes += entry.len();
         if self.bytes >= LOOP_WINDOW_BYTES {
             let is_loop = |it: &Repetition| {
-                it.count >= LOOP_ITERATIONS_MIN && it.last - it.first >= LOOP_WINDOW_BYTES / 2
+                it.is_flow && it.count >= LOOP_ITERATIONS_MIN && it.last - it.first >= LOOP_WINDOW_BYTES / 2
             };
             self.suspects = self.flows.drain().filter(|(_, it)| is_loop(it)).map(|(flow, _)| flow).collect();
             self.bytes = 0;

@@ -31,6 +31,8 @@ work_limits! {
     batch_steps = limits::STEPS_IN_BATCH_SOFT as usize;
     /// The number of timers, job timeouts or back-offs in one sweep.
     due_per_sweep = limits::DUE_IN_SWEEP_MAX;
+    /// The number of timers that an instance fires per second before it is throttled.
+    timers_per_instance = limits::TIMERS_PER_INSTANCE_MAX as usize;
     /// The number of messages that expire in one sweep.
     expirations_per_sweep = limits::EXPIRED_IN_SWEEP_MAX;
     /// The number of items of a batch operation in one sweep.
@@ -45,6 +47,8 @@ work_limits! {
     terminations_per_command = limits::CHILDREN_IN_TERMINATE_BATCH;
     /// The number of items of a multi-instance activity that one command activates.
     activations_per_command = limits::INSTANCES_IN_ACTIVATE_BATCH;
+    /// The number of compensation subscriptions that one command triggers or deletes.
+    compensations_per_command = limits::COMPENSATIONS_PER_COMMAND_MAX;
     /// The number of deferrals that one command releases.
     releases_per_command = limits::RELEASED_PER_COMMAND_MAX;
     /// The size above which a list is written item by item, bytes.

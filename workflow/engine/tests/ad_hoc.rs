@@ -6,7 +6,7 @@ use tidemill_engine::EngineConfig;
 
 use crate::common::bpmn::{boundary, compensated_by, flows, gateway, node, throw, undo};
 use crate::common::commands::find;
-use crate::common::harness::{Harness, config};
+use crate::common::harness::{Harness, config, overtaking};
 use crate::common::migration::MigrationTest;
 use crate::common::paths::{element, file, for_each, mappings, message, path, task, timer};
 use crate::common::random_numbers::Random;
@@ -296,6 +296,8 @@ fn the_number_of_inner_flows_is_bounded() {
         test.harness.command_only("AD_HOC_SUB_PROCESS_INSTRUCTION", "ACTIVATE", key, &value);
     }
     test.harness.command_only("AD_HOC_SUB_PROCESS_INSTRUCTION", "ACTIVATE", key, &value);
+    test.harness.keeps_records = false;
+    test.harness.finish_request();
     let reasons: Vec<&str> =
         test.harness.answers.iter().rev().take(2).map(|answer| &*answer.reason).collect();
     assert!(reasons[0].contains("at most 10000 active") && reasons[1].is_empty(), "{reasons:?}");
@@ -572,7 +574,7 @@ fn it_ends_cleanly_however_commands_interleave() {
     ];
     for seed in 0..50 {
         let mut random = Random::new(seed + 1);
-        let mut harness = Harness::with(EngineConfig { max_commands_in_batch: 1, ..config() });
+        let mut harness = Harness::with(EngineConfig { max_commands_in_batch: 1, ..overtaking() });
         harness.deploy_bytes(&[file("p", &models[seed as usize % models.len()])]);
         let instance = harness.create("p", json!({"chosen": ["a"]}));
         let mut test = MigrationTest { harness, instance };

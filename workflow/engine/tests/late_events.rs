@@ -5,7 +5,7 @@ use tidemill_engine::EngineConfig;
 
 use crate::common::bpmn::{Resource, boundary, node, process_beside};
 use crate::common::commands::rejection;
-use crate::common::harness::{Cause, Harness, config};
+use crate::common::harness::{Cause, Harness, overtaking};
 use crate::common::paths::{
     condition, element, file, for_each, mappings, on_event, path, scope, task, timer,
 };
@@ -14,7 +14,7 @@ const FAILING_OUTPUT: &str = "=assert(1, ready = true) -> result";
 
 /// An instance of `p` on a partition that processes one command in each entry.
 fn started(resource: Resource) -> (Harness, i64) {
-    let mut harness = Harness::with(EngineConfig { max_commands_in_batch: 1, ..config() });
+    let mut harness = Harness::with(EngineConfig { max_commands_in_batch: 1, ..overtaking() });
     assert_eq!(rejection(&harness.deploy_bytes(&[resource])), "");
     let key = harness.create("p", json!({}));
     (harness, key)

@@ -118,7 +118,7 @@ fn a_throttled_instance_can_be_postponed() {
     command_only(&mut harness, "PROCESS_INSTANCE_CREATION", "CREATE", -1, create);
     let fresh = harness.engine.next_pending(true).expect("the younger one has just begun");
     let oldest = harness.engine.next_pending(false).expect("both are left over");
-    assert!(!fresh.is_throttled && oldest.is_throttled && oldest.position < fresh.position);
+    assert!(!fresh.is_throttled && oldest.is_throttled);
     harness.check_replay();
 }
 

@@ -2,7 +2,7 @@
 
 use crate::common;
 use crate::common::bpmn::{boundary, multi_instance_of, node};
-use crate::common::harness::{Harness, config};
+use crate::common::harness::{Harness, overtaking};
 use crate::common::migration::MigrationTest;
 use crate::common::paths::{element, file, flow_if, for_each, mappings, message, path, scope, task, timer};
 use serde_json::json;
@@ -275,7 +275,7 @@ fn interrupted_scopes_are_migrated_with_their_event_sub_process() {
 #[test]
 fn an_instance_with_pending_activations_is_migrated_later() {
     let parts = [path("start a end"), task("a", "")];
-    let mut harness = Harness::with(EngineConfig { max_commands_in_batch: 1, ..config() });
+    let mut harness = Harness::with(EngineConfig { max_commands_in_batch: 1, ..overtaking() });
     harness.deploy_bytes(&[file("p", &parts), file("q", &parts)]);
     harness.command_only("PROCESS_INSTANCE_CREATION", "CREATE", -1, &json!({"bpmnProcessId": "p"}));
     harness.run(common::harness::Cause::Pending);

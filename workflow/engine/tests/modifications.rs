@@ -1,14 +1,14 @@
 //! Modifications and migrations: no rows of terminated elements are left even if commands to them are pending. Invalid
 //! instructions are rejected.
 
-use crate::common::harness::{Cause, Harness, config};
+use crate::common::harness::{Cause, Harness, overtaking};
 use crate::common::paths::{file, path, scope, task};
 use serde_json::{Value, json};
 use tidemill_engine::EngineConfig;
 
 /// Runs an instance with one command per entry until this event of the element is written.
 fn run_until(files: &[&str], process: &str, kind: (&str, &str), element: &str) -> (Harness, i64, i64) {
-    let mut harness = Harness::with(EngineConfig { max_commands_in_batch: 1, ..config() });
+    let mut harness = Harness::with(EngineConfig { max_commands_in_batch: 1, ..overtaking() });
     harness.deploy(files);
     let value = json!({"bpmnProcessId": process, "variables": {"key": "o-1", "order": "o-1"}});
     harness.command_only("PROCESS_INSTANCE_CREATION", "CREATE", -1, &value);

@@ -284,3 +284,51 @@ fn a_sequential_loop_is_reported_only_if_its_remaining_items_are_lost() {
         assert_eq!(test.harness.activate("work", 9).len(), jobs);
     }
 }
+
+#[test]
+fn a_token_that_a_move_leaves_at_a_join_is_reported_and_can_be_terminated() {
+    for id in ["join", "a_join"] {
+        let mut test = instance_of(&parallel());
+        ["before", "a"].iter().for_each(|job| _ = test.harness.complete_jobs(job));
+        assert_eq!(warnings(&modify(&mut test, &[("sub", "before")])), ["SURPLUS_TOKEN join"]);
+        assert_eq!(warnings(&modify(&mut test, &[(id, "")])), [""; 0]);
+        ["before", "b", "c"].iter().for_each(|job| _ = test.harness.complete_jobs(job));
+        assert_eq!(test.harness.open_jobs(), ["a"]);
+        modify(&mut test, &[("join", "sub")]);
+        ["a", "b", "c", "after"].iter().for_each(|job| assert_eq!(test.harness.complete_jobs(job), 1));
+        test.harness.check_no_instance();
+    }
+}
+
+#[test]
+fn a_token_at_a_wrong_parallel_join_migrates_to_the_corrected_gateway() {
+    let model = |kind| {
+        [
+            task("a", "") + &task("b", "") + &task("after", ""),
+            gateway(kind, "join"),
+            path("start a join after"),
+            path("b join"),
+        ]
+    };
+    for kind in ["exclusive", "inclusive"] {
+        let mut test = MigrationTest::new(&model("parallel"), &model(kind), json!({}));
+        test.harness.complete_jobs("a");
+        assert_eq!(migrate(&mut test, "ELEMENTS", &[])["rejectionReason"], "");
+        assert_eq!(test.harness.complete_jobs("after"), 1);
+        test.harness.check_no_instance();
+    }
+}
+
+#[test]
+fn a_renamed_output_collection_keeps_its_results() {
+    let model = |name| {
+        let items =
+            for_each("=[1, 2]", &format!(r#"outputCollection="{name}" outputElement="=loopCounter""#));
+        [task_with("a", "", "", &items), task("after", ""), path("start a after")]
+    };
+    let mut test = MigrationTest::new(&model("old"), &model("new"), json!({}));
+    test.harness.complete_next("a", json!({}));
+    migrate(&mut test, "ELEMENTS", &[]);
+    test.harness.complete_next("a", json!({}));
+    assert_eq!(test.harness.variable(test.instance, "new"), Some(json!([1, 2])));
+}

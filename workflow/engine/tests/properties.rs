@@ -2,7 +2,7 @@
 //! engine does not panic.
 
 use crate::common::golden::value_types;
-use crate::common::harness::{Cause, Harness, config};
+use crate::common::harness::{Cause, Harness, overtaking};
 use crate::common::random_commands::{CALLS, DECISION_FILES, FILES, repeat, step};
 use crate::common::random_numbers::Random;
 use serde_json::{Value, json};
@@ -69,7 +69,7 @@ fn instances_end_although_commands_arrive_between_entries() {
     for seed in number("FIRST_SEED", 1)..=number("SEEDS", 4) {
         let mut random = Random::new(1000 + seed);
         let max_commands_in_batch = 1 + random.below(4) as usize;
-        let mut harness = Harness::with(EngineConfig { max_commands_in_batch, ..config() });
+        let mut harness = Harness::with(EngineConfig { max_commands_in_batch, ..overtaking() });
         harness.deploy(&FILES);
         harness.deploy(&CALLS);
         harness.deploy(&DECISION_FILES);

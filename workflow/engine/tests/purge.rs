@@ -1,7 +1,7 @@
 //! A purge leaves an engine that behaves like a new one, whatever was running and wherever its rows were.
 
 use crate::common::cold_file::ColdFile;
-use crate::common::harness::{Harness, START_MS, config};
+use crate::common::harness::{Harness, START_MS, overtaking};
 use crate::common::random_commands::{CALLS, DECISION_FILES, FILES, step};
 use crate::common::random_numbers::Random;
 use serde_json::{Value, json};
@@ -19,7 +19,7 @@ fn non_empty_tables(harness: &Harness) -> Vec<&'static str> {
 
 /// An engine after random commands. Follow-up commands may still be pending.
 fn busy(seed: u64, cold_file: Option<ColdFile>) -> Harness {
-    let mut harness = Harness::with(EngineConfig { max_commands_in_batch: 3, ..config() });
+    let mut harness = Harness::with(EngineConfig { max_commands_in_batch: 3, ..overtaking() });
     harness.cold_file = cold_file;
     harness.deploy(&FILES);
     harness.deploy(&CALLS);

@@ -13,7 +13,7 @@ use tidemill_record::{FLAG_PROCESSED, RecordHeader, put_record, records};
 use crate::common::bpmn::{boundary, compensated_by, flow, flows, gateway, node, throw};
 use crate::common::cold_file::ColdFile;
 use crate::common::commands::rejection;
-use crate::common::harness::{Harness, config};
+use crate::common::harness::{Harness, config, overtaking};
 use crate::common::migration::MigrationTest;
 use crate::common::paths::{element, file, for_each, message, path, scope, task, timer};
 use crate::common::random_numbers::Random;
@@ -122,7 +122,7 @@ fn a_migration_changes_the_reason_or_removes_the_mark() {
     assert_eq!(renamed.migrate(&[("join", "merge")]), "");
     assert_eq!(reason(&mut renamed.harness, renamed.instance), json!(["JOIN", "merge", null]));
 
-    let rescue = node("startEvent", "rescue", "", &message("rescue", "=1"));
+    let rescue = node("startEvent", "rescue", "", &timer("Duration", "PT1H"));
     let target = [deadlock("start"), node("subProcess", "events", r#"triggeredByEvent="true""#, &rescue)];
     let mut rescued = MigrationTest::new(&[deadlock("start")], &target, json!({}));
     rescued.complete_job("work", json!({}));
@@ -376,7 +376,7 @@ fn random_step(harness: &mut Harness, random: &mut Random, stuck: &[i64]) {
 fn run_random_process(seed: u64, counts: &mut BTreeMap<String, usize>) {
     let mut random = Random::new(seed);
     let max_commands_in_batch = [1, 2, 5, 100][random.below(4) as usize];
-    let mut harness = Harness::with(EngineConfig { max_commands_in_batch, ..config() });
+    let mut harness = Harness::with(EngineConfig { max_commands_in_batch, ..overtaking() });
     harness.cold_file = (random.below(4) == 0).then(ColdFile::default);
     let files = [
         file("p", &[random_scope(&mut random, "p", 2, Some("q"))]),
@@ -427,5 +427,16 @@ fn unstructured_processes_get_stuck_and_are_repaired() {
         ["MARKED JOIN", "CLEARED JOIN", "MARKED CALLED_PROCESS_INSTANCE", "CLEARED CALLED_PROCESS_INSTANCE"]
     {
         assert!(counts.contains_key(kind), "no process has led to {kind}");
+    }
+}
+
+#[test]
+fn events_that_may_never_end_do_not_hide_a_blocked_join() {
+    for (interrupts, event) in [(true, message("canceled", "=1")), (false, timer("Cycle", "R/P1D"))] {
+        let handler = crate::common::paths::on_event("events", interrupts, &event, "end9", &[path("end9")]);
+        let mut harness = deployed(config(), &[deadlock("start"), handler]);
+        let key = harness.create("p", json!({}));
+        harness.complete_jobs("work");
+        assert_eq!(stuck(&mut harness), [key]);
     }
 }

@@ -69,7 +69,7 @@ fn jobs_wait_and_commands_are_rejected() {
 }
 
 #[test]
-fn a_cycle_fires_once_and_signals_are_lost() {
+fn a_cycle_fires_once_and_signals_are_kept() {
     let signal = r#"<bpmn:signalEventDefinition signalRef="alarm"/>"#;
     let parts = [
         path("start a end"),
@@ -91,20 +91,20 @@ fn a_cycle_fires_once_and_signals_are_lost() {
     assert_eq!((fired(&harness), harness.engine.next_due_ms()), ([0, 0], None));
     harness.resume(key);
     harness.wait(1_000);
-    assert_eq!(fired(&harness), [1, 0]);
+    assert_eq!(fired(&harness), [1, 1]);
     broadcast(&mut harness);
     harness.wait(10_000);
-    assert_eq!(fired(&harness), [2, 1]);
+    assert_eq!(fired(&harness), [2, 2]);
     harness.suspend(key);
     harness.wait(20_000);
     harness.activate("a", 1);
     harness.cancel(key);
-    assert_eq!(fired(&harness), [2, 1]);
+    assert_eq!(fired(&harness), [2, 2]);
     check_nothing_is_left(&harness);
 }
 
 #[test]
-fn only_messages_that_still_live_are_correlated() {
+fn awaited_messages_outlive_their_time_to_live() {
     for (seed, lost) in [(1, 0), (2, 40), (3, 40)] {
         let mut cluster = Cluster::new(3, seed);
         let event = boundary("got", "a", false, &message("m", "=id"), "end1");
@@ -118,7 +118,7 @@ fn only_messages_that_still_live_are_correlated() {
         for (key, id) in keys.iter().zip(ids) {
             cluster.partitions[0].suspend(*key);
             for (ttl_ms, name) in
-                [(0, "lost"), (5_000, "expired"), (3_600_000, "first"), (3_600_000, "second")]
+                [(0, "unbuffered"), (5_000, "expired"), (3_600_000, "first"), (3_600_000, "second")]
             {
                 cluster.of_correlation_key(id).publish("m", id, ttl_ms, json!({name: true}));
                 cluster.deliver();
@@ -132,11 +132,11 @@ fn only_messages_that_still_live_are_correlated() {
         cluster.wait(600);
         let partition = &cluster.partitions[0];
         for key in keys {
-            let has =
-                ["lost", "expired", "first", "second"].map(|name| partition.variable(key, name).is_some());
-            assert_eq!(has, [false, false, true, true], "seed {seed}");
+            let has = ["unbuffered", "expired", "first", "second"]
+                .map(|name| partition.variable(key, name).is_some());
+            assert_eq!(has, [true; 4], "seed {seed}");
         }
-        assert_eq!(count(partition, "ELEMENT_COMPLETED", "got"), 6, "seed {seed}");
+        assert_eq!(count(partition, "ELEMENT_COMPLETED", "got"), 12, "seed {seed}");
         cluster.check_replay();
     }
 }
@@ -219,8 +219,14 @@ fn the_moment_of_a_suspension_does_not_change_the_result() {
         ["x", "y", "z"].map(|id| element("task", id, "", "")).concat(),
     ];
     for (items, commands) in (1..25).map(|commands| (2, commands)).chain([(450, 14)]) {
-        let mut harness =
-            deployed(EngineConfig { max_commands_in_batch: commands, ..config() }, &[file("p", &parts)]);
+        let mut harness = deployed(
+            EngineConfig {
+                max_commands_in_batch: commands,
+                assumed_commands: tidemill_engine::limits::EXPENSIVE_COMMANDS,
+                ..config()
+            },
+            &[file("p", &parts)],
+        );
         let value = json!({"bpmnProcessId": "p", "variables": {"items": vec![0; items]}});
         harness.command_only("PROCESS_INSTANCE_CREATION", "CREATE", -1, &value);
         let Some(&key) = harness.keys_of("PROCESS_INSTANCE", "ELEMENT_ACTIVATING").first() else { continue };

@@ -6,7 +6,7 @@ use crate::common::bpmn::{Resource, boundary, end, flows, multi_instance_of, nod
 use crate::common::cluster::Cluster;
 use crate::common::cold_file::ColdFile;
 use crate::common::commands::find;
-use crate::common::harness::{Answer, Harness, config};
+use crate::common::harness::{Answer, Harness, config, overtaking};
 use crate::common::random_numbers::Random;
 use crate::common::scenario::check;
 use serde_json::{Value, json};
@@ -226,7 +226,7 @@ impl Model {
 fn run_against_model(seed: u64) {
     let mut random = Random::new(seed);
     let mut harness =
-        Harness::with(EngineConfig { max_commands_in_batch: 1 + seed as usize % 4, ..config() });
+        Harness::with(EngineConfig { max_commands_in_batch: 1 + seed as usize % 4, ..overtaking() });
     harness.cold_file = seed.is_multiple_of(3).then(ColdFile::default);
     let (mut listeners, mut in_model) = (Vec::new(), Vec::new());
     // Global listeners run by priority, then by id, and are created in the opposite order.

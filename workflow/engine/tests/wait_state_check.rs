@@ -18,6 +18,8 @@ struct Element {
     instance: i64,
     /// The flow scope or the call activity.
     parent: i64,
+    /// Whether its token continues only when those inside it have ended.
+    is_container: bool,
 }
 
 /// The state reconstructed from the records.
@@ -57,8 +59,19 @@ impl Observed {
         match (value_type, intent) {
             ("PROCESS_INSTANCE", "ELEMENT_ACTIVATING") => {
                 let parent = number("flowScopeKey").or(number("parentElementInstanceKey")).unwrap_or(-1);
-                self.elements
-                    .insert(key, Element { instance: number("processInstanceKey").unwrap(), parent });
+                let is_container = [
+                    "PROCESS",
+                    "SUB_PROCESS",
+                    "EVENT_SUB_PROCESS",
+                    "AD_HOC_SUB_PROCESS",
+                    "MULTI_INSTANCE_BODY",
+                    "CALL_ACTIVITY",
+                ]
+                .contains(&value["bpmnElementType"].as_str().unwrap());
+                self.elements.insert(
+                    key,
+                    Element { is_container, instance: number("processInstanceKey").unwrap(), parent },
+                );
             }
             ("PROCESS_INSTANCE", "ELEMENT_ACTIVATED") if value["bpmnElementType"] == "AD_HOC_SUB_PROCESS" => {
                 self.ad_hoc.insert(key);
@@ -76,6 +89,10 @@ impl Observed {
             )
             | ("USER_TASK" | "PROCESS_MESSAGE_SUBSCRIPTION", "CREATING") => {
                 let owner = number("elementInstanceKey").or(number("catchEventInstanceKey"));
+                let may_never_end = value_type.ends_with("SUBSCRIPTION") || value["repetitions"] == -1;
+                let owner = owner.filter(|owner| {
+                    !(may_never_end && self.elements.get(owner).is_some_and(|it| it.is_container))
+                });
                 self.work.extend(owner.map(|owner| ((value_type.to_owned(), key), owner)));
             }
             (_, "TRIGGERED" | "CORRELATED") if value["interrupting"] == false => {}

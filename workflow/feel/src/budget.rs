@@ -39,6 +39,9 @@ pub enum Exceeded {
     /// [`VALUE_DEPTH_MAX`].
     #[error("A value is nested deeper than {VALUE_DEPTH_MAX} levels")]
     Nesting,
+    /// The range of the numbers in variables.
+    #[error("A number is too large for a variable, whose limit is about 1.8e308")]
+    Magnitude,
 }
 
 /// The payload with which work unwinds when it exceeds the limit of [`preempt_after`]. It passes through [`limited`].

@@ -99,6 +99,12 @@ impl Expression {
         self.references().any(|name| name == variable) && syntax.nodes.iter().any(is_path)
     }
 
+    /// Whether the expression calls `now()` or `today()`.
+    pub fn reads_clock(&self) -> bool {
+        let syntax = self.0.syntax();
+        syntax.calls.iter().any(|call| matches!(syntax.text(call.name), "now" | "today"))
+    }
+
     /// The same expression without programs of the fast path, for tests that compare both.
     #[doc(hidden)]
     pub fn without_fast_path(mut self) -> Expression {

@@ -30,6 +30,7 @@ mod json;
 pub mod limits;
 mod message_pack;
 mod outline;
+mod overlap;
 mod property;
 mod simple_test;
 mod syntax;

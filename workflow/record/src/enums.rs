@@ -223,7 +223,7 @@ named_enum! {
         ScopeTerminated = 3 "SCOPE_TERMINATED", CompensationDropped = 4 "COMPENSATION_DROPPED",
         TimerRestarted = 5 "TIMER_RESTARTED", TimerCanceled = 6 "TIMER_CANCELED", TimerOutdated = 7 "TIMER_OUTDATED",
         SubscriptionOutdated = 8 "SUBSCRIPTION_OUTDATED", SubscriptionClosed = 9 "SUBSCRIPTION_CLOSED",
-        TimerStarted = 10 "TIMER_STARTED", SubscriptionOpened = 11 "SUBSCRIPTION_OPENED",
+        TimerStarted = 10 "TIMER_STARTED", SubscriptionOpened = 11 "SUBSCRIPTION_OPENED", SurplusToken = 12 "SURPLUS_TOKEN",
     }
 }
 

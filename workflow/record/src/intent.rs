@@ -172,7 +172,7 @@ intents! {
     }
     ProcessInstanceBatchIntent of ProcessInstanceBatch {
         Terminate = 0 "TERMINATE", Activate = 1 "ACTIVATE", Terminated = 2 "TERMINATED",
-        Activated = 3 "ACTIVATED",
+        Activated = 3 "ACTIVATED", Compensate = 4 "COMPENSATE", Discard = 5 "DISCARD",
     }
     MessageBatchIntent of MessageBatch {
         Expire = 0 "EXPIRE",
@@ -252,7 +252,7 @@ intents! {
         Interrupted = 0 "INTERRUPTED", Created = 100 "CREATED",
     }
     MultiInstanceIntent of MultiInstance {
-        InputCollectionEvaluated = 0 "INPUT_COLLECTION_EVALUATED",
+        InputCollectionEvaluated = 0 "INPUT_COLLECTION_EVALUATED", ConditionFulfilled = 1 "CONDITION_FULFILLED",
     }
     DeferralIntent of Deferral {
         Deferred = 0 "DEFERRED", Release = 1 "RELEASE", Released = 2 "RELEASED",

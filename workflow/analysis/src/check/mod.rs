@@ -12,6 +12,7 @@ mod tests;
 use hashbrown::HashMap;
 use serde::{Serialize, Serializer};
 use tidemill_feel::Zone;
+use tidemill_model::bpmn::traps;
 use tidemill_model::{Element, ElementIndex, Process, Violation, xml};
 
 pub use sarif::sarif;
@@ -35,11 +36,14 @@ pub enum Rule {
     OverlappingRules,
     TableGap,
     NotDecided,
+    OverlappingConditions,
+    OverwrittenVariables,
+    ItemCount,
 }
 
-const RULES: [(Rule, &str, &str); 11] = [
+const RULES: [(Rule, &str, &str); 14] = [
     (Rule::Invalid, "invalid", "A deployment of the file would be rejected."),
-    (Rule::Ignored, "ignored", "The engine ignores a part of the model."),
+    (Rule::Ignored, traps::IGNORED, "The engine ignores a part of the model."),
     (Rule::DuplicateId, "duplicate-id", "Two files define the same ID."),
     (
         Rule::MissingReference,
@@ -57,6 +61,21 @@ const RULES: [(Rule, &str, &str); 11] = [
     ),
     (Rule::TableGap, "table-gap", "An input matches no rule of a table that returns a single result."),
     (Rule::NotDecided, "not-decided", "A scope or a table has too many states to check."),
+    (
+        Rule::OverlappingConditions,
+        traps::OVERLAPPING_CONDITIONS,
+        "Two conditions of an exclusive gateway can be true at once.",
+    ),
+    (
+        Rule::OverwrittenVariables,
+        traps::OVERWRITTEN_VARIABLES,
+        "A called process can overwrite variables with outdated copies.",
+    ),
+    (
+        Rule::ItemCount,
+        traps::ITEM_COUNT,
+        "A completion condition may rely on Camunda's count of sequential items.",
+    ),
 ];
 
 impl Rule {
@@ -138,9 +157,7 @@ impl Finding {
         message: String,
         path: &[ElementIndex],
     ) -> Option<Self> {
-        let lists =
-            process.scopes(element.index).chain([element]).filter_map(|it| it.own_property("ignoreFindings"));
-        let is_ignored = lists.flat_map(|list| list.split(',')).any(|name| name.trim() == rule.name());
+        let is_ignored = traps::is_ignored(process, element, rule.name());
         let path = path.iter().map(|index| process.element(*index).id.to_string()).collect();
         (!is_ignored).then(|| Self { path, ..Self::new(rule, &process.id, &element.id, message) })
     }
@@ -195,7 +212,9 @@ pub fn check(files: Vec<File>) -> Vec<Finding> {
         }
         sandbox.rewind();
         if let Content::Processes(definitions) = &model.content {
-            found.extend(definitions.warnings.iter().map(|it| Finding::of_violation(Rule::Ignored, it)));
+            let rule =
+                |it: &Violation| Rule::all().find(|rule| rule.name() == it.kind).unwrap_or(Rule::Ignored);
+            found.extend(definitions.warnings.iter().map(|it| Finding::of_violation(rule(it), it)));
         }
         project.check_names(model, &mut found);
         check_logic(model, Some(&project), &mut found);

@@ -1,5 +1,5 @@
-//! AD_HOC_SUB_PROCESS_INSTRUCTION COMPLETED: the completion condition of an ad-hoc sub-process is fulfilled. It stays so
-//! until the sub-process ends.
+//! AD_HOC_SUB_PROCESS_INSTRUCTION COMPLETED and MULTI_INSTANCE CONDITION_FULFILLED: the completion condition of a scope is
+//! fulfilled. It stays so until the scope ends.
 
 use super::ApplierContext;
 

@@ -276,6 +276,9 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         (ValueType::MultiInstance, 1) if intent == MultiInstanceIntent::InputCollectionEvaluated.into() => {
             Some(multi_instance::apply)
         }
+        (ValueType::MultiInstance, 1) if intent == MultiInstanceIntent::ConditionFulfilled.into() => {
+            Some(ad_hoc::apply_completed)
+        }
         (ValueType::Process, 2) if intent == ProcessIntent::Created.into() => Some(process_created::apply),
         (ValueType::Process, 1) => match ProcessIntent::from_intent(intent)? {
             ProcessIntent::Deleting => Some(process_deleted::apply_deleting),
@@ -375,6 +378,9 @@ pub fn level_of((value_type, intent, record_version): (ValueType, Intent, u16)) 
             if intent == JobIntent::Updated.into() || intent == JobIntent::PriorityUpdated.into() =>
         {
             return Level::RELEASE_0_3;
+        }
+        (ValueType::MultiInstance, _) if intent == MultiInstanceIntent::ConditionFulfilled.into() => {
+            return Level::RELEASE_0_5;
         }
         (ValueType::Incident | ValueType::ProcessEvent, 2) => return Level::RELEASE_0_4,
         (ValueType::ProcessInstance, 2) if intent == Element::ElementMigrated.into() => {

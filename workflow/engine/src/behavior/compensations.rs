@@ -1,15 +1,18 @@
 //! Compensation: a throw event triggers the compensation handlers of completed activities. An activity has a
 //! subscription for each of its handlers. A sub-process without a handler has one for the activities in it.
 
-use tidemill_model::{Element, ElementIndex, ElementType, EventType};
+use tidemill_base::level::Level;
+use tidemill_model::{Element, ElementType, EventType};
 use tidemill_record::value::CompensationSubscriptionValue;
-use tidemill_record::{CompensationSubscriptionIntent as Intent, ValueType};
+use tidemill_record::{CompensationSubscriptionIntent as Intent, Document, List, ValueType};
 
-use super::transitions;
+use super::compensation_walk::{Selection, Walk};
+use super::{transitions, variables};
+use crate::backlog::Subject;
 use crate::context::Context;
 use crate::definition::Definition;
 use crate::instance::{Instance, StepResult, with_instance};
-use crate::state::ElementState;
+use crate::state::{ElementState, Relation};
 
 /// The compensation boundary events of an activity with their handlers.
 pub fn handlers<'d>(
@@ -43,6 +46,27 @@ pub fn subscribe(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
 }
 
 fn create(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, handler_id: &str) {
+    // Indexed subscriptions must follow all others, even if a new leader does not know yet that the upgrade is finished.
+    let is_indexed = context.level >= Level::RELEASE_0_5 || !context.state.compensation_relations.is_empty();
+    let mut locals = context.buffers.take();
+    let element_type = instance.element.element_type;
+    if is_indexed
+        && matches!(
+            element_type,
+            ElementType::SubProcess
+                | ElementType::EventSubProcess
+                | ElementType::AdHocSubProcessInnerInstance
+        )
+        && contains_subscriptions(context, instance)
+    {
+        context.state.collect_variables(
+            instance.key,
+            List::EMPTY,
+            true,
+            &mut context.buffers.collection,
+            &mut locals,
+        );
+    }
     let value = CompensationSubscriptionValue {
         process_instance_key: instance.process_instance_key,
         process_definition_key: instance.definition.key,
@@ -50,119 +74,54 @@ fn create(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, handler_id
         compensable_activity_instance_key: instance.key,
         compensable_activity_scope_key: instance.flow_scope_key,
         compensation_handler_id: handler_id,
+        is_indexed,
+        scope_variables: if Document(&locals).is_empty() { &[] } else { &locals },
         ..CompensationSubscriptionValue::default()
     };
     let key = context.next_key();
     context.event(key, ValueType::CompensationSubscription, Intent::Created, &value);
+    context.buffers.give(locals);
 }
 
 fn contains_subscriptions(context: &Context<'_, '_, '_>, scope: &Instance<'_>) -> bool {
-    // Subscriptions in the scope have higher keys than the scope.
-    let mut found = context.state.compensations_from(scope.process_instance_key, scope.key);
-    found.any(|(_, value)| value.compensable_activity_scope_key == scope.key)
+    context.state.related_compensation(scope.process_instance_key, (Relation::Scope, scope.key)).is_some()
+}
+
+/// Gives a handler the local variables that the scopes around its activity had when they completed. Inner scopes take precedence.
+pub fn restore_variables(context: &mut Context<'_, '_, '_>, handler: &Instance<'_>) {
+    let instance = handler.process_instance_key;
+    let Some((_, own)) = context.state.related_compensation(instance, (Relation::Handler, handler.key))
+    else {
+        return;
+    };
+    let mut scope_key = own.compensable_activity_scope_key;
+    while let Some((_, scope)) = context.state.related_compensation(instance, (Relation::Activity, scope_key))
+    {
+        scope_key = scope.compensable_activity_scope_key;
+        let document = context.buffers.copy(scope.scope_variables);
+        for (name, value) in Document(&document).entries() {
+            if context.state.local_variable(handler.key, name).is_none() {
+                variables::set(context, &handler.into(), handler.key, name, value);
+            }
+        }
+        context.buffers.give(document);
+    }
 }
 
 /// Activates a compensation throw event. It completes when all handlers have completed.
 pub fn activate_throw_event(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> StepResult {
     transitions::activated(context, instance);
-    let scope = context.state.element(instance.flow_scope_key).expect("an event has a scope");
-    let scope_element = instance.definition.element(ElementIndex(scope.element_index as u32));
-    let mut scopes = vec![instance.flow_scope_key];
-    if matches!(
-        scope_element.element_type,
-        ElementType::EventSubProcess | ElementType::AdHocSubProcessInnerInstance
-    ) {
-        scopes.push(scope.flow_scope_key);
-    }
-    let activity = instance.element.compensation.as_ref().and_then(|c| c.activity.clone());
-    let mut is_triggered = false;
-    for scope_key in scopes {
-        is_triggered |= trigger_in_scope(context, instance, scope_key, activity.as_deref());
-        if let Some(activity) = &activity {
-            is_triggered |= trigger_in_inner_flows(context, instance, scope_key, activity);
-        }
-    }
-    if !is_triggered {
-        transitions::request_completion(context, instance);
-    }
+    Walk::of_throw_event(context, instance).trigger(context, instance);
     Ok(())
 }
 
-/// Triggers compensation for one activity in the completed inner flows of an ad-hoc sub-process.
-fn trigger_in_inner_flows(
-    context: &mut Context<'_, '_, '_>,
-    thrower: &Instance<'_>,
-    scope_key: i64,
-    activity: &str,
-) -> bool {
-    let row = context.state.element(scope_key).expect("the scopes of an active event exist");
-    let Some(ad_hoc) = &thrower.definition.element(ElementIndex(row.element_index as u32)).ad_hoc else {
-        return false;
-    };
-    let inner_id = &*thrower.definition.element(ad_hoc.inner_instance).id;
-    let is_waiting_in = |value: &CompensationSubscriptionValue<'_>, scope_key: i64| {
-        value.compensable_activity_scope_key == scope_key && value.throw_event_instance_key < 0
-    };
-    let flows = context.state.compensations_of(thrower.process_instance_key);
-    let flows = flows
-        .filter(|(_, value)| is_waiting_in(value, scope_key) && value.compensable_activity_id == inner_id);
-    let flows: Vec<(i64, i64)> =
-        flows.map(|(key, value)| (key, value.compensable_activity_instance_key)).collect();
-    let mut is_triggered = false;
-    for (key, flow_key) in flows {
-        if !trigger_in_scope(context, thrower, flow_key, Some(activity)) {
-            continue;
-        }
-        is_triggered = true;
-        // The subscription of the flow ends with those in it, unless other activities can still be compensated.
-        if !context
-            .state
-            .compensations_of(thrower.process_instance_key)
-            .any(|(_, value)| is_waiting_in(&value, flow_key))
-        {
-            trigger(context, thrower, key);
-        }
-    }
-    is_triggered
-}
-
-/// Triggers compensation for the completed activities in a scope and in the scopes inside.
-fn trigger_in_scope(
-    context: &mut Context<'_, '_, '_>,
-    thrower: &Instance<'_>,
-    scope_key: i64,
-    activity: Option<&str>,
-) -> bool {
-    let found = context.state.compensations_of(thrower.process_instance_key);
-    let matches = |value: &CompensationSubscriptionValue<'_>| {
-        value.compensable_activity_scope_key == scope_key
-            && value.throw_event_instance_key < 0
-            && activity.is_none_or(|activity| activity == value.compensable_activity_id)
-    };
-    let keys: Vec<i64> = found.filter(|(_, value)| matches(value)).map(|(key, _)| key).collect();
-    for key in &keys {
-        if let Some(inner_scope) = trigger(context, thrower, *key) {
-            trigger_in_scope(context, thrower, inner_scope, None);
-        }
-    }
-    !keys.is_empty()
-}
-
-/// Writes COMPENSATION_SUBSCRIPTION TRIGGERED and activates the handler. Returns the key of the activity if it is a
-/// scope.
-fn trigger(context: &mut Context<'_, '_, '_>, thrower: &Instance<'_>, key: i64) -> Option<i64> {
-    let value = context.state.compensation(key).expect("listed just before");
-    let activity_key = value.compensable_activity_instance_key;
-    let definition = thrower.definition;
-    let activity = definition
-        .process
-        .find(value.compensable_activity_id)
-        .expect("a completed activity is in the process")
-        .index;
+/// Writes COMPENSATION_SUBSCRIPTION TRIGGERED and activates the handler.
+pub fn trigger(context: &mut Context<'_, '_, '_>, thrower: &Instance<'_>, activity: &Element, key: i64) {
+    let value = context.state.compensation(key).expect("the caller has found it");
     let mut handler_key = -1;
     // An instance of a multi-instance activity has the id of its body, but not its handlers.
     let handler_id = value.compensation_handler_id;
-    let mut handlers = handlers(definition, definition.element(activity));
+    let mut handlers = handlers(thrower.definition, activity);
     if let Some((event, handler)) = handlers.find(|(_, handler)| *handler.id == *handler_id) {
         let event_key = context.next_key();
         let event = thrower.sibling(event.index, event_key);
@@ -183,7 +142,6 @@ fn trigger(context: &mut Context<'_, '_, '_>, thrower: &Instance<'_>, key: i64) 
     let intent = Intent::Triggered;
     let written = context.log.event(key, ValueType::CompensationSubscription, intent, &triggered);
     context.apply(written);
-    definition.element(activity).element_type.is_scope().then_some(activity_key)
 }
 
 /// A compensation handler completed. Completes the throw event if this was the last handler.
@@ -203,17 +161,13 @@ pub fn throw_event_terminated(context: &mut Context<'_, '_, '_>, thrower: &Insta
     if thrower.element.event_type != EventType::Compensation {
         return;
     }
-    let found = context.state.compensations_of(thrower.process_instance_key);
-    let asked = found.filter(|(_, value)| value.throw_event_instance_key == thrower.key);
-    let asked: Vec<i64> = asked.map(|(key, _)| key).collect();
-    asked.into_iter().for_each(|key| write_event(context, key, Intent::Deleted));
+    Walk::new(Selection::Thrown, thrower).delete(context, thrower.key);
 }
 
 fn end_of_handler(context: &mut Context<'_, '_, '_>, handler: &Instance<'_>, intent: Intent) {
     let found = context
         .state
-        .compensations_of(handler.process_instance_key)
-        .find(|(_, value)| value.compensation_handler_instance_key == handler.key)
+        .related_compensation(handler.process_instance_key, (Relation::Handler, handler.key))
         .map(|(key, value)| (key, value.throw_event_instance_key, value.compensable_activity_scope_key));
     let Some((key, thrower, mut scope_key)) = found else { return };
     write_event(context, key, intent);
@@ -224,10 +178,15 @@ fn end_of_handler(context: &mut Context<'_, '_, '_>, handler: &Instance<'_>, int
         write_event(context, key, Intent::Completed);
         scope_key = around;
     }
+    // A pause may have interrupted the walk.
     let is_pending = context
         .state
-        .compensations_of(handler.process_instance_key)
-        .any(|(_, value)| value.throw_event_instance_key == thrower);
+        .related_compensation(handler.process_instance_key, (Relation::Thrower, thrower))
+        .is_some()
+        || context
+            .backlog
+            .positions_of(Subject { key: thrower, terminates: false })
+            .any(|at| context.state.pending.contains(&at));
     let thrower_row = context.state.element(thrower);
     let is_active = thrower_row.is_some_and(|row| row.element_state() == ElementState::Activated);
     if !is_pending && is_active {
@@ -241,33 +200,36 @@ fn completed_enclosing_scope(
     process_instance_key: i64,
     scope_key: i64,
 ) -> Option<(i64, i64)> {
-    let all = || context.state.compensations_of(process_instance_key);
-    if all().any(|(_, value)| value.compensable_activity_scope_key == scope_key) {
-        return None;
-    }
-    let (key, value) = all().find(|(_, value)| value.compensable_activity_instance_key == scope_key)?;
+    let related = |relation| context.state.related_compensation(process_instance_key, (relation, scope_key));
+    let (key, value) = related(Relation::Activity).filter(|_| related(Relation::Scope).is_none())?;
     let is_pending = value.compensation_handler_instance_key < 0 && value.throw_event_instance_key >= 0;
     is_pending.then_some((key, value.compensable_activity_scope_key))
 }
 
-fn write_event(context: &mut Context<'_, '_, '_>, key: i64, intent: Intent) {
+/// Writes an event that removes a subscription.
+pub fn write_event(context: &mut Context<'_, '_, '_>, key: i64, intent: Intent) {
     let value = context.state.compensation(key).expect("the caller checked that the subscription exists");
+    let value = CompensationSubscriptionValue { scope_variables: &[], ..value };
     let written = context.log.event(key, ValueType::CompensationSubscription, intent, &value);
     context.apply(written);
 }
 
 /// Writes COMPENSATION_SUBSCRIPTION DELETED for all subscriptions in a scope that ends.
 pub fn delete_in_scope(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>) {
-    let found = context.state.compensations_of(scope.process_instance_key);
-    let is_root = scope.flow_scope_key < 0;
-    let inside = found.filter(|(_, value)| is_root || value.compensable_activity_scope_key == scope.key);
-    let inside: Vec<(i64, i64)> =
-        inside.map(|(key, value)| (key, value.compensable_activity_instance_key)).collect();
-    for (key, activity_key) in inside {
-        write_event(context, key, Intent::Deleted);
-        if !is_root {
-            let process = scope.sibling(scope.element.index, activity_key);
-            delete_in_scope(context, &process);
-        }
+    if !context.state.compensations.is_empty() {
+        let selection = if scope.flow_scope_key < 0 { Selection::All } else { Selection::InScope };
+        Walk::new(selection, scope).delete(context, scope.key);
     }
+}
+
+/// A scope is interrupted. Its activities can no longer be compensated, except for the completed items of a multi-instance body.
+pub fn scope_terminating(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>) {
+    let keeps_items = scope.element.element_type == ElementType::MultiInstanceBody
+        && !scope.element.is_for_compensation
+        && contains_subscriptions(context, scope)
+        && context
+            .state
+            .element(scope.flow_scope_key)
+            .is_some_and(|row| row.element_state() == ElementState::Activated);
+    if keeps_items { create(context, scope, "") } else { delete_in_scope(context, scope) }
 }

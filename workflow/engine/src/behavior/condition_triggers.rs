@@ -113,7 +113,8 @@ pub fn evaluate(context: &mut Context<'_, '_, '_>, mut evaluation: Evaluation<'_
         let bytes = context.buffers.copy(bytes);
         let value = ConditionalSubscriptionValue::take(&bytes).expect("rows contain valid values");
         let has_full_budget = count == 0 && evaluation.end_key.is_some();
-        let is_full = count == context.config.work.conditions_per_command || context.log.end() >= context.config.work.batch_bytes;
+        let is_full = count == context.config.work.conditions_per_command
+            || context.log.end() >= context.config.work.batch_bytes;
         let is_done = !is_deferred
             && (has_full_budget || !is_full)
             && evaluation

@@ -1,6 +1,7 @@
 //! Triggering of element instances by events.
 
 use tidemill_model::{ElementIndex, ElementType};
+use tidemill_record::message_pack::{put_map_header, put_text};
 use tidemill_record::value::ProcessEventValue;
 use tidemill_record::{Document, ProcessEventIntent, ValueType};
 
@@ -46,7 +47,40 @@ pub fn take_boundary_trigger(
     let is_boundary = |trigger: &Trigger<'_>| {
         instance.element.boundary_events.contains(&ElementIndex(trigger.row.element_index as u32))
     };
-    Some(copy(context.buffers, context.state.triggers_of(instance.key).find(is_boundary)?))
+    let mut trigger = copy(context.buffers, context.state.triggers_of(instance.key).find(is_boundary)?);
+    add_activity_variables(context.state, instance, &mut trigger);
+    Some(trigger)
+}
+
+/// Adds the local variables of an activity that the output mappings of its boundary event read. The event's own take precedence.
+fn add_activity_variables(state: &State, activity: &Instance<'_>, trigger: &mut TakenTrigger) {
+    let Some(outputs) = &activity.definition.program(trigger.element).outputs else { return };
+    let own = Document(&trigger.variables);
+    let names: std::collections::BTreeSet<&str> =
+        outputs.references().filter(|name| own.get(name).is_none()).collect();
+    let locals: Vec<_> =
+        names.into_iter().filter_map(|name| state.local_variable(activity.key, name)).collect();
+    if locals.is_empty() {
+        return;
+    }
+    let mut document = Vec::new();
+    put_map_header(&mut document, own.entries().count() + locals.len());
+    let locals = locals.iter().map(|row| (row.name, state.value_of(activity.key, row)));
+    for (name, value) in own.entries().map(|(name, value)| (name, value.into())).chain(locals) {
+        put_text(&mut document, name);
+        document.extend_from_slice(&value);
+    }
+    trigger.variables = document;
+}
+
+/// Whether a boundary event has occurred before the result of an activity, and is about to terminate it.
+#[inline]
+pub fn is_interrupted(state: &State, activity: &Instance<'_>) -> bool {
+    let events = &activity.element.boundary_events;
+    !events.is_empty()
+        && state
+            .first_trigger(activity.key)
+            .is_some_and(|first| events.contains(&ElementIndex(first.row.element_index as u32)))
 }
 
 fn copy(buffers: &mut Buffers, trigger: Trigger<'_>) -> TakenTrigger {

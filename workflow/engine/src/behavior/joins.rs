@@ -10,10 +10,10 @@ use tidemill_record::value::{ProcessInstanceValue, Value};
 use tidemill_record::{ProcessInstanceIntent, ValueType};
 
 use super::transitions;
+use crate::backlog::Subject;
 use crate::context::Context;
 use crate::definition::Definition;
 use crate::instance::Instance;
-use crate::limits::LEFTOVERS_SEARCHED_MAX;
 use crate::state::{ElementRow, ElementState, NumberRow, State};
 
 /// Records that tokens moved in the scope of an element instance, if the scope has such gateways.
@@ -67,10 +67,10 @@ pub fn ready_joins(
         return Vec::new();
     }
     let mut active = active_elements(context.state, scope_key);
-    let has_unsearched = context.state.pending.len() > LEFTOVERS_SEARCHED_MAX
-        || context.state.first_deferral(row.process_instance_key).is_some();
-    if has_unsearched && has_moving_tokens(context.state, scope_key) {
-        // The tokens may belong to commands beyond the searched ones. Processing those checks the scope again.
+    if context.state.first_deferral(row.process_instance_key).is_some()
+        && has_moving_tokens(context.state, scope_key)
+    {
+        // The tokens may belong to deferred commands. Processing those checks the scope again.
         return Vec::new();
     }
     let arriving_at = elements_being_activated(context, definition, scope_key);
@@ -122,9 +122,8 @@ fn elements_being_activated(
     definition: &Definition,
     scope_key: i64,
 ) -> Vec<ElementIndex> {
-    let positions = context.state.pending.keys().range_from(i64::MIN).take(LEFTOVERS_SEARCHED_MAX);
-    let left_over =
-        positions.map(|position| context.state.pending_command(position).expect("an ordered key has a row"));
+    let positions = context.backlog.positions_of(Subject { key: scope_key, terminates: false });
+    let left_over = positions.filter_map(|position| context.state.pending_command(position));
     let queued = context.queue.iter().filter_map(|follow_up| context.log.view(follow_up.written));
     let arriving = queued.chain(left_over).filter_map(|record| {
         let header = &record.header;

@@ -84,7 +84,8 @@ pub fn has_failed_expression(context: &mut Context<'_, '_, '_>, key: i64) -> boo
     }
 }
 
-/// Merges the variables of a listener: into the element's scope before it starts, into the enclosing scope afterwards.
+/// Merges the variables of a listener: into the element's scope before it starts. Afterwards, they update
+/// the variables of the enclosing scopes, and new ones belong to the innermost of those.
 pub fn merge_variables(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>, phase: ListenerPhase) {
     if instance.element.element_type == ElementType::ParallelGateway {
         // A parallel gateway reads no variables and completes at once.
@@ -92,9 +93,12 @@ pub fn merge_variables(context: &mut Context<'_, '_, '_>, instance: &Instance<'_
     }
     let Some(trigger) = events::take_trigger(context, instance.key) else { return };
     let is_inside = phase == ListenerPhase::Start || instance.flow_scope_key < 0;
-    let scope_key = if is_inside { instance.key } else { instance.flow_scope_key };
     let owner = Owner::from(instance);
-    variables::merge_local(context, &owner, scope_key, &trigger.variables);
+    if is_inside {
+        variables::merge_local(context, &owner, instance.key, &trigger.variables);
+    } else {
+        variables::merge_visible(context, &owner, instance.flow_scope_key, &trigger.variables);
+    }
     events::triggered(context, &owner, instance.key, &trigger);
     context.buffers.give(trigger.variables);
 }

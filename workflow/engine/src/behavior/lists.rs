@@ -38,7 +38,8 @@ pub fn set_item(
     if at >= context.state.list_size(scope_key, &row).ok_or(NoSuchItem)?.length {
         return Err(NoSuchItem);
     }
-    let is_short = row.value.0.len() <= context.config.work.whole_list_bytes || context.level < Level::RELEASE_0_2;
+    let is_short =
+        row.value.0.len() <= context.config.work.whole_list_bytes || context.level < Level::RELEASE_0_2;
     if is_short && !context.state.has_changed_items(scope_key, name) {
         let mut list = context.buffers.take();
         let row = context.state.local_variable(scope_key, name).expect("it was read before");

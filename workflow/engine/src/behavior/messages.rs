@@ -89,6 +89,11 @@ fn send_correlating(context: &mut Context<'_, '_, '_>, subscription: &MessageSub
     context.buffers.give(bytes);
 }
 
+/// When a message was published, epoch ms.
+pub fn published_at(message: &MessageValue<'_>) -> i64 {
+    message.deadline.saturating_sub(message.time_to_live).max(0)
+}
+
 /// Writes MESSAGE_SUBSCRIPTION CORRELATING.
 pub fn correlating(
     context: &mut Context<'_, '_, '_>,
@@ -97,10 +102,16 @@ pub fn correlating(
     message_key: i64,
 ) {
     let message = context.state.message(message_key).expect("the caller checked that the message exists");
-    let is_timed = subscription.is_ordered && message.time_to_live >= 0;
+    // A local instance reads the time from the message.
+    let is_local = partitions::is_local_subscription(
+        context,
+        partition_of_key(subscription.process_instance_key) as i32,
+    );
+    let is_timed = (subscription.is_ordered || !is_local && context.level >= Level::RELEASE_0_5)
+        && message.time_to_live >= 0;
     let value = MessageSubscriptionValue {
         message_key,
-        published_at: if is_timed { (message.deadline - message.time_to_live).max(0) } else { -1 },
+        published_at: if is_timed { published_at(&message) } else { -1 },
         variables: message.variables,
         message_business_id: message.business_id,
         ..*subscription

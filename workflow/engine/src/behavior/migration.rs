@@ -8,8 +8,8 @@ use tidemill_record::value::{IncidentValue, JobValue, Value, VariableValue};
 use tidemill_record::{IncidentIntent, JobIntent, PackedValue, ValueType, VariableIntent};
 
 use super::{
-    ad_hoc, conditions, event_sub_processes, events, signals, subscriptions, timers, transitions,
-    user_task_migration, user_tasks, waiting, waiting_tokens,
+    ad_hoc, conditions, event_sub_processes, events, multi_instance, signals, subscriptions, timers,
+    transitions, user_task_migration, user_tasks, waiting, waiting_tokens,
 };
 use crate::context::Context;
 use crate::definition::Definition;
@@ -54,6 +54,7 @@ pub(crate) fn migrate(
     }
     migrate_element(context, plan, instance)?;
     event_sub_processes::migrate_triggers(context, plan, instance);
+    multi_instance::migrate_output(context, &source, instance);
     migrate_job(context, instance);
     user_tasks::migrate_of(context, &source, instance);
     user_task_migration::convert(context, &source, instance)?;
@@ -128,7 +129,7 @@ fn migrate_element(
     let before = Instance::from_row(&plan.source, instance.key, &row);
     waiting_tokens::write_events(context, &before, &waiting, transitions::flow_deleted);
     transitions::migrated(context, &before, instance);
-    waiting_tokens::write_events(context, instance, &to, transitions::flow_taken);
+    waiting_tokens::write_events(context, instance, &to, waiting_tokens::arrive);
     Ok(())
 }
 

@@ -1,8 +1,10 @@
 //! Multi-instance activities: one instance for each item of the input collection, parallel or sequential.
 
+use tidemill_base::level::Level;
 use tidemill_model::graph::MultiInstance;
 use tidemill_record::message_pack::{self, NIL};
-use tidemill_record::{ErrorType, ValueType};
+use tidemill_record::value::MultiInstanceValue;
+use tidemill_record::{ErrorType, MultiInstanceIntent, ValueType};
 use tidemill_record::{ProcessInstanceBatchIntent, value::ProcessInstanceBatchValue};
 
 use super::variables::{self, Owner};
@@ -121,13 +123,32 @@ pub fn instance_completing(
     let active = row.expect("the scope of a completing instance exists").child_count - 1;
     let done = counts.completed + counts.terminated + 1;
     if let Some(condition) = &program.completion_condition {
+        if context.state.fulfilled_ad_hoc.contains(&body.key) {
+            // The other instances are about to be terminated.
+            return Ok(Some(if active > 0 { NextStep::Wait } else { NextStep::Complete }));
+        }
+        let stored = context.state.input_collections.contains(&body.key) || model.sequential;
+        let count = if stored { input_collections::get(context, &body, 0)?.item_count() as i32 } else { 0 };
+        let total = count.max(active + done);
         let numbers = [
-            ("numberOfInstances", active + done),
-            ("numberOfActiveInstances", active),
+            ("numberOfInstances", total),
+            ("numberOfActiveInstances", if model.sequential { active } else { total - done }),
             ("numberOfCompletedInstances", counts.completed + 1),
             ("numberOfTerminatedInstances", counts.terminated),
         ];
         if expression::multi_instance::condition(context, condition, instance.key, &numbers)? {
+            if !model.sequential && done < total && context.level >= Level::RELEASE_0_5 {
+                let (process_instance_key, bpmn_process_id) =
+                    (body.process_instance_key, &*body.definition.process.id);
+                let value =
+                    MultiInstanceValue { process_instance_key, bpmn_process_id, ..Default::default() };
+                context.event(
+                    body.key,
+                    ValueType::MultiInstance,
+                    MultiInstanceIntent::ConditionFulfilled,
+                    &value,
+                );
+            }
             return Ok(Some(NextStep::End));
         }
     }
@@ -209,4 +230,33 @@ pub fn continue_body(context: &mut Context<'_, '_, '_>, body_key: i64, next: Nex
         NextStep::End if scopes::terminate_children(context, &body) => {}
         NextStep::End | NextStep::Complete => transitions::request_completion(context, &body),
     }
+}
+
+/// Gives a migrated body the output collection of its new model, with the results so far.
+pub fn migrate_output(context: &mut Context<'_, '_, '_>, source: &Instance<'_>, body: &Instance<'_>) {
+    let name_in = |it: &Instance<'_>| it.element.multi_instance.as_ref()?.output_collection.clone();
+    let is_active = |row: crate::state::ElementRow| row.element_state() != ElementState::Activating;
+    let (old, new) = (name_in(source), name_in(body));
+    let Some(name) =
+        new.as_ref().filter(|_| old != new && context.state.element(body.key).is_some_and(is_active))
+    else {
+        return;
+    };
+    if let Some(row) = old.and_then(|old| context.state.local_variable(body.key, &old)) {
+        let results = context.state.value_of(body.key, &row).into_owned();
+        variables::set(context, &body.into(), body.key, name, &results);
+    } else if let Ok(count) =
+        input_collections::get(context, body, 0).map(|collection| collection.item_count())
+    {
+        initialize_output(context, body, name, count);
+    }
+}
+
+/// Sets the output collection of a body to a list of nulls.
+pub fn initialize_output(context: &mut Context<'_, '_, '_>, body: &Instance<'_>, name: &str, count: usize) {
+    let mut results = context.buffers.take();
+    message_pack::put_array_header(&mut results, count);
+    (0..count).for_each(|_| results.extend_from_slice(NIL));
+    variables::set(context, &body.into(), body.key, name, &results);
+    context.buffers.give(results);
 }

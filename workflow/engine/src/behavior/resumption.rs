@@ -16,20 +16,25 @@ use tidemill_record::{
 
 use super::suspension::{self, UNANSWERED};
 use super::{events, push, subscriptions, timers};
-use crate::backlog::root_of;
+use crate::backlog::{Role, queue_of, root_of};
 use crate::context::{Context, FollowUp};
-use crate::instance::Instance;
-use crate::limits::{
-    LEFTOVERS_SEARCHED_MAX, RELEASE_ATTEMPTS_MAX, };
-use crate::state::{ElementState, JobState};
+use crate::instance::{Instance, with_instance};
+use crate::limits::LEFTOVERS_SEARCHED_MAX;
+use crate::state::{ElementState, JobState, State};
+
+/// The attempt of a RELEASE command that continues one that was divided.
+pub const CONTINUED: i32 = -1;
 
 /// Writes PROCESS_INSTANCE RESUMED and requests the release of the deferrals.
 pub fn resume(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     context.element_event(instance, ProcessInstanceIntent::Resumed, 1);
-    let key = instance.key;
-    if context.state.first_deferral(key).is_none() {
-        return;
+    if context.state.first_deferral(instance.key).is_some() {
+        catch_up(context, instance.key);
     }
+}
+
+/// Makes a process instance process the events up to now in their order.
+pub fn catch_up(context: &mut Context<'_, '_, '_>, key: i64) {
     if context.level >= Level::RELEASE_0_4 {
         let mark = DeferralValue {
             process_instance_key: key,
@@ -49,16 +54,17 @@ fn request_release(context: &mut Context<'_, '_, '_>, process_instance_key: i64,
     context.command(process_instance_key, ValueType::Deferral, DeferralIntent::Release, &value);
 }
 
-/// Defers the current command, which correlates a message to the subscription `key` of an instance that catches up.
+/// Defers the current command, which correlates a message to the subscription `key` of an instance that is suspended or
+/// catches up.
 pub fn defer_message(
     context: &mut Context<'_, '_, '_>,
     process_instance_key: i64,
     key: i64,
-    command: &ProcessMessageSubscriptionValue<'_>,
+    (occurred_at, message_key): (i64, i64),
     body: &[u8],
 ) {
     let previous = context.state.deferral(process_instance_key, key);
-    if previous.is_some_and(|previous| previous.rank == command.message_key) {
+    if previous.is_some_and(|previous| previous.rank == message_key) {
         // The command was sent again.
         return;
     }
@@ -70,8 +76,8 @@ pub fn defer_message(
         target_key: key,
         intent: ProcessMessageSubscriptionIntent::Correlate as i32,
         payload: body,
-        occurred_at: if command.published_at >= 0 { command.published_at } else { context.now_ms() },
-        rank: command.message_key,
+        occurred_at,
+        rank: message_key,
         ..DeferralValue::default()
     };
     suspension::defer(context, key, &value);
@@ -109,11 +115,8 @@ fn released(context: &mut Context<'_, '_, '_>, process_instance_key: i64, key: i
 pub fn release(context: &mut Context<'_, '_, '_>, instance_key: i64, attempt: i32) {
     let is_ending = is_terminating(context, instance_key);
     let mut previous_time = None;
-    for count in 0..context.config.work.releases_per_command {
+    for count in 0.. {
         let Some((key, next)) = context.state.next_deferral(instance_key) else { return };
-        if context.log.overflowed() || (count > 0 && context.log.end() >= context.config.work.batch_bytes) {
-            break;
-        }
         let is_ordered = !is_ending && context.state.is_catching_up(instance_key);
         if is_ordered && next.rank == UNANSWERED {
             return;
@@ -127,14 +130,36 @@ pub fn release(context: &mut Context<'_, '_, '_>, instance_key: i64, attempt: i3
         {
             break;
         }
-        if is_ordered && count == 0 {
+        let work = &context.config.work;
+        if count == work.releases_per_command
+            || context.log.overflowed()
+            || (count > 0 && context.log.end() >= work.batch_bytes)
+        {
+            return request_release(
+                context,
+                instance_key,
+                if context.level >= Level::RELEASE_0_4 { CONTINUED } else { 0 },
+            );
+        }
+        if is_ordered && count == 0 && attempt != CONTINUED {
+            // The event may be the deadline of an endless loop.
+            let is_looping = context
+                .backlog
+                .queue(root_of(context.state, instance_key))
+                .is_some_and(|queue| queue.is_open());
             match other_command(context, instance_key) {
                 Some(OtherCommand::Release) => return,
-                Some(OtherCommand::Step) if attempt < RELEASE_ATTEMPTS_MAX => {
-                    return request_release(context, instance_key, attempt + 1);
+                Some(OtherCommand::Step) if !is_looping => {
+                    return request_release(context, instance_key, attempt.saturating_add(1));
                 }
                 _ => {}
             }
+        }
+        if is_event && key != instance_key && waits_for_relative(context, instance_key) {
+            return;
+        }
+        if is_event {
+            wake_callers(context, instance_key);
         }
         let bytes = context
             .buffers
@@ -149,10 +174,79 @@ pub fn release(context: &mut Context<'_, '_, '_>, instance_key: i64, attempt: i3
     request_release(context, instance_key, 0);
 }
 
+/// Whether a caller or a called instance has to process an earlier event before the next one of this instance.
+fn waits_for_relative(context: &mut Context<'_, '_, '_>, instance_key: i64) -> bool {
+    let state = &*context.state;
+    if waits_for_called(state, instance_key) {
+        return true;
+    }
+    let (_, next) = state.next_deferral(instance_key).expect("the caller has found it");
+    let earlier = state.callers(instance_key).find(|caller| {
+        state.is_catching_up(*caller)
+            && state
+                .next_deferral(*caller)
+                .is_some_and(|(_, it)| it.rank != UNANSWERED && it.occurred_at < next.occurred_at)
+            && !waits_for_called(state, *caller)
+    });
+    if let Some(caller) = earlier {
+        request_release(context, caller, 0);
+        request_release(context, instance_key, 0);
+    }
+    earlier.is_some()
+}
+
+/// Whether the next event of an instance belongs to an element that contains a called instance with an earlier deferral. That one
+/// calls [`wake_callers`] when it advances, which a suspended one does after its resumption.
+fn waits_for_called(state: &State, instance_key: i64) -> bool {
+    let Some((key, next)) = state.next_deferral(instance_key) else { return false };
+    let owner = match next.value_type {
+        ValueType::Timer => state.timer(key).map(|timer| timer.element_instance_key),
+        ValueType::SignalSubscription => {
+            state.signal_subscription(next.target_key).map(|it| it.catch_event_instance_key)
+        }
+        ValueType::ProcessMessageSubscription if is_event(&next) => {
+            ProcessMessageSubscriptionValue::take(next.payload).ok().map(|it| it.element_instance_key)
+        }
+        _ => None,
+    };
+    let is_earlier = |called: i64| {
+        let first = if state.is_suspended(called) {
+            suspension::BEFORE_EVENTS + 1
+        } else {
+            suspension::BEFORE_EVENTS
+        };
+        let found = state.deferral_order.first_from((called, first, i64::MIN, 0));
+        found.is_some_and(|(instance, occurred_at, ..)| instance == called && occurred_at < next.occurred_at)
+            && (state.is_suspended(called) || state.is_catching_up(called))
+    };
+    // Called instances have higher keys than their callers.
+    let owner = owner.filter(|owner| state.deferrals.keys().first_from(&(owner + 1, 0)).is_some());
+    owner.is_some_and(|owner| state.subtree(owner).skip(1).any(is_earlier))
+}
+
+/// Lets the callers of an instance check whether they still have to wait for it.
+pub fn wake_callers(context: &mut Context<'_, '_, '_>, instance_key: i64) {
+    let callers = context.state.callers(instance_key).filter(|caller| context.state.is_catching_up(*caller));
+    for caller in callers.collect::<Vec<i64>>() {
+        request_release(context, caller, 0);
+    }
+}
+
+/// Whether a command repeats a message that is deferred. Its partition sends it again until the instance takes it.
+pub fn is_repeated_message(state: &State, body: &[u8]) -> bool {
+    let Ok(command) = ProcessMessageSubscriptionValue::take(body) else { return false };
+    let subscription = state.process_subscription(command.element_instance_key, command.message_name);
+    let deferral = subscription.and_then(|row| state.deferral(command.process_instance_key, row.key));
+    command.message_key >= 0 && deferral.is_some_and(|deferral| deferral.rank == command.message_key)
+}
+
 /// Whether a deferral is released on its own: an event, or the mark of the resumption.
 fn is_event(value: &DeferralValue<'_>) -> bool {
     match value.value_type {
-        ValueType::Timer | ValueType::ConditionalSubscription | ValueType::Deferral => true,
+        ValueType::Timer
+        | ValueType::SignalSubscription
+        | ValueType::ConditionalSubscription
+        | ValueType::Deferral => true,
         ValueType::ProcessMessageSubscription => value.intent >= 0,
         _ => false,
     }
@@ -168,15 +262,15 @@ enum OtherCommand {
 
 fn other_command(context: &Context<'_, '_, '_>, instance_key: i64) -> Option<OtherCommand> {
     let state = &*context.state;
+    let root = root_of(state, instance_key);
     let queued = context.queue.iter().filter_map(|follow_up| context.log.view(follow_up.written));
-    let positions =
-        context.backlog.positions(root_of(state, instance_key)).chain(context.backlog.unindexed(state));
-    let left_over = positions.filter_map(|position| state.pending_command(position));
+    let queued = queued.filter(|record| queue_of(state, record) == root);
+    let left_over = context.backlog.positions(root).filter_map(|position| state.pending_command(position));
     let classify = |header: RecordHeader| match header.value_type {
         ValueType::Deferral => (header.key == instance_key).then_some(OtherCommand::Release),
         _ => Some(OtherCommand::Step),
     };
-    queued.chain(left_over).take(LEFTOVERS_SEARCHED_MAX).find_map(|record| classify(record.header))
+    left_over.chain(queued).take(LEFTOVERS_SEARCHED_MAX).find_map(|record| classify(record.header))
 }
 
 fn is_terminating(context: &Context<'_, '_, '_>, key: i64) -> bool {
@@ -199,8 +293,11 @@ fn continue_work(context: &mut Context<'_, '_, '_>, value: &DeferralValue<'_>, i
         }
         _ if is_ending && !is_listener => {}
         // The next sweep finds a timer that is not fired here.
-        ValueType::Timer if value.occurred_at < 0 => {}
+        ValueType::Timer if value.occurred_at < 0 => {
+            context.state.timer(key).inspect(|timer| context.backlog.held.note_timer((timer.due_date, key)));
+        }
         ValueType::Timer => fire(context, key),
+        ValueType::SignalSubscription => signal(context, key, value.payload),
         ValueType::ProcessMessageSubscription if value.intent < 0 => {
             subscriptions::reopen(
                 context,
@@ -210,7 +307,7 @@ fn continue_work(context: &mut Context<'_, '_, '_>, value: &DeferralValue<'_>, i
         }
         value_type => {
             let written = context.log.raw_command(key, value_type, intent, value.payload);
-            context.queue.push_back(FollowUp { written, target: None });
+            context.queue.push_back(FollowUp { written, target: None, role: Role::Step });
         }
     }
 }
@@ -223,5 +320,20 @@ fn fire(context: &mut Context<'_, '_, '_>, key: i64) {
     } else {
         // Otherwise it would stay due, and be deferred again.
         timers::cancel(context, key);
+    }
+}
+
+fn signal(context: &mut Context<'_, '_, '_>, subscription_key: i64, variables: &[u8]) {
+    let Some(subscription) = context.state.signal_subscription(subscription_key) else { return };
+    let (owner, id) = (subscription.catch_event_instance_key, subscription.catch_event_id.to_owned());
+    if events::can_trigger(context, owner) {
+        with_instance(context, owner, |context, instance| {
+            let event = instance
+                .definition
+                .process
+                .find(&id)
+                .expect("the process contains the event of the subscription");
+            events::trigger(context, instance, event.index, variables);
+        });
     }
 }

@@ -12,22 +12,26 @@ pub fn terminate_children(context: &mut Context<'_, '_, '_>, scope: &Instance<'_
     if context.state.child_from(scope.key, i64::MIN).is_none() {
         return false;
     }
+    let key = context.next_key();
+    request_terminations(context, scope, key);
+    true
+}
+
+fn request_terminations(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>, key: i64) {
     let value = ProcessInstanceBatchValue {
         process_instance_key: scope.process_instance_key,
         batch_element_instance_key: scope.key,
         ..ProcessInstanceBatchValue::default()
     };
-    let key = context.next_key();
     context.command(key, ValueType::ProcessInstanceBatch, ProcessInstanceBatchIntent::Terminate, &value);
-    true
 }
 
-/// Like [`terminate_children`], with a separate command for each child if there are few.
+/// Like [`terminate_children`], but the current command or its continuation writes a command for each child.
 pub fn terminate_each_child(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>) -> bool {
-    let count =
-        context.state.element(scope.key).expect("the caller checked that the scope exists").child_count;
+    let count = context.state.element(scope.key).expect("the caller checked that the scope exists").child_count;
     if count as usize > context.config.work.terminations_per_command {
-        return terminate_children(context, scope);
+        request_terminations(context, scope, scope.key);
+        return true;
     }
     let mut from = i64::MIN;
     while let Some(child) = context.state.child_from(scope.key, from) {

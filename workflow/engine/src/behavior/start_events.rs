@@ -1,5 +1,9 @@
 //! Message, signal, conditional and timer start events. Only those of the latest version are active.
 
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use tidemill_model::graph::TimerKind;
 use tidemill_model::{ElementIndex, EventType};
 use tidemill_record::message_pack::EMPTY_DOCUMENT;
 use tidemill_record::value::{
@@ -10,6 +14,7 @@ use tidemill_record::{
     partition_of_key,
 };
 
+use super::cycles::Occurrence;
 use super::messages::{self, Subscriber};
 use super::variables::Owner;
 use super::{
@@ -50,40 +55,66 @@ pub struct VersionChange {
 /// or an expression whose result depends on the time.
 pub type StartEventErrors = Vec<String>;
 
-/// Cancels the timers of the old version and creates those of the new one.
+/// Cancels the timers of the old version and creates those of the new one, on the partition where that was deployed. A start
+/// event whose timer is unchanged continues its schedule.
 pub fn change_timers(context: &mut Context<'_, '_, '_>, change: VersionChange) -> StartEventErrors {
+    let is_here = |key: &i64| partition_of_key(*key) == i64::from(context.config.partition_id);
+    let [from, to] = [change.from, change.to].map(|key| Some(key).filter(is_here));
+    let definition = to.and_then(|key| context.definition(key));
+    let definition = definition.filter(|it| start_events_of_type(it, EventType::Timer).next().is_some());
+    let mut schedules =
+        from.filter(|_| definition.is_some()).map(|key| schedules_of(context, key)).unwrap_or_default();
     timers::cancel_all(context, change.from, |_| true);
-    set_timers(context, change.to)
+    let Some(definition) = definition else { return StartEventErrors::new() };
+    let owner = start_instance(&definition);
+    let errors = start_events_of_type(&definition, EventType::Timer).filter_map(|start| {
+        let unchanged = schedules.get_mut(timer_text(&definition, start)).and_then(VecDeque::pop_front);
+        let next = unchanged.map(Ok).unwrap_or_else(|| match timers::evaluate(context, &owner, start)? {
+            // The deletion of a version starts no instance.
+            timer if change.to < change.from => Occurrence::first_in_future(context, &timer),
+            timer => Occurrence::first(context, &timer).map(Some),
+        });
+        let created =
+            next.map(|next| next.into_iter().for_each(|next| timers::create(context, &owner, start, next)));
+        describe_failure(&definition, start, created)
+    });
+    errors.collect()
+}
+
+fn timer_text(definition: &Definition, start: ElementIndex) -> &Arc<str> {
+    definition.element(start).timer.as_ref().expect("a timer event has a timer").text.source()
+}
+
+/// The next occurrence of each timer start event by its text; `None` if it has had its last one. Failed cycles are left out,
+/// and so are dates that an expression computes anew.
+fn schedules_of(
+    context: &mut Context<'_, '_, '_>,
+    key: i64,
+) -> BTreeMap<Arc<str>, VecDeque<Option<Occurrence>>> {
+    let mut schedules = BTreeMap::<_, VecDeque<_>>::new();
+    let Some(definition) = context.definition(key) else { return schedules };
+    let timers = context.state.scheduled_timers(key).filter_map(|(_, key)| context.state.timer(key));
+    let timers: BTreeMap<&str, TimerValue<'_>> =
+        timers.map(|timer| (timer.target_element_id, timer)).collect();
+    for event in start_events_of_type(&definition, EventType::Timer).map(|start| definition.element(start)) {
+        let timer = timers.get(&*event.id);
+        let is_kept = event.timer.as_ref().is_some_and(|it| {
+            it.kind == TimerKind::Cycle || it.kind == TimerKind::Date && it.parsed.is_some()
+        });
+        if is_kept && timer.is_none_or(|timer| timer.error_message.is_empty()) {
+            schedules
+                .entry(timer_text(&definition, event.index).clone())
+                .or_default()
+                .push_back(timer.map(Occurrence::of));
+        }
+    }
+    schedules
 }
 
 /// Replaces the message, signal and conditional subscriptions of the old version by those of the new one.
 pub fn change_subscriptions(context: &mut Context<'_, '_, '_>, change: VersionChange) -> StartEventErrors {
     close(context, change.from);
     open(context, change.to)
-}
-
-/// Creates the timers of a version, on the partition where it was deployed.
-fn set_timers(context: &mut Context<'_, '_, '_>, process_definition_key: i64) -> StartEventErrors {
-    if partition_of_key(process_definition_key) != i64::from(context.config.partition_id) {
-        return StartEventErrors::new();
-    }
-    let Some(definition) = context.definition(process_definition_key) else { return StartEventErrors::new() };
-    let starts = start_events_of_type(&definition, EventType::Timer);
-    starts
-        .filter_map(|start| describe_failure(&definition, start, set_timer(context, &definition, start)))
-        .collect()
-}
-
-fn set_timer(
-    context: &mut Context<'_, '_, '_>,
-    definition: &Definition,
-    start: ElementIndex,
-) -> Result<(), Failure> {
-    let start_instance = start_instance(definition);
-    let timer = timers::evaluate(context, &start_instance, start)?;
-    let due_date = timers::first_due(context, &timer)?;
-    timers::create(context, &start_instance, start, due_date, timers::repetitions(&timer));
-    Ok(())
 }
 
 fn describe_failure(

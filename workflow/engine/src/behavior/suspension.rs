@@ -1,8 +1,8 @@
 //! Suspended process instances.
 //!
 //! A suspension only marks the instance, so its cost does not depend on the instance's size. Work is *deferred* when its
-//! turn comes: a command when it is processed, a job when a worker would get it, a timer when it is due, and a message
-//! subscription when it gets a message. [`super::resumption`] releases the deferrals in the order of their times.
+//! turn comes: a command when it is processed, a job when a worker would get it, a timer when it is due, and a message or
+//! a signal when it arrives. [`super::resumption`] releases the deferrals in the order of their times.
 
 use tidemill_base::level::Level;
 use tidemill_record::value::{DeferralValue, ProcessMessageSubscriptionValue};
@@ -38,7 +38,7 @@ pub fn defer_entity(
     key: i64,
 ) {
     let timer = (value_type == ValueType::Timer).then(|| context.state.timer(key)).flatten();
-    let occurred_at = timer.map_or(i64::MAX, |timer| timer.due_date);
+    let occurred_at = timer.map_or(i64::MAX, |timer| timer.due_date - timer.delay);
     let value = DeferralValue {
         process_instance_key,
         value_type,
@@ -65,5 +65,30 @@ pub fn defer_subscription(
         rank,
         ..DeferralValue::default()
     };
+    defer(context, key, &value);
+}
+
+/// Defers a signal for a subscription. An interrupting event can use only the first one.
+pub fn defer_signal(
+    context: &mut Context<'_, '_, '_>,
+    process_instance_key: i64,
+    (subscription_key, interrupts): (i64, bool),
+    variables: &[u8],
+) {
+    if context.level < Level::RELEASE_0_5
+        || context.state.deferral(process_instance_key, subscription_key).is_some()
+    {
+        return;
+    }
+    let value = DeferralValue {
+        process_instance_key,
+        value_type: ValueType::SignalSubscription,
+        target_key: subscription_key,
+        payload: variables,
+        occurred_at: context.now_ms(),
+        rank: context.keys.upper_bound() - 1,
+        ..DeferralValue::default()
+    };
+    let key = if interrupts { subscription_key } else { context.next_key() };
     defer(context, key, &value);
 }

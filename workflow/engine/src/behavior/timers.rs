@@ -9,6 +9,7 @@ use tidemill_record::message_pack::EMPTY_DOCUMENT;
 use tidemill_record::value::{TimerValue, Value};
 use tidemill_record::{ErrorType, TimerIntent, ValueType};
 
+use super::cycles::Occurrence;
 use super::{events, incidents};
 use crate::context::Context;
 use crate::expression::{self, TimerSource};
@@ -48,20 +49,28 @@ pub fn create(
     context: &mut Context<'_, '_, '_>,
     instance: &Instance<'_>,
     event: ElementIndex,
-    due_date: i64,
-    repetitions: i32,
+    occurrence: Occurrence,
 ) {
-    let value = new_value(instance, event, due_date.max(context.earliest_timer_ms), repetitions);
-    let key = context.next_key();
-    context.event(key, ValueType::Timer, TimerIntent::Created, &value);
+    let due_date = occurrence.due_date.max(context.earliest_timer_ms);
+    let delay = due_date.saturating_sub(occurrence.due_date);
+    created(context, &TimerValue { due_date, delay, ..new_value(instance, event, occurrence) });
 }
 
-fn new_value<'d>(
-    instance: &Instance<'d>,
-    event: ElementIndex,
-    due_date: i64,
-    repetitions: i32,
-) -> TimerValue<'d> {
+fn created(context: &mut Context<'_, '_, '_>, timer: &TimerValue<'_>) {
+    let TimerValue { anchor, interval_hash, delay, .. } =
+        if context.level >= Level::RELEASE_0_5 { *timer } else { TimerValue::default() };
+    let key = context.next_key();
+    context.event(
+        key,
+        ValueType::Timer,
+        TimerIntent::Created,
+        &TimerValue { anchor, interval_hash, delay, ..*timer },
+    );
+    context.backlog.held.note_timer((timer.due_date, key));
+}
+
+fn new_value<'d>(instance: &Instance<'d>, event: ElementIndex, occurrence: Occurrence) -> TimerValue<'d> {
+    let Occurrence { due_date, repetitions, anchor, interval_hash } = occurrence;
     TimerValue {
         element_instance_key: instance.key,
         process_instance_key: instance.process_instance_key,
@@ -69,6 +78,8 @@ fn new_value<'d>(
         target_element_id: &instance.definition.element(event).id,
         repetitions,
         process_definition_key: instance.definition.key,
+        anchor,
+        interval_hash,
         ..TimerValue::default()
     }
 }
@@ -99,8 +110,8 @@ pub fn event_of<'d>(instance: &Instance<'d>, timer: &TimerValue<'_>) -> &'d Elem
         .expect("the process contains the element of the timer")
 }
 
-/// Creates the timer that follows `timer` in its cycle, if there is one. Its due date is counted from the previous one,
-/// or from now if that date has passed. If `timer` is a failed one, its own repetition is still to come.
+/// Creates the timer that follows `timer` in its cycle, if there is one. Occurrences that have passed are skipped.
+/// If `timer` is a failed one, its own repetition is still to come.
 ///
 /// # Errors
 /// The cycle cannot be evaluated. A timer with the error keeps its progress, unless an upgrade is unfinished.
@@ -122,14 +133,14 @@ pub fn repeat(
     }
     let is_start = instance.key < 0;
     let last_ms = if is_start && !has_fired { context.now_ms() } else { timer.due_date };
-    let next = evaluate(context, instance, event.index)
-        .and_then(|cycle| Ok((due_after(context, &cycle, last_ms)?, repetitions(&cycle))));
+    let last = Occurrence { due_date: last_ms, repetitions: remaining, ..Occurrence::of(timer) };
+    let next = evaluate(context, instance, event.index).and_then(|cycle| last.next(context, event, &cycle));
     match &next {
-        Ok((due_date, total)) => {
+        Ok(next @ Occurrence { repetitions: total, .. }) => {
             let is_shorter = *total > 0 && (remaining < 0 || remaining >= *total);
             let remaining = if is_shorter { total - 1 } else { remaining };
             if remaining != 0 {
-                create(context, instance, event.index, *due_date, remaining);
+                create(context, instance, event.index, Occurrence { repetitions: remaining, ..*next });
             }
         }
         Err(failure) if context.level >= Level::RELEASE_0_4 => {
@@ -137,10 +148,10 @@ pub fn repeat(
             let due_date =
                 if is_start { context.now_ms().saturating_add(FAILED_CYCLE_RETRY_MS) } else { last_ms };
             let error_message = &*incidents::truncated(&failure.message);
-            let failed =
-                TimerValue { error_message, ..new_value(instance, event.index, due_date, remaining) };
-            let key = context.next_key();
-            context.event(key, ValueType::Timer, TimerIntent::Created, &failed);
+            created(
+                context,
+                &TimerValue { error_message, due_date, ..new_value(instance, event.index, last) },
+            );
         }
         Err(_) => {}
     }
@@ -163,37 +174,6 @@ pub fn retry_failed(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) 
         }
     }
     !failed.is_empty()
-}
-
-/// The first due date of a timer that is created now.
-///
-/// # Errors
-/// The due date is out of range.
-pub fn first_due(context: &Context<'_, '_, '_>, timer: &Timer) -> Result<i64, Failure> {
-    timer.first_due(context.now_ms(), context.config.zone).ok_or_else(never_due)
-}
-
-/// The next due date after `last_ms`, which is never in the past.
-///
-/// # Errors
-/// The due date is out of range.
-fn due_after(context: &Context<'_, '_, '_>, timer: &Timer, last_ms: i64) -> Result<i64, Failure> {
-    let (now_ms, zone) = (context.now_ms(), context.config.zone);
-    let next = timer.next_due(last_ms, zone).filter(|next| *next > now_ms);
-    next.or_else(|| timer.next_due(now_ms, zone)).ok_or_else(never_due)
-}
-
-/// The repetitions in records of this timer; -1 if unlimited.
-pub fn repetitions(timer: &Timer) -> i32 {
-    timer.repetitions().map_or(-1, |count| i32::try_from(count).unwrap_or(i32::MAX))
-}
-
-/// The failure for a due date that is out of range.
-fn never_due() -> Failure {
-    Failure::new(
-        ErrorType::ExtractValueError,
-        "Expected the timer to have a next due date, but it lies beyond all dates",
-    )
 }
 
 /// Writes TIMER CANCELED for the selected timers of an owner, in the order of their keys.
@@ -229,8 +209,7 @@ pub fn migrate_all<'p>(
 pub fn postpone(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<'_>) {
     cancel(context, key);
     let due_date = context.now_ms().saturating_add(POSTPONED_START_MS);
-    let key = context.next_key();
-    context.event(key, ValueType::Timer, TimerIntent::Created, &TimerValue { due_date, ..*timer });
+    created(context, &TimerValue { due_date, ..*timer });
 }
 
 /// Writes TIMER CANCELED.

@@ -51,13 +51,23 @@ pub fn completing(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
 
 /// Writes ELEMENT_COMPLETED.
 pub fn completed(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+    wake_callers(context, instance);
     context.element_end_event(instance, Intent::ElementCompleted);
     runtime_instructions::element_ended(context, instance);
+}
+
+/// The deferrals of a process instance end with it, and its callers may have waited for them.
+#[inline]
+fn wake_callers(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+    if instance.flow_scope_key < 0 && context.state.first_deferral(instance.key).is_some() {
+        resumption::wake_callers(context, instance.key);
+    }
 }
 
 /// Writes ELEMENT_TERMINATING.
 pub fn terminating(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     write_event(context, instance, Intent::ElementTerminating);
+    context.buffers.has_terminations = true;
     if instance.flow_scope_key < 0 {
         // Paused commands of the instance can be rejected now.
         context.backlog.resume(instance.key);
@@ -70,6 +80,7 @@ pub fn terminating(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
 
 /// Writes ELEMENT_TERMINATED.
 pub fn terminated(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+    wake_callers(context, instance);
     context.element_end_event(instance, Intent::ElementTerminated);
     runtime_instructions::element_ended(context, instance);
 }

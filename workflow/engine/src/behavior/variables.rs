@@ -65,6 +65,25 @@ pub fn merge_local(context: &mut Context<'_, '_, '_>, owner: &Owner<'_>, scope_k
     *context.document_order = order;
 }
 
+/// Sets each variable of a document in the innermost scope that defines it, and new ones in `scope_key`.
+pub fn merge_visible(context: &mut Context<'_, '_, '_>, owner: &Owner<'_>, scope_key: i64, document: &[u8]) {
+    if document == tidemill_record::message_pack::EMPTY_DOCUMENT {
+        return;
+    }
+    let mut order = std::mem::take(context.document_order);
+    assert!(order.index(document), "documents are validated by the gateway");
+    order.retain(|entry: &Entry| {
+        let name = entry.name(document);
+        let defined_in = context.state.variable(scope_key, name).map_or(scope_key, |(key, _)| key);
+        if defined_in == scope_key || !is_output_collection(context, owner, Writer::Element, defined_in, name)
+        {
+            set(context, owner, defined_in, name, entry.value(document));
+        }
+        true
+    });
+    *context.document_order = order;
+}
+
 /// Sets the variables of a client's update, starting in the scope of `instance`.
 pub fn update(
     context: &mut Context<'_, '_, '_>,

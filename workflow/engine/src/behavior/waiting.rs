@@ -3,6 +3,7 @@
 use tidemill_model::{Element, ElementIndex, ElementType, EventType};
 use tidemill_record::{Input, Malformed, Out};
 
+use super::cycles::Occurrence;
 use super::{conditions, signals, subscriptions, timers};
 use crate::context::Context;
 use crate::definition::Definition;
@@ -15,8 +16,7 @@ use crate::state::State;
 struct EvaluatedSubscriptions {
     /// Event, name, correlation key.
     messages: Vec<u8>,
-    /// Event, due date, repetitions.
-    timers: Vec<u8>,
+    timers: Vec<(ElementIndex, Occurrence)>,
     /// Event, name.
     signals: Vec<u8>,
 }
@@ -31,14 +31,19 @@ pub fn subscribe(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> 
         return Ok(());
     }
     let buffers = &mut context.buffers;
-    let mut found =
-        EvaluatedSubscriptions { messages: buffers.take(), timers: buffers.take(), signals: buffers.take() };
+    let mut found = EvaluatedSubscriptions {
+        messages: buffers.take(),
+        timers: std::mem::take(&mut buffers.timers),
+        signals: buffers.take(),
+    };
     let evaluated = evaluate(context, instance, |_| true, &mut found);
     if evaluated.is_ok() {
         open(context, instance, &found).expect("encoded just before");
         conditions::open_all(context, instance, |_| true);
     }
-    for buffer in [found.messages, found.timers, found.signals] {
+    found.timers.clear();
+    context.buffers.timers = found.timers;
+    for buffer in [found.messages, found.signals] {
         context.buffers.give(buffer);
     }
     evaluated.map_err(|failure| failure.in_scope(instance.key))
@@ -129,10 +134,7 @@ fn evaluate(
         match event.event_type {
             EventType::Timer => {
                 let timer = timers::evaluate(context, instance, index)?;
-                let due_date = timers::first_due(context, &timer)?;
-                found.timers.put_unsigned(u64::from(index.0));
-                found.timers.put_signed(due_date);
-                found.timers.put_signed(i64::from(timers::repetitions(&timer)));
+                found.timers.push((index, Occurrence::first(context, &timer)?));
             }
             EventType::Signal => {
                 let name = instance.definition.program(index).signal.as_ref().expect("it has a signal");
@@ -145,6 +147,10 @@ fn evaluate(
             // Receive tasks have no event type, but also wait for a message.
             _ => evaluate_message(context, instance, index, &mut found.messages)?,
         }
+    }
+    // Timers that are postponed to the same time fire in the order of their keys.
+    if found.timers.iter().filter(|(_, it)| it.due_date < context.earliest_timer_ms).count() > 1 {
+        found.timers.sort_by_key(|(_, it)| it.due_date);
     }
     Ok(())
 }
@@ -180,11 +186,8 @@ fn open(
         let (name, correlation_key) = (text(input.take_bytes()?), text(input.take_bytes()?));
         subscriptions::open(context, instance, event, name, correlation_key);
     }
-    let mut input = Input::new(&found.timers);
-    while !input.is_empty() {
-        let event = ElementIndex(input.take_unsigned()? as u32);
-        let (due_date, repetitions) = (input.take_signed()?, input.take_signed()? as i32);
-        timers::create(context, instance, event, due_date, repetitions);
+    for (event, occurrence) in &found.timers {
+        timers::create(context, instance, *event, *occurrence);
     }
     let mut input = Input::new(&found.signals);
     while !input.is_empty() {

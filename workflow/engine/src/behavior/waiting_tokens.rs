@@ -1,18 +1,20 @@
-//! Migration of tokens that wait at joining gateways. Each token moves to the corresponding sequence flow of the target
-//! definition.
+//! Tokens that wait at joining gateways. A modification can terminate them, and a migration moves each to the corresponding
+//! sequence flow of the target definition.
 
 use std::collections::BTreeSet;
 
-use tidemill_model::{Element, ElementIndex};
+use tidemill_model::{Element, ElementIndex, ElementType};
 
 use super::migration::Plan;
+use super::transitions;
 use crate::context::Context;
 use crate::definition::Definition;
 use crate::instance::Instance;
+use crate::limits::ELEMENTS_SEARCHED_MAX;
 use crate::state::{NumberRow, State};
 
 /// The tokens of a sequence flow that wait at its target.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WaitingTokens {
     flow: ElementIndex,
     count: i64,
@@ -28,6 +30,39 @@ pub fn tokens_in_scope(state: &State, scope_key: i64) -> Vec<WaitingTokens> {
         WaitingTokens { flow: ElementIndex(key.2), count: row.number }
     });
     waiting.collect()
+}
+
+/// The tokens of a process instance that wait at the gateway or on the sequence flow with this ID, by scope.
+pub fn find(
+    state: &State,
+    definition: &Definition,
+    process_instance_key: i64,
+    id: &str,
+) -> Vec<(i64, Vec<WaitingTokens>)> {
+    let Some(element) = definition.process.find(id) else { return Vec::new() };
+    let gateway = element.flow.as_ref().map_or(element, |flow| definition.element(flow.target));
+    if !matches!(gateway.element_type, ElementType::ParallelGateway | ElementType::InclusiveGateway) {
+        return Vec::new();
+    }
+    let is_own =
+        |key: &i64| state.element(*key).is_some_and(|row| row.process_instance_key == process_instance_key);
+    let scopes = state.subtree(process_instance_key).take(ELEMENTS_SEARCHED_MAX + 1).filter(is_own);
+    let found = scopes.map(|scope_key| {
+        let mut tokens = tokens_in_scope(state, scope_key);
+        tokens.retain(|it| it.flow == element.index || element.incoming.contains(&it.flow));
+        (scope_key, tokens)
+    });
+    found.filter(|(_, tokens)| !tokens.is_empty()).collect()
+}
+
+/// Puts a migrated token on its sequence flow. An exclusive gateway lets it pass.
+pub fn arrive(context: &mut Context<'_, '_, '_>, flow: &Instance<'_>) {
+    transitions::flow_taken(context, flow);
+    let gateway = flow.definition.element(flow.definition.process.flow(flow.element.index).target);
+    if gateway.element_type == ElementType::ExclusiveGateway {
+        let gateway = flow.sibling(gateway.index, context.next_key());
+        transitions::request_activation(context, &gateway);
+    }
 }
 
 /// The total number of tokens.
@@ -65,7 +100,9 @@ pub(crate) fn map_to_target(
 /// The gateway that the plan maps to, or the one with the same id.
 fn target_join<'p>(plan: &'p Plan<'_>, scope: &Element, join: &Element) -> Result<&'p Element, String> {
     let id = plan.target_of(&join.id).unwrap_or(&join.id);
-    let target = plan.target.process.find_typed(id, join.element_type);
+    // A gateway that waits for fewer tokens can replace one that was modeled wrongly.
+    let types = [join.element_type, ElementType::InclusiveGateway, ElementType::ExclusiveGateway];
+    let target = plan.target.process.find(id).filter(|target| types.contains(&target.element_type));
     let Some(target) = target.filter(|target| target.scope == scope.index) else {
         return Err(format!(
             "no mapping instruction defined for joining gateway with id '{}', where taken sequence flows wait, to a \

@@ -51,6 +51,16 @@ fn throw_error(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> St
     let mut available = Vec::new();
     let found = catchers::find(context, EventType::Error, instance.key, &code, &mut available);
     let Some(catcher) = found else {
+        let state = &*context.state;
+        if state
+            .ancestry(instance.key)
+            .filter_map(|key| state.element(key))
+            .any(|row| events::is_ended_by_scope(state, &row))
+        {
+            // An earlier event has interrupted a scope around this one, which is about to be terminated.
+            transitions::activated(context, instance);
+            return Ok(());
+        }
         let message = errors::uncaught_message(&code, "", &available);
         return Err(Failure::new(ErrorType::UnhandledErrorEvent, message));
     };

@@ -151,6 +151,9 @@ fn continue_with_listeners(
 
 /// Sets the local variables of an element instance.
 fn initialize_variables(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> StepResult {
+    if instance.element.is_for_compensation {
+        compensations::restore_variables(context, instance);
+    }
     multi_instance::initialize_instance(context, instance)?;
     match instance.element.element_type {
         ElementType::ServiceTask

@@ -1,7 +1,5 @@
 //! The multi-instance body activates its activity for each item of the input collection.
 
-use tidemill_record::message_pack::{NIL, put_array_header};
-
 use crate::behavior::{activities, input_collections, multi_instance, transitions, variables, waiting};
 use crate::context::Context;
 use crate::instance::{Instance, StepResult};
@@ -14,11 +12,7 @@ pub fn activate(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> S
     transitions::activated(context, instance);
     let model = instance.element.multi_instance.as_ref().expect("a body has multi-instance characteristics");
     if let Some(name) = &model.output_collection {
-        let mut results = context.buffers.take();
-        put_array_header(&mut results, count);
-        (0..count).for_each(|_| results.extend_from_slice(NIL));
-        variables::set(context, &instance.into(), instance.key, name, &results);
-        context.buffers.give(results);
+        multi_instance::initialize_output(context, instance, name, count);
     }
     multi_instance::start(context, instance, count);
     Ok(())

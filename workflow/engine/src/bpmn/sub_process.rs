@@ -17,7 +17,7 @@ pub fn activate(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) -> S
 /// Terminates the children first. The scope ends with the last one.
 pub fn terminate(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     waiting::unsubscribe(context, instance);
-    compensations::delete_in_scope(context, instance);
+    compensations::scope_terminating(context, instance);
     incidents::resolve_of(context, instance);
     if !scopes::terminate_children(context, instance) {
         terminated(context, instance);

@@ -5,6 +5,7 @@ mod cache;
 mod definitions;
 mod multi_instance_program;
 mod program;
+mod reach;
 mod user_task;
 mod webhooks;
 
@@ -18,6 +19,7 @@ pub use ad_hoc_program::AdHocProgram;
 pub use definitions::{CompiledModel, Definitions, MissingModel, ModelSource};
 pub use multi_instance_program::MultiInstanceProgram;
 pub use program::{ElementProgram, JobOptions, JobProgram};
+pub use reach::Ability;
 pub use user_task::UserTaskProgram;
 pub use webhooks::WebhookIndex;
 
@@ -35,6 +37,7 @@ pub struct CompiledProcess {
     pub process: Arc<Process>,
     has_conditions: bool,
     has_ad_hoc: bool,
+    reach: Arc<reach::Reach>,
     programs: Arc<[Arc<ElementProgram>]>,
     types: Arc<[(BpmnElementType, BpmnEventType)]>,
     /// The memory use of its definition, bytes: of all expressions, and approximately of the rest.
@@ -60,6 +63,7 @@ impl CompiledProcess {
             memory_bytes: size_of::<Definition>() + size_of::<Process>() + elements.sum::<usize>(),
             has_conditions: process.has_conditional_events(),
             has_ad_hoc: process.elements.iter().any(|element| element.ad_hoc.is_some()),
+            reach: Arc::new(reach::Reach::new(&process)),
             types: process.elements.iter().map(record_types).collect(),
             programs,
             process: Arc::new(process),
@@ -88,6 +92,7 @@ pub struct Definition {
     pub has_conditions: bool,
     /// Whether the process has ad-hoc sub-processes.
     pub has_ad_hoc: bool,
+    reach: Arc<reach::Reach>,
     /// The compiled expressions of each element, by index.
     programs: Arc<[Arc<ElementProgram>]>,
     types: Arc<[(BpmnElementType, BpmnEventType)]>,
@@ -97,9 +102,9 @@ pub struct Definition {
 
 impl Definition {
     fn new(key: i64, version: i32, compiled: CompiledProcess) -> Self {
-        let CompiledProcess { process, has_conditions, has_ad_hoc, programs, types, .. } = compiled;
+        let CompiledProcess { process, has_conditions, has_ad_hoc, reach, programs, types, .. } = compiled;
         let templates = process.elements.iter().map(|_| OnceLock::new()).collect();
-        Self { key, version, process, has_conditions, has_ad_hoc, programs, types, templates }
+        Self { key, version, process, has_conditions, has_ad_hoc, reach, programs, types, templates }
     }
 
     /// The element with this index.

@@ -119,7 +119,7 @@ pub fn read_all(value: &DeploymentValue<'_>, free_memory_bytes: usize) -> Parsed
                 let hint = if granted_bytes < bytes_max { ", and the partition's share has no more; raise --memory" } else { "" };
                 format!("The evaluation needs more than {} MiB of memory{hint}", granted_bytes >> 20)
             }
-            Exceeded::Nesting => limit.to_string(),
+            Exceeded::Nesting | Exceeded::Magnitude => limit.to_string(),
         };
         ParsedDeployment::rejected(format!(
             "Expected to deploy new resources, but they are too complex to parse and validate in one deployment: {cause}"

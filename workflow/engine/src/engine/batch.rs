@@ -9,19 +9,18 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use tidemill_base::level::UPGRADE_UNFINISHED;
 use tidemill_feel::budget::{self, Preempted};
 use tidemill_record::value::ErrorValue;
-use tidemill_record::{ErrorIntent, ProcessInstanceIntent, RawRecord, RecordView, RejectionType, ValueType};
+use tidemill_record::{ErrorIntent, RecordView, RejectionType, ValueType};
 
 use super::Engine;
 use super::preemption::CommandLimit;
-use crate::backlog::Subject;
+use crate::backlog::{NO_INSTANCE, Role, Subject, queue_of};
 use crate::context::{CommandHeader, Context, FollowUp, Rejected};
 use crate::definition::MissingModel;
 use crate::effects::{Effects, EffectsSavepoint};
 use crate::keys::KeyGenerator;
 use crate::limits::{
-    AUTOMATIC_TIMER_MS_MIN, BYTES_PER_CHAIN_COMMAND, FOLLOW_UP_BYTES_WITHOUT_MEMORY,
-    RECORDS_IN_BATCH_MAX, STEPS_PER_CHAIN_COMMAND,
-    THROTTLED_CHAIN_COMMANDS,
+    AUTOMATIC_TIMER_MS_MIN, BYTES_PER_COMMAND, FOLLOW_UP_BYTES_WITHOUT_MEMORY, RECORDS_IN_BATCH_MAX,
+    STEPS_PER_COMMAND,
 };
 use crate::log::{Log, LogSavepoint, WrittenRecord};
 use crate::processor;
@@ -32,51 +31,81 @@ use crate::table::MissingRows;
 struct CommandSavepoint {
     log: LogSavepoint,
     effects: EffectsSavepoint,
-    queue_length: usize,
     keys: KeyGenerator,
     state: StateSavepoint,
     definition_count: u64,
 }
 
 /// The result of processing a command.
-enum CommandResult {
+pub(super) enum CommandResult {
     Done,
     Overflow,
     Preempted,
     Panicked(String),
 }
 
-fn is_activation(command: &[u8]) -> bool {
-    RawRecord::split_first(command).is_some_and(|(record, _)| {
-        record.value_type() == Some(ValueType::ProcessInstance)
-            && record.intent() == ProcessInstanceIntent::ActivateElement.into()
-    })
+/// The progress of a batch.
+pub(super) struct Batch {
+    /// The queue whose leftover commands it continues, or [`NO_INSTANCE`].
+    pub root: i64,
+    pub first_record: u32,
+    pub command_count: usize,
+    /// The size of the entry at which a follow-up command is left for later, bytes.
+    pub end_max: usize,
+}
+
+/// A selection of follow-up commands.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum FollowUps {
+    Continuations,
+    All,
 }
 
 impl Engine {
     /// Processes the command in `self.current` and its follow-ups until the batch reaches a limit.
     pub(super) fn run_batch(&mut self, log: &mut Log<'_, '_>, effects: &mut Effects, request_id: i64) {
-        assert!(self.queue.is_empty(), "a batch starts without follow-ups");
-        let first_record = log.record_count;
+        let batch = self.begin_batch(log);
         self.target = None;
         self.run_first_command(log, effects, request_id);
-        self.run_follow_ups(log, effects, first_record, false);
+        self.finish_batch(batch, log, effects);
+    }
+
+    #[inline]
+    pub(super) fn begin_batch(&mut self, log: &Log<'_, '_>) -> Batch {
+        assert!(self.queue.is_empty(), "a batch starts without follow-ups");
+        self.may_cross_instances = false;
+        self.buffers.has_terminations = false;
+        Batch {
+            root: NO_INSTANCE,
+            first_record: log.record_count,
+            command_count: 1,
+            end_max: self.follow_up_end(log),
+        }
+    }
+
+    #[inline]
+    fn follow_up_end(&self, log: &Log<'_, '_>) -> usize {
+        if self.is_memory_exhausted() { log.end() + FOLLOW_UP_BYTES_WITHOUT_MEMORY } else { usize::MAX }
+    }
+
+    fn finish_batch(&mut self, mut batch: Batch, log: &mut Log<'_, '_>, effects: &mut Effects) {
+        batch.end_max = self.follow_up_end(log);
+        if !self.run_follow_ups(&mut batch, FollowUps::All, log, effects) {
+            self.leave_follow_ups(&batch, log);
+        }
     }
 
     /// Processes a due command that is already written, and its follow-ups. Returns false if the records of the command
-    /// do not fit into the entry. With `is_throttled`, the elements that it activates are left for later.
+    /// do not fit into the entry.
     pub(super) fn run_due_command(
         &mut self,
         written: WrittenRecord,
         position: i64,
-        is_throttled: bool,
         log: &mut Log<'_, '_>,
         effects: &mut Effects,
     ) -> bool {
-        assert!(self.queue.is_empty(), "a batch starts without follow-ups");
-        self.chain_lengths.begin_chain();
+        let batch = self.begin_batch(log);
         self.earliest_timer_ms = log.timestamp.saturating_add(AUTOMATIC_TIMER_MS_MIN);
-        let first_record = log.record_count;
         log.source_position = position;
         self.target = None;
         self.current.clear();
@@ -89,52 +118,73 @@ impl Engine {
             CommandResult::Panicked(message) => self.ban_instance(log, effects, -1, &message),
         }
         log.mark_processed(written);
-        self.run_follow_ups(log, effects, first_record, is_throttled);
+        self.finish_batch(batch, log, effects);
         true
     }
 
-    fn run_follow_ups(
+    /// Whether a batch starts no further command.
+    #[inline]
+    pub(super) fn is_full(&self, batch: &Batch, log: &Log<'_, '_>) -> bool {
+        (log.record_count - batch.first_record) as usize >= self.config.work.batch_records
+            || log.end() >= self.config.work.batch_bytes
+            || self.is_out_of_steps()
+            || batch.command_count >= self.config.max_commands_in_batch
+    }
+
+    /// Whether a follow-up command could overtake the steps of another instance. It is then left to the backlog.
+    fn may_overtake(&self, batch: &Batch, follow_up: FollowUp, log: &Log<'_, '_>) -> bool {
+        let queue =
+            |it: &FollowUp| log.view(it.written).map_or(NO_INSTANCE, |record| queue_of(&self.state, &record));
+        match follow_up.role {
+            Role::Continuation => false,
+            Role::Throw => {
+                let mut roots = self.queue.iter().map(queue).filter(|root| *root >= 0);
+                let first = roots.next();
+                self.backlog.has_running() || roots.any(|root| Some(root) != first)
+            }
+            Role::Step => {
+                self.backlog.has_running() && {
+                    let root = queue(&follow_up);
+                    root != batch.root && self.backlog.running_queue(root).is_some()
+                }
+            }
+        }
+    }
+
+    /// Processes the selected follow-up commands. Returns false if the batch ends before the last one.
+    pub(super) fn run_follow_ups(
         &mut self,
+        batch: &mut Batch,
+        selected: FollowUps,
         log: &mut Log<'_, '_>,
         effects: &mut Effects,
-        first_record: u32,
-        is_throttled: bool,
-    ) {
-        let mut command_count = 1;
-        let end_max =
-            if self.is_memory_exhausted() { log.end() + FOLLOW_UP_BYTES_WITHOUT_MEMORY } else { usize::MAX };
-        while let Some(follow_up) = self.queue.front().copied() {
-            let records = (log.record_count - first_record) as usize;
-            let is_full = records >= self.config.work.batch_records || log.end() >= self.config.work.batch_bytes;
-            if is_full || self.is_out_of_steps() || command_count >= self.config.max_commands_in_batch {
+    ) -> bool {
+        while let Some(follow_up @ FollowUp { written, role, .. }) = self.queue.front().copied() {
+            if selected == FollowUps::Continuations && role != Role::Continuation {
                 break;
             }
-            let written = follow_up.written;
-            // Earlier commands end the element that has waited. Leaving them would let other commands overtake the event.
-            if is_throttled && is_activation(log.bytes(written)) {
-                command_count += THROTTLED_CHAIN_COMMANDS as usize;
-                break;
+            let may_cross = self.may_cross_instances || role == Role::Throw;
+            if self.is_full(batch, log) || may_cross && self.may_overtake(batch, follow_up, log) {
+                return false;
             }
             self.queue.pop_front();
             self.target = follow_up.target;
             self.current.clear();
             self.current.extend_from_slice(log.bytes(written));
             log.mark_processed(written);
-            match self.run_command(log, effects, -1, (end_max, self.preemption.follow_up_limit())) {
+            match self.run_command(log, effects, -1, (batch.end_max, self.preemption.follow_up_limit())) {
                 CommandResult::Done => {}
                 result @ (CommandResult::Overflow | CommandResult::Preempted) => {
-                    if matches!(result, CommandResult::Preempted) {
-                        command_count += THROTTLED_CHAIN_COMMANDS as usize;
-                    }
+                    self.usage.is_preempted = matches!(result, CommandResult::Preempted);
                     log.mark_unprocessed(written);
                     self.queue.push_front(follow_up);
-                    break;
+                    return false;
                 }
                 CommandResult::Panicked(message) => self.ban_instance(log, effects, -1, &message),
             }
-            command_count += 1;
+            batch.command_count += 1;
         }
-        self.leave_follow_ups(log, command_count);
+        true
     }
 
     /// Whether the current entry has used its share of evaluation work and must yield to other commands.
@@ -147,26 +197,23 @@ impl Engine {
         match self.run_command(log, effects, request_id, (usize::MAX, limit)) {
             CommandResult::Done => {}
             CommandResult::Preempted => unreachable!("the entry is abandoned"),
-            CommandResult::Overflow => {
-                let reason = &format!(
-                    "Expected to process the command, but what follows from it exceeds the size of a batch, in bytes or in \
-                     records. A batch has at most {} records, and each variable needs one",
-                    crate::limits::RECORDS_IN_BATCH_MAX
-                );
-                self.reject_current(
-                    log,
-                    effects,
-                    request_id,
-                    (RejectionType::ExceededBatchRecordSize, reason),
-                );
-            }
+            CommandResult::Overflow => self.reject_oversized(log, effects, request_id),
             CommandResult::Panicked(message) => self.ban_instance(log, effects, request_id, &message),
         }
     }
 
+    /// Rejects `self.current`, because its records do not fit into an entry.
+    pub(super) fn reject_oversized(&mut self, log: &mut Log<'_, '_>, effects: &mut Effects, request_id: i64) {
+        let reason = format!(
+            "Expected to process the command, but what follows from it exceeds the size of a batch, in bytes or in \
+             records. A batch has at most {RECORDS_IN_BATCH_MAX} records, and each variable needs one"
+        );
+        self.reject_current(log, effects, request_id, (RejectionType::ExceededBatchRecordSize, &reason));
+    }
+
     /// Processes `self.current`. Its changes are rolled back if it fails, if its records end after `end_max` bytes, or
     /// if it is preempted.
-    fn run_command(
+    pub(super) fn run_command(
         &mut self,
         log: &mut Log<'_, '_>,
         effects: &mut Effects,
@@ -176,7 +223,6 @@ impl Engine {
         let savepoint = CommandSavepoint {
             log: log.savepoint(),
             effects: effects.savepoint(),
-            queue_length: self.queue.len(),
             keys: self.keys,
             state: self.state.savepoint(),
             definition_count: self.definitions.count(),
@@ -186,6 +232,14 @@ impl Engine {
         self.awaiting.command_begins();
         let current = std::mem::take(&mut self.current);
         let (record, _) = RecordView::read(&current).expect("the engine copies complete records");
+        self.may_cross_instances |= matches!(
+            record.header.value_type,
+            ValueType::Signal
+                | ValueType::Message
+                | ValueType::MessageCorrelation
+                | ValueType::MessageSubscription
+                | ValueType::ProcessMessageSubscription
+        );
         let failing_on = self.config.failing_on;
         let mut context = self.context(log, effects, &record, request_id);
         let result = catch_unwind(AssertUnwindSafe(|| {
@@ -237,7 +291,8 @@ impl Engine {
     fn roll_back(&mut self, log: &mut Log<'_, '_>, effects: &mut Effects, savepoint: &CommandSavepoint) {
         log.roll_back_to(savepoint.log);
         effects.roll_back_to(savepoint.effects);
-        self.queue.truncate(savepoint.queue_length);
+        self.queue
+            .retain(|follow_up| follow_up.written.start < log.end() && follow_up.written.end <= log.end());
         self.keys = savepoint.keys;
         self.state.return_to(savepoint.state);
         self.streams.command_failed();
@@ -247,7 +302,13 @@ impl Engine {
     }
 
     /// Writes an ERROR record, which bans the process instance, and rejects the command.
-    fn ban_instance(&mut self, log: &mut Log<'_, '_>, effects: &mut Effects, request_id: i64, message: &str) {
+    pub(super) fn ban_instance(
+        &mut self,
+        log: &mut Log<'_, '_>,
+        effects: &mut Effects,
+        request_id: i64,
+        message: &str,
+    ) {
         let current = std::mem::take(&mut self.current);
         let (record, _) = RecordView::read(&current).expect("the engine copies complete records");
         let instance = processor::instance_of(&self.state, &record).unwrap_or(-1);
@@ -288,15 +349,12 @@ impl Engine {
     }
 
     /// Leaves follow-ups that were not processed for later batches.
-    fn leave_follow_ups(&mut self, log: &Log<'_, '_>, command_count: usize) {
+    pub(super) fn leave_follow_ups(&mut self, batch: &Batch, log: &Log<'_, '_>) {
+        let command_count = batch.command_count.max(log.end() / BYTES_PER_COMMAND) as u64;
+        self.usage.cost = command_count + self.entry_start.steps_since() / STEPS_PER_COMMAND;
         while let Some(FollowUp { written, .. }) = self.queue.pop_front() {
-            let bytes = log.bytes(written);
-            let (record, _) = RecordView::read(bytes).expect("the log contains complete records");
-            let position = record.header.position;
-            self.add_pending(position, bytes);
-            let steps = self.entry_start.steps_since();
-            let weight = command_count.max(log.end() / BYTES_PER_CHAIN_COMMAND);
-            self.chain_lengths.leave(position, weight + (steps / STEPS_PER_CHAIN_COMMAND) as usize);
+            let record = log.view(written).expect("the log contains complete records");
+            self.add_pending(record.header.position, log.bytes(written));
         }
     }
 

@@ -15,6 +15,7 @@ use tidemill_record::{
 
 use super::Engine;
 use crate::active_elements;
+use crate::behavior::waiting_tokens;
 use crate::definition::Definition;
 use crate::plan::Mapping;
 use crate::state::{BatchItem, ElementState, State};
@@ -174,8 +175,10 @@ fn moves(state: &State, definition: &Definition, key: i64, moves: List<'_, Mappi
     let rows = found.into_iter().filter_map(|key| state.element(key));
     let active: BTreeSet<&str> =
         rows.map(|row| &*definition.element(ElementIndex(row.element_index as u32)).id).collect();
+    let has_tokens =
+        |id: &str| active.contains(id) || !waiting_tokens::find(state, definition, key, id).is_empty();
     let mut instructions = ListBuffer::default();
-    instructions.extend(moves.iter().filter(|it| active.contains(it.source_element_id)).map(|it| {
+    instructions.extend(moves.iter().filter(|it| has_tokens(it.source_element_id)).map(|it| {
         MoveInstruction {
             source_element_id: it.source_element_id,
             target_element_id: it.target_element_id,

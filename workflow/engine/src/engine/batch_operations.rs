@@ -10,11 +10,13 @@ use tidemill_record::value::{
 };
 use tidemill_record::{
     BatchOperationExecutionIntent as Execution, BatchOperationItemState,
-    BatchOperationLifecycleIntent as Lifecycle, RecordType, ValueType, partition_of_key,
+    BatchOperationLifecycleIntent as Lifecycle, BatchOperationType, RecordType, ValueType, partition_of_key,
 };
 
 use super::Engine;
 use super::batch_items::{ItemCommand, Work};
+use super::order::Input;
+use crate::backlog::{Rank, root_of};
 use crate::command::Command;
 use crate::context::CommandHeader;
 use crate::effects::Effects;
@@ -213,7 +215,7 @@ impl Engine {
         for (index, item) in (first..).zip(items) {
             let is_full = (log.record_count - first_record) as usize >= BATCH_RECORDS_IN_SWEEP_SOFT
                 || log.end() >= BATCH_BYTES_SOFT;
-            if is_full || (index > first && self.is_out_of_steps()) {
+            if is_full || (index > first && self.is_out_of_steps()) || self.is_item_blocked(key, item) {
                 return;
             }
             log.operation_reference = reference;
@@ -227,6 +229,21 @@ impl Engine {
                 self.note_failed((key, index), item, (BatchOperationItemState::Failed, reason), log, effects);
             }
         }
+    }
+
+    /// Whether an item has to wait for the steps of its instance. A later sweep tries again.
+    fn is_item_blocked(&mut self, key: i64, item: BatchItem) -> bool {
+        use BatchOperationType::{CancelProcessInstance, SuspendProcessInstance};
+        if self.is_at_rest() {
+            return false;
+        }
+        let root = root_of(&self.state, item.process_instance_key);
+        let input = match self.state.batch_operation(key).expect("it has a step to do").batch_operation_type {
+            CancelProcessInstance | SuspendProcessInstance => Input::Stop(root),
+            _ => Input::Instance(root),
+        };
+        // An item has no ticket, so it would never get ahead of the work of other instances.
+        self.blocker(input, Rank::of_input(0)).is_some()
     }
 
     /// Executes an item. Returns false, without a change, if the entry has no room for what follows from it.
@@ -259,7 +276,7 @@ impl Engine {
             let position = log.next_position;
             log.source_position = -1;
             let written = log.raw_command(*target, *value_type, *intent, value);
-            if log.overflowed() || !self.run_due_command(written, position, false, log, effects) {
+            if log.overflowed() || !self.run_due_command(written, position, log, effects) {
                 log.roll_back_to(log_savepoint);
                 effects.roll_back_to(effects_savepoint);
                 self.state.return_to(state_savepoint);

@@ -1,7 +1,8 @@
 //! Marks the element instances that nothing can wake.
 //!
 //! An element instance is a *dead end* if it has no job, user task, timer, subscription or incident, if no unprocessed
-//! command continues it, and if all of its children are dead ends. A process instance that is a dead end is *stuck*.
+//! command continues it, and if all of its children are dead ends. If it contains tokens, only timers that do not repeat
+//! forever count among its events. A process instance that is a dead end is *stuck*.
 //!
 //! Each entry ends with a check of the element instances that it has changed. A parent counts the dead ends among its
 //! children, so a check does not visit them. Only a change of a mark leads to a check of the parent.
@@ -60,14 +61,9 @@ impl Engine {
         self.dead_end_checks.noted.extend(subject.map(|subject| subject.key));
     }
 
-    /// Updates the marks at the end of an entry. `processed` is the subject of the entry's leftover command.
+    /// Updates the marks at the end of an entry.
     #[inline]
-    pub(super) fn mark_dead_ends(
-        &mut self,
-        log: &mut Log<'_, '_>,
-        effects: &mut Effects,
-        processed: Option<Subject>,
-    ) {
+    pub(super) fn mark_dead_ends(&mut self, log: &mut Log<'_, '_>, effects: &mut Effects) {
         let (state, noted) = (&*self.state, &mut self.dead_end_checks.noted);
         let has_marks = !state.dead_ends.is_empty();
         for (key, row) in state.changed_element_rows() {
@@ -85,7 +81,7 @@ impl Engine {
             self.dead_end_checks.noted.extend(subjects.iter().map(|subject| subject.key));
         }
         if !self.dead_end_checks.noted.is_empty() && self.marks_dead_ends(self.level) {
-            self.check_noted(log, effects, &InFlight::new(self, processed));
+            self.check_noted(log, effects, &InFlight::new(self));
         }
     }
 
@@ -158,8 +154,12 @@ impl Engine {
         if is_banned && key != row.process_instance_key {
             return Verdict::Unchanged;
         }
+        // The events of a scope or a call activity cannot supply a token that is missing inside it.
+        let waits_inside = row.child_count > 0 || row.active_flows > 0;
         if !is_banned
-            && (is_busy(state, key, row) || state.has_wait_state(key) || in_flight.has_leftover(self, key))
+            && (is_busy(state, key, row)
+                || !waits_inside && state.has_wait_state(key)
+                || in_flight.has_leftover(self, key))
         {
             return Verdict::Alive;
         }
@@ -177,6 +177,7 @@ impl Engine {
         let mark = if is_banned {
             DeadEndValue { reason: StuckReason::Banned, ..own }
         } else if state.accepts_activations(key, row, element)
+            || waits_inside && (state.element_incidents.contains(&key) || has_finite_timer(state, key))
             || handlers(state, key, row, element).any(|handler| state.dead_end(handler).is_none())
             || has_deferral(state, key, row)
         {
@@ -213,6 +214,14 @@ impl Engine {
         }
         fits
     }
+}
+
+/// Whether an element instance has a timer that does not repeat forever.
+fn has_finite_timer(state: &State, key: i64) -> bool {
+    let timers = std::iter::successors(state.timer_of_from(key, i64::MIN), |timer| {
+        state.timer_of_from(key, timer + 1)
+    });
+    timers.filter_map(|timer| state.timer(timer)).any(|timer| timer.repetitions >= 0)
 }
 
 /// The handlers that an element instance waits for, if it is a compensation throw event.

@@ -155,6 +155,7 @@ impl Engine {
                     key: command.key,
                     source: &source,
                     target: &target,
+                    level: self.level,
                     mappings: mapping.instructions(),
                 };
                 Ok(Consequences::new(&self.state, &subject, entry))

@@ -6,20 +6,18 @@
 //! limited number of items. The rest stays due. Timers that a sweep creates are left for the next sweep even if they
 //! are already due. A timer that restarts itself can thus not extend a sweep.
 
-use tidemill_record::value::{JobValue, MessageBatchValue, TimerValue, Value};
+use tidemill_record::value::{JobValue, MessageBatchValue, Value};
 use tidemill_record::{
     Document, GrowthIntent, IdempotencyKeyIntent, Intent, JobIntent, JobPermitIntent, MessageBatchIntent,
-    RawRecord, RecordType, SliceOut, TimerIntent, ValueType,
+    RecordType, SliceOut, TimerIntent, ValueType,
 };
 
 use super::Engine;
-use crate::backlog::root_of;
+use crate::backlog::{DueTimer, TimerOwner, root_of};
 use crate::behavior::idempotency;
 use crate::command::{Command, Processed};
 use crate::effects::Effects;
-use crate::limits::{
-    RESEND_INTERVAL_MS,
-};
+use crate::limits::RESEND_INTERVAL_MS;
 use crate::log::{Log, WrittenRecord};
 use crate::state::ShownTime;
 use crate::{growth, job_limits};
@@ -41,15 +39,31 @@ impl UnprocessedDue {
     pub const NONE: Self = Self(0, -1);
 }
 
+/// A timer that the current sweep has seen. The backlog learns of it when the entry can no longer be abandoned.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SweptTimer {
+    timer: DueTimer,
+    /// Its instance, if it has to wait.
+    held_for: Option<TimerOwner>,
+}
+
 impl Engine {
     /// When [`Self::process_due`] has to run next, epoch ms.
     pub fn next_due_ms(&self) -> Option<i64> {
         let state = &self.state;
-        let own = [&state.due_timers, &state.deadlines, &state.backoffs];
+        let held = &self.backlog.held;
+        let own = match held.is_empty() {
+            true => [&state.due_timers, &state.deadlines, &state.backoffs].map(|index| index.first()),
+            false => [
+                held.unswept_timers(state).next(),
+                self.due_jobs(Due::Deadlines).next(),
+                state.backoffs.first(),
+            ],
+        };
         // Timers wait while the memory is exhausted.
         let own = own.into_iter().skip(usize::from(self.is_memory_exhausted()));
-        let own = own.filter(|_| !self.has_unprocessed_due());
-        let firsts = own.chain([&state.message_deadlines]).filter_map(|index| index.first());
+        let firsts =
+            own.filter(|_| !self.has_unprocessed_due()).chain([state.message_deadlines.first()]).flatten();
         let upkeep =
             self.next_upkeep().into_iter().filter_map(|(at_ms, _)| Some(at_ms?.max(self.upkeep_at_ms)));
         let next = firsts.map(|(at_ms, _)| at_ms).chain(upkeep).min();
@@ -60,6 +74,7 @@ impl Engine {
             ShownTime::Pinned(pinned_ms) => next.filter(|at_ms| *at_ms <= pinned_ms).map(|_| 0),
         };
         next.into_iter()
+            .chain(held.next_timeout_ms())
             .chain(self.next_resend_ms())
             .chain(self.next_permit_resend_ms())
             .chain(self.next_batch_ms())
@@ -77,7 +92,7 @@ impl Engine {
         let indexes = [&state.due_timers, &state.deadlines, &state.backoffs, &state.message_deadlines];
         indexes.into_iter().filter_map(|index| index.first()).any(|(at_ms, _)| at_ms <= shown_ms)
             || state.due_buckets.first().is_some_and(|(at_ms, ..)| at_ms <= shown_ms)
-            || !state.pending.is_empty()
+            || self.has_pending()
     }
 
     /// Processes a limited number of items that are due at `now_ms`, in one entry. If the result has no records,
@@ -99,9 +114,10 @@ impl Engine {
                 scan.next_slice(&self.state, |key| candidates.push(key));
             }
             let limit = job_limits::next_unsettled(&self.state, &self.config);
+            let first_timer = self.backlog.held.sweep_start();
             self.want_more(|wanted| {
                 limit.iter().for_each(|limit| wanted.add_limit_step(limit));
-                wanted.add_due(shown_ms);
+                wanted.add_due(first_timer, shown_ms);
                 wanted.add_batch_items();
                 candidates.into_iter().for_each(|key| wanted.add_element(key));
             });
@@ -119,6 +135,8 @@ impl Engine {
         let mut log = self.begin_entry(entry_index, now_ms, out);
         let now_ms = log.timestamp;
         self.timer_shares.begin(self.wall_clock_ms);
+        self.origin.is_due = true;
+        self.swept_timers.clear();
         self.resend(self.wall_clock_ms, effects);
         self.resend_permits(self.wall_clock_ms, effects);
         if self.next_growth_ms().is_some_and(|at_ms| at_ms <= self.wall_clock_ms) {
@@ -133,18 +151,27 @@ impl Engine {
         }
         self.expire_messages(now_ms, &mut log, effects);
         self.run_upkeep(now_ms, &mut log, effects);
-        if log.record_count as usize <= self.config.work.batch_records && log.end() < self.config.work.batch_bytes {
+        if log.record_count as usize <= self.config.work.batch_records
+            && log.end() < self.config.work.batch_bytes
+        {
             self.run_batch_operations(&mut log, effects);
         }
         let scan = self.continue_dead_end_scan(&mut log, effects);
         let checks = &mut self.dead_end_checks;
         checks.noted.extend(&checks.postponed);
         let postponed_count = checks.postponed.len();
-        self.mark_dead_ends(&mut log, effects, None);
+        self.mark_dead_ends(&mut log, effects);
         let processed = self.end_entry(&log);
         self.dead_end_checks.postponed.drain(..postponed_count);
         self.dead_end_scan = scan;
         self.timer_shares.end();
+        for SweptTimer { timer, held_for } in self.swept_timers.drain(..) {
+            self.backlog.held.note_swept(timer, held_for.is_some());
+            if let Some(owner) = held_for {
+                self.backlog.hold_swept(timer, owner);
+            }
+        }
+        self.refuse_timed_out(effects);
         processed
     }
 
@@ -166,7 +193,8 @@ impl Engine {
     /// Runs those that are due. If one fails, they are retried after a pause.
     fn run_upkeep(&mut self, now_ms: i64, log: &mut Log<'_, '_>, effects: &mut Effects) {
         for (at_ms, (value_type, intent)) in self.next_upkeep() {
-            let has_room = log.record_count as usize <= self.config.work.batch_records && log.end() < self.config.work.batch_bytes;
+            let has_room = log.record_count as usize <= self.config.work.batch_records
+                && log.end() < self.config.work.batch_bytes;
             if !has_room || at_ms.is_none_or(|at_ms| at_ms.max(self.upkeep_at_ms) > now_ms) {
                 continue;
             }
@@ -209,50 +237,81 @@ impl Engine {
     /// Writes the commands of one kind and processes them until the entry reaches a limit.
     fn sweep(&mut self, due: Due, now_ms: i64, log: &mut Log<'_, '_>, effects: &mut Effects) {
         let (mut at, first) = (log.end(), log.next_position);
-        self.write_due_commands(due, now_ms, log);
-        let end = log.next_position;
+        (log.source_position, log.operation_reference) = (-1, -1);
+        match due {
+            Due::Timers => self.write_timers(now_ms, log),
+            Due::Deadlines => self.write_jobs(due, JobIntent::TimeOut, log),
+            Due::Backoffs => self.write_jobs(due, JobIntent::RecurAfterBackoff, log),
+        }
+        let (end, pending_count) = (log.next_position, self.state.pending.len());
         for position in first..end {
             let written = log.written_at(at);
             at = written.end;
-            let is_full = log.record_count as usize > self.config.work.batch_records;
-            let is_throttled = matches!(due, Due::Timers) && self.exceeds_timer_share(log.bytes(written));
+            let is_full =
+                log.record_count as usize > self.config.work.batch_records || self.is_out_of_steps();
+            // The next timer may have to wait for the commands that the previous one has left.
             if is_full
-                || self.is_out_of_steps()
-                || !self.run_due_command(written, position, is_throttled, log, effects)
+                || self.state.pending.len() > pending_count
+                || !self.run_due_command(written, position, log, effects)
             {
-                self.leave_due_commands(written, position..end, log);
-                return;
+                return self.leave_due_commands(written, position..end, log);
             }
         }
     }
 
-    /// Counts the timer of this command for its instance. A cycle has no share, because it would fire again whether or not its
-    /// leftovers are processed.
-    fn exceeds_timer_share(&mut self, command: &[u8]) -> bool {
-        let (record, _) = RawRecord::split_first(command).expect("the log contains complete records");
-        let timer = TimerValue::take(record.body()).expect("the sweep has written a timer");
-        let instance = timer.process_instance_key;
-        instance >= 0 && timer.repetitions == 1 && self.timer_shares.count(root_of(&self.state, instance))
+    /// Writes the commands of the due timers that do not have to wait for their instances.
+    fn write_timers(&mut self, now_ms: i64, log: &mut Log<'_, '_>) {
+        let due = self.backlog.held.unswept_timers(&self.state).take_while(|(at_ms, _)| *at_ms <= now_ms);
+        self.swept_timers.extend(
+            due.take(self.config.work.due_per_sweep).map(|timer| SweptTimer { timer, held_for: None }),
+        );
+        let (first_position, mut holds_signaling) = (log.next_position, false);
+        for at in 0..self.swept_timers.len() {
+            let timer @ (_, key) = self.swept_timers[at].timer;
+            if timer < self.backlog.held.sweep_start() && !self.state.due_timers.contains(&timer) {
+                continue;
+            }
+            let (savepoint, value) = (log.savepoint(), self.state.timer(key).expect("a due timer exists"));
+            log.command(key, ValueType::Timer, TimerIntent::Trigger, &value);
+            if log.overflowed() {
+                self.swept_timers.truncate(at);
+                return log.roll_back_to(savepoint);
+            }
+            if value.element_instance_key >= 0 {
+                let root = root_of(&self.state, value.process_instance_key);
+                let is_throttled = self.timer_shares.count(root, self.config.work.timers_per_instance);
+                let is_behind = holds_signaling && self.uses_signals(root);
+                let behind = is_behind.then_some(TimerOwner { root, is_throttled, uses_signals: true });
+                let Some(owner) = behind.or_else(|| self.blocked_timer_owner(root, is_throttled)) else {
+                    continue;
+                };
+                log.roll_back_to(savepoint);
+                self.swept_timers[at].held_for = Some(owner);
+                holds_signaling |= owner.uses_signals && !is_throttled;
+                if holds_signaling && log.next_position > first_position {
+                    // A timer that is already written may still be held, and has to be ahead of this one.
+                    return self.swept_timers.truncate(at);
+                }
+            }
+        }
     }
 
-    fn write_due_commands(&self, due: Due, now_ms: i64, log: &mut Log<'_, '_>) {
-        (log.source_position, log.operation_reference) = (-1, -1);
-        let index = match due {
-            Due::Timers => &self.state.due_timers,
-            Due::Deadlines => &self.state.deadlines,
-            Due::Backoffs => &self.state.backoffs,
-        };
-        let items = index.range_from((i64::MIN, i64::MIN)).take_while(|(at_ms, _)| *at_ms <= now_ms);
-        for (_, key) in items.take(self.config.work.due_per_sweep) {
+    /// The jobs by their deadlines or back-offs. A job does not time out while its worker's response is held.
+    fn due_jobs(&self, due: Due) -> impl Iterator<Item = (i64, i64)> {
+        let is_timeout = matches!(due, Due::Deadlines);
+        let index = if is_timeout { &self.state.deadlines } else { &self.state.backoffs };
+        index
+            .range_from((i64::MIN, i64::MIN))
+            .filter(move |(_, key)| !(is_timeout && self.backlog.held.has_job(*key)))
+    }
+
+    fn write_jobs(&self, due: Due, intent: JobIntent, log: &mut Log<'_, '_>) {
+        let now_ms = log.timestamp;
+        for (_, key) in
+            self.due_jobs(due).take_while(|(at_ms, _)| *at_ms <= now_ms).take(self.config.work.due_per_sweep)
+        {
             let savepoint = log.savepoint();
-            match due {
-                Due::Timers => {
-                    let timer: TimerValue<'_> = self.state.timer(key).expect("a due timer exists");
-                    log.command(key, ValueType::Timer, TimerIntent::Trigger, &timer);
-                }
-                Due::Deadlines => self.write_job(key, JobIntent::TimeOut, log),
-                Due::Backoffs => self.write_job(key, JobIntent::RecurAfterBackoff, log),
-            }
+            self.write_job(key, intent, log);
             if log.overflowed() {
                 return log.roll_back_to(savepoint);
             }

@@ -13,8 +13,6 @@ use crate::state::{ElementRow, State};
 /// A view of the unprocessed commands. It is valid until a command is written or processed.
 #[derive(Debug, Default)]
 pub(super) struct InFlight {
-    /// The subject of the leftover command that the current entry has processed. The backlog still counts that command.
-    processed: Option<Subject>,
     /// The position of the current entry's first record.
     first_position: i64,
     /// The subjects of the commands that the current entry leaves.
@@ -25,8 +23,8 @@ pub(super) struct InFlight {
 
 impl InFlight {
     /// Creates a view for the current entry, or for a query.
-    pub fn new(engine: &Engine, processed: Option<Subject>) -> Self {
-        Self { processed, first_position: engine.next_position(), ..Self::default() }
+    pub fn new(engine: &Engine) -> Self {
+        Self { first_position: engine.next_position(), ..Self::default() }
     }
 
     fn has(&self, engine: &Engine, subjects: &[Subject]) -> bool {
@@ -37,7 +35,7 @@ impl InFlight {
         let recent = || subjects_at(state, state.pending.keys().range_from(self.first_position));
         let older =
             || subjects_at(state, backlog.unindexed(state).take_while(|at| *at < self.first_position));
-        subjects.iter().any(|it| backlog.count_of(*it) > usize::from(self.processed == Some(*it)))
+        subjects.iter().any(|it| backlog.positions_of(*it).any(|position| state.pending.contains(&position)))
             || subjects.iter().any(|it| self.recent.get_or_init(recent).contains(it))
             || subjects.iter().any(|it| self.older.get_or_init(older).contains(it))
     }

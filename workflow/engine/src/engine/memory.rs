@@ -9,8 +9,8 @@
 
 use tidemill_dmn::DecisionEvaluator;
 use tidemill_feel::Evaluator;
-use tidemill_record::value::IncidentValue;
-use tidemill_record::{ErrorType, IncidentIntent, ValueType};
+use tidemill_record::value::{IncidentValue, ProcessInstanceValue, Value};
+use tidemill_record::{ErrorType, IncidentIntent, RecordView, ValueType};
 
 use super::Engine;
 use crate::backlog::{Pause, SWEEP};
@@ -19,7 +19,7 @@ use crate::context::CommandHeader;
 use crate::effects::Effects;
 use crate::failure::Failure;
 use crate::instance::Instance;
-use crate::limits::LOOP_WINDOW_BYTES;
+use crate::limits::{LOOP_WINDOW_BYTES, RECORDS_IN_BATCH_MAX};
 use crate::log::Log;
 use crate::state::{ElementRow, ElementState, NumberRow};
 use crate::table::Registry;
@@ -47,6 +47,8 @@ impl Engine {
         self.memory_limits = limits;
         if !self.is_memory_exhausted() {
             self.backlog.resume_waiting_for_memory();
+        } else if self.held_timer_count() > 0 {
+            self.backlog.release_timers();
         }
     }
 
@@ -80,7 +82,7 @@ impl Engine {
         log: &mut Log<'_, '_>,
         effects: &mut Effects,
     ) -> Option<Pause> {
-        if root == SWEEP || self.backlog.is_urgent(root) {
+        if root == SWEEP || self.backlog.queue(root)?.is_urgent() {
             return None;
         }
         let row = if root >= 0 { self.state.element(root) } else { None };
@@ -101,7 +103,9 @@ impl Engine {
             None if root >= 0 && self.pending_key(position) != root => return None,
             _ => {}
         }
-        self.is_memory_exhausted().then_some(Pause::Memory)
+        let terminates =
+            self.backlog.queue(root)?.commands().next()?.subject.is_some_and(|subject| subject.terminates);
+        (self.is_memory_exhausted() && !terminates).then_some(Pause::Memory)
     }
 
     fn pending_key(&self, position: i64) -> i64 {
@@ -115,7 +119,8 @@ impl Engine {
 
     /// The message for the incident of an instance that has to be paused.
     fn exceeded_limit(&self, root: i64) -> Option<String> {
-        if self.backlog.growth(root) > self.memory_limits.instance_bytes_max {
+        let queue = self.backlog.queue(root)?;
+        if queue.growth() > self.memory_limits.instance_bytes_max {
             return Some(format!(
                 "The process instance is paused, because it has taken more than {} MiB without waiting. That is the most \
                  that one instance may take of the broker's memory (--memory) at once. Cancel the instance, or resolve \
@@ -123,7 +128,7 @@ impl Engine {
                 self.memory_limits.instance_bytes_max >> 20
             ));
         }
-        self.backlog.repeated_flow(root).map(|flow| {
+        queue.repeated_flow().map(|flow| {
             format!(
                 "The process instance is paused, because it has written {} MiB of records while a loop through the sequence \
                  flow '{}' has not reached a wait state. Change the variables that end the loop and resolve this incident, \
@@ -132,6 +137,38 @@ impl Engine {
                 incidents::truncated(flow)
             )
         })
+    }
+
+    /// Raises an incident, because the records of the current leftover command do not fit into an entry. Returns false if the
+    /// command has no active root process instance.
+    pub(super) fn raise_oversized_step(
+        &mut self,
+        root: i64,
+        log: &mut Log<'_, '_>,
+        effects: &mut Effects,
+    ) -> bool {
+        let is_urgent = self.backlog.queue(root).is_some_and(|queue| queue.is_urgent());
+        let row = self
+            .state
+            .element(root)
+            .filter(|row| row.element_state() == ElementState::Activated && !is_urgent);
+        let Some(row) = row else { return false };
+        let (record, _) = RecordView::read(&self.current).expect("the engine copies complete records");
+        let element = ProcessInstanceValue::take(record.body)
+            .ok()
+            .filter(|_| record.header.value_type == ValueType::ProcessInstance);
+        let place = element
+            .map(|value| format!(" at '{}'", incidents::truncated(value.element_id)))
+            .unwrap_or_default();
+        let message = format!(
+            "The process instance is paused, because its next step{place} writes more than one log entry can hold. An entry \
+             has at most {RECORDS_IN_BATCH_MAX} records, and each variable needs one. Make the variables smaller or terminate \
+             the element, and resolve this incident."
+        );
+        if self.incident_type_of(root).is_none() {
+            self.create_pause_incident(root, &row, message, log, effects);
+        }
+        true
     }
 
     fn create_pause_incident(

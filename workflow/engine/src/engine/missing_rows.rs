@@ -17,6 +17,7 @@ use tidemill_record::{SliceOut, records};
 use super::Engine;
 use super::due::UnprocessedDue;
 use super::wanted_rows::Wanted;
+use crate::backlog::Task;
 use crate::command::Processed;
 use crate::definition::MissingModel;
 use crate::effects::{Effects, EffectsSavepoint};
@@ -32,9 +33,8 @@ pub(super) struct EntrySavepoint {
     document_capacity: usize,
     unprocessed_due: UnprocessedDue,
     resend: (i64, (i64, i64, u128, u8)),
-    first_position: i64,
-    /// The leftover command that is processed.
-    resumed: Option<i64>,
+    /// The queue or the lane that has the turn.
+    resumed: Option<Task>,
 }
 
 impl Engine {
@@ -60,7 +60,7 @@ impl Engine {
     #[inline]
     pub(super) fn attempt(
         &mut self,
-        resumed: Option<i64>,
+        resumed: Option<Task>,
         out: &mut SliceOut<'_>,
         effects: &mut Effects,
         process: impl FnOnce(&mut Self, &mut SliceOut<'_>, &mut Effects) -> Processed,
@@ -82,7 +82,7 @@ impl Engine {
     }
 
     #[inline]
-    pub(super) fn entry_savepoint(&self, resumed: Option<i64>, effects: &Effects) -> EntrySavepoint {
+    pub(super) fn entry_savepoint(&self, resumed: Option<Task>, effects: &Effects) -> EntrySavepoint {
         EntrySavepoint {
             effects: effects.savepoint(),
             state: self.state.savepoint(),
@@ -90,7 +90,6 @@ impl Engine {
             document_capacity: self.document_order.capacity(),
             unprocessed_due: self.unprocessed_due,
             resend: (self.resend_at_ms, self.resend_from),
-            first_position: self.next_position(),
             resumed,
         }
     }
@@ -107,7 +106,6 @@ impl Engine {
         self.input_collections.clear();
         self.unprocessed_due = savepoint.unprocessed_due;
         (self.resend_at_ms, self.resend_from) = savepoint.resend;
-        self.chain_lengths.abandon(savepoint.first_position, savepoint.resumed);
     }
 
     /// Rolls the entry back. `cause` is the payload with which it has unwound.
@@ -125,7 +123,7 @@ impl Engine {
         match (cause.downcast_ref::<MissingRows>(), savepoint.resumed) {
             _ if self.missing_model.is_some() => {}
             (Some(missing), resumed) => self.missing = self.rows_for_entry(missing, resumed, out.bytes()),
-            (None, Some(position)) => self.backlog.throttle(position),
+            (None, Some(task)) => self.backlog.throttle(task),
             (None, None) => self.preemption.has_abandoned = true,
         }
         out.truncate(0);
@@ -134,12 +132,22 @@ impl Engine {
     }
 
     /// What is missing, and what else the entry is likely to need. `written` are its records so far.
-    fn rows_for_entry(&self, missing: &MissingRows, resumed: Option<i64>, written: &[u8]) -> Vec<WantedRows> {
+    fn rows_for_entry(
+        &self,
+        missing: &MissingRows,
+        resumed: Option<Task>,
+        written: &[u8],
+    ) -> Vec<WantedRows> {
         let mut wanted = Wanted::new(&self.state, missing.range);
-        if let Some(record) = resumed.and_then(|position| self.state.pending_command(position)) {
-            wanted.add_record(&record);
-        }
-        for record in records(written).flatten() {
+        let queue = if let Some(Task::Queue(root)) = resumed { Some(root) } else { None };
+        let positions = queue
+            .into_iter()
+            .flat_map(|root| self.backlog.positions(root))
+            .take(self.config.max_commands_in_batch);
+        for record in positions
+            .filter_map(|position| self.state.pending_command(position))
+            .chain(records(written).flatten())
+        {
             if wanted.is_full() {
                 break;
             }
@@ -159,7 +167,7 @@ impl Engine {
         if let Some(Query::GetJobHolds(query)) = Query::decode(frame) {
             query.job_keys.into_iter().for_each(|key| wanted.add_key(key));
         } else if key < 0 {
-            wanted.add_due(i64::MAX);
+            wanted.add_due((i64::MIN, i64::MIN), i64::MAX);
         }
         wanted.add_element(key);
         wanted.add_instance(key, SCOPES_WANTED_BY_QUERY_MAX);

@@ -9,10 +9,12 @@ mod dead_end_scan;
 mod dead_ends;
 mod dry_run;
 mod due;
+mod held_inputs;
 mod in_flight;
 mod leftovers;
 mod memory;
 mod missing_rows;
+mod order;
 mod preemption;
 mod push;
 mod query;
@@ -39,12 +41,13 @@ use tidemill_feel::Zone;
 use tidemill_feel::budget::Reading;
 use tidemill_record::frame::{FrameKind, StreamOpenFrame};
 use tidemill_record::print::check_value;
-use tidemill_record::{Malformed, RecordView, RejectionType, SliceOut};
+use tidemill_record::{Malformed, RejectionType, SliceOut, ValueType};
 
 use self::counters::Counters;
 use self::preemption::{Abandons, Preemption};
 use crate::awaiting_clients::AwaitingClients;
-use crate::backlog::{Backlog, Subject};
+use crate::backlog::{Backlog, Origin, Usage};
+use crate::behavior::resumption;
 use crate::buffers::Buffers;
 use crate::command::{Command, Processed};
 use crate::config::{EngineConfig, Overrides};
@@ -55,10 +58,9 @@ use crate::effects::Effects;
 use crate::input_collections::InputCollectionCache;
 use crate::instance::Target;
 use crate::keys::KeyGenerator;
-use crate::limits;
 use crate::log::Log;
 use crate::positions::{is_recovery, lost_positions};
-use crate::state::{BytesRow, Counter, ShownTime, State};
+use crate::state::{Counter, ShownTime, State};
 use crate::streams::JobStreams;
 use crate::table::{Registry, WantedRows};
 
@@ -117,7 +119,12 @@ pub struct Engine {
     awaiting: AwaitingClients,
     queue: VecDeque<FollowUp>,
     backlog: Backlog,
-    chain_lengths: leftovers::ChainLengths,
+    /// The origin of the commands that the current entry leaves.
+    origin: Origin,
+    /// The work of the batch that has left them.
+    usage: Usage,
+    /// Whether the current batch may have follow-up commands for several root process instances.
+    may_cross_instances: bool,
     timer_shares: timer_shares::TimerShares,
     dead_end_checks: dead_ends::DeadEndChecks,
     /// `None` unless a scan was started and is incomplete.
@@ -129,6 +136,7 @@ pub struct Engine {
     /// Whether timer start events are postponed, because there is no capacity for new instances. Not stored.
     postpones_starts: bool,
     unprocessed_due: due::UnprocessedDue,
+    swept_timers: Vec<due::SweptTimer>,
     /// The wall-clock time of the current entry, epoch ms. The entry has another timestamp if the clock shows another time.
     wall_clock_ms: i64,
     /// Whether the clock showed another time than the machine's when the current entry began.
@@ -203,7 +211,9 @@ impl Engine {
             awaiting: AwaitingClients::default(),
             queue: VecDeque::new(),
             backlog: Backlog::default(),
-            chain_lengths: leftovers::ChainLengths::default(),
+            origin: Origin::default(),
+            usage: Usage::default(),
+            may_cross_instances: false,
             timer_shares: timer_shares::TimerShares::default(),
             dead_end_checks: dead_ends::DeadEndChecks::default(),
             dead_end_scan: None,
@@ -211,6 +221,7 @@ impl Engine {
             earliest_timer_ms: i64::MIN,
             postpones_starts: false,
             unprocessed_due: due::UnprocessedDue::NONE,
+            swept_timers: Vec::new(),
             wall_clock_ms: 0,
             was_changed: false,
             counters: None,
@@ -239,7 +250,8 @@ impl Engine {
     /// Processes a command and its follow-ups in one entry. `entry_index` has to increase with each call. `out` has to
     /// be empty and receives the records. The caller has to hold back `effects` until the entry is committed.
     ///
-    /// Without a record, the command was refused, was a dry run, has missed cold rows or a model, or was preempted: see
+    /// Without a record, the command was held for [`Self::process_pending`],
+    /// was refused, was a dry run, has missed cold rows or a model, or was preempted: see
     /// [`Self::take_missing`], [`Self::take_missing_model`] and [`Self::take_preempted`].
     pub fn process(
         &mut self,
@@ -251,34 +263,41 @@ impl Engine {
     ) -> Processed {
         self.attempt(None, out, effects, |engine, out, effects| {
             let mut log = engine.begin_entry(entry_index, now_ms, out);
-            if engine.state.has_grown()
-                && let Some(refusal) =
-                    crate::growth::forwarding::refusal(&engine.state, &engine.config, command)
-            {
-                if command.request_id >= 0 {
-                    effects.frame(FrameKind::Refusal, &refusal);
+            if !engine.holds(command, log.timestamp, effects) {
+                if is_recovery(command.value_type, command.intent) && engine.level >= Level::RELEASE_0_4 {
+                    log.next_position += lost_positions(log.next_position, now_ms);
                 }
-                return engine.end_entry(&log);
+                if command.request_id >= 0 {
+                    engine.preemption.abandons = Abandons::Batch;
+                }
+                engine.run_input(command, &mut log, effects);
+                engine.mark_dead_ends(&mut log, effects);
             }
-            if is_recovery(command.value_type, command.intent) && engine.level >= Level::RELEASE_0_4 {
-                log.next_position += lost_positions(log.next_position, now_ms);
-            }
-            if command.request_id >= 0 {
-                engine.preemption.abandons = Abandons::Batch;
-            }
-            if dry_run::is_planned(command) {
-                engine.run_planned(command, &mut log, effects);
-            } else {
-                engine.run_client_command(command, &mut log, effects);
-            }
-            engine.mark_dead_ends(&mut log, effects, None);
             engine.end_entry(&log)
         })
     }
 
+    /// Processes a command of a client or of another partition that does not have to wait.
+    #[inline]
+    fn run_input(&mut self, command: &Command<'_>, log: &mut Log<'_, '_>, effects: &mut Effects) {
+        if self.state.has_grown()
+            && let Some(refusal) = crate::growth::forwarding::refusal(&self.state, &self.config, command)
+        {
+            if command.request_id >= 0 {
+                effects.frame(FrameKind::Refusal, &refusal);
+            }
+        } else if dry_run::is_planned(command) {
+            self.run_planned(command, log, effects);
+        } else if command.value_type != ValueType::ProcessMessageSubscription
+            || self.state.deferrals.is_empty()
+            || !resumption::is_repeated_message(&self.state, command.value)
+        {
+            self.run_client_command(command, log, effects);
+        }
+    }
+
     /// Writes a client's command and processes its batch.
     fn run_client_command(&mut self, command: &Command<'_>, log: &mut Log<'_, '_>, effects: &mut Effects) {
-        self.chain_lengths.begin_chain();
         self.earliest_timer_ms = i64::MIN;
         let savepoint = log.savepoint();
         (log.source_position, log.operation_reference) = (-1, command.operation_reference);
@@ -317,6 +336,8 @@ impl Engine {
     ) -> Log<'b, 'm> {
         assert_eq!(out.bytes().len(), 0, "an entry starts with an empty output");
         self.entry_start = Reading::now();
+        (self.origin, self.usage) =
+            (Origin { ticket: self.backlog.next_ticket(), ..Origin::default() }, Usage::default());
         self.preemption.abandons = Abandons::Nothing;
         self.streams.entry_begins();
         self.awaiting.entry_begins();
@@ -344,7 +365,7 @@ impl Engine {
         assert!(!log.overflowed(), "records that did not fit were rolled back");
         let before = self.counters();
         if !self.state.pending.is_empty() {
-            self.index_new_leftovers(before.position + 1);
+            self.index(self.new_leftovers(), self.usage);
         }
         if log.record_count > 0 {
             let timestamp = if self.was_changed { before.timestamp } else { log.timestamp };
@@ -369,76 +390,6 @@ impl Engine {
         self.counters = Some(counters);
     }
 
-    /// Processes a leftover command from [`Self::next_pending`] and its follow-ups in one entry. The result has no
-    /// records if the command has to wait.
-    pub fn process_pending(
-        &mut self,
-        entry_index: u64,
-        pending: Pending,
-        now_ms: i64,
-        out: &mut SliceOut<'_>,
-        effects: &mut Effects,
-    ) -> Processed {
-        self.attempt(Some(pending.position), out, effects, |engine, out, effects| {
-            engine.run_pending(entry_index, pending, now_ms, out, effects)
-        })
-    }
-
-    fn run_pending(
-        &mut self,
-        entry_index: u64,
-        pending: Pending,
-        now_ms: i64,
-        out: &mut SliceOut<'_>,
-        effects: &mut Effects,
-    ) -> Processed {
-        let mut log = self.begin_entry(entry_index, now_ms, out);
-        let position = pending.position;
-        let Some(root) = self.take_turn(position) else { return self.end_entry(&log) };
-        if let Some(pause) = self.check_memory((position, root), &mut log, effects) {
-            if log.record_count > 0 {
-                self.backlog.reset_usage(root);
-            }
-            self.backlog.pause(root, pause);
-            return self.end_entry(&log);
-        }
-        let bytes_before = self.table_bytes();
-        let row: BytesRow<'_> = self.state.pending.row(&position).expect("an indexed command exists");
-        self.current.clear();
-        self.current.extend_from_slice(row.bytes);
-        self.state.pending.remove(&mut self.state.undo, &position);
-        self.chain_lengths.resume(position);
-        self.preemption.abandons = Abandons::FirstCommand;
-        self.earliest_timer_ms = log.timestamp.saturating_add(limits::AUTOMATIC_TIMER_MS_MIN);
-        let (record, _) = RecordView::read(&self.current).expect("pending commands are complete records");
-        (log.source_position, log.operation_reference) = (position, record.header.operation_reference);
-        let (subject, deferral_count) = (Subject::of(&record), self.state.deferrals.len());
-        let pending_count = self.state.pending.len();
-        self.run_batch(&mut log, effects, -1);
-        if log.record_count == 0 {
-            // A replay removes the pending command when it reads a record that the command has caused.
-            let reason = "Expected to process the command, but there was nothing to do";
-            self.reject_current(&mut log, effects, -1, (RejectionType::InvalidState, reason));
-        }
-        // A command that was deferred is still in flight.
-        if self.state.deferrals.len() <= deferral_count || log.record_count > 1 {
-            self.note_subject(subject);
-        }
-        self.mark_dead_ends(&mut log, effects, subject);
-        let processed = self.end_entry(&log);
-        // A batch without leftovers has reached a wait state.
-        if pending.is_throttled && self.state.pending.len() > pending_count {
-            self.backlog.note_throttled_entry(root, out.bytes());
-        }
-        self.backlog.remove(
-            root,
-            position,
-            subject,
-            (self.table_bytes() - bytes_before, processed.record_count),
-        );
-        processed
-    }
-
     /// Undoes all entries after this one.
     pub fn undo_after(&mut self, entry_index: u64) {
         if self.undo_instances_after(entry_index) {
@@ -456,7 +407,6 @@ impl Engine {
         if has_undone {
             self.input_collections.clear();
             self.backlog.clear();
-            self.chain_lengths.clear();
             self.unprocessed_due = due::UnprocessedDue::NONE;
             self.awaiting = AwaitingClients::default();
         }
@@ -468,7 +418,6 @@ impl Engine {
     pub fn lose_leadership(&mut self, committed_index: u64, unanswered: impl FnMut(i64)) {
         self.awaiting.remove_all(unanswered);
         self.backlog.clear();
-        self.chain_lengths.clear();
         self.undo_after(committed_index);
     }
 

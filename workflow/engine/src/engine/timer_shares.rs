@@ -1,11 +1,11 @@
 //! Counts the timers that fire for each root process instance.
 //!
-//! Timers fire in the order of their due dates, so an instance with very many would delay all others. Beyond its share, a
-//! timer still fires, but the activations of the next elements become throttled leftovers. Only the leader has these counts.
+//! Timers fire in the order of their due dates, so an instance with very many would delay all others. Beyond its share, its
+//! timers are held and throttled. Only the leader has these counts.
 
 use hashbrown::HashMap;
 
-use crate::limits::{CONGESTED_TIMERS_PER_INSTANCE_MAX, TIMER_SHARE_MS, TIMERS_PER_INSTANCE_MAX};
+use crate::limits::{CONGESTED_TIMERS_PER_INSTANCE_MAX, TIMER_SHARE_MS};
 
 /// The maximum number of instances in one period. A further one starts a new period.
 const INSTANCE_COUNT_MAX: usize = 1 << 16;
@@ -35,11 +35,11 @@ impl TimerShares {
     }
 
     /// Counts a timer. Returns whether the instance had used its share before this sweep.
-    pub fn count(&mut self, root: i64) -> bool {
+    pub fn count(&mut self, root: i64, share: usize) -> bool {
         self.fired.push(root);
         let share =
-            if self.is_congested { CONGESTED_TIMERS_PER_INSTANCE_MAX } else { TIMERS_PER_INSTANCE_MAX };
-        self.counts.get(&root).is_some_and(|count| *count >= share)
+            if self.is_congested { share.min(CONGESTED_TIMERS_PER_INSTANCE_MAX as usize) } else { share };
+        self.counts.get(&root).is_some_and(|count| *count as usize >= share)
     }
 
     /// Ends a sweep that has written its entry.

@@ -285,10 +285,13 @@ impl<'s> Wanted<'s> {
         instances.for_each(|(_, instance)| self.add_element(instance));
     }
 
-    /// Timers and jobs that are due.
-    pub fn add_due(&mut self, now_ms: i64) {
-        for index in [&self.state.due_timers, &self.state.deadlines, &self.state.backoffs] {
-            let due = index.range_from((i64::MIN, i64::MIN)).take_while(|(at_ms, _)| *at_ms <= now_ms);
+    /// Timers and jobs that are due, without the timers before `first_timer`.
+    pub fn add_due(&mut self, first_timer: (i64, i64), now_ms: i64) {
+        let (state, first) = (self.state, (i64::MIN, i64::MIN));
+        for (index, from) in
+            [(&state.due_timers, first_timer), (&state.deadlines, first), (&state.backoffs, first)]
+        {
+            let due = index.range_from(from).take_while(|(at_ms, _)| *at_ms <= now_ms);
             due.take(DUE_IN_SWEEP_MAX).for_each(|(_, key)| self.add_key(key));
         }
     }

@@ -90,6 +90,11 @@ impl Assignment {
 }
 
 impl MappingProgram {
+    /// The names of the variables that the sources read.
+    pub fn references(&self) -> impl Iterator<Item = &str> {
+        self.assignments.iter().flat_map(Assignment::references)
+    }
+
     /// Compiles the mappings.
     pub fn new(mappings: &[Mapping]) -> Self {
         let sources = mappings.iter().filter_map(|mapping| mapping.source.as_ref());

@@ -70,7 +70,7 @@ pub fn priority(
     let priority = evaluate(context, property, scope_key, &[ResultType::Number], |value| match value {
         Value::Number(number) => {
             is_whole = number.is_whole();
-            Some(number.to_i32_wrapping())
+            Some(number.to_i32_saturating())
         }
         _ => None,
     })?;

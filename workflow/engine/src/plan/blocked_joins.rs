@@ -61,6 +61,26 @@ pub fn find<'d>(
     blocked
 }
 
+/// The joins and the sequence flows on which a token of these scopes waits, although another token can still arrive there.
+pub fn surplus_tokens<'d>(
+    state: &State,
+    definition: &'d Definition,
+    scope_keys: impl Iterator<Item = i64>,
+) -> Vec<(&'d Element, &'d Element)> {
+    let is_own =
+        |key: &i64| state.element(*key).is_some_and(|row| row.process_definition_key == definition.key);
+    let waiting =
+        scope_keys.filter(is_own).flat_map(|key| state.waiting_flows(key).map(move |token| (key, token)));
+    let surplus = waiting.take(PLAN_JOIN_STEPS_MAX / definition.process.elements.len()).filter(
+        |(key, (join, flow))| {
+            let predecessors =
+                definition.process.predecessors(definition.element(*join), std::iter::once(*flow));
+            token_positions(state, *key).into_iter().any(|at| predecessors.contains(at))
+        },
+    );
+    surplus.map(|(_, (join, flow))| (definition.element(join), definition.element(flow))).collect()
+}
+
 /// The active elements of a scope, and the gateways at which its tokens wait.
 fn token_positions(state: &State, key: i64) -> BTreeSet<ElementIndex> {
     let rows = state.children_of(key).filter_map(|child| state.element(child));

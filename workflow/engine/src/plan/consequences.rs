@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tidemill_base::level::Level;
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_model::{Element, PropertyText};
 use tidemill_record::value::{
@@ -30,6 +31,8 @@ pub struct Subject<'a> {
     pub source: &'a Definition,
     /// Its definition after the operation.
     pub target: &'a Definition,
+    /// The formats that all brokers can read.
+    pub level: Level,
     /// The mappings of a migration.
     pub mappings: List<'a, MappingInstruction<'a>>,
 }
@@ -114,6 +117,22 @@ impl Consequences {
             );
             found.warn(Warning::JoinBlocked, &join.id, message);
         }
+        for (join, flow) in blocked_joins::surplus_tokens(state, subject.target, touched.iter().copied()) {
+            let message = format!(
+                "A token already waits at the gateway '{}', so the gateway would not wait for the next one from '{}'. \
+                 Terminate '{}' to remove the waiting token.",
+                join.id,
+                subject.target.element(subject.target.process.flow(flow.index).source).id,
+                flow.id
+            );
+            // The gateways of earlier releases do not know this type.
+            let warning = if subject.level >= Level::RELEASE_0_5 {
+                Warning::SurplusToken
+            } else {
+                Warning::JoinBlocked
+            };
+            found.warn(warning, &join.id, message);
+        }
         found
     }
 
@@ -132,6 +151,12 @@ impl Consequences {
         };
         for instruction in modified.activate_instructions.iter() {
             *self.activated.entry(instruction.element_id.to_owned()).or_default() += 1;
+        }
+        let deleted = events
+            .iter()
+            .filter(|it| is(it, ValueType::ProcessInstance, ProcessInstanceIntent::SequenceFlowDeleted));
+        for (_, flow) in deleted.filter_map(|event| element_of(event, subject.key)) {
+            *self.terminated.entry(flow.element_id.to_owned()).or_default() += 1;
         }
         let named: BTreeSet<i64> = modified.terminate_instructions.iter().map(|it| it.0).collect();
         let mut terminated = BTreeSet::new();

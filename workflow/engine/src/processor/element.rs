@@ -8,7 +8,7 @@ use tidemill_record::RejectionType;
 use tidemill_record::value::ProcessInstanceValue;
 
 use super::decode;
-use crate::behavior::{joins, transitions};
+use crate::behavior::{events, joins, transitions};
 use crate::bpmn;
 use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
@@ -91,6 +91,15 @@ fn check_activation(context: &Context<'_, '_, '_>, instance: &Instance<'_>) -> R
     if let Some(reason) = interruption_error(definition, &scope, index) {
         return Err(reason);
     }
+    if !context.state.fulfilled_ad_hoc.is_empty()
+        && definition.element(element.scope).multi_instance.is_some()
+        && context.state.fulfilled_ad_hoc.contains(&scope_key)
+    {
+        return Err(format!(
+            "Expected to activate an item of '{}', but its completion condition is fulfilled.",
+            element.id
+        ));
+    }
     // Commands with a key come from a modification by a client or from a broker of an older version. They are not
     // checked.
     if element.is_inclusive_join()
@@ -126,7 +135,10 @@ fn check_activation(context: &Context<'_, '_, '_>, instance: &Instance<'_>) -> R
 #[inline]
 fn outer_termination_error(context: &Context<'_, '_, '_>, flow_scope_key: i64) -> Option<String> {
     // A termination that outlasts its batch has leftover commands.
-    if context.state.pending.is_empty() && context.state.interrupted_instances.is_empty() {
+    if !context.buffers.has_terminations
+        && context.state.pending.is_empty()
+        && context.state.interrupted_instances.is_empty()
+    {
         return None;
     }
     let mut key = flow_scope_key;
@@ -168,7 +180,19 @@ pub fn complete(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     if let Some(reason) = scope_error(context, &row) {
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
-    with_row(context, key, &row, bpmn::complete);
+    let mut is_interrupted = false;
+    with_row(context, key, &row, |context, instance| {
+        is_interrupted = events::is_interrupted(context.state, instance);
+        if !is_interrupted {
+            bpmn::complete(context, instance);
+        }
+    });
+    if is_interrupted {
+        let reason = format!(
+            "Expected to complete element instance with key '{key}', but an event has interrupted it."
+        );
+        return context.reject(RejectionType::InvalidState, &reason, body);
+    }
     Ok(())
 }
 

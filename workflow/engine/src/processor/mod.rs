@@ -79,6 +79,7 @@ pub use batch_operation::remove as remove_batch_operation;
 pub use cluster_variable::store_copy as store_variable_copy;
 pub use deployment_create::store_process;
 pub use instance_of::{instance_of, instance_of_parts};
+pub use process_instance_creation::requested_definition;
 
 use crate::behavior::{condition_triggers, idempotency, joins};
 use crate::context::{Context, Outcome, Rejected};
@@ -155,6 +156,8 @@ fn processor(context: &Context<'_, '_, '_>) -> Option<Processor> {
         ValueType::ProcessInstanceBatch => match ProcessInstanceBatchIntent::from_intent(intent)? {
             ProcessInstanceBatchIntent::Terminate => Some(process_instance_batch::terminate),
             ProcessInstanceBatchIntent::Activate => Some(process_instance_batch::activate),
+            ProcessInstanceBatchIntent::Compensate => Some(process_instance_batch::compensate),
+            ProcessInstanceBatchIntent::Discard => Some(process_instance_batch::discard),
             _ => None,
         },
         ValueType::ProcessInstanceCreation => match ProcessInstanceCreationIntent::from_intent(intent)? {

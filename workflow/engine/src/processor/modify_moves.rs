@@ -9,6 +9,7 @@ use tidemill_record::value::{
 };
 
 use crate::active_elements;
+use crate::behavior::waiting_tokens::{self, WaitingTokens};
 use crate::context::Context;
 use crate::definition::Definition;
 use crate::state::{ElementState, State};
@@ -18,6 +19,22 @@ use crate::state::{ElementState, State};
 pub struct Instructions {
     pub activations: ListBuffer,
     pub terminations: ListBuffer,
+    /// The tokens at joins that end, by scope.
+    pub tokens: BTreeMap<i64, BTreeSet<WaitingTokens>>,
+}
+
+impl Instructions {
+    /// Adds the target of a move, if it has one.
+    fn activate(&mut self, instruction: &MoveInstruction<'_>, ancestor_scope_key: i64) {
+        if !instruction.target_element_id.is_empty() {
+            self.activations.push(&ActivateInstruction {
+                element_id: instruction.target_element_id,
+                ancestor_scope_key,
+                variable_instructions: instruction.variable_instructions,
+                ..ActivateInstruction::default()
+            });
+        }
+    }
 }
 
 /// Adds the activations and terminations of the moves. The tokens of an element that leave the same multi-instance body
@@ -38,6 +55,24 @@ pub(crate) fn expand(
     let mut moved = Vec::new();
     for instruction in value.move_instructions.iter() {
         let keys = sources(context, definition, value.process_instance_key, &instruction)?;
+        let id = instruction.source_element_id;
+        let mut tokens = waiting_tokens::find(context.state, definition, value.process_instance_key, id);
+        // An ancestor selects one of several scopes with such tokens.
+        if tokens.iter().any(|(scope_key, _)| *scope_key == instruction.ancestor_scope_key) {
+            tokens.retain(|(scope_key, _)| *scope_key == instruction.ancestor_scope_key);
+        }
+        if keys.is_empty() && tokens.is_empty() {
+            return Err(format!(
+                "it contains one or more move or terminate instructions with an element that has no active instance: '{id}'"
+            ));
+        }
+        for (scope_key, tokens) in tokens {
+            all.tokens.entry(scope_key).or_default().extend(tokens);
+            all.activate(
+                &instruction,
+                ancestor_scope_key(context, definition, &instruction, Some(scope_key), &ended),
+            );
+        }
         moved.extend(keys.into_iter().filter(|key| ended.insert(*key)).map(|key| (key, instruction)));
     }
     let mut left_bodies: BTreeMap<(i64, &str), Vec<_>> = BTreeMap::new();
@@ -52,14 +87,8 @@ pub(crate) fn expand(
             }
             earlier.push(variables);
         }
-        if !instruction.target_element_id.is_empty() {
-            all.activations.push(&ActivateInstruction {
-                element_id: instruction.target_element_id,
-                ancestor_scope_key: ancestor_scope_key(context, definition, &instruction, key, &ended),
-                variable_instructions: instruction.variable_instructions,
-                ..ActivateInstruction::default()
-            });
-        }
+        let scope_key = context.state.element(key).map(|row| row.flow_scope_key);
+        all.activate(&instruction, ancestor_scope_key(context, definition, &instruction, scope_key, &ended));
     }
     Ok(all)
 }
@@ -106,14 +135,7 @@ fn sources(
             "it contains one or more move or terminate instructions with an element that could not be found: '{id}'"
         ));
     }
-    let found =
-        active_elements::find(context.state, definition, process_instance_key, |element| element == id)?;
-    if found.is_empty() {
-        return Err(format!(
-            "it contains one or more move or terminate instructions with an element that has no active instance: '{id}'"
-        ));
-    }
-    Ok(found)
+    active_elements::find(context.state, definition, process_instance_key, |element| element == id)
 }
 
 /// The scope in which the target of a move is activated; 0 if that is left to the activation.
@@ -121,22 +143,22 @@ fn ancestor_scope_key(
     context: &Context<'_, '_, '_>,
     definition: &Definition,
     instruction: &MoveInstruction<'_>,
-    source: i64,
+    source_scope: Option<i64>,
     ended: &BTreeSet<i64>,
 ) -> i64 {
-    let Some(source) = context.state.element(source) else { return instruction.ancestor_scope_key };
+    let Some(source_scope) = source_scope else { return instruction.ancestor_scope_key };
     if instruction.uses_source_scope {
-        return source.flow_scope_key;
+        return source_scope;
     }
     let target = definition.process.find(instruction.target_element_id);
     let Some(target) = target.filter(|_| instruction.infers_ancestor_scope) else {
         return instruction.ancestor_scope_key;
     };
-    let mut key = source.flow_scope_key;
+    let mut key = source_scope;
     while let Some(row) = context.state.element(key) {
         let index = ElementIndex(row.element_index as u32);
         if definition.process.scopes(target.index).any(|scope| scope.index == index) {
-            return match key == source.flow_scope_key {
+            return match key == source_scope {
                 true => running_scope(context.state, definition, (key, index), target, ended),
                 false => key,
             };

@@ -1,11 +1,12 @@
-//! PROCESS_INSTANCE_BATCH: terminates the children of a scope, or activates the instances of a multi-instance body, a
-//! limited number at a time.
+//! PROCESS_INSTANCE_BATCH: terminates the children of a scope, activates the instances of a multi-instance body, or triggers or
+//! deletes compensation subscriptions, a limited number at a time. A continuation has the key of the element instance.
 
 use tidemill_record::value::ProcessInstanceBatchValue;
 use tidemill_record::{ProcessInstanceBatchIntent, RejectionType, ValueType};
 
 use super::decode;
-use crate::behavior::{multi_instance, transitions};
+use crate::behavior::compensation_walk::Walk;
+use crate::behavior::{events, multi_instance, transitions};
 use crate::context::{Context, Outcome};
 use crate::instance::{Instance, with_instance};
 use crate::state::ElementState;
@@ -22,8 +23,12 @@ pub fn terminate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     }
     if context.state.child_from(scope_key, from).is_some() {
         let rest = ProcessInstanceBatchValue { index: from, ..value };
-        let key = context.next_key();
-        context.command(key, ValueType::ProcessInstanceBatch, ProcessInstanceBatchIntent::Terminate, &rest);
+        context.command(
+            scope_key,
+            ValueType::ProcessInstanceBatch,
+            ProcessInstanceBatchIntent::Terminate,
+            &rest,
+        );
     }
     Ok(())
 }
@@ -33,7 +38,9 @@ pub fn activate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: ProcessInstanceBatchValue<'_> = decode(context, body)?;
     let scope_key = value.batch_element_instance_key;
     let row = context.state.element(scope_key);
-    let Some(row) = row.filter(|row| row.element_state() == ElementState::Activated) else {
+    let Some(row) = row.filter(|row| {
+        row.element_state() == ElementState::Activated && !context.state.fulfilled_ad_hoc.contains(&scope_key)
+    }) else {
         let reason =
             format!("Expected to activate instances of element instance '{scope_key}', but it is not active");
         return context.reject(RejectionType::InvalidState, &reason, body);
@@ -45,8 +52,35 @@ pub fn activate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     (0..count).for_each(|_| multi_instance::activate(context, &scope));
     if value.index > count {
         let rest = ProcessInstanceBatchValue { index: value.index - count, ..value };
-        let key = context.next_key();
-        context.command(key, ValueType::ProcessInstanceBatch, ProcessInstanceBatchIntent::Activate, &rest);
+        context.command(
+            scope_key,
+            ValueType::ProcessInstanceBatch,
+            ProcessInstanceBatchIntent::Activate,
+            &rest,
+        );
     }
+    Ok(())
+}
+
+/// Processes COMPENSATE.
+pub fn compensate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
+    let value: ProcessInstanceBatchValue<'_> = decode(context, body)?;
+    let key = value.batch_element_instance_key;
+    if !events::can_trigger(context, key) {
+        let reason = format!(
+            "Expected to continue the compensation of element instance '{key}', but it is not active"
+        );
+        return context.reject(RejectionType::InvalidState, &reason, body);
+    }
+    with_instance(context, key, |context, thrower| {
+        Walk::resume(value.process_instance_key, value.cursor).trigger(context, thrower)
+    });
+    Ok(())
+}
+
+/// Processes DISCARD. The element instance may have ended.
+pub fn discard(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
+    let value: ProcessInstanceBatchValue<'_> = decode(context, body)?;
+    Walk::resume(value.process_instance_key, value.cursor).delete(context, value.batch_element_instance_key);
     Ok(())
 }

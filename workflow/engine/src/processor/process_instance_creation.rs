@@ -15,6 +15,7 @@ use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
 use crate::instance::{Caller, Instance};
 use crate::log::WrittenRecord;
+use crate::state::State;
 
 /// A property of the none start event: the variable that receives the name of the user who creates the instance.
 const STARTED_BY_VARIABLE: &str = "io.tidemill:startedByVariable";
@@ -148,12 +149,17 @@ fn find_definition(
     context: &mut Context<'_, '_, '_>,
     value: &ProcessInstanceCreationValue<'_>,
 ) -> Option<Arc<Definition>> {
+    context.definition(requested_definition(context.state, value)?)
+}
+
+/// The key of the definition that a request selects, if that can have new instances.
+pub fn requested_definition(state: &State, value: &ProcessInstanceCreationValue<'_>) -> Option<i64> {
     let key = match value.bpmn_process_id {
         "" => value.process_definition_key,
-        id if value.version >= 0 => context.state.process_version(id, value.version)?,
-        id => context.state.latest_process(id)?.process_definition_key,
+        id if value.version >= 0 => state.process_version(id, value.version)?,
+        id => state.latest_process(id)?.process_definition_key,
     };
-    if context.state.is_available(key) { context.definition(key) } else { None }
+    state.is_available(key).then_some(key)
 }
 
 /// Rejects a request whose definition was not found.

@@ -11,11 +11,11 @@ use super::{decode, modify_checks, modify_moves};
 use crate::behavior::listeners::{self, ListenerPhase};
 use crate::behavior::variables::Owner;
 use crate::behavior::{
-    ad_hoc, events, incidents, jobs, removal, task_listeners, transitions, variables, waiting,
+    ad_hoc, events, incidents, jobs, removal, task_listeners, transitions, variables, waiting, waiting_tokens,
 };
 use crate::context::{Context, Outcome, Rejected};
 use crate::definition::Definition;
-use crate::instance::Instance;
+use crate::instance::{Instance, with_instance};
 use crate::state::{ElementRow, ElementState};
 
 const IS_CALLED: &str = "the given instructions would terminate the instance. The instance was created by a call \
@@ -38,7 +38,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     if let Some(error) = state_error(context, &row, &value) {
         return context.reject(RejectionType::InvalidState, &error_message(&definition, error), body);
     }
-    let expanded;
+    let mut expanded = modify_moves::Instructions::default();
     let mut value = value;
     if !value.move_instructions.is_empty() {
         expanded = match modify_moves::expand(context, &definition, &value) {
@@ -75,6 +75,18 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     check_terminated_scopes(&definition, &value, &all_scopes)?;
     let mut unsubscribed = scopes_of_start_events(context, &definition, &value);
     unsubscribed.extend(is_starting.then_some(key));
+    for (scope_key, tokens) in &expanded.tokens {
+        let tokens = Vec::from_iter(tokens.iter().copied());
+        with_instance(context, *scope_key, |context, scope| {
+            waiting_tokens::write_events(context, scope, &tokens, transitions::flow_deleted)
+        });
+    }
+    for key in expanded.tokens.keys().copied().filter(|key| !all_scopes.contains(key)) {
+        if context.state.has_element(key) && context.state.is_scope_done(key) {
+            removal::remove(context, key, &all_scopes)
+                .map_err(|removal::IsCalled| roll_back(&definition, IS_CALLED))?;
+        }
+    }
     for instruction in value.terminate_instructions.iter() {
         removal::remove(context, instruction.0, &all_scopes)
             .map_err(|removal::IsCalled| roll_back(&definition, IS_CALLED))?;

@@ -1,13 +1,14 @@
 //! PROCESS_MESSAGE_SUBSCRIPTION CREATE, CORRELATE, DELETE: commands from the partition of the message to the partition
 //! of the process instance. A command may arrive twice. The second one changes nothing and is acknowledged again.
 
+use tidemill_base::level::Level;
 use tidemill_record::value::{MessageSubscriptionValue, ProcessMessageSubscriptionValue, Value};
 use tidemill_record::{
     MessageSubscriptionIntent, ProcessMessageSubscriptionIntent as Intent, RejectionType, ValueType,
 };
 
 use super::decode;
-use crate::behavior::{events, partitions, resumption, subscriptions, suspension};
+use crate::behavior::{events, messages, partitions, races, resumption, subscriptions, suspension};
 use crate::context::{Context, Outcome, Rejected};
 use crate::instance::Instance;
 use crate::state::SubscriptionState;
@@ -122,13 +123,33 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         resumption::subscription_settled(context, instance_key, key);
         return outcome;
     }
-    if context.state.is_suspended(instance_key) {
-        // The partition of the message closes its side, and keeps the message if it has a time to live.
+    let is_local = partitions::is_local_subscription(context, value.subscription_partition_id);
+    let is_suspended = context.state.is_suspended(instance_key);
+    let has_client = || {
+        if is_local {
+            context.state.message_correlations.contains(&value.message_key)
+        } else {
+            value.published_at < 0
+        }
+    };
+    if is_suspended && (context.level < Level::RELEASE_0_5 || has_client()) {
+        // A client that waits for the correlation learns that it has failed. The rejection closes the other side.
         suspension::defer_subscription(context, key, &subscription, suspension::CLOSED);
         acknowledge(context, &value, MessageSubscriptionIntent::Reject);
+        if context.level >= Level::RELEASE_0_5 {
+            let command = subscriptions::create_command(&subscription);
+            let (partition, command) =
+                subscriptions::addressed(context.state, context.config, &subscription, &command);
+            partitions::send_after_others(
+                context,
+                partition,
+                ValueType::MessageSubscription,
+                MessageSubscriptionIntent::Create,
+                &command,
+            );
+        }
         return Ok(());
     }
-    let is_local = partitions::is_local_subscription(context, value.subscription_partition_id);
     if value.interrupting != subscription.interrupting && !is_local {
         // A migration has changed the event, and the other partition does not know yet. It sends the message again.
         subscriptions::send_migrate(context, key, &subscription);
@@ -137,9 +158,22 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return context.reject(RejectionType::InvalidState, reason, body);
     }
     let is_catching_up = context.state.is_catching_up(instance_key);
-    if is_catching_up && context.header.key != key {
-        resumption::defer_message(context, instance_key, key, &value, body);
-        return Ok(());
+    if is_suspended || context.header.key != key {
+        let stored = || {
+            context
+                .state
+                .message(value.message_key)
+                .filter(|it| it.time_to_live >= 0)
+                .map(|it| messages::published_at(&it))
+        };
+        let occurred_at =
+            Some(value.published_at).filter(|at| *at >= 0).or_else(stored).unwrap_or(context.now_ms());
+        let (owner, message_key) = (value.element_instance_key, Some(value.message_key));
+        let event = races::Event { process_instance_key: instance_key, owner, key, occurred_at, message_key };
+        if is_suspended || is_catching_up || races::has_earlier_rival(context, event) {
+            resumption::defer_message(context, instance_key, key, (occurred_at, value.message_key), body);
+            return Ok(());
+        }
     }
     let correlated = ProcessMessageSubscriptionValue {
         message_key: value.message_key,

@@ -3,11 +3,12 @@
 //!
 //! One command triggers a limited number of subscriptions. A follow-up command continues with the rest.
 
+use tidemill_base::level::Level;
 use tidemill_record::value::{SignalSubscriptionValue, SignalValue, Value};
 use tidemill_record::{RejectionType, SignalIntent, ValueType};
 
 use super::decode;
-use crate::behavior::{distribute, events, start_events};
+use crate::behavior::{distribute, events, start_events, suspension};
 use crate::context::{Context, Outcome};
 use crate::instance::Instance;
 
@@ -42,7 +43,10 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
 
 /// Triggers the subscriptions that are older than the broadcast `signal_key`.
 fn trigger_subscriptions(context: &mut Context<'_, '_, '_>, signal: &SignalValue<'_>, signal_key: i64) {
-    let end_key = if distribute::is_received(context, signal_key) { i64::MAX } else { signal_key };
+    let end_key = match distribute::is_received(context, signal_key) {
+        true => signal.end_key.min(context.keys.upper_bound()),
+        false => signal_key,
+    };
     let mut last_subscription_key = signal.last_subscription_key;
     for count in 0.. {
         let next = context.state.next_signal_subscription(signal.signal_name, last_subscription_key);
@@ -55,17 +59,18 @@ fn trigger_subscriptions(context: &mut Context<'_, '_, '_>, signal: &SignalValue
         let row = context.state.signal_subscriptions.get(&key).expect("an indexed subscription exists");
         let bytes = context.buffers.copy(row);
         let subscription = SignalSubscriptionValue::take(&bytes).expect("rows contain valid values");
-        trigger(context, &subscription, signal, signal_key);
+        trigger(context, (key, &subscription), signal, signal_key);
         context.buffers.give(bytes);
         last_subscription_key = key;
     }
-    let rest = SignalValue { last_subscription_key, ..*signal };
+    let end_key = if context.level >= Level::RELEASE_0_5 { end_key } else { i64::MAX };
+    let rest = SignalValue { last_subscription_key, end_key, ..*signal };
     context.command(signal_key, ValueType::Signal, SignalIntent::Broadcast, &rest);
 }
 
 fn trigger(
     context: &mut Context<'_, '_, '_>,
-    subscription: &SignalSubscriptionValue<'_>,
+    (subscription_key, subscription): (i64, &SignalSubscriptionValue<'_>),
     signal: &SignalValue<'_>,
     signal_key: i64,
 ) {
@@ -83,8 +88,16 @@ fn trigger(
         }
     } else if events::can_trigger(context, instance_key) {
         let row = context.state.element(instance_key).expect("checked before");
-        if context.state.is_suspended(row.process_instance_key) {
-            return;
+        let key = row.process_instance_key;
+        if context.state.is_suspended(key)
+            || context.level >= Level::RELEASE_0_5 && context.state.is_catching_up(key)
+        {
+            return suspension::defer_signal(
+                context,
+                key,
+                (subscription_key, event.interrupting),
+                signal.variables.0,
+            );
         }
         let instance = Instance::from_row(&definition, instance_key, &row);
         events::trigger(context, &instance, event.index, signal.variables.0);

@@ -1,7 +1,8 @@
 //! PROCESS_INSTANCE SUSPEND and RESUME, DEFERRAL RELEASE, and the treatment of all other commands of a suspended process
 //! instance. See [`crate::behavior::suspension`].
 
-use tidemill_record::value::{DeferralValue, Value, VariableDocumentValue};
+use tidemill_base::level::Level;
+use tidemill_record::value::{ConditionalSubscriptionValue, DeferralValue, Value, VariableDocumentValue};
 use tidemill_record::{
     JobIntent, ProcessInstanceBatchIntent, ProcessInstanceIntent as Element, RejectionType, TimerIntent,
     UserTaskIntent, ValueType,
@@ -31,7 +32,10 @@ fn treatment(header: &CommandHeader) -> Treatment {
             ) => Treatment::Defer,
             _ => Treatment::Process,
         },
-        ValueType::ProcessInstanceBatch if intent == ProcessInstanceBatchIntent::Terminate.into() => {
+        ValueType::ProcessInstanceBatch
+            if [ProcessInstanceBatchIntent::Terminate.into(), ProcessInstanceBatchIntent::Discard.into()]
+                .contains(&intent) =>
+        {
             Treatment::Process
         }
         ValueType::Job => match JobIntent::from_intent(intent) {
@@ -85,6 +89,14 @@ pub fn intercept(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Option<Outco
             context.state.timer(header.key)?;
             suspension::defer_entity(context, key, ValueType::Timer, header.key);
             Some(Ok(()))
+        }
+        // The rest of an evaluation must see the same variables as its beginning. Only its true results are deferred.
+        Treatment::Defer
+            if header.value_type == ValueType::ConditionalSubscription
+                && context.level >= Level::RELEASE_0_4
+                && ConditionalSubscriptionValue::take(body).is_ok_and(|it| !it.is_satisfied) =>
+        {
+            None
         }
         Treatment::Defer => {
             let value = DeferralValue {

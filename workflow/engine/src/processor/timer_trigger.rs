@@ -1,9 +1,9 @@
 //! TIMER TRIGGER: triggers the event of a due timer. A timer cycle gets its next due date.
 
-use tidemill_record::RejectionType;
 use tidemill_record::value::{TimerValue, Value};
+use tidemill_record::{RejectionType, ValueType};
 
-use crate::behavior::{events, start_events, timers};
+use crate::behavior::{events, races, start_events, suspension, timers};
 use crate::context::{Context, Outcome};
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
@@ -33,6 +33,18 @@ fn trigger(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<'_>, 
         );
         return context.reject(RejectionType::InvalidState, &reason, body);
     }
-    timers::fire(context, key, timer);
+    let (process_instance_key, occurred_at) = (timer.process_instance_key, timer.due_date - timer.delay);
+    let event = races::Event {
+        process_instance_key,
+        owner: element_instance_key,
+        key,
+        occurred_at,
+        message_key: None,
+    };
+    if races::has_earlier_rival(context, event) {
+        suspension::defer_entity(context, process_instance_key, ValueType::Timer, key);
+    } else {
+        timers::fire(context, key, timer);
+    }
     Ok(())
 }

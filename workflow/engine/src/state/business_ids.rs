@@ -40,6 +40,12 @@ impl State {
             || self.business_ids.first_from((hash, i64::MIN)).is_some_and(|(other, _)| other == hash)
     }
 
+    /// The active root instance of a definition's process that has this business id.
+    pub fn business_id_holder(&self, process_definition_key: i64, business_id: &str) -> Option<i64> {
+        let hash = texts_hash(&[self.process(process_definition_key)?.bpmn_process_id, business_id]);
+        self.business_ids.first_from((hash, i64::MIN)).filter(|(other, _)| *other == hash).map(|(_, key)| key)
+    }
+
     /// Whether the business id is reserved for the instance of this claim.
     pub fn is_granted(&self, claim: &BusinessIdValue<'_>) -> bool {
         let granted: Option<NumberRow> = self.granted_claims.row(&business_id_hash(claim));

@@ -3,7 +3,9 @@
 use tidemill_model::Element;
 use tidemill_record::value::{DeadEndValue, Value};
 
-use super::{ElementRow, ElementState, NumberRow, ProcessMessageSubscriptionRow, State, SubscriptionState};
+use super::{
+    ElementRow, ElementState, NumberRow, ProcessMessageSubscriptionRow, Relation, State, SubscriptionState,
+};
 
 impl State {
     /// The mark of an element instance that nothing can wake.
@@ -52,8 +54,7 @@ impl State {
 
     /// The keys of the handlers that a compensation throw event waits for. They may not be active yet.
     pub fn awaited_handlers(&self, key: i64, row: &ElementRow) -> impl Iterator<Item = i64> {
-        let subscriptions = self.compensations_of(row.process_instance_key);
-        let triggered = subscriptions.filter(move |(_, value)| value.throw_event_instance_key == key);
+        let triggered = self.related_compensations(row.process_instance_key, (Relation::Thrower, key), 0);
         triggered.map(|(_, value)| value.compensation_handler_instance_key).filter(|handler| *handler >= 0)
     }
 

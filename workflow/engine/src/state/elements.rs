@@ -110,6 +110,29 @@ impl State {
         children.take_while(move |(scope, _)| *scope == scope_key).map(|(_, child)| child)
     }
 
+    /// An element instance and all scopes and callers around it, from the inside out.
+    pub fn ancestry(&self, key: i64) -> impl Iterator<Item = i64> {
+        std::iter::successors(Some(key), |key| Some(self.element(*key)?.parent_key()).filter(|key| *key >= 0))
+    }
+
+    /// An element instance and everything inside it, including called instances. Parents come before their children.
+    pub fn subtree(&self, top: i64) -> impl Iterator<Item = i64> {
+        std::iter::successors(Some(top), move |&key| {
+            let next_sibling = |key: i64| self.child_from(self.element(key)?.parent_key(), key + 1);
+            self.child_from(key, i64::MIN)
+                .or_else(|| self.ancestry(key).take_while(|key| *key != top).find_map(next_sibling))
+        })
+    }
+
+    /// The due dates and keys of an element instance's timers, except for failed and deferred ones.
+    pub fn scheduled_timers(&self, owner: i64) -> impl Iterator<Item = (i64, i64)> {
+        let keys = std::iter::successors(self.timer_of_from(owner, i64::MIN), move |key| {
+            self.timer_of_from(owner, key + 1)
+        });
+        keys.filter_map(|key| Some((self.timer(key)?.due_date, key)))
+            .filter(|timer| self.due_timers.contains(timer))
+    }
+
     /// The gateway and the incoming flow for each flow on which tokens of a scope wait to be joined.
     pub fn waiting_flows(&self, scope_key: i64) -> impl Iterator<Item = (ElementIndex, ElementIndex)> {
         let keys = self.taken_flows.keys().range_from((scope_key, 0, 0));

@@ -39,6 +39,7 @@ pub use business_ids::{PendingStartRow, business_id_hash};
 pub use catalog::FIRST_ROSTER;
 pub use changes::StateSavepoint;
 pub use cluster_variables::{ClusterVariableRow, cluster_variable_key};
+pub use compensations::Relation;
 pub use conditions::{ConditionId, condition_owner, condition_variable_hash};
 pub use counters::{Counter, ShownTime};
 pub use elements::Trigger;
@@ -198,6 +199,8 @@ tables! {
         61 => compensations: Table<i64> = Table::new;
         /// Compensation subscriptions by process instance.
         62 => compensations_of: Ordered<(i64, i64)> = Ordered::new;
+        /// Compensation subscriptions by their relations: the key of an element instance, a [`Relation`], the subscription.
+        69 => compensation_relations: Ordered<(i64, i64, i64)> = Ordered::new;
         /// The number of execution listeners that were called, by element instance. There is no row for 0.
         63 => listener_indexes: Table<i64> = Table::new;
         /// Keys of forms by deployment and hash of the id.
@@ -249,7 +252,7 @@ tables! {
         96 => batch_failures: Table<(i64, i64)> = Table::ordered;
         /// Element instances that are watched for new incidents, by operation and index of the item.
         97 => batch_watched: Table<(i64, i64)> = Table::ordered;
-        /// Active ad-hoc sub-processes whose completion condition is fulfilled.
+        /// Active ad-hoc sub-processes and multi-instance bodies whose completion condition is fulfilled.
         105 => fulfilled_ad_hoc: Ordered<i64> = Ordered::new;
         /// Transitions of user tasks that wait for task listeners, by element instance.
         115 => task_transitions: Table<i64> = Table::spilling;

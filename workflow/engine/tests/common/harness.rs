@@ -106,6 +106,11 @@ pub fn config() -> EngineConfig {
     EngineConfig::single()
 }
 
+/// Every instance is treated like an endless loop, so that inputs overtake its leftover commands.
+pub fn overtaking() -> EngineConfig {
+    EngineConfig { assumed_commands: tidemill_engine::limits::LOOPING_COMMANDS, ..config() }
+}
+
 impl Harness {
     pub fn new() -> Self {
         Self::with(config())
@@ -180,15 +185,23 @@ impl Harness {
     ) -> Vec<Value> {
         let first = self.records.len();
         self.raw_command_only(value_type, intent, key, value);
+        self.finish_request();
         match self.random_draining.as_mut().map(|random| random.below(4)) {
             None => self.drain(),
             Some(count) => (0..count).for_each(|_| {
-                if self.engine.has_pending() {
+                if self.engine.next_pending(false).is_some() {
                     self.run(Cause::Pending);
                 }
             }),
         }
         self.records[first..].to_vec()
+    }
+
+    /// Processes pending work until the last request is no longer held.
+    pub fn finish_request(&mut self) {
+        while self.engine.holds_request(self.request_id) {
+            self.run(Cause::Pending);
+        }
     }
 
     /// Processes leftover commands until there are none, or only paused ones.

@@ -3,11 +3,15 @@
 
 use super::bpmn::{Resource, flow, flows, node, process_beside};
 
-/// A process with these elements. Messages are moved outside the process.
+/// A process with these elements. Messages, signals and errors are moved outside the process.
 pub fn file(id: &str, parts: &[String]) -> Resource {
     let (mut declarations, mut inside) = (String::new(), parts.concat());
-    while let Some((start, end)) = inside.find("<bpmn:message ").zip(inside.find("</bpmn:message>")) {
-        let end = end + "</bpmn:message>".len();
+    let find = |inside: &str, name: &str| {
+        let close = format!("</bpmn:{name}>");
+        Some((inside.find(&format!("<bpmn:{name} "))?, inside.find(&close)? + close.len()))
+    };
+    while let Some((start, end)) = ["message", "signal", "error"].iter().find_map(|name| find(&inside, name))
+    {
         if !declarations.contains(&inside[start..end]) {
             declarations.push_str(&inside[start..end]);
         }
@@ -73,6 +77,20 @@ pub fn message(name: &str, key: &str) -> String {
            <zeebe:subscription correlationKey="{}"/></bpmn:extensionElements></bpmn:message>
            <bpmn:messageEventDefinition messageRef="m_{name}"/>"#,
         escaped(key)
+    )
+}
+
+/// A signal event definition.
+pub fn signal(name: &str) -> String {
+    format!(
+        r#"<bpmn:signal id="s_{name}" name="{name}"></bpmn:signal><bpmn:signalEventDefinition signalRef="s_{name}"/>"#
+    )
+}
+
+/// An error event definition.
+pub fn error(code: &str) -> String {
+    format!(
+        r#"<bpmn:error id="e_{code}" errorCode="{code}"></bpmn:error><bpmn:errorEventDefinition errorRef="e_{code}"/>"#
     )
 }
 

@@ -410,7 +410,7 @@ impl Case {
     pub fn generate(seed: u64, profile: Profile) -> Self {
         let mut generator = Generator { random: Random::new(2 * seed), profile, blocks_left: 4 + seed % 12 };
         Self {
-seed,
+            seed,
             steps: generator.steps(),
             process: generator.scope(0),
             stop_after: generator.one_in(8).then(|| generator.random.below(60)),

@@ -205,7 +205,8 @@ impl Observer {
             _ => return Some(()),
         };
         let source_position = record.header.source_position;
-        let serial = self.elements.get_mut(&owner).map(|it| it.next_path(&format!("#{label}"))).unwrap_or_default();
+        let serial =
+            self.elements.get_mut(&owner).map(|it| it.next_path(&format!("#{label}"))).unwrap_or_default();
         self.work.insert(key, Work { serial, owner, value_type, label, due_ms, message, source_position });
         Some(())
     }

@@ -65,7 +65,7 @@ fn date_of_parts<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> Bu
     let [Value::Number(year), Value::Number(month), Value::Number(day)] = arguments else {
         return Err(BuiltinError::IllegalArguments);
     };
-    let part = |number: &Decimal| i64::from(number.to_i32_wrapping());
+    let part = |number: &Decimal| i64::from(number.to_i32_saturating());
     let date = Date::new(part(year), part(month), part(day)).map(Temporal::Date);
     temporal(date, || format!("Failed to parse date from: year={year}, month={month}, day={day}"))
 }
@@ -165,7 +165,7 @@ fn time_of_parts<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> Bu
         ] => (hour, minute, second, Some(*offset)),
         _ => return Err(BuiltinError::IllegalArguments),
     };
-    let part = |number: &Decimal| i64::from(number.to_i32_wrapping());
+    let part = |number: &Decimal| i64::from(number.to_i32_saturating());
     let local = LocalTime::new(part(hour), part(minute), part(second), nanos_of(second));
     let value = match offset {
         None => local.map(Temporal::LocalTime),

@@ -25,11 +25,15 @@ fn cycle<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> BuiltinRes
     let (repetitions, interval) = match arguments {
         [Value::Temporal(interval)] | [Value::Null, Value::Temporal(interval)] => (String::new(), interval),
         [Value::Number(repetitions), Value::Temporal(interval)] => {
-            (repetitions.to_i32_wrapping().to_string(), interval)
+            (repetitions.to_i32_saturating().to_string(), interval)
         }
         _ => return Err(BuiltinError::IllegalArguments),
     };
     match interval {
+        // The usual text has no fraction of a second, so the timer would fire early.
+        Temporal::DaysTime(duration) if duration.millis() % 1_000 != 0 => {
+            Ok(Value::string(format!("R{repetitions}/{}", crate::temporal::JavaText(*interval))))
+        }
         Temporal::DaysTime(_) | Temporal::YearsMonths(_) => {
             Ok(Value::string(format!("R{repetitions}/{interval}")))
         }

@@ -100,7 +100,7 @@ fn partition<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> Builti
     let [Value::List(list), Value::Number(size)] = arguments else {
         return Err(BuiltinError::IllegalArguments);
     };
-    match usize::try_from(size.to_i32_wrapping()) {
+    match usize::try_from(size.to_i32_saturating()) {
         Ok(length) if length > 0 => {
             let items = list.items();
             Ok(Value::list(items.chunks(length).map(|chunk| Value::list(chunk.to_vec())).collect()))

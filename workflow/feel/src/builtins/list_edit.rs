@@ -35,7 +35,7 @@ pub(super) const TABLE: Table = &[
 
 /// Converts a position, from 1 or backwards from -1, to an offset. The offset may be outside of the list.
 fn offset(count: usize, position: &Decimal) -> i64 {
-    let position = i64::from(position.to_i32_wrapping());
+    let position = i64::from(position.to_i32_saturating());
     if position > 0 { position - 1 } else { count as i64 + position }
 }
 
@@ -54,7 +54,7 @@ fn sublist<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> BuiltinR
     }
     let items = list.items();
     let first = offset(items.len(), start);
-    let end = length.map_or(items.len() as i64, |length| first + i64::from(length.to_i32_wrapping()));
+    let end = length.map_or(items.len() as i64, |length| first + i64::from(length.to_i32_saturating()));
     let (first, end) = (clamp(first, items.len()), clamp(end, items.len()));
     Ok(Value::list(items.get(first..end).unwrap_or_default().to_vec()))
 }

@@ -35,7 +35,7 @@ pub(super) const TABLE: Table = &[
 fn round<'a>(arguments: &[Value<'a>], mode: Rounding) -> BuiltinResult<'a> {
     let scale = match arguments {
         [Value::Number(_)] => 0,
-        [Value::Number(_), Value::Number(scale)] => i64::from(scale.to_i32_wrapping()),
+        [Value::Number(_), Value::Number(scale)] => i64::from(scale.to_i32_saturating()),
         _ => return Err(BuiltinError::IllegalArguments),
     };
     let Value::Number(number) = &arguments[0] else { return Err(BuiltinError::IllegalArguments) };

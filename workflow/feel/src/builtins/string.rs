@@ -81,9 +81,9 @@ fn substring<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> Builti
         _ => return Err(BuiltinError::IllegalArguments),
     };
     let count = characters(text);
-    let start = i64::from(start.to_i32_wrapping());
+    let start = i64::from(start.to_i32_saturating());
     let first = if start > 0 { start - 1 } else { count + start };
-    let end = length.map_or(count, |length| (first + i64::from(length.to_i32_wrapping())).min(count));
+    let end = length.map_or(count, |length| (first + i64::from(length.to_i32_saturating())).min(count));
     if first < 0 || end < first || end > count {
         return fail(format!("begin {first}, end {end}, length {count}"));
     }

@@ -1,4 +1,4 @@
-//! Conversions to integers. They truncate like Java's `BigDecimal`.
+//! Conversions to integers. They drop the fraction, and never wrap around.
 
 use super::{Decimal, Representation, power_of_ten};
 use num_bigint::BigInt;
@@ -29,32 +29,19 @@ impl Decimal {
         self.truncated()?.to_i64()
     }
 
-    /// The low 64 bits of the integer part in two's complement, as Java's `longValue`.
-    pub fn to_i64_wrapping(&self) -> i64 {
-        if let Representation::Small { mantissa, scale: 0 } = &self.0 {
-            return *mantissa as i64;
-        }
-        // 10^64 is a multiple of 2^64, so the low 64 bits are zero.
-        if self.scale() <= -64 {
-            return 0;
-        }
-        let Some(integer) = self.truncated() else { return 0 };
-        let bytes = integer.to_signed_bytes_le();
-        let fill = if integer.sign() == num_bigint::Sign::Minus { 0xff } else { 0 };
-        let mut low = [fill; 8];
-        for (target, byte) in low.iter_mut().zip(&bytes) {
-            *target = *byte;
-        }
-        i64::from_le_bytes(low)
+    /// The integer part, if it fits.
+    pub fn to_u64(&self) -> Option<u64> {
+        if self.magnitude() > 20 { None } else { self.truncated()?.to_u64() }
     }
 
-    /// The low 32 bits of the integer part, as Java's `intValue`.
-    pub fn to_i32_wrapping(&self) -> i32 {
-        self.to_i64_wrapping() as i32
+    /// The integer part, or the nearest 32-bit integer.
+    pub fn to_i32_saturating(&self) -> i32 {
+        let nearest = if self.is_negative() { i32::MIN } else { i32::MAX };
+        self.to_i64().and_then(|number| i32::try_from(number).ok()).unwrap_or(nearest)
     }
 
     /// The integer part; `None` if it would exceed the maximal number of digits.
-    fn truncated(&self) -> Option<BigInt> {
+    pub fn truncated(&self) -> Option<BigInt> {
         if self.is_zero() || self.magnitude() < 0 {
             return Some(BigInt::zero());
         }

@@ -119,7 +119,7 @@ fn doubles() {
     }
     assert_eq!(number("0.3").to_f64(), 0.3);
     assert_eq!(number("1e400").to_f64(), f64::INFINITY);
-    assert_eq!(number("18446744073709551617").to_i64_wrapping(), 1);
+    assert_eq!(number("18446744073709551617").to_i32_saturating(), i32::MAX);
     assert_eq!(number("-1.9").to_i64(), Some(-1));
     assert!(number("2.00").is_whole() && !number("2.01").is_whole());
 }

@@ -58,7 +58,7 @@ impl<'a> Interpreter<'a, '_> {
             return Value::Null;
         };
         let result = if y.is_whole() {
-            x.power(y.to_i32_wrapping()).ok()
+            x.power(y.to_i32_saturating()).ok()
         } else {
             Decimal::from_f64(x.to_f64().powf(y.to_f64()))
         };

@@ -86,9 +86,9 @@ fn plus_months(point: Temporal, duration: YearsMonthsDuration) -> Option<Tempora
     }
 }
 
-/// The factor is truncated to a 32-bit integer.
+/// The factor is truncated to an integer.
 pub(super) fn multiply(duration: Temporal, factor: &Decimal) -> Option<Temporal> {
-    let factor = i64::from(factor.to_i32_wrapping());
+    let factor = factor.to_i64()?;
     match duration {
         Temporal::DaysTime(duration) => duration.times(factor).map(Temporal::DaysTime),
         Temporal::YearsMonths(duration) => duration.times(factor).map(Temporal::YearsMonths),
@@ -96,11 +96,9 @@ pub(super) fn multiply(duration: Temporal, factor: &Decimal) -> Option<Temporal>
     }
 }
 
-/// Months or milliseconds are divided and truncated to a 32-bit integer.
+/// Months or milliseconds are divided and truncated to an integer.
 pub(super) fn divide(duration: Temporal, divisor: &Decimal) -> Option<Temporal> {
-    let quotient = |amount: i64| {
-        Decimal::from(amount).divide(divisor).ok().map(|quotient| i64::from(quotient.to_i32_wrapping()))
-    };
+    let quotient = |amount: i64| Decimal::from(amount).divide(divisor).ok()?.to_i64();
     match duration {
         Temporal::DaysTime(duration) => {
             Some(Temporal::DaysTime(DaysTimeDuration::from_millis(quotient(duration.millis())?)))

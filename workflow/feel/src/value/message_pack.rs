@@ -28,7 +28,8 @@ impl<'a> Value<'a> {
 }
 
 impl Value<'_> {
-    /// Appends the encoded value. Whole numbers become integers, other numbers 64-bit floats. Temporal values become
+    /// Appends the encoded value. Whole numbers of up to 64 bits become integers, others the nearest 64-bit float.
+    /// Temporal values become
     /// strings in the format of `java.time`. Functions and ranges become nil. Lists and contexts that came from a
     /// variable are copied unchanged.
     pub fn write_message_pack(&self, out: &mut Vec<u8>) {
@@ -44,10 +45,7 @@ impl Value<'_> {
         match self {
             Value::Null | Value::Range(_) | Value::Function(_) => message_pack::write_nil(out),
             Value::Boolean(value) => message_pack::write_boolean(out, *value),
-            Value::Number(value) if value.is_whole() => {
-                message_pack::write_integer(out, value.to_i64_wrapping())
-            }
-            Value::Number(value) => message_pack::write_float(out, value.to_f64()),
+            Value::Number(value) => write_number(out, value),
             Value::String(text) => message_pack::write_string(out, text),
             Value::Temporal(value) => write_temporal(out, *value),
             Value::List(list) => match list.encoded() {
@@ -73,6 +71,22 @@ impl Value<'_> {
             },
         }
     }
+}
+
+fn write_number(out: &mut Vec<u8>, number: &Decimal) {
+    if number.is_whole() {
+        if let Some(integer) = number.to_i64() {
+            return message_pack::write_integer(out, integer);
+        }
+        if let Some(integer) = number.to_u64() {
+            return message_pack::write_unsigned(out, integer);
+        }
+    }
+    let float = number.to_f64();
+    if !float.is_finite() {
+        budget::exceed(budget::Exceeded::Magnitude);
+    }
+    message_pack::write_float(out, float);
 }
 
 fn copy(out: &mut Vec<u8>, encoded: &[u8]) {

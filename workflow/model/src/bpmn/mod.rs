@@ -7,6 +7,8 @@ mod recursion;
 mod rules;
 mod schema;
 mod straight_through;
+pub mod traps;
+mod unused;
 
 pub(crate) use model::Model;
 pub(crate) use straight_through::LOOP;
@@ -23,7 +25,8 @@ pub struct Definitions {
     pub resource_name: Arc<str>,
     /// All processes in document order, including those that are not executable.
     pub processes: Vec<Process>,
-    /// The ignored parts of the resource. If there are more than [`crate::limits::DEPLOYMENT_WARNINGS_MAX`], the list is
+    /// The ignored parts of the resource, and its [`traps`].
+    /// If there are more than [`crate::limits::DEPLOYMENT_WARNINGS_MAX`], the list is
     /// incomplete.
     pub warnings: Vec<Violation>,
 }
@@ -42,7 +45,8 @@ impl Definitions {
 pub fn read_bpmn(resource_name: &str, bytes: &[u8]) -> Result<Definitions, Vec<Violation>> {
     let document = read_document(bytes).map_err(|error| vec![Violation::resource(error.to_string())])?;
     let model = Model::new(&document);
-    let warnings = rules::check(&model)?;
+    let mut warnings = rules::check(&model)?;
+    document.forget_reads();
     let processes = build::processes(&model)?;
     let executable = || processes.iter().filter(|process| process.is_executable);
     let mut violations: Vec<Violation> = executable().filter_map(straight_through::find).collect();
@@ -56,6 +60,10 @@ pub fn read_bpmn(resource_name: &str, bytes: &[u8]) -> Result<Definitions, Vec<V
         violations.truncate(crate::limits::VIOLATIONS_MAX);
         return Err(violations);
     }
+    let found = unused::in_document(&model)
+        .chain(executable().flat_map(unused::in_process))
+        .chain(traps::find(executable()));
+    warnings.extend(found.take(crate::limits::DEPLOYMENT_WARNINGS_MAX + 1));
     Ok(Definitions { resource_name: resource_name.into(), processes, warnings })
 }
 

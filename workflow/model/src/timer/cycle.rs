@@ -56,6 +56,22 @@ impl Cycle {
         Some(Self { repetitions, schedule: Schedule::Interval { start, interval } })
     }
 
+    /// The same cycle with another start, in the time zone of its own start or else in `zone`. `None` if that is out of range.
+    pub fn anchored_at(&self, epoch_ms: i64, zone: Zone) -> Option<Self> {
+        let Schedule::Interval { start, interval } = self.schedule else { return Some(self.clone()) };
+        let start = ZonedDateTime::from_instant(
+            i128::from(epoch_ms) * 1_000_000,
+            start.map_or(zone, |start| start.zone()),
+        )?;
+        Some(Self { schedule: Schedule::Interval { start: Some(start), interval }, ..*self })
+    }
+
+    /// The number of due times from the start up to this time; 0 if there is no start.
+    pub fn count_until(&self, epoch_ms: i64) -> i64 {
+        let Schedule::Interval { start: Some(start), interval } = &self.schedule else { return 0 };
+        next_multiple(*start, interval, epoch_ms).map_or(0, |(count, _)| count)
+    }
+
     /// The next due time after `from_epoch_ms`. This is the start if it is in the future. After the start, due times
     /// are a multiple of the interval later. Without a start, local times are in `zone`.
     pub fn next_due(&self, from_epoch_ms: i64, zone: Zone) -> Option<i64> {
@@ -67,15 +83,16 @@ impl Cycle {
                 if from_epoch_ms < start_ms {
                     return Some(start_ms);
                 }
-                let next_multiple = next_multiple(*start, interval, from_epoch_ms);
+                let next_multiple = next_multiple(*start, interval, from_epoch_ms).map(|(_, due)| due);
                 next_multiple.or_else(|| interval.add_to(from_epoch_ms, start.zone()))
             }
         }
     }
 }
 
-/// The first `start + n * interval` after `from`; `None` if the interval is not positive or the result out of range.
-fn next_multiple(start: ZonedDateTime, interval: &Interval, from: i64) -> Option<i64> {
+/// The first `start + n * interval` after `from`, as `n` and the time;
+/// `None` if the interval is not positive or the result out of range.
+fn next_multiple(start: ZonedDateTime, interval: &Interval, from: i64) -> Option<(i64, i64)> {
     let Interval { months, days, milliseconds } = *interval;
     let step =
         months.checked_mul(MONTH_MS)?.checked_add(days.checked_mul(DAY_MS)?)?.checked_add(milliseconds)?;
@@ -85,7 +102,9 @@ fn next_multiple(start: ZonedDateTime, interval: &Interval, from: i64) -> Option
     // The estimate can be off by two steps, because months and days differ in length.
     let near = (from.checked_sub(start.epoch_ms())? / step).saturating_sub(2).max(0);
     let steps = near..near.saturating_add(6);
-    steps.map_while(|count| interval.multiple_after(start, count)).find(|due| *due > from)
+    steps
+        .map_while(|count| Some((count, interval.multiple_after(start, count)?)))
+        .find(|(_, due)| *due > from)
 }
 
 #[cfg(test)]

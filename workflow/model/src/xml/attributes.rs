@@ -51,7 +51,13 @@ pub(super) fn read(
         }
         let name: Box<str> = local.as_ref().into();
         let namespace = super::parse::namespace(&resolved);
-        found.push(Attribute { namespace, name, written: written.into(), value: value.into() });
+        found.push(Attribute {
+            namespace,
+            name,
+            written: written.into(),
+            value: value.into(),
+            is_read: false.into(),
+        });
     }
     Ok(found)
 }

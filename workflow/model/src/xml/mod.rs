@@ -11,6 +11,7 @@ mod position;
 pub use error::XmlError;
 pub use parse::{PartialDocument, parse, read};
 
+use std::cell::Cell;
 use std::collections::HashSet;
 use tidemill_feel::budget;
 
@@ -100,6 +101,8 @@ pub struct Attribute {
     pub written: Box<str>,
     /// Unescaped value.
     pub value: Box<str>,
+    /// See [`Document::forget_reads`].
+    pub(crate) is_read: Cell<bool>,
 }
 
 /// An XML element.
@@ -123,6 +126,8 @@ pub struct Node {
     pub line: u32,
     /// The line of the end tag; `None` if there is none because of a syntax error.
     pub end_line: Option<u32>,
+    /// See [`Document::forget_reads`].
+    pub(crate) is_read: Cell<bool>,
 }
 
 /// A parsed document; the root is node 0.
@@ -159,6 +164,19 @@ impl Document {
         &self.nodes[id.0 as usize]
     }
 
+    /// Clears the marks of all nodes and attributes. Looking one up by its name marks it as read.
+    pub(crate) fn forget_reads(&self) {
+        for node in &self.nodes {
+            node.is_read.set(false);
+            node.attributes.iter().for_each(|attribute| attribute.is_read.set(false));
+        }
+    }
+
+    /// Marks a node that was found in another way.
+    pub(crate) fn mark_read(&self, id: NodeId) {
+        self.nodes[id.0 as usize].is_read.set(true);
+    }
+
     /// All nodes in document order.
     pub fn ids(&self) -> impl Iterator<Item = NodeId> + use<> {
         (0..self.nodes.len() as u32).map(NodeId)
@@ -170,7 +188,7 @@ impl Document {
         let found = attributes.iter().find(|a| a.namespace == Namespace::None && *a.name == *name);
         // Callers hash or copy the value.
         budget::charge(3 * attributes.len() + found.map_or(0, |a| 16 + a.value.len()));
-        found.map(|a| &*a.value)
+        found.inspect(|a| a.is_read.set(true)).map(|a| &*a.value)
     }
 
     /// Whether the node has this namespace and local name.
@@ -186,7 +204,12 @@ impl Document {
         namespace: Namespace,
         name: &'a str,
     ) -> impl Iterator<Item = NodeId> + 'a {
-        self.node(id).children.iter().copied().filter(move |c| self.is(*c, namespace, name))
+        self.node(id)
+            .children
+            .iter()
+            .copied()
+            .filter(move |c| self.is(*c, namespace, name))
+            .inspect(|c| self.mark_read(*c))
     }
 
     /// The first child with this namespace and local name.

@@ -134,6 +134,7 @@ impl Builder<'_> {
             ));
         }
         let node = Node {
+            is_read: false.into(),
             namespace: namespace(&resolved),
             name: local.as_ref().into(),
             written: tag.name().as_ref().into(),

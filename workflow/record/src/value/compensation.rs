@@ -28,5 +28,9 @@ record_value! {
         shown variables: Document<'a> = Document::EMPTY, "variables";
         /// The tenant that owns this entity.
         shown tenant_id: &'a str = DEFAULT_TENANT, "tenantId";
+        /// Whether it is in the index of relations. Those of earlier releases are found by a scan.
+        hidden_0_5 is_indexed: bool = false, "indexed";
+        /// The local variables that a sub-process had when it completed, as a document. Empty if there were none.
+        hidden_0_5 scope_variables: &'a [u8] = &[], "scopeVariables";
     }
 }

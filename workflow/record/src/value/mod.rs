@@ -4,7 +4,7 @@
 //! them. Fields marked `newer` stand at the end and are those that Zeebe 8.6 does not have: they are encoded and printed only
 //! where one of them is set. Fields marked `newest` were added in release 0.3 and come last. They are encoded up to the
 //! last one that is set, so that all other values keep the encoding of release 0.2. Fields marked `since_0_4` follow them,
-//! and are encoded in the same way. Fields marked `hidden_0_4` are like those, but are not printed.
+//! and are encoded in the same way. Fields marked `hidden_0_4` and `hidden_0_5` are like those, but are not printed.
 
 mod ad_hoc;
 mod batch_operation;
@@ -260,6 +260,7 @@ macro_rules! record_value {
     };
     (@print hidden $self:ident $field:ident $json:literal $form:ident $out:ident) => { let _ = $form; };
     (@print hidden_0_4 $self:ident $field:ident $json:literal $form:ident $out:ident) => {};
+    (@print hidden_0_5 $self:ident $field:ident $json:literal $form:ident $out:ident) => {};
     (@print $newer:ident $self:ident $field:ident $json:literal $form:ident $out:ident) => {
         if $self.$field != Self::default().$field {
             $crate::record_value!(@print shown $self $field $json $form $out);
@@ -267,25 +268,30 @@ macro_rules! record_value {
     };
     (@shape hidden $type:ty) => { $crate::Shape::Hidden };
     (@shape hidden_0_4 $type:ty) => { $crate::Shape::Hidden };
+    (@shape hidden_0_5 $type:ty) => { $crate::Shape::Hidden };
     (@shape $mark:ident $type:ty) => { <$type as $crate::Field<'a>>::SHAPE };
     (@set newer $self:ident $field:ident) => { $self.$field != Self::default().$field };
     (@set newest $self:ident $field:ident) => { $crate::record_value!(@set newer $self $field) };
     (@set since_0_4 $self:ident $field:ident) => { $crate::record_value!(@set newer $self $field) };
     (@set hidden_0_4 $self:ident $field:ident) => { $crate::record_value!(@set newer $self $field) };
+    (@set hidden_0_5 $self:ident $field:ident) => { $crate::record_value!(@set newer $self $field) };
     (@set $mark:ident $self:ident $field:ident) => { false };
     (@named newer $object:ident $json:literal) => { $object.get($json).is_some_and(|json| !json.is_null()) };
     (@named newest $object:ident $json:literal) => { $crate::record_value!(@named newer $object $json) };
     (@named since_0_4 $object:ident $json:literal) => { $crate::record_value!(@named newer $object $json) };
     (@named hidden_0_4 $object:ident $json:literal) => { $crate::record_value!(@named newer $object $json) };
+    (@named hidden_0_5 $object:ident $json:literal) => { $crate::record_value!(@named newer $object $json) };
     (@named $mark:ident $object:ident $json:literal) => { false };
     (@put newer $optional:ident) => { $optional.next_field().is_any_set };
     (@put newest $optional:ident) => { $optional.next_field().is_before_end };
     (@put since_0_4 $optional:ident) => { $crate::record_value!(@put newest $optional) };
     (@put hidden_0_4 $optional:ident) => { $crate::record_value!(@put newest $optional) };
+    (@put hidden_0_5 $optional:ident) => { $crate::record_value!(@put newest $optional) };
     (@put $mark:ident $optional:ident) => {{ $optional.next_field(); true }};
     (@level newest) => { $crate::Level::RELEASE_0_3 };
     (@level since_0_4) => { $crate::Level::RELEASE_0_4 };
     (@level hidden_0_4) => { $crate::Level::RELEASE_0_4 };
+    (@level hidden_0_5) => { $crate::Level::RELEASE_0_5 };
     (@level $mark:ident) => { $crate::Level::RELEASE_0_2 };
 }
 pub use record_value;

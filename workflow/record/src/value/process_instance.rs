@@ -217,6 +217,8 @@ record_value! {
         shown index: i64 = -1, "index";
         /// The tenant that owns this entity.
         shown tenant_id: &'a str = DEFAULT_TENANT, "tenantId";
+        /// In COMPENSATE and DISCARD: the position in the tree of compensation subscriptions.
+        hidden_0_5 cursor: crate::List<'a, i64> = crate::List::EMPTY, "cursor";
     }
 }
 

@@ -14,6 +14,8 @@ record_value! {
         shown tenant_id: &'a str = DEFAULT_TENANT, "tenantId";
         /// In a command that continues a broadcast: key of the last subscription that was triggered; -1 at the start.
         hidden last_subscription_key: i64 = -1, "toldTo";
+        /// In a command that continues a broadcast: subscriptions from this key on are newer than the signal.
+        hidden_0_5 end_key: i64 = i64::MAX, "endKey";
     }
 }
 

@@ -23,5 +23,11 @@ record_value! {
         /// Why the next repetition of a cycle could not be calculated. Such a timer triggers nothing, and only keeps the
         /// cycle's progress until the calculation is retried.
         since_0_4 error_message: &'a str = "", "errorMessage";
+        /// The time from which the intervals of a cycle are counted, epoch ms.
+        hidden_0_5 anchor: i64 = i64::MIN, "anchor";
+        /// The hash of the interval that is counted from the anchor.
+        hidden_0_5 interval_hash: i64 = 0, "intervalHash";
+        /// The time by which the due date was postponed to throttle a possible loop, ms.
+        hidden_0_5 delay: i64 = 0, "delay";
     }
 }

@@ -477,6 +477,7 @@ export const german = ({ number, count }: Words): Text => ({
     warnings: {
       INSTANCE_TERMINATED: () => "Es bliebe kein Token übrig, daher wird die ganze Instanz abgebrochen. Das lässt sich nicht rückgängig machen.",
       SCOPE_TERMINATED: (scope: string) => `„${scope}“ wird ebenfalls abgebrochen, weil darin keine Tokens verbleiben.`,
+      SURPLUS_TOKEN: (element: string) => `Bei „${element}“ wartet schon ein Token, daher würde das Gateway nicht erneut auf dessen Zweig warten.`,
       JOIN_BLOCKED: (element: string) => `Ein Token würde bei „${element}“ endlos warten, weil ein anderer Zweig nicht ankommen kann.`,
       COMPENSATION_DROPPED: (element: string) => `„${element}“ kann danach nicht mehr kompensiert werden.`,
       TIMER_RESTARTED: (element: string) => `Der Timer „${element}“ wird neu gestartet.`,

@@ -478,6 +478,7 @@ export const english = ({ number, count }: Words) => ({
     warnings: {
       INSTANCE_TERMINATED: () => "No tokens would remain, so the whole instance will be canceled. This cannot be undone.",
       SCOPE_TERMINATED: (scope: string) => `“${scope}” will also be canceled, because no tokens remain in it.`,
+      SURPLUS_TOKEN: (element: string) => `A token already waits at “${element}”, so the gateway would not wait for its branch again.`,
       JOIN_BLOCKED: (element: string) => `A token would wait forever at “${element}”, because another branch cannot arrive.`,
       COMPENSATION_DROPPED: (element: string) => `“${element}” can no longer be compensated.`,
       TIMER_RESTARTED: (element: string) => `The timer “${element}” will restart.`,

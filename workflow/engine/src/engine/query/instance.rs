@@ -58,8 +58,7 @@ impl Engine {
         let state = if self.state.is_suspended(key) { "SUSPENDED" } else { row.element_state().name() };
         let state = if self.state.banned.contains(&key) { "SET_ASIDE" } else { state };
 
-        let (descendants, in_flight) =
-            (self.descendants(ElementEntry { key, row }), InFlight::new(self, None));
+        let (descendants, in_flight) = (self.descendants(ElementEntry { key, row }), InFlight::new(self));
         let elements =
             descendants.iter().map(|entry| self.listed_element(&mut definitions, &in_flight, entry));
         let elements = Entries::new(LISTED_MAX, ELEMENTS_BYTES_MAX).with(elements);
@@ -95,7 +94,7 @@ impl Engine {
     pub(super) fn query_element(&self, key: i64) -> Option<Element> {
         let entry = ElementEntry { key, row: self.state.element(key)? };
         let mut definitions = DefinitionLookup { engine: self, compiled: Definitions::default() };
-        Some(self.listed_element(&mut definitions, &InFlight::new(self, None), &entry))
+        Some(self.listed_element(&mut definitions, &InFlight::new(self), &entry))
     }
 
     /// An element instance and its descendants. Scopes come before their children.

@@ -1,6 +1,7 @@
 //! An expression that fails once, and whose incident is resolved, changes nothing.
 
 use serde_json::json;
+use tidemill_engine::limits::LOOPING_COMMANDS;
 
 use super::super::case::Case;
 use super::super::graph::Graph;
@@ -33,10 +34,11 @@ fn repair(run: &mut Run<'_>, broken: &mut Vec<usize>, repaired: &mut Vec<usize>)
 }
 
 impl Disturbance for Failures {
-    /// Other tokens would rightly overtake one that has an incident. With one command in a batch, the incident can be resolved
+    /// Other tokens would rightly overtake one that has an incident. With one command in a batch and inputs that
+    /// overtake steps, the incident can be resolved
     /// before any of them moves.
     fn prepare<'g>(&mut self, graph: &'g Graph, _: &Case) -> Result<Runs<'g>, String> {
-        let runs = Runs::new(graph, 1, [1, 1])?;
+        let runs = Runs::new(graph, 1, [1, 1], LOOPING_COMMANDS)?;
         self.selected = script::some_expressions(&runs.disturbed, 0);
         Ok(runs)
     }

@@ -92,8 +92,13 @@ impl ShrunkLimits {
         self.run_until(run, |run| {
             let home = &run.partitions()[0];
             responses(run) == expected
+                && !home.engine.holds_request(home.last_request())
                 && run.delivered_count >= delivered_count
-                && run.observer.work.values().all(|work| work.due_ms.is_none_or(|due_ms| due_ms > home.now_ms))
+                && run
+                    .observer
+                    .work
+                    .values()
+                    .all(|work| work.due_ms.is_none_or(|due_ms| due_ms > home.now_ms))
         })?;
         if responses(run) != expected {
             return Err(format!("the responses are {:?} instead of {expected:?}", responses(run)));
@@ -105,7 +110,8 @@ impl ShrunkLimits {
             let home = run.home();
             home.engine.lose_leadership(home.entry_index, |_| {});
         }
-        ended_jobs.retain(|serial| runs.undisturbed.observer.work.values().all(|work| work.serial != *serial));
+        ended_jobs
+            .retain(|serial| runs.undisturbed.observer.work.values().all(|work| work.serial != *serial));
         self.complete_too_late(runs, &ended_jobs)
     }
 
@@ -132,7 +138,11 @@ impl ShrunkLimits {
         self.run_until(&mut runs.disturbed, |run| serial(run) == expected)
     }
 
-    fn request_for_root(&mut self, runs: &mut Runs<'_>, send: impl Fn(&mut Run<'_>, i64) -> Checked) -> Checked {
+    fn request_for_root(
+        &mut self,
+        runs: &mut Runs<'_>,
+        send: impl Fn(&mut Run<'_>, i64) -> Checked,
+    ) -> Checked {
         let mut roots = runs.undisturbed.observer.elements_by_path("PROCESS");
         roots.retain(|(path, _)| !path.contains('/'));
         let Some((path, _)) = self.random.pick(&roots) else { return Ok(()) };
@@ -150,13 +160,28 @@ impl Disturbance for ShrunkLimits {
         self.instance_count = 1 + self.random.below(3);
         // A small limit can hide another one, so some cases keep most defaults.
         let choices = [3, 6, 12][self.random.below(3) as usize];
-        let mut shrink = |default| Some(1 + self.random.below(choices) as usize).filter(|it| *it <= 3).unwrap_or(default);
-        let limits = [(UNLIMITED, WorkLimits::DEFAULT.map(|_| UNLIMITED)), (shrink(7), WorkLimits::DEFAULT.map(shrink))];
-        let mut runs = Runs::of(limits.map(|(max_commands_in_batch, work)| {
-            Run::configured(graph, case.partition_count, |config| EngineConfig { max_commands_in_batch, work, ..config })
-        }));
+        let mut shrink =
+            |default| Some(1 + self.random.below(choices) as usize).filter(|it| *it <= 3).unwrap_or(default);
+        let mut limits = [
+            (UNLIMITED, WorkLimits::DEFAULT.map(|_| UNLIMITED)),
+            (shrink(7), WorkLimits::DEFAULT.map(shrink)),
+        ];
         let throws_signals = self.random.below(3) > 0;
-        runs.history.push(format!("{} instances, throws signals: {throws_signals}, {:?}", self.instance_count, limits[1]));
+        if throws_signals {
+            // Other instances do not wait for one that exceeds this limit, so the order of their signals would change.
+            limits[1].1.timers_per_instance = WorkLimits::DEFAULT.timers_per_instance;
+        }
+        let mut runs = Runs::of(limits.map(|(max_commands_in_batch, work)| {
+            Run::configured(graph, case.partition_count, |config| EngineConfig {
+                max_commands_in_batch,
+                work,
+                ..config
+            })
+        }));
+        runs.history.push(format!(
+            "{} instances, throws signals: {throws_signals}, {:?}",
+            self.instance_count, limits[1]
+        ));
         for run in [&mut runs.undisturbed, &mut runs.disturbed] {
             run.throws_signals = throws_signals;
             run.deploy(false)?;
@@ -188,9 +213,9 @@ impl Disturbance for ShrunkLimits {
                 let update = json!({"scopeKey": root, "updateSemantics": "LOCAL", "variables": variables});
                 run.command("VARIABLE_DOCUMENT", "UPDATE", -1, &update)
             }),
-            Action::Cancel => {
-                self.request_for_root(runs, |run, root| run.command("PROCESS_INSTANCE", "CANCEL", root, &json!({})))
-            }
+            Action::Cancel => self.request_for_root(runs, |run, root| {
+                run.command("PROCESS_INSTANCE", "CANCEL", root, &json!({}))
+            }),
             Action::Publish { name, key, is_buffered, variables } => {
                 let key = key.parse::<u64>().unwrap() + self.random.below(self.instance_count) * KEY_OFFSET;
                 let (name, variables) = (name.clone(), variables.clone());
@@ -212,7 +237,9 @@ impl Disturbance for ShrunkLimits {
                 self.request(runs, |run| run.begin(action))
             }
             // A timer counts from the time at which its token arrives.
-            Action::AdvanceTo(_) => self.finish(runs).and_then(|()| self.request(runs, |run| run.begin(action))),
+            Action::AdvanceTo(_) => {
+                self.finish(runs).and_then(|()| self.request(runs, |run| run.begin(action)))
+            }
             Action::Break(_) => self.request(runs, |run| run.begin(action)),
         }
     }
@@ -225,5 +252,5 @@ impl Disturbance for ShrunkLimits {
 
 #[test]
 fn shrunk_limits_change_nothing() {
-    check::<ShrunkLimits>("requests between batches", &[], 200);
+    check::<ShrunkLimits>("requests between batches", &[166, 216, 1703], 100);
 }

@@ -1,6 +1,7 @@
 //! Migrating to an equal model with other element and process ids changes nothing.
 
 use serde_json::{Value, json};
+use tidemill_engine::limits::LOOPING_COMMANDS;
 
 use super::super::case::Case;
 use super::super::graph::Graph;
@@ -30,7 +31,7 @@ fn migrate(run: &mut Run<'_>, instance: i64, is_idle: bool) -> Result<bool, Stri
         .map(|(from, to)| json!({"sourceElementId": from, "targetElementId": to}))
         .collect();
     let plan = json!({"processInstanceKey": instance, "targetProcessDefinitionKey": target.key, "mappingInstructions": mappings});
-    run.command("PROCESS_INSTANCE_MIGRATION", "MIGRATE", instance, &plan)?;
+    run.request("PROCESS_INSTANCE_MIGRATION", "MIGRATE", instance, &plan)?;
     // An instance may refuse while its tokens move, or while a termination waits for listeners.
     let is_terminating =
         run.observer.elements.values().any(|element| element.instance == instance && element.is_terminating);
@@ -53,7 +54,7 @@ fn migrate_all(run: &mut Run<'_>, is_idle: bool) -> Result<Vec<String>, String> 
 
 impl Disturbance for Migrations {
     fn prepare<'g>(&mut self, graph: &'g Graph, case: &Case) -> Result<Runs<'g>, String> {
-        let mut runs = Runs::new(graph, case.partition_count, [case.commands_in_batch; 2])?;
+        let mut runs = Runs::new(graph, case.partition_count, [case.commands_in_batch; 2], LOOPING_COMMANDS)?;
         runs.disturbed.deploy(true)?;
         Ok(runs)
     }

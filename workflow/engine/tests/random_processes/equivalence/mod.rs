@@ -20,6 +20,7 @@ use super::graph::{Graph, Kind, Node};
 use crate::common::harness::Harness;
 use crate::wait_state_check::WaitStateCheck;
 use run::{Action, Checked, Run};
+use tidemill_engine::EngineConfig;
 
 const CANCELLATION_INTERVAL: usize = 5;
 
@@ -47,8 +48,6 @@ trait Disturbance: Default {
 struct Runs<'g> {
     undisturbed: Run<'g>,
     disturbed: Run<'g>,
-    /// Whether the runs may rightly differ from now on.
-    is_over: bool,
     wait_states: WaitStateCheck,
     comparison_count: usize,
     disturbance_count: usize,
@@ -57,23 +56,38 @@ struct Runs<'g> {
 }
 
 impl<'g> Runs<'g> {
-    fn new(graph: &'g Graph, partition_count: u32, commands_in_batch: [usize; 2]) -> Result<Self, String> {
-        let mut runs = Self::without_definitions(graph, partition_count, commands_in_batch);
+    fn new(
+        graph: &'g Graph,
+        partition_count: u32,
+        commands_in_batch: [usize; 2],
+        assumed_commands: u64,
+    ) -> Result<Self, String> {
+        let mut runs = Self::without_definitions(graph, partition_count, commands_in_batch, assumed_commands);
         runs.undisturbed.deploy(false)?;
         runs.disturbed.deploy(false)?;
         runs.disturbed.home().keeps_records = true;
         Ok(runs)
     }
 
-    fn without_definitions(graph: &'g Graph, partition_count: u32, commands_in_batch: [usize; 2]) -> Self {
-        Self::of(commands_in_batch.map(|count| Run::new(graph, partition_count, count)))
+    fn without_definitions(
+        graph: &'g Graph,
+        partition_count: u32,
+        commands_in_batch: [usize; 2],
+        assumed_commands: u64,
+    ) -> Self {
+        Self::of(commands_in_batch.map(|max_commands_in_batch| {
+            Run::configured(graph, partition_count, |config| EngineConfig {
+                max_commands_in_batch,
+                assumed_commands,
+                ..config
+            })
+        }))
     }
 
     fn of([undisturbed, disturbed]: [Run<'g>; 2]) -> Self {
         Self {
             undisturbed,
             disturbed,
-            is_over: false,
             wait_states: WaitStateCheck::default(),
             comparison_count: 0,
             disturbance_count: 0,
@@ -133,9 +147,6 @@ impl<'g> Runs<'g> {
     }
 
     fn perform(&mut self, disturbance: &mut impl Disturbance, action: &Action) -> Checked {
-        if self.is_over {
-            return Ok(());
-        }
         self.history.push(format!("{action:?}"));
         disturbance.perform(self, action)
     }
@@ -143,7 +154,7 @@ impl<'g> Runs<'g> {
     /// Advances the time from one due date to the next.
     fn wait(&mut self, disturbance: &mut impl Disturbance, duration_ms: i64) -> Checked {
         let end_ms = self.undisturbed.home().now_ms + duration_ms;
-        while self.undisturbed.home().now_ms < end_ms && !self.is_over {
+        while self.undisturbed.home().now_ms < end_ms {
             let due_dates = self.undisturbed.observer.work.values().filter_map(|work| work.due_ms);
             let next_ms = due_dates.fold(end_ms, i64::min);
             if next_ms <= self.undisturbed.home().now_ms {
@@ -157,9 +168,6 @@ impl<'g> Runs<'g> {
     fn follow<D: Disturbance>(&mut self, disturbance: &mut D, steps: &[Step]) -> Checked {
         let mut is_created = false;
         for step in steps {
-            if self.is_over {
-                break;
-            }
             if let Step::Disturb { pick, delay } = *step {
                 disturbance.disturb(self, pick, delay)?;
                 continue;
@@ -181,9 +189,7 @@ impl<'g> Runs<'g> {
                 self.perform(disturbance, &action)?;
             }
         }
-        if !self.is_over {
-            disturbance.finish(self)?;
-        }
+        disturbance.finish(self)?;
         self.disturbed.partitions().iter().for_each(Harness::check_replay);
         Ok(())
     }
@@ -191,23 +197,23 @@ impl<'g> Runs<'g> {
 
 /// Runs the seeds with one kind of disturbance.
 fn check<D: Disturbance>(name: &str, regressions: &[u64], default_count: u64) {
-    let [cases, comparisons, disturbances] =
-        check_seeds(D::PROFILES, regressions, default_count, |case| {
-            let (graph, mut disturbance) = (Graph::new(&case.process), D::default());
-            let mut runs = disturbance.prepare(&graph, case)?;
-            let followed = runs.follow(&mut disturbance, &case.steps);
-            // As in Zeebe, a non-interrupting event sub-process catches its own escalations, and thus starts itself forever.
-            let may_restart = |node: &Node| {
-                node.kind == Kind::Start
-                    && !node.interrupts
-                    && matches!(node.trigger, Some(Trigger::Escalation(_)))
-            };
-            if runs.undisturbed.is_endless && (runs.undisturbed.throws_signals || graph.0.iter().any(may_restart)) {
-                return Ok([0; 3]);
-            }
-            followed.map_err(|problem| format!("{problem}\nafter\n  {}", runs.history.join("\n  ")))?;
-            Ok([1, runs.comparison_count, runs.disturbance_count])
-        });
+    let [cases, comparisons, disturbances] = check_seeds(D::PROFILES, regressions, default_count, |case| {
+        let (graph, mut disturbance) = (Graph::new(&case.process), D::default());
+        let mut runs = disturbance.prepare(&graph, case)?;
+        let followed = runs.follow(&mut disturbance, &case.steps);
+        // As in Zeebe, a non-interrupting event sub-process catches its own escalations, and thus starts itself forever.
+        let may_restart = |node: &Node| {
+            node.kind == Kind::Start
+                && !node.interrupts
+                && matches!(node.trigger, Some(Trigger::Escalation(_)))
+        };
+        if runs.undisturbed.is_endless && (runs.undisturbed.throws_signals || graph.0.iter().any(may_restart))
+        {
+            return Ok([0; 3]);
+        }
+        followed.map_err(|problem| format!("{problem}\nafter\n  {}", runs.history.join("\n  ")))?;
+        Ok([1, runs.comparison_count, runs.disturbance_count])
+    });
     println!("{cases} processes, {comparisons} compared steps, {disturbances} {name}");
     assert!(cases < 20 || disturbances > cases, "too few {name} to show anything");
 }

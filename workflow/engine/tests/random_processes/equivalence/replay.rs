@@ -29,6 +29,7 @@ impl Disturbance for Replayed {
             graph,
             case.partition_count,
             [EngineConfig::single().max_commands_in_batch; 2],
+            0,
         );
         runs.undisturbed.deploy(false).map(|()| runs)
     }

@@ -67,11 +67,11 @@ pub struct Run<'g> {
 }
 
 impl<'g> Run<'g> {
-    pub fn new(graph: &'g Graph, partition_count: u32, commands_in_batch: usize) -> Self {
-        Self::configured(graph, partition_count, |config| EngineConfig { max_commands_in_batch: commands_in_batch, ..config })
-    }
-
-    pub fn configured(graph: &'g Graph, partition_count: u32, change: impl Fn(EngineConfig) -> EngineConfig) -> Self {
+    pub fn configured(
+        graph: &'g Graph,
+        partition_count: u32,
+        change: impl Fn(EngineConfig) -> EngineConfig,
+    ) -> Self {
         let mut cluster = Cluster::configured(partition_count, 1, change);
         cluster.partitions.iter_mut().for_each(|partition| partition.keeps_records = false);
         Self {
@@ -81,8 +81,8 @@ impl<'g> Run<'g> {
             definitions: Vec::new(),
             broken: None,
             is_endless: false,
-throws_signals: false,
-delivered_count: 0,
+            throws_signals: false,
+            delivered_count: 0,
             expressions: Xml::breakable(graph).expressions(),
         }
     }
@@ -152,6 +152,13 @@ delivered_count: 0,
     /// Processes a command on the first partition, without its leftover commands.
     pub fn command(&mut self, value_type: &str, intent: &str, key: i64, value: &Value) -> Checked {
         self.home().command_only(value_type, intent, key, value);
+        self.observer.update(&self.cluster.partitions[0])
+    }
+
+    /// The same, but also processes the steps that the command has to wait for.
+    pub fn request(&mut self, value_type: &str, intent: &str, key: i64, value: &Value) -> Checked {
+        self.home().command_only(value_type, intent, key, value);
+        self.home().finish_request();
         self.observer.update(&self.cluster.partitions[0])
     }
 

@@ -11,7 +11,7 @@ struct Spilling;
 
 impl Disturbance for Spilling {
     fn prepare<'g>(&mut self, graph: &'g Graph, case: &Case) -> Result<Runs<'g>, String> {
-        let mut runs = Runs::new(graph, 1, [case.commands_in_batch; 2])?;
+        let mut runs = Runs::new(graph, 1, [case.commands_in_batch; 2], 0)?;
         runs.disturbed.home().cold_file = Some(ColdFile::default());
         Ok(runs)
     }

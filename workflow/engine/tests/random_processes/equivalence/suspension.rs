@@ -4,6 +4,7 @@
 //! run resumes before the action. [`Suspension::must_end_before`] has the reasons.
 
 use serde_json::json;
+use tidemill_engine::limits::EXPENSIVE_COMMANDS;
 
 use super::super::case::Case;
 use super::super::graph::Graph;
@@ -55,7 +56,7 @@ fn suspend(run: &mut Run<'_>, keys: (i64, i64)) -> Result<Option<Suspension>, St
     if is_ending(run, keys.1) {
         return Ok(None);
     }
-    run.command("PROCESS_INSTANCE", "SUSPEND", keys.1, &json!({}))?;
+    run.request("PROCESS_INSTANCE", "SUSPEND", keys.1, &json!({}))?;
     run.expect_accepted("the suspension")?;
     Ok(Some(Suspension { keys, is_behind: false, lacks_timer: false, delays_others: false }))
 }
@@ -104,8 +105,9 @@ impl Suspension {
                 Action::Publish { is_buffered: true, .. } => elements.iter().any(|(key, it)| {
                     *key != self.keys.1 && elements.get(&self.keys.1).is_some_and(|own| own.id == it.id)
                 }),
-                // These would be lost.
-                Action::Publish { .. } | Action::Broadcast(_) | Action::Create => true,
+                // These are kept only for the events that the instance is already waiting for.
+                Action::Publish { .. } | Action::Broadcast(_) => self.is_behind,
+                Action::Create => true,
             }
     }
 
@@ -115,9 +117,6 @@ impl Suspension {
         match action {
             Action::Command { path, .. } => {
                 disturbed.find(path).is_some_and(|(_, owner)| elements[&owner].instance == self.keys.1)
-            }
-            Action::Publish { is_buffered: false, .. } | Action::Broadcast(_) => {
-                elements.values().all(|it| it.instance == self.keys.1)
             }
             _ => false,
         }
@@ -171,10 +170,10 @@ impl Suspensions {
 }
 
 impl Disturbance for Suspensions {
-    /// The commands of a batch overtake older leftover commands, so the order of concurrent tokens depends on where batches
-    /// end. They therefore end after each command or not at all.
+    /// Only batches of one command reveal which events occur while tokens move. Only an expensive instance can be suspended
+    /// between its steps.
     fn prepare<'g>(&mut self, graph: &'g Graph, case: &Case) -> Result<Runs<'g>, String> {
-        Runs::new(graph, case.partition_count, [1, if case.commands_in_batch < 100 { 1 } else { 10_000 }])
+        Runs::new(graph, case.partition_count, [1, case.commands_in_batch], EXPENSIVE_COMMANDS)
     }
 
     fn disturb(&mut self, runs: &mut Runs<'_>, pick: u64, delay: u64) -> Checked {
@@ -195,13 +194,6 @@ impl Disturbance for Suspensions {
         let is_contested = is_contested(&runs.undisturbed, action) || is_contested(&runs.disturbed, action);
         runs.undisturbed.perform(action)?;
         let happenings = std::mem::take(&mut runs.undisturbed.observer.happenings);
-        // Only the undisturbed run's batches of one command reveal races, and larger ones may decide them differently.
-        if runs.disturbed.home().config.max_commands_in_batch > 1
-            && happenings.iter().any(|(_, it)| *it == Happening::Race)
-        {
-            runs.is_over = true;
-            return Ok(());
-        }
         if let Some(suspension) = self
             .current
             .as_ref()

@@ -9,6 +9,7 @@ use std::sync::Arc;
 impl Builder<'_> {
     pub(super) fn event_definition(&mut self, definition: NodeId, index: ElementIndex) {
         let model = self.model;
+        model.mark_read(definition);
         let event_type = match model.kind(definition) {
             "timerEventDefinition" => EventType::Timer,
             "messageEventDefinition" => EventType::Message,

@@ -98,6 +98,7 @@ impl Builder<'_> {
         }
         budget::allocate(PROCESS_ELEMENT_BYTES);
         self.elements.push(element);
+        model.mark_read(node);
         self.by_node.entry(node).or_insert(index);
         Ok(index)
     }

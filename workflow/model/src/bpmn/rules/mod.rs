@@ -18,6 +18,8 @@ mod start_events;
 mod throw_events;
 mod unsupported;
 
+pub(super) use unsupported::is_known_extension;
+
 use super::Model;
 use crate::limits::{DEPLOYMENT_WARNINGS_MAX, VIOLATIONS_MAX};
 use crate::violation::Violation;

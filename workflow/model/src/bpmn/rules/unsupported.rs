@@ -52,6 +52,11 @@ const KNOWN: &[(&str, &[&str])] = &[
     ("versionTag", &["value"]),
 ];
 
+/// Whether this is the name of a `zeebe:` element.
+pub(in crate::bpmn) fn is_known_extension(name: &str) -> bool {
+    KNOWN.iter().any(|(known, _)| *known == name)
+}
+
 const ONLY_IN_JOB_INPUTS: &str =
     "is supported only in the input mappings of an element with a task definition";
 

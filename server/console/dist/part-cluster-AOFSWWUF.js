@@ -1,1 +1,0 @@
-import{a,b,c}from"./part-chunk-MIBEEWMX.js";import"./part-chunk-S2I6PDQN.js";import"./part-chunk-4NFISVPM.js";import"./part-chunk-IYLBT4YT.js";import"./part-chunk-EKSGQAZJ.js";export{c as Cluster,b as Moment,a as leaderless};

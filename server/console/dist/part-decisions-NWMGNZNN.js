@@ -1,1 +1,0 @@
-import{a,b}from"./part-chunk-UG2QBYLX.js";import"./part-chunk-QM65D4O4.js";import"./part-chunk-QZ65PWLW.js";import"./part-chunk-I2WBEEC6.js";import"./part-chunk-S2I6PDQN.js";import"./part-chunk-4NFISVPM.js";import"./part-chunk-IYLBT4YT.js";import"./part-chunk-EKSGQAZJ.js";export{b as Decisions,a as Evaluations};

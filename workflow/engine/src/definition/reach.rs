@@ -1,0 +1,98 @@
+//! What an instance of a process can do, including the processes that it calls. An unknown answer is "yes".
+
+use tidemill_model::graph::Binding;
+use tidemill_model::{Element, ElementIndex, ElementType, Process};
+
+use super::{Definition, Definitions};
+use crate::state::State;
+
+/// The number of versions of called processes that one question examines.
+const VERSIONS_MAX: usize = 256;
+
+/// The elements through which an instance interacts with others.
+#[derive(Debug)]
+pub struct Reach {
+    throws_signals: bool,
+    /// The signal events that a running instance can wait for.
+    signal_events: Box<[ElementIndex]>,
+    calls: Box<[ElementIndex]>,
+}
+
+impl Reach {
+    pub(super) fn new(process: &Process) -> Self {
+        let all = |is_wanted: &dyn Fn(&Element) -> bool| {
+            process.elements.iter().filter(|it| is_wanted(it)).map(|it| it.index).collect()
+        };
+        let throws = |it: &Element| {
+            matches!(it.element_type, ElementType::IntermediateThrowEvent | ElementType::EndEvent)
+        };
+        let starts =
+            |it: &Element| it.element_type == ElementType::StartEvent && it.scope == ElementIndex::PROCESS;
+        Self {
+            throws_signals: process.elements.iter().any(|it| it.signal.is_some() && throws(it)),
+            signal_events: all(&|it| it.signal.is_some() && !throws(it) && !starts(it)),
+            calls: all(&|it| it.called_element.is_some()),
+        }
+    }
+}
+
+/// Something that a running instance may do.
+#[derive(Clone, Copy, Debug)]
+pub enum Ability<'a> {
+    /// Throw any signal.
+    ThrowSignal,
+    /// Wait for the signal with this name, or for any signal.
+    CatchSignal(Option<&'a str>),
+    /// Wait for the message with this name, or keep it from starting an instance.
+    TakeMessage(&'a str),
+    /// Create or cancel a job of this type.
+    HaveJob(&'a str),
+}
+
+impl Definition {
+    fn has(&self, ability: Ability<'_>) -> bool {
+        match ability {
+            Ability::ThrowSignal => self.reach.throws_signals,
+            Ability::CatchSignal(name) => self.reach.signal_events.iter().any(|event| {
+                let own = self.program(*event).signal.as_ref().and_then(|name| name.static_text());
+                own.zip(name).is_none_or(|(own, name)| own == name)
+            }),
+            Ability::TakeMessage(name) => self.may_take(false, name),
+            Ability::HaveJob(job_type) => self.may_have_jobs(job_type),
+        }
+    }
+}
+
+impl Definitions {
+    /// Whether an instance of a definition, or an instance that it calls, may do something.
+    pub fn may(&mut self, state: &State, definition_key: i64, ability: Ability<'_>) -> bool {
+        let (mut called_keys, mut version_count) = (Vec::new(), 0);
+        for at in 0_usize.. {
+            let Some(&key) = at.checked_sub(1).map_or(Some(&definition_key), |at| called_keys.get(at)) else {
+                break;
+            };
+            let Some(definition) = self.get(state, key) else { continue };
+            if definition.has(ability) {
+                return true;
+            }
+            for call in
+                definition.reach.calls.iter().filter_map(|at| definition.element(*at).called_element.as_ref())
+            {
+                let Some(id) = call.process_id.static_value() else { return true };
+                let Some(latest) = state.latest_process(id) else { continue };
+                version_count += latest.version as usize;
+                if version_count > VERSIONS_MAX {
+                    return true;
+                }
+                for key in (1..=latest.version).filter_map(|version| state.process_version(id, version)) {
+                    let is_bound =
+                        key == latest.process_definition_key || !matches!(call.binding, Binding::Latest);
+                    if (is_bound || state.running.contains(&key)) && !called_keys.contains(&key) {
+                        called_keys.push(key);
+                    }
+                }
+            }
+        }
+        false
+    }
+}

@@ -1,0 +1,215 @@
+//! Holds the inputs that `order.rs` blocks, and processes them later.
+
+use tidemill_record::frame::{FrameKind, RefusalFrame};
+use tidemill_record::value::{ProcessMessageSubscriptionValue, Value};
+use tidemill_record::{TimerIntent, ValueType};
+
+use super::Engine;
+use super::order::Input;
+use super::preemption::Abandons;
+use crate::backlog::{DueTimer, Held, Origin, Rank, Task, TimerOwner, root_of};
+use crate::command::{Command, Processed};
+use crate::effects::Effects;
+use crate::limits::{LATE_TIMER_MS, RELATED_ELEMENTS_MAX};
+use crate::log::Log;
+use crate::state::texts_hash;
+
+/// The gRPC status code.
+const RESOURCE_EXHAUSTED: i32 = 8;
+const BUSY: &str =
+    "the request has to wait for a process instance that is still running earlier steps; try again";
+
+/// Refuses a request that cannot be held any longer. Other partitions repeat their commands by themselves.
+fn refuse(request_id: i64, effects: &mut Effects) {
+    if request_id >= 0 {
+        let refusal = RefusalFrame {
+            request_id,
+            code: RESOURCE_EXHAUSTED,
+            message: BUSY,
+            transient: true,
+            moved_to: 0,
+        };
+        effects.frame(FrameKind::Refusal, &refusal);
+    }
+}
+
+/// Inputs keep their order if they are for one instance, have one correlation key or signal name, or are distributed.
+fn lane_of(input: Input<'_>, command: &Command<'_>, ticket: u64) -> i64 {
+    let named = |name: &str| texts_hash(&[command.value_type.name(), name]) as i64 | i64::MIN;
+    match input {
+        Input::Instance(root) => root,
+        _ if command.request_id < 0 => named(""),
+        Input::Message(message) if !message.correlation_key.is_empty() => named(message.correlation_key),
+        Input::Signal(name) => named(name),
+        _ => -ticket.cast_signed(),
+    }
+}
+
+impl Engine {
+    /// Holds or refuses a new command if it has to wait. `now_ms` is the time of the entry.
+    #[inline]
+    pub(super) fn holds(&mut self, command: &Command<'_>, now_ms: i64, effects: &mut Effects) -> bool {
+        (!self.is_at_rest() || self.has_late_timers(now_ms)) && self.hold_if_blocked(command, now_ms, effects)
+    }
+
+    #[inline]
+    fn has_late_timers(&self, now_ms: i64) -> bool {
+        let timers = &self.state.due_timers;
+        !timers.is_empty()
+            && timers.first().is_some_and(|(due_ms, _)| due_ms <= now_ms - LATE_TIMER_MS)
+            && !self.is_memory_exhausted()
+    }
+
+    fn hold_if_blocked(&mut self, command: &Command<'_>, now_ms: i64, effects: &mut Effects) -> bool {
+        let Some(input) = self.input_of(command) else { return false };
+        let ticket = self.origin.ticket;
+        let lane = lane_of(input, command, ticket);
+        let is_blocked = self.backlog.held.first(lane).is_some()
+            || self.hold_late_timers(input, command, now_ms).is_some()
+            || self.blocker(input, Rank::of_input(ticket)).is_some();
+        if is_blocked && !self.backlog.hold_command(lane, command, ticket, self.wall_clock_ms) {
+            refuse(command.request_id, effects);
+        }
+        is_blocked
+    }
+
+    /// While the sweeps are behind, an input must not overtake an earlier deadline of its element. Moves the late timers of that
+    /// instance into its lane, and returns the lane.
+    fn hold_late_timers(&mut self, input: Input<'_>, command: &Command<'_>, arrived_ms: i64) -> Option<Task> {
+        if !self.has_late_timers(arrived_ms) {
+            return None;
+        }
+        let (state, mut end_ms) = (&*self.state, arrived_ms - LATE_TIMER_MS);
+        let targets = match (input, command.value_type) {
+            (Input::Message(message), _) => self.receivers_of(message),
+            (_, ValueType::Job) => vec![state.job_place(command.key)?.1.element_instance_key],
+            (_, ValueType::UserTask) => vec![state.user_task(command.key)?.element_instance_key],
+            (_, ValueType::ProcessMessageSubscription) => {
+                let message = ProcessMessageSubscriptionValue::take(command.value).ok()?;
+                end_ms = end_ms.min(message.published_at);
+                vec![message.element_instance_key]
+            }
+            _ => return None,
+        };
+        let late = |owner| state.scheduled_timers(owner).filter(move |(due_ms, _)| *due_ms <= end_ms);
+        let target =
+            targets.into_iter().find(|target| state.ancestry(*target).flat_map(late).next().is_some())?;
+        let root = root_of(state, state.element(target)?.process_instance_key);
+        if self.backlog.held.first(root).is_none() {
+            let owners = state.ancestry(target).chain(state.subtree(root).take(RELATED_ELEMENTS_MAX));
+            for timer in owners.flat_map(late).collect::<std::collections::BTreeSet<DueTimer>>() {
+                self.backlog.hold_timer(root, timer, self.origin.ticket, false);
+            }
+        }
+        Some(Task::Lane(root))
+    }
+
+    /// Describes a root process instance if its due timer has to be held.
+    pub(super) fn blocked_timer_owner(&mut self, root: i64, is_throttled: bool) -> Option<TimerOwner> {
+        let is_blocked = is_throttled
+            || self.backlog.held.first(root).is_some()
+            || self.blocker(Input::Timer(root), Rank::of_input(u64::MAX)).is_some();
+        is_blocked.then(|| TimerOwner { root, is_throttled, uses_signals: self.uses_signals(root) })
+    }
+
+    /// Processes the first input of a lane, unless it is still blocked.
+    pub(super) fn run_held(&mut self, lane: i64, log: &mut Log<'_, '_>, effects: &mut Effects) -> Processed {
+        let input = self.backlog.held.first(lane).expect("a scheduled lane has an input");
+        let blocker = match input {
+            Held::Command(id) => self.run_held_command(id, log, effects),
+            Held::Timer { timer, ticket, .. } => self.run_held_timer(lane, timer, ticket, log, effects),
+        };
+        self.mark_dead_ends(log, effects);
+        let processed = self.end_entry(log);
+        match blocker {
+            Some(blocker) => self.backlog.turns.block(Task::Lane(lane), blocker),
+            None => self.backlog.release(lane, input),
+        }
+        processed
+    }
+
+    fn run_held_command(&mut self, id: u64, log: &mut Log<'_, '_>, effects: &mut Effects) -> Option<Task> {
+        let held = self.backlog.held.command(id).clone();
+        let command = held.command();
+        self.origin.ticket = held.ticket;
+        if let Some(input) = self.input_of(&command) {
+            let mut blocker = self.blocker(input, Rank::of_input(held.ticket));
+            match (input, blocker) {
+                (Input::Message(_), None) => {
+                    blocker =
+                        self.hold_late_timers(input, &command, self.state.shown_time().at(held.arrived_ms));
+                }
+                (Input::Signal(_), Some(Task::Queue(root)))
+                    if self.backlog.queue(root).is_some_and(|it| it.is_expensive()) =>
+                {
+                    self.backlog.set_stalled(id, true);
+                }
+                (_, None) if held.is_stalled => {
+                    self.backlog.set_stalled(id, false);
+                    return self.run_held_command(id, log, effects);
+                }
+                _ => {}
+            }
+            if blocker.is_some() {
+                return blocker;
+            }
+        }
+        // Job activations evaluate nothing, and are large by design.
+        if command.request_id >= 0 && command.value_type != ValueType::JobBatch {
+            self.preemption.abandons = Abandons::Batch;
+        }
+        self.run_input(&command, log, effects);
+        None
+    }
+
+    fn run_held_timer(
+        &mut self,
+        root: i64,
+        timer @ (due_ms, key): DueTimer,
+        ticket: u64,
+        log: &mut Log<'_, '_>,
+        effects: &mut Effects,
+    ) -> Option<Task> {
+        if !self.state.due_timers.contains(&timer) {
+            return None;
+        }
+        if due_ms > log.timestamp {
+            // The controlled clock was set back.
+            self.backlog.held.note_timer(timer);
+            return None;
+        }
+        let blocker = self.blocker(Input::Timer(root), Rank::of_input(ticket));
+        if blocker.is_none() {
+            self.origin = Origin { ticket, is_due: true, hop_count: 0 };
+            let (position, value) = (log.next_position, self.state.timer(key).expect("a due timer exists"));
+            let written = log.command(key, ValueType::Timer, TimerIntent::Trigger, &value);
+            if !self.run_due_command(written, position, log, effects) {
+                self.add_pending(position, log.bytes(written));
+            }
+        }
+        blocker
+    }
+
+    /// Refuses the commands that have waited too long, before their clients time out.
+    pub(super) fn refuse_timed_out(&mut self, effects: &mut Effects) {
+        while let Some(request_id) = self.backlog.release_timed_out(self.wall_clock_ms) {
+            refuse(request_id, effects);
+        }
+    }
+
+    /// Removes all held inputs, because this replica stops processing. Returns the IDs of the requests, which can be repeated.
+    pub fn take_held_requests(&mut self) -> Vec<i64> {
+        self.backlog.release_timers();
+        std::iter::from_fn(|| self.backlog.release_timed_out(i64::MAX)).collect()
+    }
+
+    /// Whether a request is held. The time is linear in the number of held commands.
+    pub fn holds_request(&self, request_id: i64) -> bool {
+        self.backlog.held.has_request(request_id)
+    }
+
+    /// The number of due timers that wait for their instances.
+    pub fn held_timer_count(&self) -> usize {
+        self.backlog.held.timer_count()
+    }
+}

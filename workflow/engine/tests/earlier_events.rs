@@ -1,0 +1,123 @@
+//! Of several events that are ready, the one that occurred first wins.
+
+use serde_json::json;
+
+use crate::common::bpmn::{boundary, flow, node};
+use crate::common::cluster::Cluster;
+use crate::common::harness::{Harness, START_MS};
+use crate::common::paths::{element, file, message, path, signal, task, timer};
+
+const HOUR_MS: i64 = 3_600_000;
+/// Ten seconds after the start of the clock.
+const DEADLINE: &str = "2023-11-14T22:13:30Z";
+
+fn catch(id: &str, definition: &str) -> String {
+    element("intermediateCatchEvent", &format!("on_{id}"), "", definition)
+        + &task(id, "")
+        + &path(&format!("on_{id} {id}"))
+}
+
+/// The token arrives through a job or a timer, after these events. The messages are on any partitions, and commands get lost.
+fn winners(events: [&str; 3]) -> impl Iterator<Item = Vec<String>> {
+    (0..36).map(move |case: u64| {
+        let ids = ["yes", "no", "late"];
+        let outgoing: String =
+            ids.iter().map(|id| format!("<bpmn:outgoing>race_on_{id}</bpmn:outgoing>")).collect();
+        let slow = if case % 2 == 0 {
+            task("slow", "")
+        } else {
+            element("intermediateCatchEvent", "slow", "", &timer("Duration", "PT20S"))
+        };
+        let parts = [
+            slow + &node("eventBasedGateway", "race", "", &outgoing) + &path("start slow race"),
+            catch("yes", &message("yes", "=yes"))
+                + &catch("no", &message("no", "=no"))
+                + &catch("late", &timer("Date", DEADLINE)),
+            ids.map(|id| flow("race", &format!("on_{id}"), "")).concat(),
+        ];
+        let mut cluster = Cluster::new(3, 1 + case);
+        cluster.partitions[0].deploy_bytes(&[file("p", &parts)]);
+        cluster.deliver();
+        let keys = json!({"yes": (case / 2 % 3).to_string(), "no": (case / 6 % 3).to_string()});
+        cluster.partitions[0].create("p", keys.clone());
+        for event in events {
+            if let Some(key) = keys[event].as_str() {
+                cluster.of_correlation_key(key).publish(event, key, HOUR_MS, json!({}));
+            }
+            cluster.wait(if event == "late" { 11 } else { 1 });
+        }
+        cluster.lost_percent = case / 18 * 30;
+        cluster.partitions[0].complete_jobs("slow");
+        cluster.wait(300);
+        cluster.check_replay();
+        assert!(cluster.partitions[0].engine.state().deferrals.is_empty());
+        cluster.partitions[0].open_jobs()
+    })
+}
+
+#[test]
+fn buffered_messages_and_overdue_timers_keep_their_order() {
+    for events in [["yes", "no", "late"], ["no", "yes", "late"], ["no", "late", "yes"], ["late", "yes", "no"]]
+    {
+        for (case, jobs) in winners(events).enumerate() {
+            assert_eq!(jobs, [events[0]], "{events:?}, case {case}");
+        }
+    }
+}
+
+#[test]
+fn a_suspended_instance_keeps_its_messages_and_signals() {
+    for key in ["0", "1"] {
+        let events = boundary("note", "wait", false, &message("note", "=id"), "noted")
+            + &boundary("ping", "wait", false, &signal("ping"), "pinged");
+        let mut cluster = Cluster::new(2, 1);
+        cluster.partitions[0].deploy_bytes(&[file(
+            "p",
+            &[["wait", "noted", "pinged"].map(|id| task(id, "")).concat(), events, path("start wait")],
+        )]);
+        let instance = cluster.partitions[0].create("p", json!({"id": key}));
+        cluster.partitions[0].suspend(instance);
+        for ttl_ms in [0, 1_000] {
+            cluster.deliver();
+            cluster.of_correlation_key(key).publish("note", key, ttl_ms, json!({}));
+            cluster.partitions[1].command("SIGNAL", "BROADCAST", -1, &json!({"signalName": "ping"}));
+        }
+        cluster.wait(5);
+        let entry_count = cluster.partitions[0].log.len();
+        cluster.wait(100);
+        assert_eq!(
+            (cluster.partitions[0].log.len(), cluster.partitions[0].open_jobs().len()),
+            (entry_count, 1)
+        );
+        cluster.partitions[0].resume(instance);
+        cluster.wait(30);
+        assert_eq!(cluster.partitions[0].open_jobs(), ["noted", "noted", "pinged", "pinged", "wait"]);
+        cluster.check_replay();
+    }
+}
+
+#[test]
+fn a_resumed_caller_waits_for_the_earlier_events_of_its_called_instance() {
+    for (paid_after_hours, expected) in [(1, "paid"), (3, "late")] {
+        let call = element("callActivity", "collect", r#"<zeebe:calledElement processId="called"/>"#, "");
+        let deadline = boundary("deadline", "collect", true, &timer("Duration", "PT2H"), "late");
+        let mut harness = Harness::deployed(&[
+            file("p", &[call, deadline, task("paid", ""), task("late", ""), path("start collect paid")]),
+            file(
+                "called",
+                &[
+                    element("intermediateCatchEvent", "payment", "", &message("paid", "=1")),
+                    path("start payment"),
+                ],
+            ),
+        ]);
+        let keys = [harness.create("p", json!({})), harness.instance_of("called")];
+        keys.iter().for_each(|key| _ = harness.suspend(*key));
+        harness.wait(paid_after_hours * HOUR_MS);
+        harness.publish("paid", "1", 0, json!({}));
+        harness.wait(START_MS + 4 * HOUR_MS - harness.now_ms);
+        keys.iter().for_each(|key| _ = harness.resume(*key));
+        assert_eq!(harness.open_jobs(), [expected]);
+        assert!(harness.engine.state().deferrals.is_empty());
+    }
+}

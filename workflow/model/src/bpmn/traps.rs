@@ -1,0 +1,243 @@
+//! Warns of models that are valid, but probably do not do what their author expects. The [`Violation::kind`] of such a warning
+//! is the name of its rule.
+
+use crate::graph::{Element, ElementIndex, ElementType, Process};
+use crate::violation::Violation;
+
+/// A part of the model has no effect.
+pub const IGNORED: &str = "ignored";
+/// Two conditions of an exclusive gateway can be true at once.
+pub const OVERLAPPING_CONDITIONS: &str = "overlapping-conditions";
+/// A called process can return outdated copies of variables.
+pub const OVERWRITTEN_VARIABLES: &str = "overwritten-variables";
+/// A completion condition may rely on Camunda's count of sequential items.
+pub const ITEM_COUNT: &str = "item-count";
+
+/// The number of inputs that are tried for the conditions of one resource.
+const ATTEMPTS_MAX: usize = 4_096;
+
+/// Whether an element, or a scope around it, opts out of a rule.
+pub fn is_ignored(process: &Process, element: &Element, rule: &str) -> bool {
+    let lists =
+        process.scopes(element.index).chain([element]).filter_map(|it| it.own_property("ignoreFindings"));
+    lists.flat_map(|list| list.split(',')).any(|name| name.trim() == rule)
+}
+
+pub(super) fn warning(
+    process: &Process,
+    element: &Element,
+    rule: &str,
+    message: String,
+) -> Option<Violation> {
+    (!is_ignored(process, element, rule)).then(|| Violation::new(&*element.id, rule, message))
+}
+
+pub(super) fn find<'p>(processes: impl Iterator<Item = &'p Process>) -> Vec<Violation> {
+    let (mut found, mut attempts_left) = (Vec::new(), ATTEMPTS_MAX);
+    for process in processes {
+        let is_concurrent = std::cell::LazyCell::new(|| concurrent_elements(process));
+        for element in &process.elements {
+            let mut warn = |rule, message| found.extend(warning(process, element, rule, message));
+            if let Some(message) = overlap(process, element, &mut attempts_left) {
+                warn(OVERLAPPING_CONDITIONS, message);
+            }
+            if returns_copies(element) && is_concurrent[element.index.index()] {
+                let message = "The called process returns a copy of every variable, which overwrites the changes that concurrent \
+                    elements have made meanwhile. Add output mappings, or turn off the propagation of all variables";
+                warn(OVERWRITTEN_VARIABLES, message.to_owned());
+            }
+            if counts_started_items(process, element) {
+                let message = "'numberOfInstances' is the number of all items, whereas Camunda counts only the started items of a \
+                    sequential activity. For that number, use 'loopCounter'";
+                warn(ITEM_COUNT, message.to_owned());
+            }
+        }
+    }
+    found
+}
+
+fn overlap(process: &Process, gateway: &Element, attempts_left: &mut usize) -> Option<String> {
+    if gateway.element_type != ElementType::ExclusiveGateway {
+        return None;
+    }
+    let flows = gateway.outgoing.iter().filter(|flow| gateway.default_flow != Some(**flow));
+    let conditions: Vec<_> = flows
+        .filter_map(|flow| {
+            Some((*flow, process.flow(*flow).condition.as_ref()?.property().ok()?.as_expression()?))
+        })
+        .collect();
+    let pairs = conditions
+        .iter()
+        .enumerate()
+        .flat_map(|(at, later)| conditions[..at].iter().map(move |earlier| (earlier, later)));
+    pairs.take(*attempts_left).find_map(|((first, earlier), (second, later))| {
+        let example = earlier.overlap_with(later, attempts_left).filter(|_| process.flow(*first).target != process.flow(*second).target)?;
+        let example = if example.is_empty() { example } else { format!(" for {example}") };
+        let [first, second] = [first, second].map(|flow| &process.element(*flow).id);
+        Some(format!(
+            "The conditions of '{first}' and '{second}' are both true{example}. The gateway takes the true flow that comes last \
+             in the file. Make the conditions exclude each other"
+        ))
+    })
+}
+
+fn returns_copies(element: &Element) -> bool {
+    element.outputs.is_empty()
+        && element
+            .called_element
+            .as_ref()
+            .is_some_and(|it| it.propagate_all_child_variables && it.propagate_all_parent_variables)
+}
+
+/// Whether an item of a sequential activity compares `numberOfInstances` with something other than its results or its progress.
+fn counts_started_items(process: &Process, item: &Element) -> bool {
+    let Some(model) = process.element(item.scope).multi_instance.as_ref().filter(|model| model.sequential)
+    else {
+        return false;
+    };
+    let names = || model.completion_condition.iter().flat_map(|condition| condition.variable_names());
+    let is_progress = |name| {
+        matches!(name, "numberOfCompletedInstances" | "loopCounter")
+            || model.output_collection.as_deref() == Some(name)
+    };
+    names().any(|name| name == "numberOfInstances") && !names().any(is_progress)
+}
+
+/// For each element, whether another token of its process instance can run while it is active. Forks and joins are assumed to be
+/// properly nested.
+fn concurrent_elements(process: &Process) -> Vec<bool> {
+    let mut fork_depths: Vec<Option<u32>> = vec![None; process.elements.len()];
+    let is_entry = |it: &&Element| it.incoming.is_empty() && it.attached_to.is_none() && it.link.is_none();
+    let mut open: Vec<(ElementIndex, u32)> =
+        process.elements.iter().filter(is_entry).map(|it| (it.index, 0)).collect();
+    while let Some((index, depth)) = open.pop() {
+        if fork_depths[index.index()].is_some() {
+            continue;
+        }
+        fork_depths[index.index()] = Some(depth);
+        let element = process.element(index);
+        let kind = element.element_type;
+        let joins = matches!(kind, ElementType::ParallelGateway | ElementType::InclusiveGateway)
+            && element.incoming.len() > 1;
+        let forks = !matches!(kind, ElementType::ExclusiveGateway | ElementType::EventBasedGateway)
+            && element.outgoing.len() > 1;
+        let after = depth.saturating_sub(u32::from(joins)) + u32::from(forks);
+        open.extend(
+            element
+                .boundary_events
+                .iter()
+                .map(|event| (*event, depth + u32::from(!process.element(*event).interrupting))),
+        );
+        open.extend(
+            element
+                .outgoing
+                .iter()
+                .map(|flow| process.flow(*flow).target)
+                .chain(element.link_target)
+                .map(|next| (next, after)),
+        );
+    }
+    let mut is_concurrent = Vec::with_capacity(process.elements.len());
+    for (element, depth) in process.elements.iter().zip(fork_depths) {
+        let own = depth > Some(0)
+            || element.ad_hoc.is_some()
+            || element.multi_instance.as_ref().is_some_and(|model| !model.sequential)
+            || element
+                .subscriptions
+                .iter()
+                .chain(&element.catchers)
+                .any(|event| !process.element(*event).interrupting);
+        is_concurrent.push(own || is_concurrent.get(element.scope.index()) == Some(&true));
+    }
+    is_concurrent
+}
+
+#[cfg(test)]
+mod tests {
+    /// The warnings for a process whose start event leads to `a`, as `rule element: message`.
+    fn warnings(content: &str) -> Vec<String> {
+        let text = format!(
+            r#"<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:z="http://camunda.org/schema/zeebe/1.0"
+               id="d" targetNamespace="t"><process id="p" isExecutable="true"><startEvent id="s"/><endEvent id="x"/><endEvent id="y"/>
+               {}{content}</process></definitions>"#,
+            flow("s", "a", "")
+        );
+        let found = crate::read_bpmn("p.bpmn", text.as_bytes()).unwrap().warnings;
+        found.iter().map(|it| format!("{} {}: {}", it.kind, it.element, it.message)).collect()
+    }
+
+    fn flow(from: &str, to: &str, condition: &str) -> String {
+        let inside = Some(condition)
+            .filter(|it| !it.is_empty())
+            .map(|it| format!("<conditionExpression><![CDATA[={it}]]></conditionExpression>"));
+        format!(
+            r#"<sequenceFlow id="{from}{to}" sourceRef="{from}" targetRef="{to}">{}</sequenceFlow>"#,
+            inside.unwrap_or_default()
+        )
+    }
+
+    #[track_caller]
+    fn expect(content: &str, part: &str) {
+        let found = warnings(content);
+        assert!(
+            found.len() == usize::from(!part.is_empty()) && found.iter().all(|it| it.contains(part)),
+            "{content}: {found:?}"
+        );
+    }
+
+    #[test]
+    fn overlapping_conditions_are_reported_with_an_example() {
+        for (first, second, example) in [
+            ("amount > 10000", "amount > 1000", "for amount = 10001."),
+            ("order.total <= -5", "order.total >= -5", "for order.total = -5."),
+            (r#"tier in ("gold", "silver")"#, r#"tier != "gold""#, r#"for tier = "silver"."#),
+            ("vip", "amount > 9", "for amount = 10, vip = true."),
+            ("a >= b", "a <= b", "for a = 0, b = 0."),
+            ("amount > 1000", "amount <= 1000", ""),
+            ("approved", "not(approved)", ""),
+            ("approved", "rejected", ""),
+            ("some i in 1..100000000 satisfies i = 0", "true", ""),
+        ] {
+            expect(
+                &format!(r#"<exclusiveGateway id="a"/>{}{}"#, flow("a", "x", first), flow("a", "y", second)),
+                example,
+            );
+        }
+    }
+
+    #[test]
+    fn a_call_that_returns_all_variables_is_reported_only_beside_other_tokens() {
+        let call = |more| {
+            format!(
+                r#"<callActivity id="c"><extensionElements><z:calledElement processId="q" {more}/></extensionElements></callActivity>"#
+            )
+        };
+        let fork = r#"<parallelGateway id="a"/><task id="t"/><parallelGateway id="j"/>"#.to_owned()
+            + &flow("a", "t", "")
+            + &flow("t", "j", "");
+        let beside = fork.clone() + &flow("a", "c", "") + &flow("c", "j", "");
+        expect(&(call("") + &beside), "overwritten-variables c");
+        expect(&(call(r#"propagateAllChildVariables="false""#) + &beside), "");
+        expect(&(call("") + &fork + &flow("a", "j", "") + &flow("j", "c", "")), "");
+    }
+
+    #[test]
+    fn parts_without_an_effect_are_reported() {
+        let extended =
+            |inside| format!(r#"<task id="a"><extensionElements>{inside}</extensionElements></task>"#);
+        let output = r#"<z:ioMapping><z:output source="=1" target="v"/></z:ioMapping>"#;
+        expect(&extended(output), "output mappings");
+        expect(&extended(r#"<z:assignmentDefinition assignee="a"/>"#), "'z:assignmentDefinition' is ignored");
+        expect(
+            r#"<task id="a"><standardLoopCharacteristics/></task>"#,
+            "'standardLoopCharacteristics' is ignored",
+        );
+        expect(r#"<task id="a" startQuantity="2"/>"#, "'startQuantity' is ignored");
+        expect(r#"<task id="a" startQuantity="1"><documentation>text</documentation></task>"#, "");
+        expect(&(extended("") + &flow("a", "x", "approved")), "ignored ax: The condition");
+        let accepted = format!(
+            r#"{output}<z:properties><z:property name="io.tidemill:ignoreFindings" value="ignored"/></z:properties>"#
+        );
+        expect(&extended(&accepted), "");
+    }
+}

@@ -1,0 +1,153 @@
+//! Reports the parts of a model that have no effect: XML that the builder has not read, and properties that the type of their
+//! element does not use.
+
+use super::{Model, rules, traps};
+use crate::graph::{Element, ElementType, EventType, Process};
+use crate::violation::Violation;
+use crate::xml::{Namespace, NodeId};
+
+/// XML elements that only describe a model, or that are read after the graph is built.
+const DESCRIPTIVE: [&str; 25] = [
+    "agentDefinition",
+    "association",
+    "auditing",
+    "categoryValueRef",
+    "dataInput",
+    "dataInputAssociation",
+    "dataObject",
+    "dataObjectReference",
+    "dataOutput",
+    "dataOutputAssociation",
+    "dataStoreReference",
+    "documentation",
+    "eventDefinitionRef",
+    "group",
+    "incoming",
+    "inputSet",
+    "ioSpecification",
+    "laneSet",
+    "monitoring",
+    "outgoing",
+    "outputSet",
+    "properties",
+    "property",
+    "textAnnotation",
+    "userTaskForm",
+];
+
+/// BPMN attributes that change the execution, with the values that the engine assumes unless it reads them.
+const ASSUMED: [(&str, &str); 8] = [
+    ("behavior", "All"),
+    ("completionQuantity", "1"),
+    ("eventGatewayType", "Exclusive"),
+    ("instantiate", "false"),
+    ("ordering", "Parallel"),
+    ("parallelMultiple", "false"),
+    ("startQuantity", "1"),
+    ("waitForCompletion", "true"),
+];
+
+/// The unread XML of the executable processes, in document order.
+pub(super) fn in_document(model: &Model<'_>) -> impl Iterator<Item = Violation> {
+    let processes = model
+        .bpmn(model.root(), "process")
+        .filter(|node| model.attribute(*node, "isExecutable") == Some("true"));
+    let mut open: Vec<NodeId> = processes.collect();
+    open.reverse();
+    std::iter::from_fn(move || {
+        while let Some(id) = open.pop() {
+            let node = model.node(id);
+            let is_known = node.namespace == Namespace::Bpmn
+                || node.namespace == Namespace::Zeebe && rules::is_known_extension(&node.name);
+            if !is_known || DESCRIPTIVE.contains(&&*node.name) {
+                continue;
+            }
+            if !node.is_read.get() && &*node.name != "extensionElements" {
+                return Some(model.violation(id, format!("The element '{}' is ignored", node.written)));
+            }
+            open.extend(node.children.iter().rev());
+            let mut unread =
+                node.attributes.iter().filter(|it| it.namespace == Namespace::None && !it.is_read.get());
+            let differs = |name: &str, value: &str| {
+                ASSUMED.iter().any(|assumed| assumed.0 == name && assumed.1 != value)
+            };
+            if let Some(attribute) = unread.find(|it| differs(&it.name, &it.value)) {
+                return Some(
+                    model.violation(id, format!("The attribute '{}' is ignored", attribute.written)),
+                );
+            }
+        }
+        None
+    })
+}
+
+/// The properties in a graph that the engine does not use.
+pub(super) fn in_process(process: &Process) -> impl Iterator<Item = Violation> {
+    let found = process
+        .elements
+        .iter()
+        .flat_map(|element| unused_properties(process, element).map(move |text| (element, text)));
+    found
+        .filter_map(|(element, message)| traps::warning(process, element, traps::IGNORED, message.to_owned()))
+}
+
+fn unused_properties(process: &Process, element: &Element) -> impl Iterator<Item = &'static str> + use<> {
+    use ElementType::*;
+    let (kind, event) = (element.element_type, element.event_type);
+    let throws = |wanted| event == wanted && matches!(kind, IntermediateThrowEvent | EndEvent);
+    let may_have_job =
+        matches!(kind, ServiceTask | SendTask | ScriptTask | BusinessRuleTask | AdHocSubProcess)
+            || throws(EventType::Message);
+    let is_activity =
+        may_have_job || matches!(kind, UserTask | ReceiveTask | CallActivity | SubProcess | EventSubProcess);
+    let has_inputs = is_activity
+        || throws(EventType::Signal)
+        || kind == IntermediateCatchEvent && !element.behind_event_based_gateway;
+    let has_outputs = is_activity
+        || matches!(kind, StartEvent | IntermediateCatchEvent | IntermediateThrowEvent)
+        || kind == BoundaryEvent && event != EventType::Compensation
+        || kind == EndEvent && !matches!(event, EventType::Terminate | EventType::Error);
+    let chooses = |element: &Element| matches!(element.element_type, ExclusiveGateway | InclusiveGateway);
+    let source = element
+        .flow
+        .as_ref()
+        .filter(|flow| flow.condition.is_some())
+        .map(|flow| process.element(flow.source));
+    let parts = [
+        (!element.inputs.is_empty() && !has_inputs, "The input mappings of this element are ignored"),
+        (!element.outputs.is_empty() && !has_outputs, "The output mappings of this element are ignored"),
+        (
+            element.task_definition.is_some() && !may_have_job,
+            "The task definition of this element is ignored",
+        ),
+        (
+            element.script.is_some() && kind != ScriptTask,
+            "The script is ignored, because this is not a script task",
+        ),
+        (
+            element.called_element.is_some() && kind != CallActivity,
+            "The called process is ignored, because this is not a call activity",
+        ),
+        (
+            element.called_decision.is_some() && kind != BusinessRuleTask,
+            "The called decision is ignored, because this is not a business rule task",
+        ),
+        (
+            element.user_task.is_some() && !matches!(kind, UserTask | StartEvent),
+            "The form of this element is ignored",
+        ),
+        (
+            source.is_some_and(|source| !chooses(source)),
+            "The condition is ignored, and the flow is always taken. Only exclusive and inclusive gateways evaluate conditions",
+        ),
+        (
+            source.is_some_and(|source| chooses(source) && source.default_flow == Some(element.index)),
+            "The condition of a default flow is ignored",
+        ),
+        (
+            element.default_flow.is_some() && element.outgoing.len() > 1 && !chooses(element),
+            "The default flow is always taken, like all others. Only exclusive and inclusive gateways choose flows",
+        ),
+    ];
+    parts.into_iter().filter_map(|(is_unused, message)| is_unused.then_some(message))
+}
