@@ -80,7 +80,8 @@ def cancellations():
         for _ in range(10):
             keys.append(retry(MEMORY_FULL, create))
             eventually("its incident", lambda: broker.request("GET", "/query/incidents").text.count("--memory") == len(keys))
-        eventually("spilled rows", lambda: broker.metric("tidemill_cold_bytes") > BUDGET_MIB << 20)
+        # Each instance is paused at an eighth of the budget, and a part of them stays in memory.
+        eventually("spilled rows", lambda: broker.metric("tidemill_cold_bytes") > (BUDGET_MIB << 20) // 2)
         before = expect_peak_within_budget(broker)
 
         with ThreadPoolExecutor(len(keys)) as threads:

@@ -11,9 +11,9 @@ import json
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.broker.modeler_extensions import definitions
 from tests.harness import Broker, Suite, eventually, expect_refused, retry, same
 from tests.harness.errors import BACKPRESSURE
+from tests.harness.models import definitions
 from tests.harness.rpc import Client, protocol
 from tests.released.running import flows, task
 

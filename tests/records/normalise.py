@@ -80,6 +80,9 @@ class Normaliser:
             return [self.value(name, v, now) for v in value]
         if name in TIME_FIELDS and isinstance(value, int) and value > 10**11:
             return self.time(value, now)
+        if name == "occurredAt":
+            # Its distance from the record depends on the speed of the client.
+            return "T"
         if name == "resource" and isinstance(value, str):
             return "sha256:" + hashlib.sha256(value.encode()).hexdigest()[:16]
         if is_key(value):

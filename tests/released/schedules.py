@@ -8,9 +8,9 @@ import tarfile
 from datetime import datetime
 from pathlib import Path
 
-from tests.broker.modeler_extensions import definitions
 from tests.broker.sizes import DECLARATIONS, bookings, catch, items, signal
 from tests.harness import Broker, Suite, same
+from tests.harness.models import definitions
 from tests.released.make import force_snapshots
 from tests.released.released import HERE, unpack
 from tests.released.running import FLAGS, complete, flows, task, timer

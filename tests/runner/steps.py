@@ -265,7 +265,7 @@ def compatibility() -> Iterator[Step]:
     timed = SHARED / "findings" / "multi_instance_quadratic.py"
     yield shared("findings/fixed", "findings/run.py", *sorted(set(timed.parent.glob("*.py")) - {timed}))
     yield shared("findings/engine", "findings/run.py", timed.parent / "engine")
-    yield slow(replace(shared("findings/outcomes", "findings/run.py", timed.parent / "outcomes"), is_exclusive=True))
+    yield replace(shared("findings/outcomes", "findings/run.py", timed.parent / "outcomes"), tier=RELEASE, is_exclusive=True)
     yield shared("findings/install", "findings/run.py", timed.parent / "install")
     yield shared("findings/access", "findings/run.py", timed.parent / "access")
     yield replace(shared("findings/console", "findings/run.py", timed.parent / "console"), needs=["chromium"])

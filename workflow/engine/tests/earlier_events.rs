@@ -23,7 +23,7 @@ fn winners(events: [&str; 3]) -> impl Iterator<Item = Vec<String>> {
         let ids = ["yes", "no", "late"];
         let outgoing: String =
             ids.iter().map(|id| format!("<bpmn:outgoing>race_on_{id}</bpmn:outgoing>")).collect();
-        let slow = if case % 2 == 0 {
+        let slow = if case.is_multiple_of(2) {
             task("slow", "")
         } else {
             element("intermediateCatchEvent", "slow", "", &timer("Duration", "PT20S"))

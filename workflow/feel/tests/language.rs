@@ -241,7 +241,8 @@ fn results_encode() {
         ("@\"2020-01-01T10:00:00@Europe/Berlin\"", b"\xd9\x252020-01-01T10:00+01:00[Europe/Berlin]"),
         ("@\"PT36H0.5S\"", b"\xa9PT36H0.5S"),
         ("{f: function(x) x, a: [function(x) x]}", b"\x81\xa1a\x91\xc0"),
-        ("18446744073709551617", b"\x01"),
+        ("18446744073709551615", b"\xcf\xff\xff\xff\xff\xff\xff\xff\xff"),
+        ("18446744073709551617", b"\xcb\x43\xf0\0\0\0\0\0\0"),
         ("order", b"\x82\xa5price\x0a\xa9net price\x08"),
     ] {
         let expression = Expression::parse(source).expect("it parses");

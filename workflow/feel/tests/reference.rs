@@ -73,13 +73,13 @@ fn one_time_in_two_zones_is_neither_earlier_nor_equal() {
 }
 
 #[test]
-fn quotients_of_durations_are_32_bit_integers() {
+fn quotients_of_durations_are_integers_and_do_not_wrap() {
     check(&[
         ("@\"PT90M\" / @\"PT1H\"", "1"),
         ("@\"PT1H\" / @\"P1D\"", "0"),
         ("@\"P1Y\" / @\"P5M\"", "2"),
         ("@\"P10D\" / 4", "P2DT12H"),
-        ("@\"P60D\" / 2", "-P19DT17H2M48S"),
+        ("@\"P60D\" / 2", "P30D"),
     ]);
 }
 

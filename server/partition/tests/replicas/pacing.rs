@@ -2,8 +2,8 @@
 
 use tidemill_journal::LogHold;
 use tidemill_record::frame::encoded;
-use tidemill_record::value::{JobBatchValue, ProcessInstanceCreationValue};
-use tidemill_record::{JobBatchIntent, ProcessInstanceCreationIntent, ValueType};
+use tidemill_record::value::{JobBatchValue, JobValue, ProcessInstanceCreationValue};
+use tidemill_record::{JobBatchIntent, JobIntent, ProcessInstanceCreationIntent, ValueType};
 
 use super::fairness::refusal_codes;
 use super::loops::{self, GATEWAY, measure, world};
@@ -199,7 +199,7 @@ fn a_long_instance_is_throttled_earlier_while_a_sink_lags() {
 }
 
 #[test]
-fn a_timer_beyond_the_share_still_interrupts_its_task_at_once() {
+fn a_timer_beyond_the_share_still_wins_against_a_later_completion() {
     let mut world = world(
         r#"<subProcess id="second" xmlns:z="http://camunda.org/schema/zeebe/1.0">
       <incoming>on</incoming><outgoing>back</outgoing>
@@ -214,16 +214,18 @@ fn a_timer_beyond_the_share_still_interrupts_its_task_at_once() {
       </extensionElements></userTask></subProcess>"#,
     );
     run_for(&mut world, 10_000);
-    let sample = |world: &World| {
-        let engine = world.replicas[0].partition.as_ref().expect("it runs").engine();
-        let job_count =
-            (1..10_000).filter(|counter| engine.state().job((1 << 51) | counter).is_some()).count();
-        (job_count, engine.has_pending())
+    let jobs = |world: &World| -> Vec<i64> {
+        let state = world.replicas[0].partition.as_ref().expect("it runs").engine().state();
+        (1..10_000).map(|counter| (1 << 51) | counter).filter(|key| state.job(*key).is_some()).collect()
     };
-    assert_eq!(sample(&world), (600, false));
+    assert_eq!(jobs(&world).len(), 600);
     world.now_ns += 3_600_000_000_000;
     while world.replicas[0].partition.as_ref().expect("it runs").engine().next_due_ms().is_some() {
         run_for(&mut world, 1);
     }
-    assert_eq!(sample(&world), (0, true));
+    let (job, request) = (jobs(&world).pop().expect("its timer is throttled"), world.next_request());
+    let value = encoded(&JobValue::default());
+    assert!(world.command(0, ValueType::Job, JobIntent::Complete.into(), job, &value, request));
+    run_for(&mut world, 2_000);
+    assert!(world.clients.rejected.contains(&request) && jobs(&world).is_empty());
 }

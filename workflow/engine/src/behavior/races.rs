@@ -1,8 +1,8 @@
 //! Lets the earlier event win when a token arrives at several events that have already occurred.
 //!
-//! Buffered messages come from different partitions, in any order. If a message or a timer may have an earlier rival, its instance
-//! catches up like a resumed one ([`super::resumption`]). Rivals are the events of the same element instance, of the scopes
-//! around it, and of the first elements inside it.
+//! Buffered messages come from different partitions, in any order. If a message or a timer may have an earlier rival, its
+//! instance catches up like a resumed one ([`super::resumption`]). Rivals are the events of the same element instance, of the
+//! scopes around it, and of the first elements inside it.
 
 use tidemill_base::level::Level;
 use tidemill_record::ValueType;

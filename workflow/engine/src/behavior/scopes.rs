@@ -28,7 +28,8 @@ fn request_terminations(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>,
 
 /// Like [`terminate_children`], but the current command or its continuation writes a command for each child.
 pub fn terminate_each_child(context: &mut Context<'_, '_, '_>, scope: &Instance<'_>) -> bool {
-    let count = context.state.element(scope.key).expect("the caller checked that the scope exists").child_count;
+    let count =
+        context.state.element(scope.key).expect("the caller checked that the scope exists").child_count;
     if count as usize > context.config.work.terminations_per_command {
         request_terminations(context, scope, scope.key);
         return true;

@@ -92,6 +92,7 @@ impl Normaliser {
             Value::Number(number) => match number.as_i64() {
                 // The due date of a timer is normalized with the timer, see above.
                 Some(_) if name == "dueDate" => value.clone(),
+                Some(_) if name == "occurredAt" => "T".into(),
                 Some(time) if TIME_FIELDS.contains(&name) && time > 100_000_000_000 => self.time(time, now),
                 Some(key) if is_key(key) => self.key(key).into(),
                 _ => value.clone(),

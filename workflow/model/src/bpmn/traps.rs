@@ -47,8 +47,8 @@ pub(super) fn find<'p>(processes: impl Iterator<Item = &'p Process>) -> Vec<Viol
                 warn(OVERWRITTEN_VARIABLES, message.to_owned());
             }
             if counts_started_items(process, element) {
-                let message = "'numberOfInstances' is the number of all items, whereas Camunda counts only the started items of a \
-                    sequential activity. For that number, use 'loopCounter'";
+                let message = "'numberOfInstances' is the number of all items, whereas Camunda counts only the \
+                    started items of a sequential activity. For that number, use 'loopCounter'";
                 warn(ITEM_COUNT, message.to_owned());
             }
         }
@@ -71,7 +71,8 @@ fn overlap(process: &Process, gateway: &Element, attempts_left: &mut usize) -> O
         .enumerate()
         .flat_map(|(at, later)| conditions[..at].iter().map(move |earlier| (earlier, later)));
     pairs.take(*attempts_left).find_map(|((first, earlier), (second, later))| {
-        let example = earlier.overlap_with(later, attempts_left).filter(|_| process.flow(*first).target != process.flow(*second).target)?;
+        let has_other_target = process.flow(*first).target != process.flow(*second).target;
+        let example = earlier.overlap_with(later, attempts_left).filter(|_| has_other_target)?;
         let example = if example.is_empty() { example } else { format!(" for {example}") };
         let [first, second] = [first, second].map(|flow| &process.element(*flow).id);
         Some(format!(
@@ -158,7 +159,8 @@ mod tests {
     fn warnings(content: &str) -> Vec<String> {
         let text = format!(
             r#"<definitions xmlns="http://www.omg.org/spec/BPMN/20100524/MODEL" xmlns:z="http://camunda.org/schema/zeebe/1.0"
-               id="d" targetNamespace="t"><process id="p" isExecutable="true"><startEvent id="s"/><endEvent id="x"/><endEvent id="y"/>
+               id="d" targetNamespace="t"><process id="p" isExecutable="true">
+               <startEvent id="s"/><endEvent id="x"/><endEvent id="y"/>
                {}{content}</process></definitions>"#,
             flow("s", "a", "")
         );
@@ -209,7 +211,8 @@ mod tests {
     fn a_call_that_returns_all_variables_is_reported_only_beside_other_tokens() {
         let call = |more| {
             format!(
-                r#"<callActivity id="c"><extensionElements><z:calledElement processId="q" {more}/></extensionElements></callActivity>"#
+                r#"<callActivity id="c"><extensionElements><z:calledElement processId="q" {more}/>
+                   </extensionElements></callActivity>"#
             )
         };
         let fork = r#"<parallelGateway id="a"/><task id="t"/><parallelGateway id="j"/>"#.to_owned()

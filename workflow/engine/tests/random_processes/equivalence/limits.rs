@@ -1,7 +1,8 @@
 //! Internal limits change nothing.
 //!
 //! One run has no limits, and finishes each request before the next. The other has limits of 1, 2 and 3, and gets each request
-//! soon after the response to the previous one, between its batches. It is also preempted, spills its rows, and changes its leader.
+//! soon after the response to the previous one, between its batches. It is also preempted, spills its rows, and changes
+//! its leader.
 
 use serde_json::json;
 use tidemill_engine::{EngineConfig, WorkLimits};
