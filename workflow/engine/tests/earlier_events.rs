@@ -97,6 +97,29 @@ fn a_suspended_instance_keeps_its_messages_and_signals() {
 }
 
 #[test]
+fn messages_that_expired_during_a_suspension_precede_a_later_deadline() {
+    for key in ["0", "1"] {
+        let events = boundary("note", "wait", false, &message("note", "=id"), "noted")
+            + &boundary("deadline", "wait", true, &timer("Duration", "PT30S"), "late");
+        let tasks = ["wait", "noted", "late"].map(|id| task(id, "")).concat();
+        let mut cluster = Cluster::new(2, 1);
+        cluster.partitions[0].deploy_bytes(&[file("p", &[tasks, events, path("start wait")])]);
+        let instance = cluster.partitions[0].create("p", json!({"id": key}));
+        cluster.partitions[0].suspend(instance);
+        // The last message is after the deadline.
+        for seconds in [1, 1, 1, 60] {
+            cluster.wait(seconds);
+            cluster.of_correlation_key(key).publish("note", key, 1_000, json!({}));
+        }
+        cluster.wait(60);
+        cluster.partitions[0].resume(instance);
+        cluster.wait(30);
+        assert_eq!(cluster.partitions[0].open_jobs(), ["late", "noted", "noted", "noted"], "key {key}");
+        cluster.check_replay();
+    }
+}
+
+#[test]
 fn a_resumed_caller_waits_for_the_earlier_events_of_its_called_instance() {
     for (paid_after_hours, expected) in [(1, "paid"), (3, "late")] {
         let call = element("callActivity", "collect", r#"<zeebe:calledElement processId="called"/>"#, "");

@@ -102,12 +102,12 @@ pub fn correlating(
     message_key: i64,
 ) {
     let message = context.state.message(message_key).expect("the caller checked that the message exists");
-    // A local instance reads the time from the message.
-    let is_local = partitions::is_local_subscription(
-        context,
-        partition_of_key(subscription.process_instance_key) as i32,
-    );
-    let is_timed = (subscription.is_ordered || !is_local && context.level >= Level::RELEASE_0_5)
+    // A local instance reads the time from the message, but one that is behind also gets expired messages, which this removes.
+    let instance = subscription.process_instance_key;
+    let needs_time = !partitions::is_local_subscription(context, partition_of_key(instance) as i32)
+        || context.state.is_suspended(instance)
+        || context.state.is_catching_up(instance);
+    let is_timed = (subscription.is_ordered || needs_time && context.level >= Level::RELEASE_0_5)
         && message.time_to_live >= 0;
     let value = MessageSubscriptionValue {
         message_key,
