@@ -117,13 +117,15 @@ impl Consequences {
             );
             found.warn(Warning::JoinBlocked, &join.id, message);
         }
-        for (join, flow) in blocked_joins::surplus_tokens(state, subject.target, touched.iter().copied()) {
+        let surplus = blocked_joins::surplus_tokens(state, subject.target, touched.iter().copied());
+        for tokens in surplus.chunk_by(|(a, _), (b, _)| a.index == b.index) {
+            let join = tokens[0].0;
+            let flows: BTreeSet<&str> = tokens.iter().map(|(_, flow)| &*flow.id).collect();
             let message = format!(
-                "A token already waits at the gateway '{}', so the gateway would not wait for the next one from '{}'. \
-                 Terminate '{}' to remove the waiting token.",
+                "Tokens already wait at the gateway '{}', so it would not wait for the next ones on the same flows. \
+                 Terminate '{}' to remove them.",
                 join.id,
-                subject.target.element(subject.target.process.flow(flow.index).source).id,
-                flow.id
+                Vec::from_iter(flows).join("' and '")
             );
             // The gateways of earlier releases do not know this type.
             let warning = if subject.level >= Level::RELEASE_0_5 {
