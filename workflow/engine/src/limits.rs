@@ -55,20 +55,20 @@ pub const FOLLOW_UP_BYTES_WITHOUT_MEMORY: usize = 32 << 10;
 pub const EXPENSIVE_COMMANDS: u64 = 6_400;
 /// An instance with a long queue is throttled only after this many commands, because many tokens share them.
 pub const LONG_QUEUE_THROTTLED_COMMANDS: u64 = 10 * EXPENSIVE_COMMANDS;
-/// Inputs overtake the steps of an expensive instance once one of its scopes has repeated a step this often, ...
+/// Inputs overtake the steps of an expensive instance once one of its scopes has repeated a step this often.
 pub const LOOPING_REPETITIONS: u32 = 100;
-/// ... or its work has passed from one instance to another this often, ...
+/// Work counts as a loop once it has passed from one instance to another this often.
 pub const LOOPING_HOPS: u32 = 64;
-/// ... or it has processed this many commands, in case a loop is not recognized.
+/// An instance counts as looping after this many commands, even if no loop was detected.
 pub const LOOPING_COMMANDS: u64 = 5_000_000;
 /// After this many repetitions, the tokens of an expensive instance no longer advance in lockstep. Otherwise, many short loops
 /// would look like one that never ends.
 pub const DEPTH_FIRST_REPETITIONS: u32 = 3;
 /// The total size of the commands that wait for the steps of instances, bytes. Further ones are refused.
 pub const HELD_BYTES_MAX: usize = 32 << 20;
-/// The size that such a command counts with besides its value, bytes.
+/// The accounted overhead of a held command, bytes.
 pub const HELD_COMMAND_BYTES: usize = 512;
-/// The time after which such a command is refused, ms. It is below the gateway's request timeout.
+/// The time after which a held command is refused, ms. It is below the gateway's request timeout.
 pub const HELD_MS_MAX: i64 = 10_000;
 /// A message with this time to live does not wait for an expensive instance, which will find it in the buffer, ms.
 pub const BUFFERED_MESSAGE_MS_MIN: i64 = 600_000;

@@ -28,7 +28,7 @@ pub const BROADCAST: i64 = -3;
 /// Stands for the commands that a new leader has not indexed yet.
 pub const UNINDEXED: i64 = -4;
 
-/// What a batch has done.
+/// The resource usage of a batch.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Usage {
     /// Its work, in commands.
@@ -94,7 +94,7 @@ impl Backlog {
         self.queues.get(&root)
     }
 
-    /// The same, unless inputs overtake it.
+    /// The queue of a root process instance, if inputs have to wait for it.
     pub fn running_queue(&self, root: i64) -> Option<&Queue> {
         self.queue(root).filter(|queue| !queue.is_open())
     }

@@ -18,17 +18,17 @@ use crate::state::Relation;
 /// The subscriptions that a level of the walk visits. The numbers are in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Selection {
-    /// Those in a scope, with everything below them.
+    /// The subscriptions in a scope, including nested scopes.
     InScope = 0,
-    /// The same, if they belong to the activity that the throw event names.
+    /// Like `InScope`, but only for the activity that the throw event names.
     Named = 1,
-    /// Those of the named activity in the completed inner flows of an ad-hoc sub-process.
+    /// The subscriptions of the named activity in the completed inner flows of an ad-hoc sub-process.
     NamedInFlows = 2,
-    /// That of such a flow, which ends with those in it, unless other activities can still be compensated.
+    /// The subscription of an inner flow, if all subscriptions inside the flow are triggered.
     EmptiedFlow = 3,
-    /// Those that a throw event has triggered.
+    /// The subscriptions that a throw event has triggered.
     Thrown = 4,
-    /// All of the process instance.
+    /// All subscriptions of the process instance.
     All = 5,
 }
 

@@ -43,13 +43,13 @@ fn never_due() -> Failure {
 }
 
 impl Occurrence {
-    /// That of a stored timer.
+    /// The occurrence that a stored timer waits for.
     pub fn of(timer: &TimerValue<'_>) -> Self {
         let TimerValue { due_date, repetitions, anchor, interval_hash, .. } = *timer;
         Self { due_date, repetitions, anchor, interval_hash }
     }
 
-    /// The first one of a timer that is created now.
+    /// The first occurrence of a timer that is created now.
     ///
     /// # Errors
     /// The due date is out of range.
@@ -69,7 +69,7 @@ impl Occurrence {
         })
     }
 
-    /// The one that follows this one and is not in the past. `cycle` is the current result of the event's expression, and
+    /// The following occurrence that is not in the past. `cycle` is the current result of the event's expression, and
     /// provides the repetitions.
     ///
     /// # Errors

@@ -85,8 +85,8 @@ fn timer_text(definition: &Definition, start: ElementIndex) -> &Arc<str> {
     definition.element(start).timer.as_ref().expect("a timer event has a timer").text.source()
 }
 
-/// The next occurrence of each timer start event by its text; `None` if it has had its last one. Failed cycles are left out,
-/// and so are dates that an expression computes anew.
+/// The next occurrence of each timer start event by its text, or `None` if no occurrence remains. Omits failed cycles and
+/// dates that an expression recomputes.
 fn schedules_of(
     context: &mut Context<'_, '_, '_>,
     key: i64,

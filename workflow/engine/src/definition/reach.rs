@@ -1,4 +1,4 @@
-//! What an instance of a process can do, including the processes that it calls. An unknown answer is "yes".
+//! Conservative static analysis of the signals, messages and jobs that a process and its called processes may use.
 
 use tidemill_model::graph::Binding;
 use tidemill_model::{Element, ElementIndex, ElementType, Process};

@@ -1,8 +1,8 @@
 //! The rule for the order of steps and inputs: **an input waits until the earlier steps that could change its result are done.**
 //!
 //! All inputs ask [`Engine::blocker`]: commands of clients and of other partitions, timers, items of batch operations, and
-//! thrown signals. Apart from the steps of its own instance, an input waits only for work with a lower [`Rank`], so nothing
-//! waits forever. `docs/internals/engine.md` lists the cases.
+//! thrown signals. Apart from the steps of its own instance, an input waits only for work with a lower [`Rank`], which prevents
+//! deadlocks. `docs/internals/engine.md` lists the cases.
 
 use tidemill_record::value::{
     JobBatchValue, MessageCorrelationValue, MessageValue, ProcessInstanceCreationValue, SignalValue, Value,

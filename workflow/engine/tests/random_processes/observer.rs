@@ -38,7 +38,7 @@ pub struct Work {
     pub due_ms: Option<i64>,
     /// The message of an incident.
     pub message: String,
-    /// Distinguishes it from earlier work of its owner with the same label.
+    /// Distinguishes work items that have the same owner and label.
     pub serial: String,
     /// The position of the command that created it.
     source_position: i64,

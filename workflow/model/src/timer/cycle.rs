@@ -56,7 +56,7 @@ impl Cycle {
         Some(Self { repetitions, schedule: Schedule::Interval { start, interval } })
     }
 
-    /// The same cycle with another start, in the time zone of its own start or else in `zone`. `None` if that is out of range.
+    /// Returns a copy that starts at `epoch_ms`, or `None` if that is out of range. `zone` applies if the cycle has no start.
     pub fn anchored_at(&self, epoch_ms: i64, zone: Zone) -> Option<Self> {
         let Schedule::Interval { start, interval } = self.schedule else { return Some(self.clone()) };
         let start = ZonedDateTime::from_instant(

@@ -155,7 +155,7 @@ impl<'g> Run<'g> {
         self.observer.update(&self.cluster.partitions[0])
     }
 
-    /// The same, but also processes the steps that the command has to wait for.
+    /// Sends a command, and processes the steps that it has to wait for.
     pub fn request(&mut self, value_type: &str, intent: &str, key: i64, value: &Value) -> Checked {
         self.home().command_only(value_type, intent, key, value);
         self.home().finish_request();
