@@ -77,11 +77,11 @@ def cancellations():
         def create():
             return client.create("fan", items=list(range(5000)), text="x" * 500_000)
 
-        for _ in range(10):
+        for _ in range(16):
             keys.append(retry(MEMORY_FULL, create))
             eventually("its incident", lambda: broker.request("GET", "/query/incidents").text.count("--memory") == len(keys))
         # Each instance is paused at an eighth of the budget, and a part of them stays in memory.
-        eventually("spilled rows", lambda: broker.metric("tidemill_cold_bytes") > (BUDGET_MIB << 20) // 2)
+        eventually("spilled rows", lambda: broker.metric("tidemill_cold_bytes") > BUDGET_MIB << 20)
         before = expect_peak_within_budget(broker)
 
         with ThreadPoolExecutor(len(keys)) as threads:

@@ -131,6 +131,19 @@ def timers(run):
     run.jobs("late", 0)
 
 
+def deadlines(run):
+    """The payments of all called instances are earlier than the deadline of their caller, which reaches them after both."""
+    run.client.deploy_text("q.bpmn", definitions("q", '<receiveTask id="e" messageRef="paid"/>', after=DECLARATIONS))
+    called = '<extensionElements><zeebe:calledElement processId="q" propagateAllChildVariables="false"/></extensionElements>'
+    overdue = '<timerEventDefinition><timeDate>=now() - duration("PT1H")</timeDate></timerEventDefinition>'
+    run.deploy(f'<callActivity id="e">{called}{items()}</callActivity>', task("done"), flows("e", "done"), boundary("e", overdue, "late"))
+    run.for_each(lambda i: run.client.publish("paid", str(i), 24 * HOUR_MS), range(1, run.size + 1))
+    run.broker.post("/actuator/clock/add", {"offsetMilli": 3 * HOUR_MS})
+    run.client.create("p", size=run.size)
+    run.jobs("done", 1)
+    run.jobs("late", 0)
+
+
 def conditions(run):
     """The even items complete by themselves, and are the quorum."""
     quorum = "<completionCondition>=numberOfCompletedInstances >= numberOfInstances / 2</completionCondition>"
@@ -167,7 +180,8 @@ def compensation(run):
 
 
 def measure(scenario, size):
-    with Broker(partitions=None, flags=["--controlled-clock"] if scenario is timers else []) as broker, Client(broker.grpc) as client:
+    flags = ["--controlled-clock"] if scenario in (timers, deadlines) else []
+    with Broker(partitions=None, flags=flags) as broker, Client(broker.grpc) as client:
         before = broker.cpu_seconds()
         scenario(Run(broker, client, size))
         same(broker.search("incidents"), [])
@@ -179,7 +193,7 @@ if __name__ == "__main__":
     parser.add_argument("--sizes", default="10,1000,4000")
     parser.add_argument("words", nargs="*")
     options = parser.parse_args()
-    for scenario in (signals, messages, timers, conditions, cancellation, compensation):
+    for scenario in (signals, messages, timers, deadlines, conditions, cancellation, compensation):
         for size in options.sizes.split(",") if scenario.__name__ in (options.words or [scenario.__name__]) else []:
             suite.one(f"{scenario.__name__} with {size}", measure, scenario, int(size))
     sys.exit(suite.tally())

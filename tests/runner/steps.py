@@ -326,6 +326,7 @@ def simulations() -> Iterator[Step]:
     for name, tests, last, count in (
         ("processes", "random_processes::agreement", 20_000, 4),
         ("limits", "equivalence::limits", 20_000, 4),
+        ("earlier-events", "earlier_events_model", 4_000, 2),
         ("suspensions", "equivalence::suspension", 4_000, 2),
         ("migrations", "equivalence::migration", 4_000, 2),
         ("incidents", "equivalence::incidents", 4_000, 2),

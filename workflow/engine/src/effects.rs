@@ -93,6 +93,15 @@ impl Effects {
         self.last.push(sent);
     }
 
+    /// Withdraws the latest command of [`Self::send_after_others`] if `take` returns true for it.
+    pub(crate) fn withdraw_last(&mut self, take: impl FnOnce(SendFrame<'_>) -> bool) {
+        self.last.pop_if(|(_, start, end)| {
+            take(
+                SendFrame::take(&self.bytes[*start as usize..*end as usize]).expect("encoded by this buffer"),
+            )
+        });
+    }
+
     fn put<'a>(&mut self, kind: Kind, value: &impl Value<'a>) {
         let start = self.bytes.len();
         value.put(&mut self.bytes);

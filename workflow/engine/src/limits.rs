@@ -74,7 +74,7 @@ pub const HELD_MS_MAX: i64 = 10_000;
 pub const BUFFERED_MESSAGE_MS_MIN: i64 = 600_000;
 /// A timer that has been due for this long fires before the next input of its element, ms.
 pub const LATE_TIMER_MS: i64 = 100;
-/// The number of element instances that are searched for the other events of an instance.
+/// The number of element instances that are searched for events before an index or a conservative assumption is used.
 pub const RELATED_ELEMENTS_MAX: usize = 64;
 /// While the leader is congested, an instance is throttled once its leftover commands have written this many records.
 pub const CONGESTED_RECORDS_MAX: u32 = 1_500;

@@ -55,4 +55,6 @@ work_limits! {
     whole_list_bytes = limits::LIST_BYTES_WRITTEN_WHOLE;
     /// The number of leftover commands that a new leader indexes at a time.
     indexed_per_turn = limits::LEFTOVERS_INDEXED_MAX;
+    /// The number of element instances above which the events of a process instance are found through the partition's indexes.
+    related_elements = limits::RELATED_ELEMENTS_MAX;
 }

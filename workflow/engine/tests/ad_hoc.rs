@@ -134,7 +134,7 @@ impl MigrationTest {
         assert_eq!(self.harness.variable(self.instance, "adHocSubProcessElements"), None);
         self.complete_job("after", json!({}));
         self.check_completed();
-        assert!(self.harness.row_counts().contains(&("fulfilled_ad_hoc", 0)));
+        assert!(self.harness.row_counts().contains(&("fulfilled_scopes", 0)));
     }
 }
 

@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::common::bpmn::{boundary, flow, node};
 use crate::common::cluster::Cluster;
 use crate::common::harness::{Harness, START_MS};
-use crate::common::paths::{element, file, message, path, signal, task, timer};
+use crate::common::paths::{element, file, for_each, message, path, scope, signal, task, timer};
 
 const HOUR_MS: i64 = 3_600_000;
 /// Ten seconds after the start of the clock.
@@ -143,4 +143,66 @@ fn a_resumed_caller_waits_for_the_earlier_events_of_its_called_instance() {
         assert_eq!(harness.open_jobs(), [expected]);
         assert!(harness.engine.state().deferrals.is_empty());
     }
+}
+
+#[test]
+fn a_loop_receives_all_messages_that_arrive_while_it_is_busy() {
+    for case in 0..8 {
+        let (key, size, is_suspended) = (["0", "1"][case % 2], [2, 200][case / 2 % 2], case >= 4);
+        let parts = [
+            element("intermediateCatchEvent", "next", "", &message("order", "=id")),
+            element("task", "lines", "", &for_each("=for i in 1..size return i", "")),
+            task("ship", "") + &path("start next lines next") + &path("lines ship"),
+        ];
+        let mut cluster = Cluster::new(2, 1);
+        cluster.in_order = true;
+        cluster.partitions[0].deploy_bytes(&[file("p", &parts)]);
+        let instance = cluster.partitions[0].create("p", json!({"id": key, "size": size}));
+        cluster.deliver();
+        if is_suspended {
+            cluster.partitions[0].suspend(instance);
+        }
+        (0..4).for_each(|_| _ = cluster.of_correlation_key(key).publish("order", key, 0, json!({})));
+        cluster.wait(1);
+        cluster.partitions[0].resume(instance);
+        cluster.wait(1);
+        assert_eq!(cluster.partitions[0].open_jobs(), ["ship"; 4], "case {case}");
+        cluster.check_replay();
+    }
+}
+
+#[test]
+fn a_deadline_ends_a_loop_whose_timer_is_always_earlier() {
+    let inside = [
+        element("intermediateCatchEvent", "pause", "", &timer("Date", "2020-01-01T00:00:00Z")),
+        node("task", "poll", "", "") + &path("start1 pause poll pause"),
+    ];
+    let deadline = boundary("deadline", "spin", true, &timer("Duration", "PT1H"), "late");
+    let mut harness = Harness::deployed(&[file(
+        "p",
+        &[scope("spin", "", &inside), deadline, task("late", ""), path("start spin")],
+    )]);
+    harness.create("p", json!({}));
+    harness.now_ms += HOUR_MS;
+    harness.wait(0);
+    assert_eq!(harness.open_jobs(), ["late"]);
+}
+
+#[test]
+fn a_buffered_cancellation_creates_no_job_on_the_way_to_a_later_event() {
+    let inside = [
+        node("task", "check", "", ""),
+        task("charge", ""),
+        catch("ship", &message("paid", "=1")),
+        path("start1 check charge on_ship"),
+    ];
+    let cancellation = boundary("cancel", "order", true, &message("cancel", "=1"), "end");
+    let mut harness = Harness::deployed(&[file(
+        "p",
+        &[scope("order", "", &inside), cancellation, path("start order end")],
+    )]);
+    harness.publish("cancel", "1", HOUR_MS, json!({}));
+    harness.create("p", json!({}));
+    harness.check_no_instance();
+    assert!(harness.keys_of("JOB", "CREATED").is_empty());
 }

@@ -21,6 +21,7 @@ mod data_flow;
 mod decisions;
 mod draining;
 mod earlier_events;
+mod earlier_events_model;
 mod endless_timers;
 mod execution_listeners;
 mod expensive_expressions;

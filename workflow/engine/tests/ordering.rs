@@ -241,3 +241,33 @@ fn a_fulfilled_condition_survives_a_suspension_between_the_activations() {
     assert_eq!(harness.open_jobs(), ["after"]);
     harness.check_replay();
 }
+
+#[test]
+fn a_deadline_wins_against_a_later_completion_behind_many_timers_of_its_instance() {
+    let items = [
+        for_each("=for i in 1..600 return i", ""),
+        catch("pause", &timer("Duration", "PT1M")),
+        path("start1 pause"),
+    ];
+    let deadline = boundary("deadline", "pay", true, &timer("Duration", "PT1H"), "late");
+    let resource = [file(
+        "p",
+        &[
+            task("pay", ""),
+            task("late", ""),
+            deadline,
+            scope("items", "", &items),
+            path("start pay end"),
+            flow("start", "items", ""),
+        ],
+    )];
+    for sweep_count in [0, 1, 8] {
+        let harness = &mut Harness::deployed(&resource);
+        harness.create("p", json!({}));
+        harness.now_ms += 2 * HOUR_MS;
+        (0..sweep_count).for_each(|_| _ = harness.run(Cause::Due));
+        harness.complete(harness.keys_of("JOB", "CREATED")[0], json!({}));
+        assert_eq!(harness.open_jobs(), ["late"], "after {sweep_count} sweeps");
+        assert_eq!(harness.keys_of("TIMER", "TRIGGERED").len(), 601);
+    }
+}

@@ -12,10 +12,50 @@ const SOURCE_BYTES_MAX: usize = 256;
 /// The number of inputs that are tried for one pair of conditions.
 const ATTEMPTS_MAX: usize = 512;
 /// The functions that a condition may call. None of them can be expensive for the tried values.
-const FUNCTIONS: [&str; 6] = ["not", "is defined", "contains", "starts with", "ends with", "list contains"];
+const FUNCTIONS: [&str; 10] = [
+    "not",
+    "is defined",
+    "contains",
+    "starts with",
+    "ends with",
+    "list contains",
+    "count",
+    "date",
+    "lower case",
+    "upper case",
+];
+/// The length of the longest list that is tried for `count`.
+const LIST_ITEMS_MAX: u64 = 128;
 
-/// A path into the variables, and its value.
-type Assignment<'a> = (&'a [&'a str], &'a Value<'a>);
+/// A path into the variables, and its encoded value.
+type Assignment<'a> = (&'a [&'a str], &'a [u8]);
+
+/// The encoded values to try, by their text.
+#[derive(Default)]
+struct Candidates(BTreeMap<String, Vec<u8>>);
+
+impl Candidates {
+    fn add(&mut self, text: String, value: &Value<'_>) {
+        let mut out = Vec::new();
+        value.write_message_pack(&mut out);
+        self.0.insert(text, out);
+    }
+
+    fn add_number(&mut self, number: Decimal) {
+        self.add(number.to_string(), &Value::Number(number));
+    }
+
+    fn add_text(&mut self, text: &str) {
+        self.add(format!("{text:?}"), &Value::String(Text::Borrowed(text)));
+    }
+
+    fn add_list(&mut self, text: String, items: &[&str]) {
+        let mut out = Vec::new();
+        message_pack::write_array_header(&mut out, items.len());
+        items.iter().for_each(|item| message_pack::write_string(&mut out, item));
+        self.0.insert(text, out);
+    }
+}
 
 struct Input<'a>(BTreeMap<&'a str, Vec<u8>>);
 
@@ -31,7 +71,7 @@ fn encode<'a>(assignments: &[Assignment<'a>], depth: usize) -> BTreeMap<&'a str,
     let entries = groups.map(|group| {
         let mut out = Vec::new();
         if group[0].0.len() == depth + 1 {
-            group[0].1.write_message_pack(&mut out);
+            out.extend_from_slice(group[0].1);
         } else {
             let entries = encode(group, depth + 1);
             message_pack::write_map_header(&mut out, entries.len());
@@ -61,24 +101,39 @@ impl Expression {
             && syntax.numbers.iter().all(|number| number.to_i64().is_some() && number.scale().abs() < 20)
     }
 
-    /// Adds the values to try, by their text.
-    fn add_candidates<'a>(&'a self, values: &mut BTreeMap<String, Value<'a>>) {
+    fn calls_function(&self, name: &str) -> bool {
+        let syntax = self.parsed().syntax();
+        syntax.calls.iter().any(|call| syntax.text(call.name) == name)
+    }
+
+    fn text_literals(&self) -> impl Iterator<Item = &str> {
+        let syntax = self.parsed().syntax();
+        syntax
+            .nodes
+            .iter()
+            .filter_map(|node| if let Node::Text(text) = node { Some(syntax.text(*text)) } else { None })
+    }
+
+    fn add_candidates(&self, values: &mut Candidates) {
         let syntax = self.parsed().syntax();
         let has_negation = syntax.nodes.iter().any(|node| matches!(node, Node::Negate(_)));
         for number in &syntax.numbers {
-            let near = [number.subtract(&Decimal::ONE), Ok(number.clone()), number.add(&Decimal::ONE)]
-                .into_iter()
-                .flatten();
-            let near =
-                near.flat_map(|number| [has_negation.then(|| number.negate()), Some(number)]).flatten();
-            values.extend(near.map(|number| (number.to_string(), Value::Number(number))));
-        }
-        for node in &syntax.nodes {
-            if let Node::Text(text) = node {
-                let text = syntax.text(*text);
-                values.insert(format!("{text:?}"), Value::String(Text::Borrowed(text)));
+            let step = if number.scale() > 0 { Decimal::small(1, number.scale() + 1) } else { Decimal::ONE };
+            for near in [number.subtract(&step), Ok(number.clone()), number.add(&step)].into_iter().flatten()
+            {
+                if let Some(count) =
+                    near.to_u64().filter(|count| *count <= LIST_ITEMS_MAX && self.calls_function("count"))
+                {
+                    values.add_list(format!("a list of length {count}"), &vec![""; count as usize]);
+                }
+                if has_negation {
+                    values.add_number(near.negate());
+                }
+                values.add_number(near);
             }
         }
+        let distant_dates = ["1900-01-01", "2999-12-31"].into_iter().filter(|_| self.calls_function("date"));
+        self.text_literals().chain(distant_dates).for_each(|text| values.add_text(text));
     }
 
     /// Variables for which both conditions are true, as a text such as `amount = 10001`. The search uses up `attempts_left`.
@@ -88,23 +143,30 @@ impl Expression {
             return None;
         }
         let mut paths = BTreeSet::new();
-        let mut values = BTreeMap::from([false, true].map(|flag| (flag.to_string(), Value::Boolean(flag))));
+        let mut values = Candidates::default();
+        for flag in [false, true] {
+            values.add(flag.to_string(), &Value::Boolean(flag));
+        }
+        if self.calls_function("list contains") && other.calls_function("list contains") {
+            let items: Vec<&str> = self.text_literals().chain(other.text_literals()).collect();
+            values.add_list(format!("{items:?}"), &items);
+        }
         for condition in [self, other] {
             condition.outline().for_each_path(&mut |path| _ = paths.insert(path.to_vec()));
             condition.add_candidates(&mut values);
         }
-        if values.len() == 2 && paths.len() > 1 {
+        if values.0.len() == 2 && paths.len() > 1 {
             // Unrelated flags, such as `approved` and `rejected`, usually exclude each other.
             self.references().find(|name| other.references().any(|it| it == *name))?;
-            values.extend([0_i64, 1].map(|number| (number.to_string(), Value::Number(number.into()))));
+            (0..2_i64).for_each(|number| values.add_number(number.into()));
         }
-        let (values, mut evaluator) = (Vec::from_iter(values), Evaluator::new());
+        let (values, mut evaluator) = (Vec::from_iter(values.0), Evaluator::new());
         for attempt in 0..values.len().saturating_pow(paths.len() as u32).min(ATTEMPTS_MAX) {
             *attempts_left = attempts_left.checked_sub(1)?;
             let digits = std::iter::successors(Some(attempt), |rest| Some(rest / values.len()));
             let chosen = paths.iter().zip(digits.map(|rest| &values[rest % values.len()]));
             let assignments: Vec<Assignment<'_>> =
-                chosen.clone().map(|(path, (_, value))| (&path[..], value)).collect();
+                chosen.clone().map(|(path, (_, value))| (&path[..], &value[..])).collect();
             let input = Input(encode(&assignments, 0));
             let mut holds = |condition| {
                 matches!(

@@ -39,9 +39,10 @@ pub enum Rule {
     OverlappingConditions,
     OverwrittenVariables,
     ItemCount,
+    UncompensatedItems,
 }
 
-const RULES: [(Rule, &str, &str); 14] = [
+const RULES: [(Rule, &str, &str); 15] = [
     (Rule::Invalid, "invalid", "A deployment of the file would be rejected."),
     (Rule::Ignored, traps::IGNORED, "The engine ignores a part of the model."),
     (Rule::DuplicateId, "duplicate-id", "Two files define the same ID."),
@@ -75,6 +76,11 @@ const RULES: [(Rule, &str, &str); 14] = [
         Rule::ItemCount,
         traps::ITEM_COUNT,
         "A completion condition may rely on Camunda's count of sequential items.",
+    ),
+    (
+        Rule::UncompensatedItems,
+        traps::UNCOMPENSATED_ITEMS,
+        "The completed items of an interrupted activity are not compensated.",
     ),
 ];
 

@@ -6,5 +6,5 @@ use super::ApplierContext;
 pub fn apply_completed(context: &mut ApplierContext<'_, '_>) {
     let key = context.key();
     let state = &mut *context.state;
-    state.fulfilled_ad_hoc.insert(&mut state.undo, key);
+    state.fulfilled_scopes.insert(&mut state.undo, key);
 }

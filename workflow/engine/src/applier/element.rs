@@ -30,7 +30,7 @@ pub fn remove_element(state: &mut State, instance: &Instance<'_>, end: ElementEn
         state.frozen_collections.remove(&mut state.undo, &key);
     }
     if instance.element.ad_hoc.is_some() || instance.element.multi_instance.is_some() {
-        state.fulfilled_ad_hoc.remove(&mut state.undo, key);
+        state.fulfilled_scopes.remove(&mut state.undo, key);
     }
     if scope_key < 0 {
         count_instance(state, instance.definition.key, -1);

@@ -7,16 +7,58 @@ use super::ApplierContext;
 use super::job::{put_job, unindex};
 use crate::definition::Definitions;
 use crate::instance::Instance;
-use crate::state::{JobRow, JobState, State};
+use crate::state::{JobRow, JobState, NumberRow, State};
 
 /// SUSPENDED
 pub fn apply_suspended(state: &mut State, _: &mut Definitions, instance: &Instance<'_>) {
-    state.suspended.insert(&mut state.undo, instance.key);
+    with_head(state, instance.key, |state| _ = state.suspended.insert(&mut state.undo, instance.key));
 }
 
 /// RESUMED
 pub fn apply_resumed(state: &mut State, _: &mut Definitions, instance: &Instance<'_>) {
-    state.suspended.remove(&mut state.undo, instance.key);
+    with_head(state, instance.key, |state| _ = state.suspended.remove(&mut state.undo, instance.key));
+}
+
+/// Applies a change to a process instance, and updates its entry in the order of its call hierarchy.
+fn with_head(state: &mut State, instance: i64, change: impl FnOnce(&mut State)) {
+    let head = |state: &State| {
+        let (key, value) = state.next_deferral(instance)?;
+        (value.root_key >= 0 && !state.is_suspended(instance)).then(|| head_key(key, &value))
+    };
+    let before = head(state);
+    change(state);
+    let after = head(state);
+    if let Some(key) = before.filter(|_| before != after) {
+        state.deferral_heads.remove(&mut state.undo, &key);
+    }
+    if let Some(key) = after.filter(|_| before != after) {
+        state.deferral_heads.put(&mut state.undo, key, &NumberRow { number: instance });
+    }
+}
+
+fn head_key(key: i64, value: &DeferralValue<'_>) -> (i64, i64, i64, i64) {
+    (value.root_key, value.occurred_at, value.rank, key)
+}
+
+fn is_shared_mark(value: &DeferralValue<'_>) -> bool {
+    value.value_type == ValueType::Deferral && value.root_key >= 0
+}
+
+/// Replaces or removes the mark of a call hierarchy. It keeps its place in the order while the root is suspended.
+fn set_shared_mark(state: &mut State, root: i64, mark: Option<&DeferralValue<'_>>) {
+    if let Some(head) = state.deferral(root, State::SHARED_MARK).map(|old| head_key(State::SHARED_MARK, &old))
+    {
+        state.deferral_heads.remove(&mut state.undo, &head);
+        state.deferrals.remove(&mut state.undo, &(root, State::SHARED_MARK));
+    }
+    if let Some(mark) = mark {
+        state.deferral_heads.put(
+            &mut state.undo,
+            head_key(State::SHARED_MARK, mark),
+            &NumberRow { number: root },
+        );
+        state.deferrals.put(&mut state.undo, (root, State::SHARED_MARK), mark);
+    }
 }
 
 /// The applier for an intent of DEFERRAL.
@@ -32,12 +74,17 @@ pub fn applier(intent: DeferralIntent) -> Option<fn(&mut ApplierContext<'_, '_>)
 fn deferred(context: &mut ApplierContext<'_, '_>) {
     let (key, value): (i64, DeferralValue<'_>) = (context.key(), context.value());
     let state = &mut *context.state;
-    remove(state, value.process_instance_key, key);
-    state.deferrals.put(&mut state.undo, (value.process_instance_key, key), &value);
-    if value.occurred_at >= 0 {
-        let entry = (value.process_instance_key, value.occurred_at, value.rank, key);
-        state.deferral_order.insert(&mut state.undo, entry);
+    if is_shared_mark(&value) {
+        return set_shared_mark(state, value.root_key, Some(&value));
     }
+    with_head(state, value.process_instance_key, |state| {
+        remove(state, value.process_instance_key, key);
+        state.deferrals.put(&mut state.undo, (value.process_instance_key, key), &value);
+        if value.occurred_at >= 0 {
+            let entry = (value.process_instance_key, value.occurred_at, value.rank, key);
+            state.deferral_order.insert(&mut state.undo, entry);
+        }
+    });
     if value.value_type == ValueType::Job {
         unindex(state, key);
     } else if let Some(due_date) = due_date(state, &value) {
@@ -48,7 +95,10 @@ fn deferred(context: &mut ApplierContext<'_, '_>) {
 fn released(context: &mut ApplierContext<'_, '_>) {
     let (key, value): (i64, DeferralValue<'_>) = (context.key(), context.value());
     let state = &mut *context.state;
-    remove(state, value.process_instance_key, key);
+    if is_shared_mark(&value) {
+        return set_shared_mark(state, value.root_key, None);
+    }
+    with_head(state, value.process_instance_key, |state| remove(state, value.process_instance_key, key));
     if value.value_type == ValueType::Job {
         let Some(bytes) = state.jobs.get(&key).map(<[u8]>::to_vec) else { return };
         let row = JobRow::take(&bytes).expect("rows contain valid values");
@@ -85,7 +135,12 @@ pub fn instance_ended(state: &mut State, process_instance_key: i64) {
     if state.is_suspended(process_instance_key) {
         state.suspended.remove(&mut state.undo, process_instance_key);
     }
-    while let Some(key) = state.first_deferral(process_instance_key) {
-        remove(state, process_instance_key, key);
+    if state.first_deferral(process_instance_key).is_some() {
+        set_shared_mark(state, process_instance_key, None);
+        with_head(state, process_instance_key, |state| {
+            while let Some(key) = state.first_deferral(process_instance_key) {
+                remove(state, process_instance_key, key);
+            }
+        });
     }
 }

@@ -62,6 +62,8 @@ struct Lane {
     inputs: VecDeque<Held>,
     /// The size of its commands, bytes.
     byte_count: usize,
+    /// The latest timer that has entered it.
+    last_timer: Option<DueTimer>,
 }
 
 /// All held inputs.
@@ -98,6 +100,11 @@ impl HeldInputs {
     /// The first input of a lane.
     pub fn first(&self, lane: i64) -> Option<Held> {
         self.lanes.get(&lane)?.inputs.front().copied()
+    }
+
+    /// The latest timer that has entered a lane.
+    pub fn last_timer(&self, lane: i64) -> Option<DueTimer> {
+        self.lanes.get(&lane)?.last_timer
     }
 
     /// Whether a lane contains a command.
@@ -200,6 +207,8 @@ impl Backlog {
     /// Holds a due timer in the lane of its root process instance.
     pub fn hold_timer(&mut self, root: i64, timer: DueTimer, ticket: u64, is_throttled: bool) {
         self.held.timer_count += 1;
+        let lane = self.held.lanes.entry(root).or_default();
+        lane.last_timer = lane.last_timer.max(Some(timer));
         self.hold(root, Held::Timer { timer, ticket, is_throttled });
     }
 
@@ -258,9 +267,10 @@ impl Backlog {
     pub fn release_timers(&mut self) {
         let held = &mut self.held;
         (held.timer_count, held.signaling_timers, held.cursor, held.behind_cursor) = Default::default();
-        held.lanes
-            .values_mut()
-            .for_each(|lane| lane.inputs.retain(|input| matches!(input, Held::Command(_))));
+        for lane in held.lanes.values_mut() {
+            lane.inputs.retain(|input| matches!(input, Held::Command(_)));
+            lane.last_timer = None;
+        }
         for lane in held.lanes.keys().copied().collect::<Vec<i64>>() {
             self.schedule_lane(lane);
         }

@@ -156,7 +156,7 @@ pub fn check(
         return Err((RejectionType::InvalidState, cause));
     }
     let elements = &instruction.activate_elements;
-    if !elements.is_empty() && context.state.fulfilled_ad_hoc.contains(&sub_process.key) {
+    if !elements.is_empty() && context.state.fulfilled_scopes.contains(&sub_process.key) {
         let id = &sub_process.element.id;
         let cause = format!("the completion condition of ad-hoc sub-process '{id}' is already fulfilled.");
         return Err((RejectionType::InvalidState, cause));
@@ -219,7 +219,7 @@ fn fulfill(context: &mut Context<'_, '_, '_>, sub_process: &Instance<'_>, cancel
 
 /// Whether the end of a sub-process is certain, so that neither its worker nor its condition has anything to decide.
 fn is_ending(context: &Context<'_, '_, '_>, key: i64) -> bool {
-    context.state.fulfilled_ad_hoc.contains(&key)
+    context.state.fulfilled_scopes.contains(&key)
         || context.state.element(key).is_some_and(|row| row.interrupted_by >= 0)
 }
 

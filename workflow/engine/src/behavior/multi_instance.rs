@@ -123,7 +123,7 @@ pub fn instance_completing(
     let active = row.expect("the scope of a completing instance exists").child_count - 1;
     let done = counts.completed + counts.terminated + 1;
     if let Some(condition) = &program.completion_condition {
-        if context.state.fulfilled_ad_hoc.contains(&body.key) {
+        if context.state.fulfilled_scopes.contains(&body.key) {
             // The other instances are about to be terminated.
             return Ok(Some(if active > 0 { NextStep::Wait } else { NextStep::Complete }));
         }

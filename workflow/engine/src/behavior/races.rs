@@ -2,19 +2,20 @@
 //!
 //! Buffered messages come from different partitions, in any order. If a message or a timer may have an earlier rival, its
 //! instance catches up like a resumed one ([`super::resumption`]). Rivals are the events of the same element instance, of the
-//! scopes around it, and of the first elements inside it.
+//! scopes around it, and of the elements inside it, across call activities.
 
 use tidemill_base::level::Level;
+use tidemill_model::ElementIndex;
 use tidemill_record::ValueType;
-use tidemill_record::value::{ProcessMessageSubscriptionValue, Value};
+use tidemill_record::value::{DeferralValue, ProcessMessageSubscriptionValue, Value};
 
 use super::messages::{self, Subscriber};
 use super::{partitions, resumption, subscriptions, suspension};
 use crate::context::Context;
-use crate::limits::RELATED_ELEMENTS_MAX;
-use crate::state::{ProcessMessageSubscriptionRow, SubscriptionState};
+use crate::limits::{AUTOMATIC_TIMER_MS_MIN, LOOPING_REPETITIONS, RELATED_ELEMENTS_MAX};
+use crate::state::{ProcessMessageSubscriptionRow, Search, State, SubscriptionState};
 
-/// A message or a timer that is about to trigger its event.
+/// A message, a signal or a timer that is about to trigger its event.
 #[derive(Clone, Copy, Debug)]
 pub struct Event {
     /// The process instance.
@@ -25,68 +26,191 @@ pub struct Event {
     pub key: i64,
     /// When it occurred, epoch ms.
     pub occurred_at: i64,
-    /// The key of a message, which orders those of one millisecond. `None` for a timer.
-    pub message_key: Option<i64>,
+    /// Its kind.
+    pub kind: Kind,
 }
 
-/// Makes the instance catch up if another event may have occurred before this one. The caller then has to defer it.
-pub fn has_earlier_rival(context: &mut Context<'_, '_, '_>, event: Event) -> bool {
-    let (state, now_ms) = (&*context.state, context.now_ms());
-    if context.level < Level::RELEASE_0_5
-        || event.message_key.is_none() && state.pending_subscriptions.is_empty()
-    {
+/// The kind of an [`Event`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// A timer that has become due.
+    Timer,
+    /// A message that has arrived. Its key orders the messages of one millisecond.
+    Message { key: i64, is_local: bool, interrupts: bool },
+    /// An event that is next in the order of a catch-up.
+    Deferred,
+}
+
+impl Event {
+    /// The event of a deferral, if it is one and still has a receiver.
+    pub fn of_deferral(state: &State, key: i64, value: &DeferralValue<'_>) -> Option<Self> {
+        let owner = match value.value_type {
+            ValueType::Timer => state.timer(key)?.element_instance_key,
+            ValueType::SignalSubscription => {
+                state.signal_subscription(value.target_key)?.catch_event_instance_key
+            }
+            ValueType::ProcessMessageSubscription if value.intent >= 0 => {
+                ProcessMessageSubscriptionValue::take(value.payload).ok()?.element_instance_key
+            }
+            _ => return None,
+        };
+        let DeferralValue { process_instance_key, occurred_at, .. } = *value;
+        Some(Self { process_instance_key, owner, key, occurred_at, kind: Kind::Deferred })
+    }
+
+    fn search(self, context: &Context<'_, '_, '_>, count_max: usize) -> Search {
+        Search { top: self.owner, small_count: context.config.work.related_elements, count_max }
+    }
+}
+
+/// Makes the instance catch up if another event may have occurred before this one, and defers a limited number of such rivals.
+/// The event then has to be deferred too, and asks again when it is next.
+pub fn defer_rivals(context: &mut Context<'_, '_, '_>, event: Event) -> bool {
+    if context.level < Level::RELEASE_0_5 {
         return false;
     }
-    let is_own = |key: &i64| {
-        state.element(*key).is_some_and(|row| row.process_instance_key == event.process_instance_key)
-    };
-    let owners = || {
-        let inside = state.subtree(event.owner).skip(1).take(RELATED_ELEMENTS_MAX).filter(is_own);
-        state.ancestry(event.owner).take_while(is_own).chain(inside)
-    };
-    let rows = owners().flat_map(|owner| {
-        state.process_subscriptions.range_from((owner, 0)).take_while(move |(key, _)| key.0 == owner)
-    });
-    let rows =
-        rows.map(|(_, bytes)| ProcessMessageSubscriptionRow::take(bytes).expect("rows contain valid values"));
-    let rivals = rows.filter(|row| row.key != event.key && may_have_earlier_message(context, row, event));
-    let rivals: Vec<(i64, Vec<u8>)> = rivals.map(|row| (row.key, row.value.to_vec())).collect();
-    let has_due_timers = state
-        .due_timers
-        .first()
-        .is_some_and(|(due_ms, _)| due_ms <= now_ms + crate::limits::AUTOMATIC_TIMER_MS_MIN);
-    // The sweeps fire timers in their order.
-    let timers = (event.message_key.is_some() && has_due_timers).then(owners).into_iter().flatten();
-    let timers = timers.flat_map(|owner| state.scheduled_timers(owner)).map(|(_, key)| key);
-    let is_earlier = |key: &i64| {
-        state.timer(*key).is_some_and(|it| it.due_date - it.delay < event.occurred_at.min(now_ms))
-    };
-    let timers: Vec<i64> = timers.filter(is_earlier).collect();
-    if rivals.is_empty() && timers.is_empty() {
+    let (unanswered, timers) = (unanswered_subscriptions(context, event), earlier_timers(context, event));
+    let has_rivals = !unanswered.is_empty() || !timers.is_empty() || has_local_rival(context, event);
+    if !has_rivals || !takes_part(context, event.process_instance_key) {
         return false;
     }
-    resumption::catch_up(context, event.process_instance_key);
-    for (key, bytes) in rivals {
-        let subscription = ProcessMessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
-        // A local subscription responds in a follow-up command, which the release waits for.
-        if !partitions::is_local_subscription(context, subscription.subscription_partition_id) {
-            subscriptions::creating(context, key, &subscription);
-        }
+    if event.kind != Kind::Deferred {
+        resumption::catch_up(context, event.process_instance_key);
     }
-    for key in timers {
-        suspension::defer_entity(context, event.process_instance_key, ValueType::Timer, key);
+    for row_key in unanswered {
+        let row: ProcessMessageSubscriptionRow<'_> =
+            context.state.process_subscriptions.row(&row_key).expect("it was just found");
+        let (key, bytes) = (row.key, row.value.to_vec());
+        subscriptions::creating(context, key, &Value::take(&bytes).expect("rows contain valid values"));
     }
+    defer_timers(context, &timers);
     true
 }
 
-fn may_have_earlier_message(
+/// Defers some of the timers of a call hierarchy that are due before a time. Returns false if there are none.
+pub fn defer_overdue_timers(context: &mut Context<'_, '_, '_>, root: i64, occurred_at: i64) -> bool {
+    let event =
+        Event { process_instance_key: root, owner: root, key: root, occurred_at, kind: Kind::Deferred };
+    let timers = earlier_timers(context, event);
+    defer_timers(context, &timers);
+    !timers.is_empty()
+}
+
+fn defer_timers(context: &mut Context<'_, '_, '_>, timers: &[(i64, i64)]) {
+    for &(_, key) in timers {
+        let timer = context.state.timer(key).expect("it was just found");
+        let (instance, occurred_at) = (timer.process_instance_key, timer.due_date - timer.delay);
+        suspension::defer_entity(context, instance, ValueType::Timer, key);
+        // A loop can create timers in the past forever. The mark counts the rounds that do not advance in time.
+        let end_key = context.keys.upper_bound();
+        resumption::update_mark(context, instance, |mark| {
+            if key >= mark.target_key {
+                mark.attempt += i32::from(occurred_at <= mark.past_timer_at);
+                (mark.target_key, mark.past_timer_at) = (end_key, mark.past_timer_at.max(occurred_at));
+            }
+        });
+    }
+}
+
+/// Whether a process instance can catch up with the rest of its call hierarchy.
+fn takes_part(context: &Context<'_, '_, '_>, key: i64) -> bool {
+    !context.state.is_suspended(key)
+        && !context.state.banned.contains(&key)
+        && suspension::shared_order(context, key).is_some()
+}
+
+fn subscription_keys(state: &State, owner: i64) -> impl Iterator<Item = (i64, u128)> {
+    state.process_subscriptions.keys().range_from((owner, 0)).take_while(move |key| key.0 == owner)
+}
+
+/// The newest related subscriptions for which another partition may still send a buffered message. The older ones have usually
+/// been answered by the time that these are.
+fn unanswered_subscriptions(context: &Context<'_, '_, '_>, event: Event) -> Vec<(i64, u128)> {
+    let state = &*context.state;
+    if state.pending_subscriptions.is_empty() {
+        return Vec::new();
+    }
+    let owner_if_unanswered = |key: (i64, u128)| {
+        let row: ProcessMessageSubscriptionRow<'_> = state.process_subscriptions.row(&key)?;
+        let value = (row.state == SubscriptionState::Creating as i32 && row.key != event.key)
+            .then(|| row.decoded())?;
+        let is_unanswered = !partitions::is_local_subscription(context, value.subscription_partition_id)
+            && state.deferral(value.process_instance_key, row.key).is_none()
+            && takes_part(context, value.process_instance_key);
+        is_unanswered.then_some(key.0)
+    };
+    let pending = state
+        .pending_subscriptions
+        .range_from((i64::MIN, i64::MIN, 0, 0))
+        .map(|(_, owner, name, _)| (owner, name));
+    let of_element = |owner| subscription_keys(state, owner);
+    let mut found =
+        state.related(event.search(context, usize::MAX), pending, of_element, owner_if_unanswered);
+    found.drain(..found.len().saturating_sub(RELATED_ELEMENTS_MAX));
+    found
+}
+
+/// The first related timers that have not fired, although they precede the event.
+fn earlier_timers(context: &Context<'_, '_, '_>, event: Event) -> Vec<(i64, i64)> {
+    let (state, now_ms) = (&*context.state, context.now_ms());
+    let due_max = now_ms.saturating_add(AUTOMATIC_TIMER_MS_MIN);
+    if state.due_timers.first().is_none_or(|(due_ms, _)| due_ms > due_max) {
+        return Vec::new();
+    }
+    let end_ms = match event.kind {
+        // Further buffered messages may follow, and a later timer has to wait for them.
+        Kind::Message { is_local: false, interrupts: false, .. } => now_ms,
+        _ => event.occurred_at.min(now_ms),
+    };
+    let mark = state.shared_mark(event.process_instance_key);
+    let end_key = mark
+        .filter(|mark| mark.attempt >= LOOPING_REPETITIONS as i32)
+        .map_or(i64::MAX, |mark| mark.target_key);
+    let owner_if_earlier = |(due_ms, key): (i64, i64)| {
+        let timer = (due_ms <= due_max && key < end_key && key != event.key).then(|| state.timer(key))??;
+        (due_ms - timer.delay < end_ms && takes_part(context, timer.process_instance_key))
+            .then_some(timer.element_instance_key)
+    };
+    let due = state.due_timers.range_from((i64::MIN, i64::MIN)).take_while(|(due_ms, _)| *due_ms <= due_max);
+    let search = event.search(context, context.config.work.releases_per_command);
+    state.related(search, due, |owner| state.scheduled_timers(owner), owner_if_earlier)
+}
+
+/// A message from this partition arrives in a follow-up command, so it can overtake other steps and the events that they reach.
+fn has_local_rival(context: &mut Context<'_, '_, '_>, event: Event) -> bool {
+    let Kind::Message { key, is_local: true, .. } = event.kind else { return false };
+    if context.queue.is_empty() && context.state.pending.is_empty() {
+        return false;
+    }
+    let state = &*context.state;
+    let keys = state.ancestry(event.owner).flat_map(|owner| subscription_keys(state, owner));
+    let rows =
+        keys.filter_map(|key| state.process_subscriptions.row::<ProcessMessageSubscriptionRow<'_>>(&key));
+    let mut messages =
+        rows.filter(|row| row.key != event.key).filter_map(|row| next_local_message(context, &row));
+    if messages.any(|other| other < (event.occurred_at, key)) {
+        return true;
+    }
+    // The owner has only just been activated, so its first elements stand for all.
+    resumption::has_steps(context, event.process_instance_key)
+        && context.state.subtree(event.owner).take(RELATED_ELEMENTS_MAX).any(|key| {
+            let row = context.state.element(key).expect("a listed element exists");
+            let element = (row.process_definition_key, ElementIndex(row.element_index as u32));
+            context.definitions.may_reach_past_event(context.state, element, key == event.owner)
+        })
+}
+
+/// The publication time and the key of the message that a subscription is about to receive from this partition.
+fn next_local_message(
     context: &Context<'_, '_, '_>,
     row: &ProcessMessageSubscriptionRow<'_>,
-    event: Event,
-) -> bool {
+) -> Option<(i64, i64)> {
     let subscription = row.decoded();
-    if !partitions::is_local_subscription(context, subscription.subscription_partition_id) {
-        return row.state == SubscriptionState::Creating as i32;
+    if row.state == SubscriptionState::Deleting as i32
+        || !partitions::is_local_subscription(context, subscription.subscription_partition_id)
+        || !takes_part(context, subscription.process_instance_key)
+    {
+        return None;
     }
     let other_side =
         context.state.message_subscription(subscription.element_instance_key, subscription.message_name);
@@ -94,15 +218,33 @@ fn may_have_earlier_message(
         .filter(|it| it.correlating)
         .map(|it| it.decoded().message_key)
         .filter(|key| *key != subscription.message_key);
-    let next = sent.or_else(|| {
+    let key = sent.or_else(|| {
         messages::next_for_subscription(
             context,
             &subscriptions::create_command(&subscription),
             Subscriber::New,
         )
-    });
-    let published =
-        next.and_then(|key| Some((messages::published_at(&context.state.message(key)?), Some(key))));
-    row.state != SubscriptionState::Deleting as i32
-        && published.is_some_and(|it| it < (event.occurred_at, event.message_key))
+    })?;
+    Some((messages::published_at(&context.state.message(key)?), key))
+}
+
+/// Whether a suspended instance that is called inside the event's element has an earlier deferral.
+pub fn has_suspended_rival(context: &Context<'_, '_, '_>, event: Event) -> bool {
+    let state = &*context.state;
+    // Called instances have higher keys than their callers.
+    let if_earlier = |key: i64| {
+        let (instance, occurred_at, ..) =
+            state.deferral_order.first_from((key, suspension::BEFORE_EVENTS + 1, i64::MIN, 0))?;
+        let is_earlier = key > event.owner && instance == key && occurred_at < event.occurred_at;
+        (is_earlier && state.is_suspended(key) && suspension::shared_order(context, key).is_some())
+            .then_some(key)
+    };
+    !state
+        .related(
+            event.search(context, 1),
+            state.suspended.range_from(event.owner + 1),
+            std::iter::once,
+            if_earlier,
+        )
+        .is_empty()
 }

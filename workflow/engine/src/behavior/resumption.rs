@@ -6,16 +6,21 @@
 //!   subscriptions come first in the order, and block all later deferrals.
 //! - A message that arrives is deferred with the time of its publication. Its partition keeps it for this subscription.
 //! - Before the next event is released, the instance runs until it waits, because it may open further subscriptions.
-//! - A mark with the time of the resumption ends all this. It is the deferral that has the key of the process instance.
+//! - A mark with the time of the resumption ends all this.
+//!
+//! The instances of a call hierarchy that are not suspended catch up together, with one order and one mark.
 
 use tidemill_base::level::Level;
-use tidemill_record::value::{DeferralValue, ProcessMessageSubscriptionValue, TimerValue, Value};
+use tidemill_record::value::{
+    DeferralValue, MessageSubscriptionValue, ProcessMessageSubscriptionValue, TimerValue, Value,
+};
 use tidemill_record::{
-    DeferralIntent, Intent, ProcessInstanceIntent, ProcessMessageSubscriptionIntent, RecordHeader, ValueType,
+    DeferralIntent, Intent, MessageSubscriptionIntent, ProcessInstanceIntent,
+    ProcessMessageSubscriptionIntent, ValueType,
 };
 
 use super::suspension::{self, UNANSWERED};
-use super::{events, push, subscriptions, timers};
+use super::{events, partitions, push, races, subscriptions, timers};
 use crate::backlog::{Role, queue_of, root_of};
 use crate::context::{Context, FollowUp};
 use crate::instance::{Instance, with_instance};
@@ -28,25 +33,60 @@ pub const CONTINUED: i32 = -1;
 /// Writes PROCESS_INSTANCE RESUMED and requests the release of the deferrals.
 pub fn resume(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     context.element_event(instance, ProcessInstanceIntent::Resumed, 1);
-    if context.state.first_deferral(instance.key).is_some() {
+    if context.state.next_deferral(instance.key).is_some() {
         catch_up(context, instance.key);
     }
 }
 
-/// Makes a process instance process the events up to now in their order.
-pub fn catch_up(context: &mut Context<'_, '_, '_>, key: i64) {
-    if context.level >= Level::RELEASE_0_4 {
+/// Makes the call hierarchy of a process instance process the events up to now in their order.
+pub fn catch_up(context: &mut Context<'_, '_, '_>, process_instance_key: i64) {
+    let root = suspension::shared_order(context, process_instance_key);
+    let key = root.unwrap_or(process_instance_key);
+    if context.level >= Level::RELEASE_0_4 || root.is_some() {
         let mark = DeferralValue {
             process_instance_key: key,
             value_type: ValueType::Deferral,
             target_key: key,
-            occurred_at: context.now_ms(),
+            occurred_at: context.now_ms().max(suspension::BEFORE_EVENTS),
             rank: i64::MAX,
+            root_key: root.unwrap_or(-1),
+            reached_at: root
+                .and_then(|root| context.state.shared_mark(root))
+                .map_or(-1, |mark| mark.reached_at),
             ..DeferralValue::default()
         };
-        suspension::defer(context, key, &mark);
+        context.event(key, ValueType::Deferral, DeferralIntent::Deferred, &mark);
     }
     request_release(context, key, 0);
+}
+
+/// Changes the mark of the call hierarchy that contains a process instance, if there is one.
+pub fn update_mark(
+    context: &mut Context<'_, '_, '_>,
+    process_instance_key: i64,
+    change: impl FnOnce(&mut DeferralValue<'_>),
+) {
+    let Some(before) = context.state.shared_mark(process_instance_key) else { return };
+    let mut mark = before;
+    change(&mut mark);
+    if mark != before {
+        let written = context.log.event(mark.root_key, ValueType::Deferral, DeferralIntent::Deferred, &mark);
+        context.apply(written);
+    }
+}
+
+/// The key of the RELEASE commands for a process instance.
+fn order_key(context: &Context<'_, '_, '_>, process_instance_key: i64) -> i64 {
+    suspension::shared_order(context, process_instance_key).unwrap_or(process_instance_key)
+}
+
+/// A process instance is suspended or ends. The rest of its call hierarchy may have waited for it.
+pub fn leave_order(context: &mut Context<'_, '_, '_>, process_instance_key: i64) {
+    let key = order_key(context, process_instance_key);
+    let has_others = key != process_instance_key || context.state.is_suspended(key);
+    if has_others && context.state.next_to_release(key).is_some() {
+        request_release(context, key, 0);
+    }
 }
 
 fn request_release(context: &mut Context<'_, '_, '_>, process_instance_key: i64, attempt: i32) {
@@ -95,41 +135,38 @@ pub fn subscription_settled(context: &mut Context<'_, '_, '_>, process_instance_
 }
 
 fn continue_if_unblocked(context: &mut Context<'_, '_, '_>, process_instance_key: i64) {
-    let next = context.state.next_deferral(process_instance_key);
-    if next.is_some_and(|(_, next)| next.rank != UNANSWERED)
-        && !context.state.is_suspended(process_instance_key)
-    {
-        request_release(context, process_instance_key, 0);
+    let key = order_key(context, process_instance_key);
+    if context.state.next_to_release(key).is_some_and(|(_, next)| next.rank != UNANSWERED) {
+        request_release(context, key, 0);
     }
 }
 
 fn released(context: &mut Context<'_, '_, '_>, process_instance_key: i64, key: i64) {
     let value = context.state.deferral(process_instance_key, key).expect("the caller has found it");
     let value = DeferralValue { payload: &[], ..value };
+    let key = if key == State::SHARED_MARK { process_instance_key } else { key };
     let written = context.log.event(key, ValueType::Deferral, DeferralIntent::Released, &value);
     context.apply(written);
 }
 
-/// Releases the next deferrals of an instance that is not suspended. A further command continues with the rest, unless
-/// they wait for a subscription.
-pub fn release(context: &mut Context<'_, '_, '_>, instance_key: i64, attempt: i32) {
-    let is_ending = is_terminating(context, instance_key);
+/// Releases the next deferrals of an order. A further command continues with the rest, unless they wait for a subscription or
+/// for a suspended instance.
+pub fn release(context: &mut Context<'_, '_, '_>, order_key: i64, attempt: i32) {
     let mut previous_time = None;
     for count in 0.. {
-        let Some((key, next)) = context.state.next_deferral(instance_key) else { return };
-        let is_ordered = !is_ending && context.state.is_catching_up(instance_key);
+        let Some((key, next)) = context.state.next_to_release(order_key) else { return };
+        let (instance_key, is_mark) = (next.process_instance_key, next.value_type == ValueType::Deferral);
+        let is_ending = is_terminating(context, instance_key) || context.state.banned.contains(&instance_key);
+        let is_ordered = !is_ending && (next.root_key >= 0 || context.state.is_catching_up(instance_key));
         if is_ordered && next.rank == UNANSWERED {
             return;
         }
         let is_event = is_ordered && is_event(&next);
         // Only steps of the same moment are released together.
-        if is_ordered
-            && previous_time
-                .replace(next.occurred_at)
-                .is_some_and(|time| is_event || time != next.occurred_at)
-        {
+        if is_ordered && count > 0 && (is_event || previous_time != Some(next.occurred_at)) {
             break;
         }
+        previous_time = Some(next.occurred_at);
         let work = &context.config.work;
         if count == work.releases_per_command
             || context.log.overflowed()
@@ -137,99 +174,103 @@ pub fn release(context: &mut Context<'_, '_, '_>, instance_key: i64, attempt: i3
         {
             return request_release(
                 context,
-                instance_key,
+                order_key,
                 if context.level >= Level::RELEASE_0_4 { CONTINUED } else { 0 },
             );
         }
         if is_ordered && count == 0 && attempt != CONTINUED {
-            // The event may be the deadline of an endless loop.
-            let is_looping = context
-                .backlog
-                .queue(root_of(context.state, instance_key))
-                .is_some_and(|queue| queue.is_open());
-            match other_command(context, instance_key) {
+            let other = other_commands(context, order_key).next();
+            match other {
                 Some(OtherCommand::Release) => return,
-                Some(OtherCommand::Step) if !is_looping => {
-                    return request_release(context, instance_key, attempt.saturating_add(1));
+                Some(OtherCommand::Step) if !is_looping(context, order_key) => {
+                    return request_release(context, order_key, attempt.saturating_add(1));
                 }
                 _ => {}
             }
         }
-        if is_event && key != instance_key && waits_for_relative(context, instance_key) {
-            return;
-        }
-        if is_event {
-            wake_callers(context, instance_key);
+        let event = races::Event::of_deferral(context.state, key, &next)
+            .filter(|it| events::can_trigger(context, it.owner));
+        let has_effect = !is_ending
+            && (!is_event || event.is_some() || next.value_type == ValueType::ConditionalSubscription);
+        if is_event && next.reached_at >= 0 {
+            // These timers may still end a called instance before the deadline of its suspended caller.
+            if races::defer_overdue_timers(context, instance_key, next.occurred_at) {
+                break;
+            }
+        } else if let Some(event) = event.filter(|_| is_event) {
+            if next.was_suspended && races::has_suspended_rival(context, event) {
+                return;
+            }
+            if context.state.is_catching_up(instance_key) && races::defer_rivals(context, event) {
+                break;
+            }
         }
         let bytes = context
             .buffers
             .copy(context.state.deferrals.get(&(instance_key, key)).expect("it was just found"));
+        let value = DeferralValue::take(&bytes).expect("rows contain valid values");
         released(context, instance_key, key);
-        continue_work(context, &DeferralValue::take(&bytes).expect("rows contain valid values"), is_ending);
+        if has_effect {
+            note_progress(context, &value);
+        }
+        continue_work(context, &value, is_ending);
         context.buffers.give(bytes);
-        if is_event && key != instance_key {
+        if is_event && !is_mark {
             break;
         }
     }
-    request_release(context, instance_key, 0);
+    request_release(context, order_key, 0);
 }
 
-/// Whether a caller or a called instance has to process an earlier event before the next one of this instance.
-fn waits_for_relative(context: &mut Context<'_, '_, '_>, instance_key: i64) -> bool {
-    let state = &*context.state;
-    if waits_for_called(state, instance_key) {
-        return true;
+/// Records the time that a called instance has reached. It determines when the instance returns to a suspended caller.
+fn note_progress(context: &mut Context<'_, '_, '_>, released: &DeferralValue<'_>) {
+    let (state, key) = (&*context.state, released.process_instance_key);
+    if released.occurred_at > suspension::BEFORE_EVENTS
+        && state.callers(key).any(|caller| state.is_suspended(caller))
+    {
+        update_mark(context, key, |mark| {
+            if released.was_suspended || mark.reached_at >= 0 {
+                mark.reached_at = mark.reached_at.max(released.occurred_at);
+            }
+        });
     }
-    let (_, next) = state.next_deferral(instance_key).expect("the caller has found it");
-    let earlier = state.callers(instance_key).find(|caller| {
-        state.is_catching_up(*caller)
-            && state
-                .next_deferral(*caller)
-                .is_some_and(|(_, it)| it.rank != UNANSWERED && it.occurred_at < next.occurred_at)
-            && !waits_for_called(state, *caller)
-    });
-    if let Some(caller) = earlier {
-        request_release(context, caller, 0);
-        request_release(context, instance_key, 0);
-    }
-    earlier.is_some()
 }
 
-/// Whether the next event of an instance belongs to an element that contains a called instance with an earlier deferral. That one
-/// calls [`wake_callers`] when it advances, which a suspended one does after its resumption.
-fn waits_for_called(state: &State, instance_key: i64) -> bool {
-    let Some((key, next)) = state.next_deferral(instance_key) else { return false };
-    let owner = match next.value_type {
-        ValueType::Timer => state.timer(key).map(|timer| timer.element_instance_key),
-        ValueType::SignalSubscription => {
-            state.signal_subscription(next.target_key).map(|it| it.catch_event_instance_key)
-        }
-        ValueType::ProcessMessageSubscription if is_event(&next) => {
-            ProcessMessageSubscriptionValue::take(next.payload).ok().map(|it| it.element_instance_key)
-        }
-        _ => None,
-    };
-    let is_earlier = |called: i64| {
-        let first = if state.is_suspended(called) {
-            suspension::BEFORE_EVENTS + 1
-        } else {
-            suspension::BEFORE_EVENTS
-        };
-        let found = state.deferral_order.first_from((called, first, i64::MIN, 0));
-        found.is_some_and(|(instance, occurred_at, ..)| instance == called && occurred_at < next.occurred_at)
-            && (state.is_suspended(called) || state.is_catching_up(called))
-    };
-    // Called instances have higher keys than their callers.
-    let owner = owner.filter(|owner| state.deferrals.keys().first_from(&(owner + 1, 0)).is_some());
-    owner.is_some_and(|owner| state.subtree(owner).skip(1).any(is_earlier))
+/// The RELEASE command that acknowledges a message to a partition once a call hierarchy has reached its wait states. Until
+/// then, the partition retains the later messages for the subscriptions that those steps open.
+pub fn delayed_acknowledgement(root: i64, partition_id: i32, command: &[u8]) -> DeferralValue<'_> {
+    DeferralValue {
+        process_instance_key: root,
+        value_type: ValueType::MessageSubscription,
+        rank: partition_id.into(),
+        payload: command,
+        ..DeferralValue::default()
+    }
 }
 
-/// Lets the callers of an instance check whether they still have to wait for it.
-pub fn wake_callers(context: &mut Context<'_, '_, '_>, instance_key: i64) {
-    let callers = context.state.callers(instance_key).filter(|caller| context.state.is_catching_up(*caller));
-    for caller in callers.collect::<Vec<i64>>() {
-        request_release(context, caller, 0);
+/// Processes a [`delayed_acknowledgement`].
+pub fn acknowledge_if_at_rest(context: &mut Context<'_, '_, '_>, value: &DeferralValue<'_>) {
+    let root = value.process_instance_key;
+    if has_steps(context, root) {
+        return context.command(root, ValueType::Deferral, DeferralIntent::Release, value);
     }
+    let command = MessageSubscriptionValue::take(value.payload).expect("the engine has encoded it");
+    let intent = MessageSubscriptionIntent::Correlate;
+    partitions::send(context, value.rank as i32, ValueType::MessageSubscription, intent, &command);
+    if context.state.next_to_release(root).is_some() {
+        request_release(context, root, 0);
+    }
+}
+
+/// Whether the call hierarchy of a process instance has steps that an event has to wait for.
+pub fn has_steps(context: &Context<'_, '_, '_>, process_instance_key: i64) -> bool {
+    other_commands(context, process_instance_key).any(|other| matches!(other, OtherCommand::Step))
+        && !is_looping(context, process_instance_key)
+}
+
+/// Events do not wait for a loop, because one of them may be its deadline.
+fn is_looping(context: &Context<'_, '_, '_>, process_instance_key: i64) -> bool {
+    context.backlog.queue(root_of(context.state, process_instance_key)).is_some_and(|queue| queue.is_open())
 }
 
 /// Whether a command repeats a message that is deferred. Its partition sends it again until the instance takes it.
@@ -260,17 +301,18 @@ enum OtherCommand {
     Step,
 }
 
-fn other_command(context: &Context<'_, '_, '_>, instance_key: i64) -> Option<OtherCommand> {
+fn other_commands(context: &Context<'_, '_, '_>, instance_key: i64) -> impl Iterator<Item = OtherCommand> {
     let state = &*context.state;
     let root = root_of(state, instance_key);
     let queued = context.queue.iter().filter_map(|follow_up| context.log.view(follow_up.written));
-    let queued = queued.filter(|record| queue_of(state, record) == root);
+    let queued = queued.filter(move |record| queue_of(state, record) == root);
     let left_over = context.backlog.positions(root).filter_map(|position| state.pending_command(position));
-    let classify = |header: RecordHeader| match header.value_type {
-        ValueType::Deferral => (header.key == instance_key).then_some(OtherCommand::Release),
-        _ => Some(OtherCommand::Step),
-    };
-    left_over.chain(queued).take(LEFTOVERS_SEARCHED_MAX).find_map(|record| classify(record.header))
+    left_over.chain(queued).take(LEFTOVERS_SEARCHED_MAX).filter_map(move |record| {
+        match record.header.value_type {
+            ValueType::Deferral => (record.header.key == instance_key).then_some(OtherCommand::Release),
+            _ => Some(OtherCommand::Step),
+        }
+    })
 }
 
 fn is_terminating(context: &Context<'_, '_, '_>, key: i64) -> bool {

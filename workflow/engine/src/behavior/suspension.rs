@@ -17,16 +17,29 @@ pub const CLOSED: i64 = -2;
 /// The rank of a subscription that waits for a response from the partition of its messages.
 pub const UNANSWERED: i64 = -1;
 
+/// The root process instance whose order a new deferral of this instance joins. Before feature level 0.5, each instance has its
+/// own order, and it keeps that until its deferrals are released.
+pub fn shared_order(context: &Context<'_, '_, '_>, process_instance_key: i64) -> Option<i64> {
+    let state = &*context.state;
+    match state.next_deferral(process_instance_key) {
+        Some((_, other)) => Some(other.root_key).filter(|root| *root >= 0),
+        None => (context.level >= Level::RELEASE_0_5 || !state.deferral_heads.is_empty())
+            .then(|| state.outermost_instance(process_instance_key)),
+    }
+}
+
 /// Writes DEFERRAL DEFERRED. A job, a timer or a subscription is deferred under its own key, and thus at most once.
 pub fn defer(context: &mut Context<'_, '_, '_>, key: i64, value: &DeferralValue<'_>) {
     let has_order = context.level >= Level::RELEASE_0_4;
     let (occurred_at, rank) =
         if has_order { (value.occurred_at.max(BEFORE_EVENTS), value.rank) } else { (-1, 0) };
+    let root_key = shared_order(context, value.process_instance_key).unwrap_or(-1);
+    let was_suspended = root_key >= 0 && context.state.is_suspended(value.process_instance_key);
     context.event(
         key,
         ValueType::Deferral,
         DeferralIntent::Deferred,
-        &DeferralValue { occurred_at, rank, ..*value },
+        &DeferralValue { occurred_at, rank, root_key, was_suspended, ..*value },
     );
 }
 

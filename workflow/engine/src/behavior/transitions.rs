@@ -51,16 +51,16 @@ pub fn completing(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
 
 /// Writes ELEMENT_COMPLETED.
 pub fn completed(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
-    wake_callers(context, instance);
+    leave_order(context, instance);
     context.element_end_event(instance, Intent::ElementCompleted);
     runtime_instructions::element_ended(context, instance);
 }
 
-/// The deferrals of a process instance end with it, and its callers may have waited for them.
+/// The deferrals of a process instance end with it, and its callers and their called instances may have waited for them.
 #[inline]
-fn wake_callers(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
+fn leave_order(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     if instance.flow_scope_key < 0 && context.state.first_deferral(instance.key).is_some() {
-        resumption::wake_callers(context, instance.key);
+        resumption::leave_order(context, instance.key);
     }
 }
 
@@ -80,7 +80,7 @@ pub fn terminating(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
 
 /// Writes ELEMENT_TERMINATED.
 pub fn terminated(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
-    wake_callers(context, instance);
+    leave_order(context, instance);
     context.element_end_event(instance, Intent::ElementTerminated);
     runtime_instructions::element_ended(context, instance);
 }

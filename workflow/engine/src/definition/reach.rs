@@ -1,6 +1,8 @@
 //! Conservative static analysis of the signals, messages and jobs that a process and its called processes may use.
 
-use tidemill_model::graph::Binding;
+use std::collections::BTreeSet;
+
+use tidemill_model::graph::{Binding, TimerKind};
 use tidemill_model::{Element, ElementIndex, ElementType, Process};
 
 use super::{Definition, Definitions};
@@ -64,6 +66,56 @@ impl Definition {
 }
 
 impl Definitions {
+    /// Whether a token at an element of a definition may reach a buffered message or an overdue timer before it waits or leaves
+    /// its scope. With `only_inside`, the question is about the tokens inside the element.
+    pub fn may_reach_past_event(
+        &mut self,
+        state: &State,
+        start: (i64, ElementIndex),
+        only_inside: bool,
+    ) -> bool {
+        let (mut open, mut seen) = (vec![start], BTreeSet::from([start]));
+        while let Some(at @ (key, index)) = open.pop() {
+            let Some(definition) = self.get(state, key) else { continue };
+            let (element, is_outside) = (definition.element(index), only_inside && at == start);
+            let may_be_past = |event: &Element| {
+                event.message.is_some()
+                    || event.timer.as_ref().is_some_and(|timer| timer.kind != TimerKind::Duration)
+            };
+            if !is_outside
+                && element.subscriptions.iter().any(|event| may_be_past(definition.element(*event)))
+            {
+                return true;
+            }
+            let mut called = None;
+            if let Some(call) = &element.called_element {
+                let Some(id) =
+                    call.process_id.static_value().filter(|_| matches!(call.binding, Binding::Latest))
+                else {
+                    return true;
+                };
+                called = state
+                    .latest_process(id)
+                    .map(|latest| (latest.process_definition_key, ElementIndex::PROCESS));
+            }
+            let waits = element.task_definition.is_some()
+                || element.user_task.is_some()
+                || element.subscriptions.contains(&index) && element.conditional.is_none();
+            let after = element
+                .outgoing
+                .iter()
+                .map(|flow| definition.process.flow(*flow).target)
+                .chain(element.link_target);
+            let inside = element.children.iter().copied().filter(|child| {
+                let child = definition.element(*child);
+                child.incoming.is_empty() && child.element_type != ElementType::EventSubProcess
+            });
+            let next = after.filter(|_| !waits && !is_outside).chain(inside).map(|index| (key, index));
+            open.extend(next.chain(called).filter(|next| seen.insert(*next)));
+        }
+        false
+    }
+
     /// Whether an instance of a definition, or an instance that it calls, may do something.
     pub fn may(&mut self, state: &State, definition_key: i64, ability: Ability<'_>) -> bool {
         let (mut called_keys, mut version_count) = (Vec::new(), 0);

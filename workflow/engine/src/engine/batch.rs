@@ -6,14 +6,17 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use tidemill_base::level::UPGRADE_UNFINISHED;
+use tidemill_base::level::{Level, UPGRADE_UNFINISHED};
 use tidemill_feel::budget::{self, Preempted};
 use tidemill_record::value::ErrorValue;
-use tidemill_record::{ErrorIntent, RecordView, RejectionType, ValueType};
+use tidemill_record::{
+    DeferralIntent, ErrorIntent, MessageSubscriptionIntent, RecordView, RejectionType, ValueType,
+};
 
 use super::Engine;
 use super::preemption::CommandLimit;
 use crate::backlog::{NO_INSTANCE, Role, Subject, queue_of};
+use crate::behavior::resumption;
 use crate::context::{CommandHeader, Context, FollowUp, Rejected};
 use crate::definition::MissingModel;
 use crate::effects::{Effects, EffectsSavepoint};
@@ -91,8 +94,31 @@ impl Engine {
     fn finish_batch(&mut self, mut batch: Batch, log: &mut Log<'_, '_>, effects: &mut Effects) {
         batch.end_max = self.follow_up_end(log);
         if !self.run_follow_ups(&mut batch, FollowUps::All, log, effects) {
+            self.delay_acknowledgement(log, effects);
             self.leave_follow_ups(&batch, log);
         }
+    }
+
+    /// The acknowledgement of a message follows the steps that the message has caused, also if they need further batches.
+    fn delay_acknowledgement(&mut self, log: &mut Log<'_, '_>, effects: &mut Effects) {
+        effects.withdraw_last(|frame| {
+            let (record, _) = RecordView::read(frame.record).expect("the engine sends complete records");
+            let mut roots =
+                self.queue.iter().filter_map(|it| Some(queue_of(&self.state, &log.view(it.written)?)));
+            let is_delayed = self.level >= Level::RELEASE_0_5
+                && record.header.value_type == ValueType::MessageSubscription
+                && record.header.intent == MessageSubscriptionIntent::Correlate.into();
+            let Some(root) = roots.find(|root| *root >= 0).filter(|_| is_delayed) else { return false };
+            let (savepoint, value) =
+                (log.savepoint(), resumption::delayed_acknowledgement(root, frame.partition_id, record.body));
+            let written = log.command(root, ValueType::Deferral, DeferralIntent::Release, &value);
+            if log.overflowed() || log.record_count as usize > RECORDS_IN_BATCH_MAX {
+                log.roll_back_to(savepoint);
+                return false;
+            }
+            self.queue.push_back(FollowUp { written, target: None, role: Role::Step });
+            true
+        });
     }
 
     /// Processes a due command that is already written, and its follow-ups. Returns false if the records of the command

@@ -10,9 +10,9 @@ use super::preemption::Abandons;
 use crate::backlog::{DueTimer, Held, Origin, Rank, Task, TimerOwner, root_of};
 use crate::command::{Command, Processed};
 use crate::effects::Effects;
-use crate::limits::{LATE_TIMER_MS, RELATED_ELEMENTS_MAX};
+use crate::limits::LATE_TIMER_MS;
 use crate::log::Log;
-use crate::state::texts_hash;
+use crate::state::{Search, texts_hash};
 
 /// The gRPC status code.
 const RESOURCE_EXHAUSTED: i32 = 8;
@@ -64,8 +64,8 @@ impl Engine {
         let Some(input) = self.input_of(command) else { return false };
         let ticket = self.origin.ticket;
         let lane = lane_of(input, command, ticket);
-        let is_blocked = self.backlog.held.first(lane).is_some()
-            || self.hold_late_timers(input, command, now_ms).is_some()
+        let is_blocked = self.hold_late_timers(input, command, now_ms).is_some()
+            || self.backlog.held.first(lane).is_some()
             || self.blocker(input, Rank::of_input(ticket)).is_some();
         if is_blocked && !self.backlog.hold_command(lane, command, ticket, self.wall_clock_ms) {
             refuse(command.request_id, effects);
@@ -92,12 +92,22 @@ impl Engine {
             _ => return None,
         };
         let late = |owner| state.scheduled_timers(owner).filter(move |(due_ms, _)| *due_ms <= end_ms);
-        let target =
-            targets.into_iter().find(|target| state.ancestry(*target).flat_map(late).next().is_some())?;
+        let (target, deadline) = targets
+            .into_iter()
+            .find_map(|target| Some((target, state.ancestry(target).flat_map(late).max()?)))?;
         let root = root_of(state, state.element(target)?.process_instance_key);
-        if self.backlog.held.first(root).is_none() {
-            let owners = state.ancestry(target).chain(state.subtree(root).take(RELATED_ELEMENTS_MAX));
-            for timer in owners.flat_map(late).collect::<std::collections::BTreeSet<DueTimer>>() {
+        let first = self
+            .backlog
+            .held
+            .last_timer(root)
+            .map_or((i64::MIN, i64::MIN), |(due_ms, key)| (due_ms, key + 1));
+        if first <= deadline {
+            let search =
+                Search { top: root, small_count: self.config.work.related_elements, count_max: usize::MAX };
+            let all = state.due_timers.range_from(first).take_while(|(due_ms, _)| *due_ms <= end_ms);
+            let owner =
+                |timer: DueTimer| Some(state.timer(timer.1).filter(|_| timer >= first)?.element_instance_key);
+            for timer in state.related(search, all, late, owner) {
                 self.backlog.hold_timer(root, timer, self.origin.ticket, false);
             }
         }

@@ -16,7 +16,7 @@ use crate::backlog::{BROADCAST, Group, Rank, Role, Task, UNINDEXED, root_of};
 use crate::command::Command;
 use crate::context::CommandHeader;
 use crate::definition::{Ability, Definitions};
-use crate::limits::{BUFFERED_MESSAGE_MS_MIN, RELATED_ELEMENTS_MAX};
+use crate::limits::BUFFERED_MESSAGE_MS_MIN;
 use crate::processor;
 use crate::state::{State, texts_hash};
 use crate::table::text_hash_wide;
@@ -174,7 +174,7 @@ impl Engine {
         ) && state
             .subtree(root)
             .enumerate()
-            .any(|(count, key)| count == RELATED_ELEMENTS_MAX || has_subscription(key))
+            .any(|(count, key)| count == self.config.work.related_elements || has_subscription(key))
     }
 
     /// The steps of the instance itself, or a signal that is on its way to it.

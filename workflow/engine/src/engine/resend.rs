@@ -82,8 +82,13 @@ impl Engine {
             return;
         }
         let row = self.state.process_subscriptions.row::<ProcessMessageSubscriptionRow<'_>>(&key);
-        let Some(value) = row.map(|row| row.decoded()) else { return };
+        let Some((key, value)) = row.map(|row| (row.key, row.decoded())) else { return };
         let (intent, command) = if kind == Pending::Opening as u8 {
+            if self.state.deferral(value.process_instance_key, key).is_some_and(|deferral| deferral.rank >= 0)
+            {
+                // The response was a message, which is deferred.
+                return;
+            }
             (MessageSubscriptionIntent::Create, subscriptions::create_command(&value))
         } else {
             (MessageSubscriptionIntent::Delete, subscriptions::delete_command(&value, value.message_key))

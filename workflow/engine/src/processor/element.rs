@@ -91,9 +91,9 @@ fn check_activation(context: &Context<'_, '_, '_>, instance: &Instance<'_>) -> R
     if let Some(reason) = interruption_error(definition, &scope, index) {
         return Err(reason);
     }
-    if !context.state.fulfilled_ad_hoc.is_empty()
+    if !context.state.fulfilled_scopes.is_empty()
         && definition.element(element.scope).multi_instance.is_some()
-        && context.state.fulfilled_ad_hoc.contains(&scope_key)
+        && context.state.fulfilled_scopes.contains(&scope_key)
     {
         return Err(format!(
             "Expected to activate an item of '{}', but its completion condition is fulfilled.",

@@ -2,6 +2,7 @@
 //! to the partition of the message. A command may arrive twice. The second one changes nothing and is acknowledged
 //! again.
 
+use tidemill_base::level::Level;
 use tidemill_record::value::{MessageSubscriptionValue, ProcessMessageSubscriptionValue, Value};
 use tidemill_record::{
     Document, MessageSubscriptionIntent as Intent, ProcessMessageSubscriptionIntent, RejectionType,
@@ -31,8 +32,8 @@ pub fn create(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value = decode_owned(context, body)?;
     partitions::check(context, partition_of_key(value.process_instance_key), body)?;
     if let Some(row) = context.state.message_subscription(value.element_instance_key, value.message_name) {
-        // To an ordered subscription, the acknowledgement also says that no message waits.
-        if !(value.is_ordered && row.correlating) {
+        // The acknowledgement also says that no message waits.
+        if !(row.correlating && (value.is_ordered || context.level >= Level::RELEASE_0_5)) {
             acknowledge_create(context, &value);
         }
         let reason = format!(

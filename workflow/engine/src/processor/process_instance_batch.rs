@@ -39,7 +39,7 @@ pub fn activate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let scope_key = value.batch_element_instance_key;
     let row = context.state.element(scope_key);
     let Some(row) = row.filter(|row| {
-        row.element_state() == ElementState::Activated && !context.state.fulfilled_ad_hoc.contains(&scope_key)
+        row.element_state() == ElementState::Activated && !context.state.fulfilled_scopes.contains(&scope_key)
     }) else {
         let reason =
             format!("Expected to activate instances of element instance '{scope_key}', but it is not active");

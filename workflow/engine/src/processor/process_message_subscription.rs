@@ -4,7 +4,8 @@
 use tidemill_base::level::Level;
 use tidemill_record::value::{MessageSubscriptionValue, ProcessMessageSubscriptionValue, Value};
 use tidemill_record::{
-    MessageSubscriptionIntent, ProcessMessageSubscriptionIntent as Intent, RejectionType, ValueType,
+    DeferralIntent, MessageSubscriptionIntent, ProcessMessageSubscriptionIntent as Intent, RejectionType,
+    ValueType,
 };
 
 use super::decode;
@@ -168,9 +169,16 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         };
         let occurred_at =
             Some(value.published_at).filter(|at| *at >= 0).or_else(stored).unwrap_or(context.now_ms());
-        let (owner, message_key) = (value.element_instance_key, Some(value.message_key));
-        let event = races::Event { process_instance_key: instance_key, owner, key, occurred_at, message_key };
-        if is_suspended || is_catching_up || races::has_earlier_rival(context, event) {
+        let kind =
+            races::Kind::Message { key: value.message_key, is_local, interrupts: subscription.interrupting };
+        let event = races::Event {
+            process_instance_key: instance_key,
+            owner: value.element_instance_key,
+            key,
+            occurred_at,
+            kind,
+        };
+        if is_suspended || is_catching_up || races::defer_rivals(context, event) {
             resumption::defer_message(context, instance_key, key, (occurred_at, value.message_key), body);
             return Ok(());
         }
@@ -263,6 +271,16 @@ fn acknowledge(
     };
     // New subscriptions of the process instance are sent before the acknowledgement. A message that arrives in between
     // is then retained for them.
+    let is_released = context.header.key >= 0 && intent == MessageSubscriptionIntent::Correlate;
+    if let Some(root) =
+        is_released.then(|| suspension::shared_order(context, value.process_instance_key)).flatten()
+    {
+        let mut encoded = context.buffers.take();
+        command.put(&mut encoded);
+        let delayed = resumption::delayed_acknowledgement(root, partition, &encoded);
+        context.command(root, ValueType::Deferral, DeferralIntent::Release, &delayed);
+        return context.buffers.give(encoded);
+    }
     partitions::send_after_others(context, partition, ValueType::MessageSubscription, intent, &command);
 }
 

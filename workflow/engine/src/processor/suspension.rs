@@ -99,13 +99,15 @@ pub fn intercept(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Option<Outco
             None
         }
         Treatment::Defer => {
+            // A called instance that catches up returns at the time of the event that has ended it.
+            let reached_at = context.state.shared_mark(key).map(|mark| mark.reached_at).filter(|at| *at >= 0);
             let value = DeferralValue {
                 process_instance_key: key,
                 value_type: header.value_type,
                 target_key: header.key,
                 intent: i32::from(header.intent.0),
                 payload: body,
-                occurred_at: context.now_ms(),
+                occurred_at: reached_at.unwrap_or(context.now_ms()),
                 ..Default::default()
             };
             let deferral_key = context.next_key();
@@ -144,6 +146,7 @@ fn find(context: &mut Context<'_, '_, '_>, suspends: bool, body: &[u8]) -> Resul
 pub fn suspend(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let (key, row) = (context.header.key, find(context, true, body)?);
     with_row(context, key, &row, |context, root| context.element_event(root, Element::Suspended, 1));
+    resumption::leave_order(context, key);
     context.answer_with_command(body);
     Ok(())
 }
@@ -159,7 +162,11 @@ pub fn resume(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
 /// Processes RELEASE.
 pub fn release(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let (key, value): (i64, DeferralValue<'_>) = (context.header.key, decode(context, body)?);
-    if context.state.is_suspended(key) {
+    if !value.payload.is_empty() {
+        resumption::acknowledge_if_at_rest(context, &value);
+        return Ok(());
+    }
+    if context.state.is_suspended(key) && context.state.next_to_release(key).is_none() {
         return reject_suspended(context, key, body);
     }
     resumption::release(context, key, value.attempt);

@@ -39,9 +39,9 @@ fn trigger(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<'_>, 
         owner: element_instance_key,
         key,
         occurred_at,
-        message_key: None,
+        kind: races::Kind::Timer,
     };
-    if races::has_earlier_rival(context, event) {
+    if races::defer_rivals(context, event) {
         suspension::defer_entity(context, process_instance_key, ValueType::Timer, key);
     } else {
         timers::fire(context, key, timer);

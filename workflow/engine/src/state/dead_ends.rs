@@ -49,7 +49,7 @@ impl State {
         element.ad_hoc.is_some()
             && row.element_state() == ElementState::Activated
             && row.interrupted_by < 0
-            && !self.fulfilled_ad_hoc.contains(&key)
+            && !self.fulfilled_scopes.contains(&key)
     }
 
     /// The keys of the handlers that a compensation throw event waits for. They may not be active yet.

@@ -25,6 +25,7 @@ mod messages;
 mod pending;
 mod processes;
 mod purge;
+mod related;
 mod resources;
 mod rows;
 mod signals;
@@ -54,6 +55,7 @@ pub use job_order::{JobHold, KeyTurn};
 pub use jobs::{JobPosition, prioritized_type, timer_owner};
 pub use list_items::{ListSize, SIZE_INDEX};
 pub use messages::{retention_slot, texts_hash};
+pub use related::Search;
 pub use resources::resource_hashes;
 pub(crate) use rows::number_row;
 pub use rows::{
@@ -253,7 +255,7 @@ tables! {
         /// Element instances that are watched for new incidents, by operation and index of the item.
         97 => batch_watched: Table<(i64, i64)> = Table::ordered;
         /// Active ad-hoc sub-processes and multi-instance bodies whose completion condition is fulfilled.
-        105 => fulfilled_ad_hoc: Ordered<i64> = Ordered::new;
+        105 => fulfilled_scopes: Ordered<i64> = Ordered::new;
         /// Transitions of user tasks that wait for task listeners, by element instance.
         115 => task_transitions: Table<i64> = Table::spilling;
         /// The global listeners from the API, in a single row: `GlobalListenerBatchValue`.
@@ -290,6 +292,9 @@ tables! {
         165 => input_collections: Table<i64> = Table::spilling;
         /// The process ids that instances had before their migrations: [`FormerProcessesRow`].
         166 => former_processes: Table<i64> = Table::spilling;
+        /// The next deferral of each process instance that is not suspended, by root process instance, time, rank and key. The
+        /// `NumberRow` is the process instance.
+        167 => deferral_heads: Table<(i64, i64, i64, i64)> = Table::ordered;
         /// The identity directory by the revision that wrote each row, only on partition 1: `IdentityRowValue`.
         170 => identity_rows: Table<i64> = Table::ordered;
         /// The revisions of these rows by hash of the name.

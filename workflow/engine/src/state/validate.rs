@@ -97,6 +97,11 @@ impl State {
         for owner in owners {
             ensure!(self.has_element(owner), owner);
         }
+        for head @ (.., key) in keys(&self.deferral_heads) {
+            let super::NumberRow { number: instance } =
+                self.deferral_heads.row(&head).expect("the key has a row");
+            ensure!(self.deferrals.contains(&(instance, key)), key);
+        }
         Ok(())
     }
 

@@ -12,6 +12,8 @@ pub const OVERLAPPING_CONDITIONS: &str = "overlapping-conditions";
 pub const OVERWRITTEN_VARIABLES: &str = "overwritten-variables";
 /// A completion condition may rely on Camunda's count of sequential items.
 pub const ITEM_COUNT: &str = "item-count";
+/// The completed items of an interrupted multi-instance activity are not compensated.
+pub const UNCOMPENSATED_ITEMS: &str = "uncompensated-items";
 
 /// The number of inputs that are tried for the conditions of one resource.
 const ATTEMPTS_MAX: usize = 4_096;
@@ -51,6 +53,12 @@ pub(super) fn find<'p>(processes: impl Iterator<Item = &'p Process>) -> Vec<Viol
                     started items of a sequential activity. For that number, use 'loopCounter'";
                 warn(ITEM_COUNT, message.to_owned());
             }
+            if may_skip_its_handler(process, element) {
+                let message = "The compensation handler runs only if the whole multi-instance activity has completed, so the items \
+                    that complete before an interruption are not undone. To undo each item, put the activity and its handler \
+                    into a multi-instance sub-process";
+                warn(UNCOMPENSATED_ITEMS, message.to_owned());
+            }
         }
     }
     found
@@ -80,6 +88,18 @@ fn overlap(process: &Process, gateway: &Element, attempts_left: &mut usize) -> O
              in the file. Make the conditions exclude each other"
         ))
     })
+}
+
+/// Whether a multi-instance activity has a compensation handler, and an event can interrupt it while its scope continues.
+fn may_skip_its_handler(process: &Process, body: &Element) -> bool {
+    let boundary_events = || body.boundary_events.iter().map(|event| process.element(*event));
+    let sub_processes = process.element(body.scope).event_sub_processes.iter();
+    let starts = sub_processes.filter_map(|it| Some(process.element(process.element(*it).start_event?)));
+    body.multi_instance.is_some()
+        && boundary_events().any(|event| event.compensation_handler.is_some())
+        && boundary_events()
+            .chain(starts)
+            .any(|event| event.interrupting && event.compensation_handler.is_none())
 }
 
 fn returns_copies(element: &Element) -> bool {
@@ -195,6 +215,15 @@ mod tests {
             (r#"tier in ("gold", "silver")"#, r#"tier != "gold""#, r#"for tier = "silver"."#),
             ("vip", "amount > 9", "for amount = 10, vip = true."),
             ("a >= b", "a <= b", "for a = 0, b = 0."),
+            ("count(items) > 10", "count(items) > 2", "for items = a list of length 11."),
+            (
+                r#"date(d) > date("2027-01-01")"#,
+                r#"date(d) > date("2026-01-01")"#,
+                r#"for d = "2999-12-31"."#,
+            ),
+            (r#"list contains(tags, "a")"#, r#"list contains(tags, "b")"#, r#"for tags = ["a", "b"]."#),
+            ("risk > 0.1", "risk < 0.2", "for risk = 0.11."),
+            ("count(items) = 0", "count(items) > 0", ""),
             ("amount > 1000", "amount <= 1000", ""),
             ("approved", "not(approved)", ""),
             ("approved", "rejected", ""),
@@ -222,6 +251,22 @@ mod tests {
         expect(&(call("") + &beside), "overwritten-variables c");
         expect(&(call(r#"propagateAllChildVariables="false""#) + &beside), "");
         expect(&(call("") + &fork + &flow("a", "j", "") + &flow("j", "c", "")), "");
+    }
+
+    #[test]
+    fn a_handler_on_a_multi_instance_activity_is_reported_if_the_activity_can_be_interrupted() {
+        let booking = r#"<task id="a"><multiInstanceLoopCharacteristics><extensionElements>
+            <z:loopCharacteristics inputCollection="=items"/></extensionElements></multiInstanceLoopCharacteristics></task>
+            <boundaryEvent id="b" attachedToRef="a"><compensateEventDefinition/></boundaryEvent>
+            <task id="undo" isForCompensation="true"/>"#;
+        let link = r#"<association id="l" associationDirection="One" sourceRef="b" targetRef="undo"/>"#;
+        for (interrupts, expected) in [(true, "uncompensated-items a"), (false, "")] {
+            let deadline = format!(
+                r#"<boundaryEvent id="d" attachedToRef="a" cancelActivity="{interrupts}"><outgoing>dx</outgoing>
+                   <timerEventDefinition><timeDuration>PT1H</timeDuration></timerEventDefinition></boundaryEvent>"#
+            );
+            expect(&[booking, &deadline, &flow("d", "x", ""), link].concat(), expected);
+        }
     }
 
     #[test]

@@ -24,5 +24,13 @@ record_value! {
         since_0_4 rank: i64 = 0, "rank";
         /// In a RELEASE command: how many commands before it have waited for the instance to reach its wait states.
         since_0_4 attempt: i32 = 0, "attempt";
+        /// The root process instance, whose call hierarchy shares one order; -1 if the instance has an order of its own.
+        hidden_0_5 root_key: i64 = -1, "rootKey";
+        /// Whether the process instance was suspended when the work was deferred.
+        hidden_0_5 was_suspended: bool = false, "wasSuspended";
+        /// In the mark of a resumption: the time of the suspension that has been reached, epoch ms.
+        hidden_0_5 reached_at: i64 = -1, "reachedAt";
+        /// In the mark of a resumption: the latest date of a timer that was created in the past, epoch ms.
+        hidden_0_5 past_timer_at: i64 = -1, "pastTimerAt";
     }
 }

@@ -253,5 +253,5 @@ impl Disturbance for ShrunkLimits {
 
 #[test]
 fn shrunk_limits_change_nothing() {
-    check::<ShrunkLimits>("requests between batches", &[166, 216, 1703], 100);
+    check::<ShrunkLimits>("requests between batches", &[166, 216, 1703, 3775, 5096, 6836], 100);
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use tidemill_engine::EngineConfig;
 use tidemill_record::value::{ProcessValue, Value as _};
-use tidemill_record::{ValueType, records};
+use tidemill_record::{RejectionType, ValueType, records};
 
 use super::super::cancellation;
 use super::super::graph::Graph;
@@ -126,7 +126,9 @@ impl<'g> Run<'g> {
     pub fn rejection(&self) -> &str {
         let home = &self.cluster.partitions[0];
         let answer = home.answers.iter().rfind(|answer| answer.request_id == home.last_request());
-        answer.map_or("", |answer| &answer.reason)
+        answer
+            .filter(|answer| answer.rejection_type != RejectionType::NullVal)
+            .map_or("", |answer| &answer.reason)
     }
 
     pub fn expect_accepted(&self, request: &str) -> Checked {
