@@ -1,6 +1,7 @@
 """Opens data with the formats of feature level 0.5, and finishes its instances: compensations with the variables of their items,
-a cycle with an anchor, a fulfilled completion condition, a divided broadcast, and a suspended instance with a signal and a
-message. `--record BINARY` replaces the archive."""
+a cycle with an anchor, a fulfilled completion condition, a divided broadcast, a suspended instance with a signal and a
+message, a message that is kept for a resumed loop, and the schedule of a replaced version.
+`--record BINARY` replaces the archive."""
 
 import shutil
 import sys
@@ -17,6 +18,8 @@ from tests.released.running import FLAGS, complete, flows, task, timer
 
 ARCHIVE = "0.5-schedules"
 ITEM_COUNT = 120
+MONTHLY = '<startEvent id="monthly"><timerEventDefinition><timeCycle>R/P1M</timeCycle></timerEventDefinition></startEvent>'
+PAYROLL = definitions("payroll", task("e") + MONTHLY + task("salary") + flows("monthly", "salary"))
 suite = Suite("released")
 
 
@@ -32,6 +35,7 @@ def record(binary):
         "crowd": f'<subProcess id="e">{first}<startEvent id="b1"/>{catch("wait", signal("a"))}{flows("b1", "wait")}</subProcess>',
         "paused": '<task id="e"/><receiveTask id="pay" messageRef="paid"/>' + catch("go", signal("a")) + task("ship")
         + flows("e", "pay", "ship") + flows("e", "go", "ship"),
+        "loop": '<receiveTask id="e" messageRef="paid"/>' + task("post") + flows("e", "post", "e"),
     }
     with Broker(binary=Path(binary).resolve(), flags=[*FLAGS, "--time-zone", "UTC", "--snapshot-log-bytes", 1 << 20]) as broker:
         broker.deploy({f"{name}.bpmn": definitions(name, content, after=DECLARATIONS) for name, content in contents.items()})
@@ -44,7 +48,15 @@ def record(binary):
         broker.post(f"process-instances/{keys[-1]}/suspension", {})
         broker.post("messages/publication", {"name": "paid", "correlationKey": "1", "timeToLive": 60_000})
         broker.post("signals/broadcast", {"signalName": "a"})
+        loop = broker.create("loop", {"i": 2})
+        broker.post(f"process-instances/{loop}/suspension", {})
+        for _ in range(2):
+            broker.post("messages/publication", {"name": "paid", "correlationKey": "2", "timeToLive": 60_000})
+        broker.deploy({"payroll.bpmn": PAYROLL})
         pin(broker, "02-28")
+        broker.post(f"process-instances/{loop}/resumption", {})
+        complete(broker, "salary")
+        broker.deploy({"payroll.bpmn": definitions("payroll", task("e"))})
         complete(broker, "remind")
         force_snapshots(broker)
         broker.stop()
@@ -59,14 +71,16 @@ def finish(replays):
         for directory in (broker.data_dir / "history", *broker.data_dir.glob("partitions/*/snapshots")):
             shutil.rmtree(directory)
     with broker:
-        complete(broker, "confirm")
+        for job_type in ("post", "post", "confirm"):
+            complete(broker, job_type)
+        latest = broker.find("process-definitions", processDefinitionId="payroll", version=2)[0]
+        broker.post(f"resources/{latest['processDefinitionKey']}/deletion", {})
         same(sorted(job["variables"]["i"] for job in broker.wait_for_jobs("undo", ITEM_COUNT)), list(range(1, ITEM_COUNT + 1)))
         broker.run("resume", broker.find("process-instances", state="SUSPENDED")[0]["processInstanceKey"])
         broker.wait_for_jobs("ship", 2)
         for day, count in (("03-30", 0), ("03-31", 1), ("04-30", 1), ("05-30", 0)):
             pin(broker, day)
-            jobs = broker.activate("remind", timeout=10**11)
-            same((day, len(jobs)), (day, count))
+            same((day, [len(broker.activate(it, timeout=10**11)) for it in ("remind", "salary")]), (day, [count, count]))
 
 
 @suite.check("the instances of feature level 0.5 continue")

@@ -72,6 +72,8 @@ pub const HELD_COMMAND_BYTES: usize = 512;
 pub const HELD_MS_MAX: i64 = 10_000;
 /// A message with this time to live does not wait for an expensive instance, which will find it in the buffer, ms.
 pub const BUFFERED_MESSAGE_MS_MIN: i64 = 600_000;
+/// The minimum time for which an expired message is stored for an instance that catches up, ms.
+pub const KEPT_MESSAGE_MS_MIN: i64 = 600_000;
 /// A timer that has been due for this long fires before the next input of its element, ms.
 pub const LATE_TIMER_MS: i64 = 100;
 /// The number of element instances that are searched for events before an index or a conservative assumption is used.
@@ -165,8 +167,7 @@ pub const GROWTH_ITEMS_MAX: usize = 1_000;
 pub const GROWTH_BYTES_SOFT: usize = 128 << 10;
 /// The maximal size of a chunk with more than one row, bytes.
 pub const GROWTH_BYTES_MAX: usize = 1 << 20;
-/// The maximal number of expired messages that a partition retains for subscriptions that are correlating another
-/// message.
+/// The number of retained messages at which a partition refuses a message without a time to live that it would have to retain.
 pub const RETAINED_MESSAGES_MAX: usize = 20_000;
 /// The maximal number of process instances that messages of a partition will start when their business ids are free.
 pub const PENDING_STARTS_MAX: usize = 20_000;

@@ -101,3 +101,28 @@ fn a_schedule_that_returns_after_a_deletion_skips_its_past() {
     harness.wait(10 * DAY_MS);
     assert_eq!(hours(&harness, start_ms), [49, 73]);
 }
+
+#[test]
+fn a_cycle_continues_when_a_version_with_another_cycle_is_deleted() {
+    for (cycle, absent_hours, expected) in [
+        ("R1/P1D", 1, &[24][..]),
+        ("R3/P1D", 1, &[24, 48, 72]),
+        ("R4/P1D", 25, &[24, 72, 96]),
+        ("R2/P1D", 25, &[24]),
+    ] {
+        let mut harness = Harness::new();
+        let start_ms = harness.now_ms;
+        deploy_version(&mut harness, cycle, 1);
+        harness.wait(DAY_MS * 4 / 3);
+        deploy_version(&mut harness, cycle, 2);
+        deploy_version(&mut harness, "R/P1Y", 3);
+        harness.wait(absent_hours * 60 * MINUTE_MS);
+        for key in harness.keys_of("PROCESS", "CREATED").to_vec().into_iter().rev() {
+            harness.delete(key);
+            harness.wait(10 * DAY_MS);
+        }
+        assert_eq!(hours(&harness, start_ms), expected, "{cycle}");
+        assert!(harness.engine.state().start_schedules.is_empty());
+        harness.check_replay();
+    }
+}

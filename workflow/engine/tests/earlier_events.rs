@@ -1,11 +1,13 @@
 //! Of several events that are ready, the one that occurred first wins.
 
 use serde_json::json;
+use tidemill_engine::{EngineConfig, WorkLimits};
 
 use crate::common::bpmn::{boundary, flow, node};
 use crate::common::cluster::Cluster;
 use crate::common::harness::{Harness, START_MS};
 use crate::common::paths::{element, file, for_each, message, path, scope, signal, task, timer};
+use crate::common::random_numbers::{Random, seeds};
 
 const HOUR_MS: i64 = 3_600_000;
 /// Ten seconds after the start of the clock.
@@ -205,4 +207,103 @@ fn a_buffered_cancellation_creates_no_job_on_the_way_to_a_later_event() {
     harness.create("p", json!({}));
     harness.check_no_instance();
     assert!(harness.keys_of("JOB", "CREATED").is_empty());
+}
+
+/// A loop waits for `add` and `remove`, and ends at `close`. It appends the number of each event to `trace`.
+fn cart(is_signal: impl Fn(usize) -> bool, has_job: bool) -> Vec<String> {
+    let names = ["add", "remove", "close"];
+    let outgoing = names.map(|id| format!("<bpmn:outgoing>race_{id}</bpmn:outgoing>")).concat();
+    let events = names.iter().enumerate().map(|(at, id)| {
+        let definition = if is_signal(at) { signal(id) } else { message(id, "=id") };
+        element("intermediateCatchEvent", id, "", &definition) + &flow("race", id, "")
+    });
+    vec![
+        node("eventBasedGateway", "race", "", &outgoing) + &events.collect::<String>() + &task("done", ""),
+        element(
+            "scriptTask",
+            "note",
+            r#"<zeebe:script expression="=append(trace, n)" resultVariable="trace"/>"#,
+            "",
+        ),
+        if has_job { task("book", "") } else { node("task", "book", "", "") },
+        ["start race", "add note book race", "remove note", "close done"].map(path).concat(),
+    ]
+}
+
+#[test]
+fn a_suspended_loop_receives_all_events_that_it_was_waiting_for() {
+    for seed in seeds(100) {
+        let mut random = Random::new(seed);
+        // Without a suspension, a job would also miss signals, and messages without a time to live.
+        let has_job = random.below(3) == 0;
+        let (signals, ttl_ms) =
+            if has_job { (0, 60_000) } else { (random.below(8), random.below(2) * 60_000) };
+        let is_signal = |at: usize| signals >> at & 1 == 1;
+        let (key, max_commands_in_batch) = (random.below(2).to_string(), *random.pick(&[1, 3, 100]).unwrap());
+        let mut cluster =
+            Cluster::configured(2, 1, |config| EngineConfig { max_commands_in_batch, ..config });
+        cluster.in_order = true;
+        cluster.partitions[0].deploy_bytes(&[file("p", &cart(is_signal, has_job))]);
+        let instance = cluster.partitions[0].create("p", json!({"id": key, "trace": []}));
+        cluster.partitions[0].suspend(instance);
+        let count = random.below(7);
+        for n in 0..count + 2 {
+            cluster.wait(1);
+            let at = if n == count { 2 } else { random.below(2) as usize };
+            let (name, variables) = (["add", "remove", "close"][at], json!({"n": n}));
+            let partition = cluster.of_correlation_key(&key);
+            match is_signal(at) {
+                true => partition.command(
+                    "SIGNAL",
+                    "BROADCAST",
+                    -1,
+                    &json!({"signalName": name, "variables": variables}),
+                ),
+                false => partition.publish(name, &key, ttl_ms as i64, variables),
+            };
+            cluster.deliver();
+        }
+        cluster.wait(100);
+        cluster.partitions[0].resume(instance);
+        for _ in 0..10 {
+            cluster.wait(1);
+            cluster.partitions[0].complete_jobs("book");
+        }
+        let case =
+            format!("seed {seed}: signals {signals}, key {key}, job: {has_job}, time to live {ttl_ms}");
+        assert_eq!(
+            cluster.partitions[0].variable(instance, "trace").unwrap(),
+            json!(Vec::from_iter(0..count)),
+            "{case}"
+        );
+        assert_eq!(cluster.partitions[0].complete_jobs("done"), 1, "{case}");
+        // The last message has expired for all other instances, and is removed later.
+        let other = cluster.partitions[0].create("p", json!({"id": key, "trace": []}));
+        cluster.wait(700);
+        assert_eq!(cluster.partitions[0].variable(other, "trace").unwrap(), json!([]), "{case}");
+        let state = cluster.of_correlation_key(&key).engine.state();
+        assert!(
+            state.messages.is_empty()
+                && state.retained_messages.is_empty()
+                && state.message_deadlines.is_empty(),
+            "{case}"
+        );
+        cluster.check_replay();
+    }
+}
+
+#[test]
+fn each_deferred_signal_moves_each_item_past_one_event() {
+    for work in [WorkLimits::DEFAULT, WorkLimits::DEFAULT.map(|_| 2)] {
+        let events = ["a", "b", "c"].map(|id| catch(id, &signal("go"))).concat();
+        let items = [for_each("=for i in 1..7 return i", ""), events, path("start1 on_a on_b on_c")];
+        let mut harness = Harness::with(EngineConfig { work, ..crate::common::harness::config() });
+        harness.deploy_bytes(&[file("p", &[scope("items", "", &items), path("start items")])]);
+        let instance = harness.create("p", json!({}));
+        harness.suspend(instance);
+        (0..2).for_each(|_| _ = harness.command("SIGNAL", "BROADCAST", -1, &json!({"signalName": "go"})));
+        harness.resume(instance);
+        assert_eq!(harness.open_jobs(), [["a"; 7], ["b"; 7]].concat());
+        harness.check_replay();
+    }
 }

@@ -101,6 +101,29 @@ impl Expression {
             && syntax.numbers.iter().all(|number| number.to_i64().is_some() && number.scale().abs() < 20)
     }
 
+    /// The tests `path = "word"` and `path = 12` in a plain conjunction.
+    fn required_values(&self) -> impl Iterator<Item = (&str, &str)> {
+        let is_word = |text: &str| text.chars().all(|it| it.is_alphanumeric() || matches!(it, '_' | '.'));
+        let mut words = self.source().split(|it: char| !it.is_alphanumeric());
+        let is_plain =
+            !self.source().contains(['(', '/']) && !words.any(|word| matches!(word, "or" | "if" | "between"));
+        let tests =
+            self.source().split(" and ").filter(move |_| is_plain).filter_map(|test| test.split_once('='));
+        tests.map(|(path, value)| (path.trim(), value.trim())).filter(move |(path, value)| {
+            let is_text = value
+                .strip_prefix('"')
+                .and_then(|it| it.strip_suffix('"'))
+                .is_some_and(|it| !it.contains(['"', '\\']));
+            is_word(path)
+                && (is_text || !value.starts_with('0') && value.bytes().all(|it| it.is_ascii_digit()))
+        })
+    }
+
+    /// A shortcut for the routes of a large gateway, which usually compare one variable with different values.
+    fn requires_other_value(&self, other: &Self) -> bool {
+        self.required_values().any(|own| other.required_values().any(|it| it.0 == own.0 && it.1 != own.1))
+    }
+
     fn calls_function(&self, name: &str) -> bool {
         let syntax = self.parsed().syntax();
         syntax.calls.iter().any(|call| syntax.text(call.name) == name)
@@ -139,7 +162,7 @@ impl Expression {
     /// Variables for which both conditions are true, as a text such as `amount = 10001`. The search uses up `attempts_left`.
     pub fn overlap_with(&self, other: &Self, attempts_left: &mut usize) -> Option<String> {
         *attempts_left = attempts_left.checked_sub(1)?;
-        if !self.is_searchable() || !other.is_searchable() {
+        if !self.is_searchable() || !other.is_searchable() || self.requires_other_value(other) {
             return None;
         }
         let mut paths = BTreeSet::new();

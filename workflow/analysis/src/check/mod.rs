@@ -61,7 +61,7 @@ const RULES: [(Rule, &str, &str); 15] = [
         "An input matches rules that the hit policy does not allow together.",
     ),
     (Rule::TableGap, "table-gap", "An input matches no rule of a table that returns a single result."),
-    (Rule::NotDecided, "not-decided", "A scope or a table has too many states to check."),
+    (Rule::NotDecided, traps::NOT_DECIDED, "A scope, a gateway or a table has too many states to check."),
     (
         Rule::OverlappingConditions,
         traps::OVERLAPPING_CONDITIONS,

@@ -3,7 +3,7 @@
 use tidemill_record::ValueType;
 
 use super::ApplierContext;
-use crate::state::{State, texts_hash};
+use crate::state::{State, kept_until, texts_hash};
 
 pub fn apply(context: &mut ApplierContext<'_, '_>) {
     let key = context.key();
@@ -16,10 +16,14 @@ pub fn remove_message(state: &mut State, key: i64) {
     let name = texts_hash(&[message.name, message.correlation_key]);
     let id = texts_hash(&[message.name, message.correlation_key, message.message_id]);
     let (deadline, has_id) = (message.deadline, !message.message_id.is_empty());
+    let until_ms = kept_until(&message);
     state.unindex_leaving(state.leaving_position(message.correlation_key), (ValueType::Message, key, 0));
     state.messages.remove(&mut state.undo, &key);
     state.messages_by_name.remove(&mut state.undo, (name, key));
     state.message_deadlines.remove(&mut state.undo, (deadline, key));
+    if let Some(until_ms) = until_ms {
+        state.message_deadlines.remove(&mut state.undo, (until_ms, key));
+    }
     if has_id {
         state.message_ids.remove(&mut state.undo, &id);
     }

@@ -4,7 +4,7 @@ use tidemill_record::ValueType;
 use tidemill_record::value::MessageValue;
 
 use super::ApplierContext;
-use crate::state::{NumberRow, State, texts_hash};
+use crate::state::{NumberRow, State, kept_until, texts_hash};
 
 pub fn apply(context: &mut ApplierContext<'_, '_>) {
     let (key, message): (i64, MessageValue<'_>) = (context.key(), context.value());
@@ -15,6 +15,9 @@ pub fn apply(context: &mut ApplierContext<'_, '_>) {
 /// Stores a message.
 pub fn store(state: &mut State, key: i64, message: &MessageValue<'_>) {
     state.messages.put(&mut state.undo, key, message);
+    if let Some(until_ms) = kept_until(message) {
+        state.message_deadlines.insert(&mut state.undo, (until_ms, key));
+    }
     let name = texts_hash(&[message.name, message.correlation_key]);
     state.messages_by_name.insert(&mut state.undo, (name, key));
     state.index_leaving(state.leaving_position(message.correlation_key), (ValueType::Message, key, 0));

@@ -98,13 +98,14 @@ pub fn ended_uncorrelated(context: &mut ApplierContext<'_, '_>) {
     let row = context.state.message_subscription(value.element_instance_key, value.message_name);
     let bytes = row.expect("a subscription ends once").value.to_vec();
     let uncorrelated = MessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
+    let uncorrelated = MessageSubscriptionValue { keeps_messages: value.keeps_messages, ..uncorrelated };
     answered(context.state, Pending::Correlating, row_key(&uncorrelated));
     let state = &mut *context.state;
     state
         .correlated
         .remove(&mut state.undo, (uncorrelated.message_key, text_hash_wide(uncorrelated.bpmn_process_id)));
     remove(context, &uncorrelated);
-    retained_messages::retain_uncorrelated(context.state, &uncorrelated);
+    retained_messages::retain_uncorrelated(context.state, &uncorrelated, context.record.header.timestamp);
 }
 
 fn deleted(context: &mut ApplierContext<'_, '_>) {
@@ -115,7 +116,7 @@ fn deleted(context: &mut ApplierContext<'_, '_>) {
 
 fn remove(context: &mut ApplierContext<'_, '_>, value: &MessageSubscriptionValue<'_>) {
     remove_row(context.state, value);
-    retained_messages::subscription_removed(context.state, value);
+    retained_messages::subscription_removed(context.state, value, context.record.header.timestamp);
 }
 
 /// Removes a subscription, but not the messages that are retained for it.

@@ -72,6 +72,7 @@ mod sequence_flow_deleted;
 mod sequence_flow_taken;
 mod signal;
 mod signal_subscription;
+mod start_schedule;
 mod suspension;
 mod task_transition;
 mod timer_created;

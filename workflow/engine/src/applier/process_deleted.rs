@@ -31,6 +31,9 @@ pub fn apply_deleting(context: &mut ApplierContext<'_, '_>) {
             process_definition_key: previous_version.unwrap_or(-1),
         };
         state.latest_processes.put(&mut state.undo, text_hash_wide(id), &row);
+        if previous_version.is_none() {
+            super::start_schedule::remove_all(state, id);
+        }
     }
 }
 

@@ -2,13 +2,14 @@
 //! message.
 //!
 //! A retained message is removed when each of these processes has correlated it, or has no subscription to its name and
-//! correlation key left.
+//! correlation key left. A resumed instance may subscribe again, so the messages of its last subscription are *kept* for it, and
+//! their time to live starts again.
 
-use tidemill_record::value::{MessageSubscriptionValue, MessageValue};
+use tidemill_record::value::{MessageSubscriptionValue, MessageValue, Value};
 
 use super::ApplierContext;
 use super::message_expired::remove_message;
-use crate::state::{State, retention_slot, texts_hash};
+use crate::state::{State, instance_slot, kept_until, retention_slot, texts_hash};
 
 /// MESSAGE EXPIRED, version 2: the message has expired and is retained.
 pub fn apply(context: &mut ApplierContext<'_, '_>) {
@@ -42,34 +43,65 @@ pub fn retain(state: &mut State, slot: u128, key: i64) {
 
 /// Retains a message whose subscription ended before it was correlated, for other subscriptions of the process. An
 /// expired message is stored again.
-pub fn retain_uncorrelated(state: &mut State, uncorrelated: &MessageSubscriptionValue<'_>) {
+pub fn retain_uncorrelated(state: &mut State, uncorrelated: &MessageSubscriptionValue<'_>, now_ms: i64) {
     let key = uncorrelated.message_key;
-    if state.is_waiting(key)
-        || !has_subscription(
-            state,
-            uncorrelated,
-            uncorrelated.bpmn_process_id,
-            uncorrelated.message_business_id,
-        )
+    let has_others =
+        has_subscription(state, uncorrelated, uncorrelated.bpmn_process_id, uncorrelated.message_business_id);
+    if state.is_waiting(key) || !(has_others || uncorrelated.keeps_messages && uncorrelated.time_to_live >= 0)
     {
         return;
     }
     if !state.messages.contains(&key) {
         super::message_published::store(state, key, &uncorrelated.message());
     }
-    retain(state, slot_of(uncorrelated, uncorrelated.message_business_id), key);
+    if has_others {
+        retain(state, slot_of(uncorrelated, uncorrelated.message_business_id), key);
+    } else {
+        keep(state, key, uncorrelated.process_instance_key, now_ms);
+    }
 }
 
 /// A process correlates the message of its subscription.
 pub fn correlated(state: &mut State, value: &MessageSubscriptionValue<'_>) {
     if !state.retained_messages.is_empty() {
         remove(state, slot_of(value, value.message_business_id), value.message_key);
+        remove(state, instance_slot(value.process_instance_key), value.message_key);
+    }
+}
+
+/// Keeps an expired message for a process instance, unless a client waits for its correlation.
+fn keep(state: &mut State, key: i64, process_instance_key: i64, now_ms: i64) {
+    if let Some(deadline) =
+        state.message(key).filter(|message| message.time_to_live >= 0).map(|message| message.deadline)
+    {
+        // The clock may have been set back, and the two deadlines must differ.
+        set_kept_at(state, key, now_ms.max(deadline));
+        retain(state, instance_slot(process_instance_key), key);
+    }
+}
+
+fn set_kept_at(state: &mut State, key: i64, kept_at: i64) {
+    let bytes = state.messages.get(&key).expect("a retained message exists").to_vec();
+    let message = MessageValue::take(&bytes).expect("rows contain valid values");
+    if let Some(until_ms) = kept_until(&message) {
+        state.message_deadlines.remove(&mut state.undo, (until_ms, key));
+    }
+    super::message_published::store(state, key, &MessageValue { kept_at, ..message });
+}
+
+/// DEFERRAL RELEASED for a message: it is no longer kept for any process instance.
+pub fn stop_keeping(state: &mut State, key: i64) {
+    set_kept_at(state, key, -1);
+    while let Some((_, slot)) =
+        state.retentions_by_message.first_from((key, 0)).filter(|it| *it <= (key, instance_slot(i64::MAX)))
+    {
+        remove(state, slot, key);
     }
 }
 
 /// A subscription was removed. If it was the last one of its process, the messages that are retained for that process
 /// are removed.
-pub fn subscription_removed(state: &mut State, value: &MessageSubscriptionValue<'_>) {
+pub fn subscription_removed(state: &mut State, value: &MessageSubscriptionValue<'_>, now_ms: i64) {
     for business_id in value.accepted_business_ids() {
         let slot = slot_of(value, business_id);
         let first = |state: &State| {
@@ -79,6 +111,9 @@ pub fn subscription_removed(state: &mut State, value: &MessageSubscriptionValue<
             continue;
         }
         while let Some((_, key)) = first(state) {
+            if value.keeps_messages {
+                keep(state, key, value.process_instance_key, now_ms);
+            }
             remove(state, slot, key);
         }
     }

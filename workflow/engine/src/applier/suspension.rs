@@ -98,6 +98,9 @@ fn released(context: &mut ApplierContext<'_, '_>) {
     if is_shared_mark(&value) {
         return set_shared_mark(state, value.root_key, None);
     }
+    if value.value_type == ValueType::Message {
+        return super::retained_messages::stop_keeping(state, key);
+    }
     with_head(state, value.process_instance_key, |state| remove(state, value.process_instance_key, key));
     if value.value_type == ValueType::Job {
         let Some(bytes) = state.jobs.get(&key).map(<[u8]>::to_vec) else { return };

@@ -7,6 +7,7 @@ use crate::state::timer_owner;
 
 pub fn apply(context: &mut ApplierContext<'_, '_>) {
     let (key, timer): (i64, TimerValue<'_>) = (context.key(), context.value());
+    super::start_schedule::store(context, &timer);
     let state = &mut *context.state;
     state.timers.put(&mut state.undo, key, &timer);
     // The failed cycle of an element instance waits for the resolution of its incident.

@@ -95,6 +95,11 @@ impl Queue {
         !self.urgent.is_empty()
     }
 
+    /// The work of its batches, in commands, including those that a test assumes.
+    pub fn cost(&self) -> u64 {
+        self.cost
+    }
+
     /// The net growth of the tables by its commands, bytes.
     pub fn growth(&self) -> usize {
         usize::try_from(self.growth).unwrap_or(0)

@@ -7,9 +7,18 @@ use tidemill_record::ErrorType;
 use tidemill_record::value::TimerValue;
 
 use crate::context::Context;
+use crate::definition::Definition;
 use crate::failure::Failure;
+use crate::table::text_hash_wide;
 
-const NO_ANCHOR: i64 = i64::MIN;
+/// The anchor of a timer without an interval, or of an earlier release.
+pub const NO_ANCHOR: i64 = i64::MIN;
+
+/// The key of a timer start event in the table of schedules.
+pub fn schedule_key(definition: &Definition, event: &Element) -> (u128, i64) {
+    let text = event.timer.as_ref().expect("a timer event has a timer").text.source();
+    (text_hash_wide(&definition.process.id), text_hash_wide(text) as i64)
+}
 
 /// The next occurrence of a timer.
 #[derive(Clone, Copy, Debug)]
@@ -95,6 +104,27 @@ impl Occurrence {
         };
         let due_date = cycle.anchored_at(anchor, zone).and_then(|cycle| cycle.next_due(after_ms, zone));
         Ok(Self { due_date: due_date.ok_or_else(never_due)?, anchor, ..first })
+    }
+
+    /// This occurrence, or the first of the remaining ones whose time has not passed. `None` if there is none.
+    pub fn resumed(
+        self,
+        context: &Context<'_, '_, '_>,
+        event: &Element,
+        timer: &Timer,
+    ) -> Result<Option<Self>, Failure> {
+        let mut next = self;
+        if let Timer::Cycle(cycle) = timer
+            && self.due_date <= context.now_ms()
+        {
+            next = self.next(context, event, timer)?;
+            let cycle = cycle.anchored_at(next.anchor, context.config.zone).ok_or_else(never_due)?;
+            let passed =
+                (cycle.count_until(context.now_ms()) - cycle.count_until(self.due_date)).saturating_add(1);
+            let passed = i32::try_from(passed).unwrap_or(i32::MAX);
+            next.repetitions = if self.repetitions < 0 { -1 } else { (self.repetitions - passed).max(0) };
+        }
+        Ok((next.repetitions != 0).then_some(next))
     }
 
     /// Like [`Self::first`], but skips the occurrences whose time has passed. `None` if all have.

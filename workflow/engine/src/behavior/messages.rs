@@ -12,7 +12,7 @@ use tidemill_record::{
 use super::{correlation_clients, events, partitions, start_events};
 use crate::context::Context;
 use crate::limits::{RETAINED_MESSAGES_MAX, STARTED_BY_RETAINED_MAX};
-use crate::state::{MessageSubscriptionRow, retention_slot, texts_hash};
+use crate::state::{MessageSubscriptionRow, instance_slot, retention_slot, texts_hash};
 use crate::table::text_hash_wide;
 
 /// The state of a subscription that looks for a message.
@@ -31,7 +31,7 @@ pub fn next_for(
     name: &str,
     correlation_key: &str,
     process_id: &str,
-    subscriber: Subscriber,
+    (subscriber, subscription): (Subscriber, Option<&MessageSubscriptionValue<'_>>),
     accepts: impl Fn(i64, &MessageValue<'_>) -> bool,
 ) -> Option<i64> {
     let hash = texts_hash(&[name, correlation_key]);
@@ -47,7 +47,15 @@ pub fn next_for(
             Subscriber::New => deadline > context.log.timestamp,
             Subscriber::Returning => state.message_deadlines.contains(&(deadline, *key)),
         };
-        (is_in_time || state.retained_messages.contains(&(slot(), *key)))
+        let is_kept = |it: &MessageSubscriptionValue<'_>| {
+            let has_lived = if it.reached_at >= 0 {
+                deadline >= it.reached_at
+            } else {
+                message.kept_at.saturating_add(message.time_to_live) > context.log.timestamp
+            };
+            has_lived && state.retained_messages.contains(&(instance_slot(it.process_instance_key), *key))
+        };
+        (is_in_time || subscription.is_some_and(is_kept) || state.retained_messages.contains(&(slot(), *key)))
             && !state.correlated.contains(&(*key, process))
             && accepts(*key, &message)
     });
@@ -61,10 +69,17 @@ pub fn next_for_subscription(
     subscriber: Subscriber,
 ) -> Option<i64> {
     let (name, correlation_key) = (value.message_name, value.correlation_key);
-    next_for(context, name, correlation_key, value.bpmn_process_id, subscriber, |key, message| {
-        let has_received = |id: &str| context.state.correlated.contains(&(key, text_hash_wide(id)));
-        value.accepts(message.business_id) && !value.former_process_ids.iter().any(has_received)
-    })
+    next_for(
+        context,
+        name,
+        correlation_key,
+        value.bpmn_process_id,
+        (subscriber, Some(value)),
+        |key, message| {
+            let has_received = |id: &str| context.state.correlated.contains(&(key, text_hash_wide(id)));
+            value.accepts(message.business_id) && !value.former_process_ids.iter().any(has_received)
+        },
+    )
 }
 
 /// Correlates a subscription to the next waiting message. Returns false if there is none.
@@ -105,6 +120,7 @@ pub fn correlating(
     // A local instance reads the time from the message, but one that is behind also gets expired messages, which this removes.
     let instance = subscription.process_instance_key;
     let needs_time = !partitions::is_local_subscription(context, partition_of_key(instance) as i32)
+        || message.kept_at >= 0
         || context.state.is_suspended(instance)
         || context.state.is_catching_up(instance);
     let is_timed = (subscription.is_ordered || needs_time && context.level >= Level::RELEASE_0_5)
@@ -112,6 +128,8 @@ pub fn correlating(
     let value = MessageSubscriptionValue {
         message_key,
         published_at: if is_timed { published_at(&message) } else { -1 },
+        time_to_live: if is_timed && context.level >= Level::RELEASE_0_5 { message.time_to_live } else { -1 },
+        keeps_messages: message.kept_at >= 0,
         variables: message.variables,
         message_business_id: message.business_id,
         ..*subscription
@@ -122,14 +140,15 @@ pub fn correlating(
 }
 
 /// Writes MESSAGE EXPIRED with the value `shown`. The message is retained if a process waits for it and is correlating
-/// another message. Returns false if too many messages are retained.
+/// another message. Returns false if too many messages are retained. A buffered message was already accepted, so it is
+/// never refused.
 pub fn expire(context: &mut Context<'_, '_, '_>, key: i64, shown: &MessageValue<'_>) -> bool {
     let message = context.state.message(key).expect("the caller checked that the message exists");
     if context.level < Level::RELEASE_0_2 || context.state.busy_processes(key, &message).is_empty() {
         context.event(key, ValueType::Message, MessageIntent::Expired, shown);
         return true;
     }
-    if context.state.retained_messages.len() >= RETAINED_MESSAGES_MAX {
+    if message.time_to_live <= 0 && context.state.retained_messages.len() >= RETAINED_MESSAGES_MAX {
         return false;
     }
     let (value_type, intent) = (ValueType::Message, MessageIntent::Expired.into());
@@ -163,7 +182,11 @@ pub fn end_uncorrelated(
     end_subscription(context, uncorrelated, |context| {
         let value_type = ValueType::MessageSubscription;
         // For a buffered message, version 1 of REJECTED already means that it was not correlated.
-        let stays = if is_waiting { intent == MessageSubscriptionIntent::Deleted } else { has_others };
+        let stays = if is_waiting {
+            intent == MessageSubscriptionIntent::Deleted
+        } else {
+            has_others || shown.keeps_messages
+        };
         if stays {
             context.event_v2(key, value_type, intent, shown);
         } else {

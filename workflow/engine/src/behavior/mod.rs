@@ -15,6 +15,7 @@ pub mod conditions;
 pub mod correlation_clients;
 pub mod cycles;
 pub mod decisions;
+pub mod deferred_signals;
 pub mod deletions;
 pub mod distribute;
 pub mod errors;

@@ -10,7 +10,7 @@ use tidemill_record::ValueType;
 use tidemill_record::value::{DeferralValue, ProcessMessageSubscriptionValue, Value};
 
 use super::messages::{self, Subscriber};
-use super::{partitions, resumption, subscriptions, suspension};
+use super::{deferred_signals, partitions, resumption, subscriptions, suspension};
 use crate::context::Context;
 use crate::limits::{AUTOMATIC_TIMER_MS_MIN, LOOPING_REPETITIONS, RELATED_ELEMENTS_MAX};
 use crate::state::{ProcessMessageSubscriptionRow, Search, State, SubscriptionState};
@@ -43,11 +43,14 @@ pub enum Kind {
 
 impl Event {
     /// The event of a deferral, if it is one and still has a receiver.
-    pub fn of_deferral(state: &State, key: i64, value: &DeferralValue<'_>) -> Option<Self> {
+    pub fn of_deferral(context: &Context<'_, '_, '_>, key: i64, value: &DeferralValue<'_>) -> Option<Self> {
+        let state = &*context.state;
         let owner = match value.value_type {
             ValueType::Timer => state.timer(key)?.element_instance_key,
-            ValueType::SignalSubscription => {
-                state.signal_subscription(value.target_key)?.catch_event_instance_key
+            ValueType::Signal if value.rank != suspension::DIVIDED => {
+                state
+                    .signal_subscription(*deferred_signals::receivers(context, value, 1).first()?)?
+                    .catch_event_instance_key
             }
             ValueType::ProcessMessageSubscription if value.intent >= 0 => {
                 ProcessMessageSubscriptionValue::take(value.payload).ok()?.element_instance_key
@@ -216,9 +219,13 @@ fn next_local_message(
         context.state.message_subscription(subscription.element_instance_key, subscription.message_name);
     let sent = other_side
         .filter(|it| it.correlating)
-        .map(|it| it.decoded().message_key)
-        .filter(|key| *key != subscription.message_key);
-    let key = sent.or_else(|| {
+        .map(|it| it.decoded())
+        .filter(|it| it.message_key != subscription.message_key);
+    if let Some(sent) = sent.filter(|it| it.published_at >= 0) {
+        // An expired message is no longer stored.
+        return Some((sent.published_at, sent.message_key));
+    }
+    let key = sent.map(|it| it.message_key).or_else(|| {
         messages::next_for_subscription(
             context,
             &subscriptions::create_command(&subscription),

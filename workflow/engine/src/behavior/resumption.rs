@@ -20,10 +20,10 @@ use tidemill_record::{
 };
 
 use super::suspension::{self, UNANSWERED};
-use super::{events, partitions, push, races, subscriptions, timers};
+use super::{deferred_signals, events, partitions, push, races, subscriptions, timers};
 use crate::backlog::{Role, queue_of, root_of};
 use crate::context::{Context, FollowUp};
-use crate::instance::{Instance, with_instance};
+use crate::instance::Instance;
 use crate::limits::LEFTOVERS_SEARCHED_MAX;
 use crate::state::{ElementState, JobState, State};
 
@@ -188,7 +188,7 @@ pub fn release(context: &mut Context<'_, '_, '_>, order_key: i64, attempt: i32) 
                 _ => {}
             }
         }
-        let event = races::Event::of_deferral(context.state, key, &next)
+        let event = races::Event::of_deferral(context, key, &next)
             .filter(|it| events::can_trigger(context, it.owner));
         let has_effect = !is_ending
             && (!is_event || event.is_some() || next.value_type == ValueType::ConditionalSubscription);
@@ -213,8 +213,11 @@ pub fn release(context: &mut Context<'_, '_, '_>, order_key: i64, attempt: i32) 
         if has_effect {
             note_progress(context, &value);
         }
-        continue_work(context, &value, is_ending);
+        let is_complete = continue_work(context, &value, is_ending);
         context.buffers.give(bytes);
+        if !is_complete {
+            return request_release(context, order_key, CONTINUED);
+        }
         if is_event && !is_mark {
             break;
         }
@@ -222,13 +225,11 @@ pub fn release(context: &mut Context<'_, '_, '_>, order_key: i64, attempt: i32) 
     request_release(context, order_key, 0);
 }
 
-/// Records the time that a called instance has reached. It determines when the instance returns to a suspended caller.
+/// Records the time of the suspension that has been reached. It determines which expired messages a new subscription gets, and
+/// when a called instance returns to a suspended caller.
 fn note_progress(context: &mut Context<'_, '_, '_>, released: &DeferralValue<'_>) {
-    let (state, key) = (&*context.state, released.process_instance_key);
-    if released.occurred_at > suspension::BEFORE_EVENTS
-        && state.callers(key).any(|caller| state.is_suspended(caller))
-    {
-        update_mark(context, key, |mark| {
+    if released.occurred_at > suspension::BEFORE_EVENTS {
+        update_mark(context, released.process_instance_key, |mark| {
             if released.was_suspended || mark.reached_at >= 0 {
                 mark.reached_at = mark.reached_at.max(released.occurred_at);
             }
@@ -284,10 +285,9 @@ pub fn is_repeated_message(state: &State, body: &[u8]) -> bool {
 /// Whether a deferral is released on its own: an event, or the mark of the resumption.
 fn is_event(value: &DeferralValue<'_>) -> bool {
     match value.value_type {
-        ValueType::Timer
-        | ValueType::SignalSubscription
-        | ValueType::ConditionalSubscription
-        | ValueType::Deferral => true,
+        ValueType::Timer | ValueType::Signal | ValueType::ConditionalSubscription | ValueType::Deferral => {
+            true
+        }
         ValueType::ProcessMessageSubscription => value.intent >= 0,
         _ => false,
     }
@@ -320,7 +320,8 @@ fn is_terminating(context: &Context<'_, '_, '_>, key: i64) -> bool {
 }
 
 /// Continues what was deferred. A process instance that is terminating continues only what its termination may wait for.
-fn continue_work(context: &mut Context<'_, '_, '_>, value: &DeferralValue<'_>, is_ending: bool) {
+/// Returns false if the next command has to do the rest.
+fn continue_work(context: &mut Context<'_, '_, '_>, value: &DeferralValue<'_>, is_ending: bool) -> bool {
     let (key, intent) = (value.target_key, Intent(value.intent as u8));
     let is_listener = value.value_type == ValueType::UserTask
         || (value.value_type == ValueType::ProcessInstance
@@ -339,7 +340,7 @@ fn continue_work(context: &mut Context<'_, '_, '_>, value: &DeferralValue<'_>, i
             context.state.timer(key).inspect(|timer| context.backlog.held.note_timer((timer.due_date, key)));
         }
         ValueType::Timer => fire(context, key),
-        ValueType::SignalSubscription => signal(context, key, value.payload),
+        ValueType::Signal => return deferred_signals::release(context, value),
         ValueType::ProcessMessageSubscription if value.intent < 0 => {
             subscriptions::reopen(
                 context,
@@ -352,6 +353,7 @@ fn continue_work(context: &mut Context<'_, '_, '_>, value: &DeferralValue<'_>, i
             context.queue.push_back(FollowUp { written, target: None, role: Role::Step });
         }
     }
+    true
 }
 
 fn fire(context: &mut Context<'_, '_, '_>, key: i64) {
@@ -362,20 +364,5 @@ fn fire(context: &mut Context<'_, '_, '_>, key: i64) {
     } else {
         // Otherwise it would stay due, and be deferred again.
         timers::cancel(context, key);
-    }
-}
-
-fn signal(context: &mut Context<'_, '_, '_>, subscription_key: i64, variables: &[u8]) {
-    let Some(subscription) = context.state.signal_subscription(subscription_key) else { return };
-    let (owner, id) = (subscription.catch_event_instance_key, subscription.catch_event_id.to_owned());
-    if events::can_trigger(context, owner) {
-        with_instance(context, owner, |context, instance| {
-            let event = instance
-                .definition
-                .process
-                .find(&id)
-                .expect("the process contains the event of the subscription");
-            events::trigger(context, instance, event.index, variables);
-        });
     }
 }

@@ -14,7 +14,7 @@ use tidemill_record::{
     partition_of_key,
 };
 
-use super::cycles::Occurrence;
+use super::cycles::{Occurrence, schedule_key};
 use super::messages::{self, Subscriber};
 use super::variables::Owner;
 use super::{
@@ -71,7 +71,13 @@ pub fn change_timers(context: &mut Context<'_, '_, '_>, change: VersionChange) -
         let unchanged = schedules.get_mut(timer_text(&definition, start)).and_then(VecDeque::pop_front);
         let next = unchanged.map(Ok).unwrap_or_else(|| match timers::evaluate(context, &owner, start)? {
             // The deletion of a version starts no instance.
-            timer if change.to < change.from => Occurrence::first_in_future(context, &timer),
+            timer if change.to < change.from => {
+                let event = definition.element(start);
+                match context.state.start_schedules.row(&schedule_key(&definition, event)) {
+                    Some(stored) => Occurrence::of(&stored).resumed(context, event, &timer),
+                    None => Occurrence::first_in_future(context, &timer),
+                }
+            }
             timer => Occurrence::first(context, &timer).map(Some),
         });
         let created =
@@ -390,7 +396,7 @@ fn start_next(context: &mut Context<'_, '_, '_>, process_id: &str, correlation_k
             value.message_name,
             correlation_key,
             process_id,
-            Subscriber::New,
+            (Subscriber::New, None),
             accepts,
         )?;
         Some((message_key, row.key, row.value.to_vec()))

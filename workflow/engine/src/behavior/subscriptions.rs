@@ -14,7 +14,7 @@ use super::{partitions, resumption, suspension};
 use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::instance::Instance;
-use crate::state::{ProcessMessageSubscriptionRow, State, SubscriptionState};
+use crate::state::{ElementState, ProcessMessageSubscriptionRow, State, SubscriptionState};
 
 /// Writes PROCESS_MESSAGE_SUBSCRIPTION CREATING and sends the subscription to the partition of the message.
 pub fn open(
@@ -34,6 +34,10 @@ pub fn open(
     let former = former_process_ids(context, instance);
     let value = ProcessMessageSubscriptionValue {
         former_process_ids: former.as_list(),
+        reached_at: context
+            .state
+            .shared_mark(instance.process_instance_key)
+            .map_or(-1, |mark| mark.reached_at),
         process_instance_key: instance.process_instance_key,
         element_instance_key: instance.key,
         bpmn_process_id: &instance.definition.process.id,
@@ -144,6 +148,7 @@ pub fn create_command<'a>(value: &ProcessMessageSubscriptionValue<'a>) -> Messag
         business_id: value.business_id,
         former_process_ids: value.former_process_ids,
         is_ordered: value.is_ordered,
+        reached_at: value.reached_at,
         ..MessageSubscriptionValue::default()
     }
 }
@@ -156,6 +161,7 @@ pub fn delete_command<'a>(
 ) -> MessageSubscriptionValue<'a> {
     MessageSubscriptionValue {
         message_key,
+        keeps_messages: value.keeps_messages,
         process_instance_key: value.process_instance_key,
         element_instance_key: value.element_instance_key,
         message_name: value.message_name,
@@ -235,11 +241,32 @@ pub fn send_migrate(
     partitions::send_keyed(context, partition, key, value_type, intent.into(), &command);
 }
 
+/// Whether the instance of a subscription is behind because of a suspension, and may subscribe to the message again.
+pub fn keeps_messages(
+    context: &mut Context<'_, '_, '_>,
+    subscription: &ProcessMessageSubscriptionValue<'_>,
+) -> bool {
+    let (state, key) = (&*context.state, subscription.process_instance_key);
+    let is_behind = state.shared_mark(key).is_some_and(|mark| mark.reached_at >= 0)
+        || state.is_suspended(key) && context.level >= Level::RELEASE_0_5;
+    let row = is_behind
+        .then(|| state.element(key))
+        .flatten()
+        .filter(|row| row.element_state() == ElementState::Activated);
+    row.and_then(|row| context.definition(row.process_definition_key))
+        .is_some_and(|it| it.may_repeat_events())
+}
+
 fn close(context: &mut Context<'_, '_, '_>, element_instance_key: i64, name: &str) {
     let row = context.state.process_subscription(element_instance_key, name).expect("listed before");
     let key = row.key;
     let bytes = context.buffers.copy(row.value);
     let value = ProcessMessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
+    let has_message = context.state.deferral(value.process_instance_key, key).is_some();
+    let value = ProcessMessageSubscriptionValue {
+        keeps_messages: has_message && keeps_messages(context, &value),
+        ..value
+    };
     context.event(
         key,
         ValueType::ProcessMessageSubscription,

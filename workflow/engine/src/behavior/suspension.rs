@@ -12,6 +12,8 @@ use crate::context::Context;
 
 /// The time of the deferrals that precede all events: those of subscriptions.
 pub const BEFORE_EVENTS: i64 = 0;
+/// The rank of a signal that has reached only some of its subscriptions.
+pub const DIVIDED: i64 = -3;
 /// The rank of a subscription that has to be opened again.
 pub const CLOSED: i64 = -2;
 /// The rank of a subscription that waits for a response from the partition of its messages.
@@ -78,30 +80,5 @@ pub fn defer_subscription(
         rank,
         ..DeferralValue::default()
     };
-    defer(context, key, &value);
-}
-
-/// Defers a signal for a subscription. An interrupting event can use only the first one.
-pub fn defer_signal(
-    context: &mut Context<'_, '_, '_>,
-    process_instance_key: i64,
-    (subscription_key, interrupts): (i64, bool),
-    variables: &[u8],
-) {
-    if context.level < Level::RELEASE_0_5
-        || context.state.deferral(process_instance_key, subscription_key).is_some()
-    {
-        return;
-    }
-    let value = DeferralValue {
-        process_instance_key,
-        value_type: ValueType::SignalSubscription,
-        target_key: subscription_key,
-        payload: variables,
-        occurred_at: context.now_ms(),
-        rank: context.keys.upper_bound() - 1,
-        ..DeferralValue::default()
-    };
-    let key = if interrupts { subscription_key } else { context.next_key() };
     defer(context, key, &value);
 }

@@ -15,6 +15,7 @@ const VERSIONS_MAX: usize = 256;
 #[derive(Debug)]
 pub struct Reach {
     throws_signals: bool,
+    may_repeat_events: bool,
     /// The signal events that a running instance can wait for.
     signal_events: Box<[ElementIndex]>,
     calls: Box<[ElementIndex]>,
@@ -30,7 +31,26 @@ impl Reach {
         };
         let starts =
             |it: &Element| it.element_type == ElementType::StartEvent && it.scope == ElementIndex::PROCESS;
+        let repeats = |it: &Element| {
+            it.incoming.len() > 1
+                && !it.outgoing.is_empty()
+                && it.element_type != ElementType::ParallelGateway
+                || it.link.is_some()
+                || it.multi_instance.is_some()
+                || it.ad_hoc.is_some()
+                || it
+                    .subscriptions
+                    .iter()
+                    .chain(&it.catchers)
+                    .any(|event| !process.element(*event).interrupting)
+        };
+        let mut names = process.elements.iter().filter_map(|it| {
+            it.message.as_ref().map(|message| &message.name).or(it.signal.as_ref().map(|signal| &signal.name))
+        });
+        let mut seen = BTreeSet::new();
         Self {
+            may_repeat_events: process.elements.iter().any(repeats)
+                || names.any(|name| name.static_value().is_none_or(|name| !seen.insert(name))),
             throws_signals: process.elements.iter().any(|it| it.signal.is_some() && throws(it)),
             signal_events: all(&|it| it.signal.is_some() && !throws(it) && !starts(it)),
             calls: all(&|it| it.called_element.is_some()),
@@ -52,6 +72,11 @@ pub enum Ability<'a> {
 }
 
 impl Definition {
+    /// Whether an instance may wait for a message or a signal that it has waited for before.
+    pub fn may_repeat_events(&self) -> bool {
+        self.reach.may_repeat_events
+    }
+
     fn has(&self, ability: Ability<'_>) -> bool {
         match ability {
             Ability::ThrowSignal => self.reach.throws_signals,

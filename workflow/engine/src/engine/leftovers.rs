@@ -192,6 +192,7 @@ impl Engine {
         root < 0
             || queue.is_urgent()
             || queue.repetition_count() >= DEPTH_FIRST_REPETITIONS
+                && queue.cost() >= 2 * self.config.assumed_commands
             || queue.growth() > self.memory_limits.instance_bytes_max / 2
     }
 

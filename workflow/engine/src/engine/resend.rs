@@ -51,8 +51,12 @@ impl Engine {
         let before = now_ms.saturating_sub(self.resend_interval_ms());
         let mut at = self.resend_from;
         for _ in 0..DUE_IN_SWEEP_MAX {
-            let next =
-                self.state.pending_subscriptions.first_from(at).filter(|(sent_ms, ..)| *sent_ms <= before);
+            // A command with a later time was sent under the controlled clock, or before the clock was set back.
+            let pending = &self.state.pending_subscriptions;
+            let in_future = || {
+                pending.first_from(at.max((now_ms.saturating_add(self.resend_interval_ms()), i64::MIN, 0, 0)))
+            };
+            let next = pending.first_from(at).filter(|(sent_ms, ..)| *sent_ms <= before).or_else(in_future);
             let Some((sent_ms, instance, name, kind)) = next else {
                 self.resend_distributions(now_ms, effects);
                 (self.resend_from, self.resend_at_ms) =

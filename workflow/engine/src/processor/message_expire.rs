@@ -1,7 +1,7 @@
 //! MESSAGE EXPIRE and MESSAGE_BATCH EXPIRE: the time to live of messages has ended.
 
-use tidemill_record::value::{MessageBatchValue, MessageValue};
-use tidemill_record::{MessageIntent, RejectionType, ValueType};
+use tidemill_record::value::{DeferralValue, MessageBatchValue, MessageValue};
+use tidemill_record::{DeferralIntent, MessageIntent, RejectionType, ValueType};
 
 use super::decode;
 use crate::behavior::{business_id_claims, messages};
@@ -11,12 +11,13 @@ use crate::context::{Context, Outcome};
 pub fn expire_batch(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: MessageBatchValue<'_> = decode(context, body)?;
     for key in value.message_keys.iter() {
-        if context.state.messages.contains(&key) {
-            let has_expired = messages::expire(context, key, &MessageValue::default());
-            if !has_expired {
-                // There is no capacity to retain the message for busy subscriptions.
-                context.event(key, ValueType::Message, MessageIntent::Expired, &MessageValue::default());
-            }
+        let Some(message) = context.state.message(key) else { continue };
+        if message.kept_at >= 0 {
+            let value =
+                DeferralValue { value_type: ValueType::Message, target_key: key, ..DeferralValue::default() };
+            context.event(key, ValueType::Deferral, DeferralIntent::Released, &value);
+        } else {
+            messages::expire(context, key, &MessageValue::default());
             business_id_claims::on_expired(context, key);
         }
     }

@@ -124,11 +124,18 @@ fn reject_command(
     context.reject(rejection, &reason, body).expect_err("a rejection was written")
 }
 
+/// Decodes a stored subscription that a command may end.
+fn ending<'a>(stored: &'a [u8], command: &MessageSubscriptionValue<'_>) -> MessageSubscriptionValue<'a> {
+    let mut subscription = MessageSubscriptionValue::take(stored).expect("rows contain valid values");
+    subscription.keeps_messages |= command.keeps_messages;
+    subscription
+}
+
 /// Processes CORRELATE: the process instance has received the message.
 pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value = decode_owned(context, body)?;
     let (key, bytes) = find_correlating(context, &value, "correlate", body)?;
-    let subscription = MessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
+    let subscription = ending(&bytes, &value);
     let is_remote = !partitions::is_local_subscription(
         context,
         partition_of_key(subscription.process_instance_key) as i32,
@@ -156,9 +163,13 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
 pub fn reject(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value = decode_owned(context, body)?;
     let (_, bytes) = find_correlating(context, &value, "reject", body)?;
-    let uncorrelated = MessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
+    let uncorrelated = ending(&bytes, &value);
     // As in Zeebe, the event has the value of the command.
-    let shown = MessageSubscriptionValue { business_id: uncorrelated.business_id, ..value };
+    let shown = MessageSubscriptionValue {
+        business_id: uncorrelated.business_id,
+        keeps_messages: uncorrelated.keeps_messages,
+        ..value
+    };
     messages::end_uncorrelated(context, &uncorrelated, (-1, Intent::Rejected), &shown);
     context.buffers.give(bytes);
     Ok(())
@@ -175,7 +186,7 @@ pub fn delete(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
             return Err(rejected);
         }
     };
-    let subscription = MessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
+    let subscription = ending(&bytes, &value);
     if is_uncorrelated(context, &subscription, value.message_key) {
         messages::end_uncorrelated(context, &subscription, (key, Intent::Deleted), &subscription);
     } else {

@@ -6,7 +6,10 @@ use std::sync::Arc;
 
 use tidemill_model::{Element, ElementIndex, ElementType, EventType};
 use tidemill_record::value::{ProcessInstanceMigrationValue, ProcessInstanceValue, Value};
-use tidemill_record::{ProcessInstanceIntent, ProcessInstanceMigrationIntent, RejectionType, ValueType};
+use tidemill_record::{
+    MessageSubscriptionIntent, ProcessInstanceIntent, ProcessInstanceMigrationIntent, RejectionType,
+    ValueType,
+};
 
 use super::decode;
 use crate::backlog::root_of;
@@ -71,7 +74,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     Ok(())
 }
 
-/// Whether an element of the instance is about to be activated. Such an element would belong to the old definition.
+/// Whether the instance is about to activate an element or to open a subscription, which would belong to the old definition.
 /// Above [`LEFTOVERS_IN_MIGRATION_MAX`] leftover commands to search, the result is always true.
 fn is_activating(context: &Context<'_, '_, '_>, process_instance_key: i64) -> bool {
     let indexed = context.backlog.positions(root_of(context.state, process_instance_key));
@@ -84,7 +87,10 @@ fn is_activating(context: &Context<'_, '_, '_>, process_instance_key: i64) -> bo
             let value = ProcessInstanceValue::take(record.body);
             value.is_ok_and(|value| value.process_instance_key == process_instance_key)
         };
-        if is_activation && of_instance() || count >= LEFTOVERS_IN_MIGRATION_MAX {
+        let is_subscribing = record.header.value_type == ValueType::MessageSubscription
+            && record.header.intent == MessageSubscriptionIntent::Create.into()
+            && super::instance_of(context.state, &record) == Some(process_instance_key);
+        if is_activation && of_instance() || is_subscribing || count >= LEFTOVERS_IN_MIGRATION_MAX {
             return true;
         }
     }

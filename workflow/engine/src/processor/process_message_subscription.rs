@@ -87,6 +87,7 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         }
     };
     let subscription = ProcessMessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
+    let value = ProcessMessageSubscriptionValue { keeps_messages: subscription.keeps_messages, ..value };
     if value.subscription_partition_id < subscription.subscription_partition_id && context.state.has_grown() {
         // The new owner has repeated this command, and may have correlated later messages since.
         let reason = "Expected to correlate a message, but its slot has moved to another partition";
@@ -186,6 +187,9 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let correlated = ProcessMessageSubscriptionValue {
         message_key: value.message_key,
         variables: value.variables,
+        keeps_messages: is_catching_up
+            && subscription.interrupting
+            && subscriptions::keeps_messages(context, &subscription),
         delivery_sequence: value.delivery_sequence,
         correlation_key: value.correlation_key,
         subscription_partition_id: value.subscription_partition_id,
@@ -252,6 +256,7 @@ fn acknowledge(
         bpmn_process_id: value.bpmn_process_id,
         message_name: value.message_name,
         is_ordered: value.is_ordered,
+        keeps_messages: value.keeps_messages,
         ..MessageSubscriptionValue::default()
     };
     let (partition, command) = subscriptions::addressed(context.state, context.config, value, &command);

@@ -8,7 +8,7 @@ use tidemill_record::value::{SignalSubscriptionValue, SignalValue, Value};
 use tidemill_record::{RejectionType, SignalIntent, ValueType};
 
 use super::decode;
-use crate::behavior::{distribute, events, start_events, suspension};
+use crate::behavior::{deferred_signals, distribute, events, start_events};
 use crate::context::{Context, Outcome};
 use crate::instance::Instance;
 
@@ -59,7 +59,7 @@ fn trigger_subscriptions(context: &mut Context<'_, '_, '_>, signal: &SignalValue
         let row = context.state.signal_subscriptions.get(&key).expect("an indexed subscription exists");
         let bytes = context.buffers.copy(row);
         let subscription = SignalSubscriptionValue::take(&bytes).expect("rows contain valid values");
-        trigger(context, (key, &subscription), signal, signal_key);
+        trigger(context, (key, &subscription), &SignalValue { end_key, ..*signal }, signal_key);
         context.buffers.give(bytes);
         last_subscription_key = key;
     }
@@ -92,12 +92,13 @@ fn trigger(
         if context.state.is_suspended(key)
             || context.level >= Level::RELEASE_0_5 && context.state.is_catching_up(key)
         {
-            return suspension::defer_signal(
-                context,
-                key,
-                (subscription_key, event.interrupting),
-                signal.variables.0,
-            );
+            // If no event can repeat, only the first broadcast for a subscription has an effect.
+            let id = if definition.may_repeat_events() {
+                (signal_key, signal.end_key)
+            } else {
+                (subscription_key, subscription_key)
+            };
+            return deferred_signals::defer(context, key, id, signal);
         }
         let instance = Instance::from_row(&definition, instance_key, &row);
         events::trigger(context, &instance, event.index, signal.variables.0);

@@ -5,6 +5,7 @@ use tidemill_record::value::{
 };
 
 use super::{MessageSubscriptionRow, ProcessMessageSubscriptionRow, State};
+use crate::limits::KEPT_MESSAGE_MS_MIN;
 use crate::table::text_hash_wide;
 
 /// The hash of a sequence of texts.
@@ -19,6 +20,17 @@ pub fn texts_hash(texts: &[&str]) -> u128 {
 pub fn retention_slot(name: &str, correlation_key: &str, bpmn_process_id: &str, business_id: &str) -> u128 {
     let texts = [name, correlation_key, bpmn_process_id, business_id];
     texts_hash(if business_id.is_empty() { &texts[..3] } else { &texts })
+}
+
+/// Where expired messages are kept for a resumed process instance that may subscribe to them again.
+pub fn instance_slot(process_instance_key: i64) -> u128 {
+    u128::from(process_instance_key.cast_unsigned())
+}
+
+/// When a message leaves its instance slots, epoch ms.
+pub fn kept_until(message: &MessageValue<'_>) -> Option<i64> {
+    (message.kept_at >= 0)
+        .then(|| message.kept_at.saturating_add(message.time_to_live.max(KEPT_MESSAGE_MS_MIN)))
 }
 
 impl<'a> MessageSubscriptionRow<'a> {

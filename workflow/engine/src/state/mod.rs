@@ -54,7 +54,7 @@ pub use job_limits::{
 pub use job_order::{JobHold, KeyTurn};
 pub use jobs::{JobPosition, prioritized_type, timer_owner};
 pub use list_items::{ListSize, SIZE_INDEX};
-pub use messages::{retention_slot, texts_hash};
+pub use messages::{instance_slot, kept_until, retention_slot, texts_hash};
 pub use related::Search;
 pub use resources::resource_hashes;
 pub(crate) use rows::number_row;
@@ -295,6 +295,8 @@ tables! {
         /// The next deferral of each process instance that is not suspended, by root process instance, time, rank and key. The
         /// `NumberRow` is the process instance.
         167 => deferral_heads: Table<(i64, i64, i64, i64)> = Table::ordered;
+        /// The latest `TimerValue` of each cycle of a start event, by the hashes of the process ID and the cycle's text.
+        168 => start_schedules: Table<(u128, i64)> = Table::ordered;
         /// The identity directory by the revision that wrote each row, only on partition 1: `IdentityRowValue`.
         170 => identity_rows: Table<i64> = Table::ordered;
         /// The revisions of these rows by hash of the name.

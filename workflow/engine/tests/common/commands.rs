@@ -162,7 +162,7 @@ impl Harness {
             let prefixes =
                 ["process_versions", "processes", "latest_", "message_starts", "messages", "cluster_"];
             prefixes.iter().any(|prefix| table.starts_with(prefix))
-                || ["message_deadlines", "correlated"].contains(&table)
+                || ["message_deadlines", "correlated", "start_schedules"].contains(&table)
         };
         let left: Vec<_> =
             self.row_counts().into_iter().filter(|(table, count)| *count > 0 && !is_kept(table)).collect();

@@ -149,6 +149,18 @@ impl<'g> Xml<'g> {
         if self.is_breakable { self.expression(at, slot, &format!("{text:?}")) } else { text.to_owned() }
     }
 
+    /// Timers of different root instances have no order if they are due at once. Signals would make that visible.
+    fn interval(self, at: usize, prefix: &str, hours: impl std::fmt::Display) -> String {
+        if !self.throws_signals {
+            return self.text(at, Slot::Main, &format!("{prefix}PT{hours}H"));
+        }
+        self.expression(
+            at,
+            Slot::Main,
+            &format!(r#""{prefix}PT" + string({hours} * 3600 - offset * offset) + "S""#),
+        )
+    }
+
     fn declaration(self, at: usize) -> String {
         let id = format!("d{at}");
         if let Some((name, key)) = message_of(self.graph, at) {
@@ -250,11 +262,9 @@ impl<'g> Xml<'g> {
                 definition("escalation", code.map(|code| format!("escalation{code}")))
             }
             Some(Trigger::Timer { hours, repetitions }) if repetitions > 1 && !interrupts => {
-                timer("Cycle", &self.text(at, Slot::Main, &format!("R{repetitions}/PT{hours}H")))
+                timer("Cycle", &self.interval(at, &format!("R{repetitions}/"), hours))
             }
-            Some(Trigger::Timer { hours, .. }) => {
-                timer("Duration", &self.text(at, Slot::Main, &format!("PT{hours}H")))
-            }
+            Some(Trigger::Timer { hours, .. }) => timer("Duration", &self.interval(at, "", hours)),
             // The conditions of a scope must have different texts.
             Some(Trigger::Condition(variable, value)) => {
                 let condition = self.expression(

@@ -15,8 +15,12 @@ pub const ITEM_COUNT: &str = "item-count";
 /// The completed items of an interrupted multi-instance activity are not compensated.
 pub const UNCOMPENSATED_ITEMS: &str = "uncompensated-items";
 
-/// The number of inputs that are tried for the conditions of one resource.
-const ATTEMPTS_MAX: usize = 4_096;
+/// A rule could not be checked within its limits.
+pub const NOT_DECIDED: &str = "not-decided";
+
+/// The number of inputs that are tried for the conditions of one gateway, and for those of one resource.
+const GATEWAY_ATTEMPTS_MAX: usize = 8_192;
+const ATTEMPTS_MAX: usize = 4 * GATEWAY_ATTEMPTS_MAX;
 
 /// Whether an element, or a scope around it, opts out of a rule.
 pub fn is_ignored(process: &Process, element: &Element, rule: &str) -> bool {
@@ -40,8 +44,15 @@ pub(super) fn find<'p>(processes: impl Iterator<Item = &'p Process>) -> Vec<Viol
         let is_concurrent = std::cell::LazyCell::new(|| concurrent_elements(process));
         for element in &process.elements {
             let mut warn = |rule, message| found.extend(warning(process, element, rule, message));
-            if let Some(message) = overlap(process, element, &mut attempts_left) {
-                warn(OVERLAPPING_CONDITIONS, message);
+            if element.element_type == ElementType::ExclusiveGateway
+                && !is_ignored(process, element, OVERLAPPING_CONDITIONS)
+            {
+                let share = attempts_left.min(GATEWAY_ATTEMPTS_MAX);
+                let mut unused = share;
+                if let Some((rule, message)) = overlap(process, element, &mut unused) {
+                    warn(rule, message);
+                }
+                attempts_left -= share - unused;
             }
             if returns_copies(element) && is_concurrent[element.index.index()] {
                 let message = "The called process returns a copy of every variable, which overwrites the changes that concurrent \
@@ -64,10 +75,11 @@ pub(super) fn find<'p>(processes: impl Iterator<Item = &'p Process>) -> Vec<Viol
     found
 }
 
-fn overlap(process: &Process, gateway: &Element, attempts_left: &mut usize) -> Option<String> {
-    if gateway.element_type != ElementType::ExclusiveGateway {
-        return None;
-    }
+fn overlap(
+    process: &Process,
+    gateway: &Element,
+    attempts_left: &mut usize,
+) -> Option<(&'static str, String)> {
     let flows = gateway.outgoing.iter().filter(|flow| gateway.default_flow != Some(**flow));
     let conditions: Vec<_> = flows
         .filter_map(|flow| {
@@ -78,7 +90,7 @@ fn overlap(process: &Process, gateway: &Element, attempts_left: &mut usize) -> O
         .iter()
         .enumerate()
         .flat_map(|(at, later)| conditions[..at].iter().map(move |earlier| (earlier, later)));
-    pairs.take(*attempts_left).find_map(|((first, earlier), (second, later))| {
+    let found = pairs.take(*attempts_left).find_map(|((first, earlier), (second, later))| {
         let has_other_target = process.flow(*first).target != process.flow(*second).target;
         let example = earlier.overlap_with(later, attempts_left).filter(|_| has_other_target)?;
         let example = if example.is_empty() { example } else { format!(" for {example}") };
@@ -87,7 +99,16 @@ fn overlap(process: &Process, gateway: &Element, attempts_left: &mut usize) -> O
             "The conditions of '{first}' and '{second}' are both true{example}. The gateway takes the true flow that comes last \
              in the file. Make the conditions exclude each other"
         ))
-    })
+    });
+    let undecided = || {
+        (
+            NOT_DECIDED,
+            "There are too many conditions to check whether those of this gateway overlap".to_owned(),
+        )
+    };
+    found
+        .map(|message| (OVERLAPPING_CONDITIONS, message))
+        .or_else(|| (*attempts_left == 0 && conditions.len() > 1).then(undecided))
 }
 
 /// Whether a multi-instance activity has a compensation handler, and an event can interrupt it while its scope continues.
@@ -124,43 +145,53 @@ fn counts_started_items(process: &Process, item: &Element) -> bool {
     names().any(|name| name == "numberOfInstances") && !names().any(is_progress)
 }
 
-/// For each element, whether another token of its process instance can run while it is active. Forks and joins are assumed to be
-/// properly nested.
-fn concurrent_elements(process: &Process) -> Vec<bool> {
-    let mut fork_depths: Vec<Option<u32>> = vec![None; process.elements.len()];
+/// The elements that a token reaches next. A non-interrupting boundary event gets a token of its own.
+fn successors<'p>(process: &'p Process, element: &'p Element) -> impl Iterator<Item = ElementIndex> + 'p {
+    let targets = element.outgoing.iter().map(|flow| process.flow(*flow).target);
+    targets.chain(element.link_target).chain(element.boundary_events.iter().copied())
+}
+
+/// The elements in an order in which only the flows that close a loop lead backward.
+fn forward_order(process: &Process) -> Vec<ElementIndex> {
     let is_entry = |it: &&Element| it.incoming.is_empty() && it.attached_to.is_none() && it.link.is_none();
-    let mut open: Vec<(ElementIndex, u32)> =
-        process.elements.iter().filter(is_entry).map(|it| (it.index, 0)).collect();
-    while let Some((index, depth)) = open.pop() {
-        if fork_depths[index.index()].is_some() {
-            continue;
+    let mut open: Vec<_> = process.elements.iter().filter(is_entry).map(|it| (it.index, false)).collect();
+    let (mut is_seen, mut order) = (vec![false; process.elements.len()], Vec::new());
+    while let Some((index, is_finished)) = open.pop() {
+        if is_finished {
+            order.push(index);
+        } else if !std::mem::replace(&mut is_seen[index.index()], true) {
+            open.push((index, true));
+            open.extend(successors(process, process.element(index)).map(|next| (next, false)));
         }
-        fork_depths[index.index()] = Some(depth);
+    }
+    order.reverse();
+    order
+}
+
+/// For each element, whether another token of its process instance can run while it is active. A fork divides the share of its
+/// token, and a join adds the shares up again.
+fn concurrent_elements(process: &Process) -> Vec<bool> {
+    let mut shares: Vec<Option<f64>> = vec![None; process.elements.len()];
+    for index in forward_order(process) {
         let element = process.element(index);
-        let kind = element.element_type;
-        let joins = matches!(kind, ElementType::ParallelGateway | ElementType::InclusiveGateway)
-            && element.incoming.len() > 1;
-        let forks = !matches!(kind, ElementType::ExclusiveGateway | ElementType::EventBasedGateway)
-            && element.outgoing.len() > 1;
-        let after = depth.saturating_sub(u32::from(joins)) + u32::from(forks);
-        open.extend(
-            element
-                .boundary_events
-                .iter()
-                .map(|event| (*event, depth + u32::from(!process.element(*event).interrupting))),
-        );
-        open.extend(
-            element
-                .outgoing
-                .iter()
-                .map(|flow| process.flow(*flow).target)
-                .chain(element.link_target)
-                .map(|next| (next, after)),
-        );
+        let chooses =
+            matches!(element.element_type, ElementType::ExclusiveGateway | ElementType::EventBasedGateway);
+        let side_count = element.boundary_events.iter().map(|event| process.element(*event));
+        let side_count = side_count.filter(|event| !event.interrupting && !event.outgoing.is_empty()).count();
+        let branch_count = side_count + if chooses { 1 } else { element.outgoing.len().max(1) };
+        let share = shares[index.index()].unwrap_or(1.0).min(1.0) / branch_count as f64;
+        for next in successors(process, element) {
+            let joins = matches!(
+                process.element(next).element_type,
+                ElementType::ParallelGateway | ElementType::InclusiveGateway
+            );
+            let other = &mut shares[next.index()];
+            *other = Some(other.map_or(share, |other| if joins { other + share } else { other.min(share) }));
+        }
     }
     let mut is_concurrent = Vec::with_capacity(process.elements.len());
-    for (element, depth) in process.elements.iter().zip(fork_depths) {
-        let own = depth > Some(0)
+    for (element, share) in process.elements.iter().zip(shares) {
+        let own = share.is_some_and(|share| share < 1.0 - 1e-12)
             || element.ad_hoc.is_some()
             || element.multi_instance.as_ref().is_some_and(|model| !model.sequential)
             || element
@@ -251,6 +282,30 @@ mod tests {
         expect(&(call("") + &beside), "overwritten-variables c");
         expect(&(call(r#"propagateAllChildVariables="false""#) + &beside), "");
         expect(&(call("") + &fork + &flow("a", "j", "") + &flow("j", "c", "")), "");
+        let partly_joined =
+            fork + &flow("a", "j", "") + &flow("j", "c", "") + r#"<task id="u"/>"# + &flow("a", "u", "");
+        expect(&(call("") + &partly_joined), "overwritten-variables c");
+        let reminder = r#"<task id="a"/><task id="t"/><boundaryEvent id="b" attachedToRef="a" cancelActivity="false">
+            <timerEventDefinition><timeDuration>PT1H</timeDuration></timerEventDefinition></boundaryEvent>"#;
+        expect(&(call("") + reminder + &flow("b", "t", "") + &flow("a", "c", "")), "overwritten-variables c");
+    }
+
+    #[test]
+    fn many_conditions_are_checked_or_reported_as_undecided() {
+        let gateway = |conditions: Vec<String>| {
+            let routes = conditions
+                .iter()
+                .enumerate()
+                .map(|(n, it)| format!(r#"<task id="t{n}"/>"#) + &flow("a", &format!("t{n}"), it));
+            r#"<exclusiveGateway id="a"/>"#.to_owned() + &routes.collect::<String>()
+        };
+        let countries = || (0..60).map(|n| format!(r#"country = "c{n}" and amount < 100"#));
+        expect(&gateway(countries().collect()), "");
+        expect(
+            &gateway(countries().chain([r#"country = "c59""#.to_owned()]).collect()),
+            "overlapping-conditions a",
+        );
+        expect(&gateway((0..60).map(|n| format!("a in [{n}0..{n}5] and b > 1")).collect()), "not-decided a");
     }
 
     #[test]

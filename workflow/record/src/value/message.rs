@@ -22,6 +22,8 @@ record_value! {
         shown tenant_id: &'a str = DEFAULT_TENANT, "tenantId";
         /// The business id of the instances that may receive the message, and of those that it starts.
         newest business_id: &'a str = "", "businessId";
+        /// When the time to live of an expired message started again for a resumed instance, epoch ms.
+        hidden_0_5 kept_at: i64 = -1, "keptAt";
     }
 }
 
@@ -83,6 +85,12 @@ record_value! {
         since_0_4 is_ordered: bool = false, "ordered";
         /// When the correlated message was published, epoch ms, if the subscription is ordered. Otherwise -1.
         since_0_4 published_at: i64 = -1, "publishedAt";
+        /// The time to live of the message that is being correlated, ms, if `published_at` is set.
+        hidden_0_5 time_to_live: i64 = -1, "timeToLive";
+        /// The time of its suspension that the instance had reached when it subscribed, epoch ms; -1 if it was not behind.
+        hidden_0_5 reached_at: i64 = -1, "reachedAt";
+        /// Whether the expired messages that wait for the subscription are kept for its instance when it ends.
+        hidden_0_5 keeps_messages: bool = false, "keepsMessages";
     }
 }
 
@@ -121,6 +129,10 @@ record_value! {
         since_0_4 is_ordered: bool = false, "ordered";
         /// In a CORRELATE command: see [`MessageSubscriptionValue::published_at`].
         since_0_4 published_at: i64 = -1, "publishedAt";
+        /// The time of its suspension that the instance had reached when it subscribed, epoch ms; -1 if it was not behind.
+        hidden_0_5 reached_at: i64 = -1, "reachedAt";
+        /// Whether the expired messages that wait for the subscription are kept for its instance when it ends.
+        hidden_0_5 keeps_messages: bool = false, "keepsMessages";
     }
 }
 
@@ -174,6 +186,12 @@ impl<'a> MessageSubscriptionValue<'a> {
             correlation_key: self.correlation_key,
             variables: self.variables,
             business_id: self.message_business_id,
+            time_to_live: self.time_to_live,
+            deadline: if self.time_to_live < 0 {
+                -1
+            } else {
+                self.published_at.saturating_add(self.time_to_live)
+            },
             ..MessageValue::default()
         }
     }

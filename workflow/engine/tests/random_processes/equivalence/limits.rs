@@ -54,7 +54,7 @@ impl ShrunkLimits {
             partition.engine.set_preemption((self.random.below(8) == 0).then(|| 1 + self.random.below(3)));
             partition.run(if sweeps { Cause::Due } else { Cause::Pending });
             partition.engine.set_preemption(None);
-        } else if run.cluster.deliver_next() {
+        } else if run.deliver_next() {
             run.delivered_count += 1;
         } else {
             return Ok(false);
@@ -85,7 +85,7 @@ impl ShrunkLimits {
         runs.disturbance_count += usize::from(run.home().engine.has_pending());
         send(run)?;
         // The first command from another partition arrives between the batches too.
-        if run.home().sent.is_empty() && run.cluster.deliver_next() {
+        if run.home().sent.is_empty() && run.deliver_next() {
             run.delivered_count += 1;
         }
         run.observer.update(&run.cluster.partitions[0])?;
@@ -253,5 +253,5 @@ impl Disturbance for ShrunkLimits {
 
 #[test]
 fn shrunk_limits_change_nothing() {
-    check::<ShrunkLimits>("requests between batches", &[166, 216, 1703, 3775, 5096, 6836], 100);
+    check::<ShrunkLimits>("requests between batches", &[166, 216, 1703, 3775, 5096, 6836, 12_334], 100);
 }

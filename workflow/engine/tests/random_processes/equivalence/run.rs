@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use tidemill_engine::EngineConfig;
-use tidemill_record::value::{ProcessValue, Value as _};
+use tidemill_record::value::{MessageSubscriptionValue, ProcessValue, Value as _};
 use tidemill_record::{RejectionType, ValueType, records};
 
 use super::super::cancellation;
@@ -233,6 +233,22 @@ impl<'g> Run<'g> {
         self.perform_with(action, &mut |_| Ok(()))
     }
 
+    /// Independent instances run in any order, and the network may reorder their commands too. If their messages lead to signals,
+    /// that order is visible, so both runs use the same one.
+    pub fn deliver_next(&mut self) -> bool {
+        let home = &mut self.cluster.partitions[0];
+        if self.throws_signals {
+            home.sent.sort_by_cached_key(|(_, bytes)| {
+                let record = records(bytes)
+                    .flatten()
+                    .find(|it| it.header.value_type == ValueType::MessageSubscription)?;
+                let instance = MessageSubscriptionValue::take(record.body).unwrap().process_instance_key;
+                self.observer.elements.get(&instance)?.path.split('/').next()
+            });
+        }
+        self.cluster.deliver_next()
+    }
+
     /// Processes entries until all partitions are idle. As in a busy cluster, due timers come first and the network last.
     pub fn settle(&mut self, between: &mut dyn FnMut(&mut Self) -> Checked) -> Checked {
         let end_position = self.home().engine.next_position() + WORK_PER_ACTION_MAX;
@@ -250,7 +266,7 @@ impl<'g> Run<'g> {
                 self.cluster.partitions.iter_mut().find_map(|it| Some((cause_of(it)?, it)))
             {
                 partition.run(cause);
-            } else if self.cluster.deliver_next() {
+            } else if self.deliver_next() {
                 self.delivered_count += 1;
             } else {
                 return Ok(());

@@ -90,7 +90,15 @@ impl Suspension {
             || self.delays_others
             || match action {
                 // A timer counts from the time at which its token arrives. This includes the next repetition of a cycle.
-                Action::AdvanceTo(_) => self.lacks_timer,
+                // A called instance fires its own timer, although one of its caller would have terminated it.
+                Action::AdvanceTo(now_ms) => {
+                    self.lacks_timer
+                        || disturbed.observer.work.values().any(|work| {
+                            work.due_ms.is_some_and(|due_ms| due_ms <= *now_ms)
+                                && !begins_elsewhere
+                                && elements[&work.owner].instance != self.keys.1
+                        })
+                }
                 // A token reads the variables that it finds when it continues.
                 Action::SetVariables(_) | Action::Cancel => self.is_behind,
                 // A condition that has failed is evaluated once more at the resumption.
