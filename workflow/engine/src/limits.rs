@@ -72,8 +72,8 @@ pub const HELD_COMMAND_BYTES: usize = 512;
 pub const HELD_MS_MAX: i64 = 10_000;
 /// A message with this time to live does not wait for an expensive instance, which will find it in the buffer, ms.
 pub const BUFFERED_MESSAGE_MS_MIN: i64 = 600_000;
-/// The minimum time for which an expired message is stored for an instance that catches up, ms.
-pub const KEPT_MESSAGE_MS_MIN: i64 = 600_000;
+/// How long an expired message is stored for a resumed instance that may subscribe to it again, ms.
+pub const KEPT_MESSAGE_MS: i64 = 30 * 24 * 3_600_000;
 /// A timer that has been due for this long fires before the next input of its element, ms.
 pub const LATE_TIMER_MS: i64 = 100;
 /// The number of element instances that are searched for events before an index or a conservative assumption is used.

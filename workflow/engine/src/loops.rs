@@ -5,10 +5,13 @@
 //! finite however large it is, and does not count, because each item has its own scope.
 
 use hashbrown::{HashMap, HashSet};
-use tidemill_record::value::{ProcessInstanceValue, Value};
-use tidemill_record::{BpmnElementType, ProcessInstanceIntent, ValueType, records};
+use tidemill_record::value::{DeferralValue, ProcessInstanceValue, Value};
+use tidemill_record::{
+    BpmnElementType, DeferralIntent, ProcessInstanceIntent, ProcessMessageSubscriptionIntent, RecordView,
+    ValueType, records,
+};
 
-use crate::limits::{LOOP_ITERATIONS_MIN, LOOP_WINDOW_BYTES};
+use crate::limits::{LOOP_ITERATIONS_MIN, LOOP_WINDOW_BYTES, LOOPING_REPETITIONS};
 
 /// The number of flows that one window tracks. A loop that starts later is found in the next window.
 const TRACKED_FLOWS_MAX: usize = 256;
@@ -35,12 +38,31 @@ pub struct LoopWindow {
     pub repetition_count: u32,
 }
 
+/// Whether an instance consumes a message or an event that has waited for it. Their number is finite.
+fn ends_wait_state(record: &RecordView<'_>) -> bool {
+    match record.header.value_type {
+        ValueType::ProcessMessageSubscription => {
+            record.header.intent == ProcessMessageSubscriptionIntent::Correlated.into()
+        }
+        ValueType::Deferral if record.header.intent == DeferralIntent::Released.into() => {
+            DeferralValue::take(record.body).is_ok_and(|it| {
+                it.was_suspended || matches!(it.value_type, ValueType::Timer | ValueType::SignalSubscription)
+            })
+        }
+        _ => false,
+    }
+}
+
 impl LoopWindow {
     /// Adds the records of an entry.
     pub fn note(&mut self, entry: &[u8]) {
-        for record in
-            records(entry).flatten().filter(|record| record.header.value_type == ValueType::ProcessInstance)
-        {
+        for record in records(entry).flatten() {
+            if self.repetition_count < LOOPING_REPETITIONS && ends_wait_state(&record) {
+                *self = Self::default();
+            }
+            if record.header.value_type != ValueType::ProcessInstance {
+                continue;
+            }
             let is_flow = record.header.intent == ProcessInstanceIntent::SequenceFlowTaken.into();
             if !is_flow && record.header.intent != ProcessInstanceIntent::ElementActivating.into() {
                 continue;

@@ -1,9 +1,11 @@
 //! Of several events that are ready, the one that occurred first wins.
 
 use serde_json::json;
+use tidemill_base::level::{AgreedLevel, Level};
+use tidemill_engine::limits::KEPT_MESSAGE_MS;
 use tidemill_engine::{EngineConfig, WorkLimits};
 
-use crate::common::bpmn::{boundary, flow, node};
+use crate::common::bpmn::{Resource, boundary, flow, node};
 use crate::common::cluster::Cluster;
 use crate::common::harness::{Harness, START_MS};
 use crate::common::paths::{element, file, for_each, message, path, scope, signal, task, timer};
@@ -210,15 +212,24 @@ fn a_buffered_cancellation_creates_no_job_on_the_way_to_a_later_event() {
 }
 
 /// A loop waits for `add` and `remove`, and ends at `close`. It appends the number of each event to `trace`.
-fn cart(is_signal: impl Fn(usize) -> bool, has_job: bool) -> Vec<String> {
+fn cart(is_signal: impl Fn(usize) -> bool, has_job: bool, is_called: bool) -> Vec<Resource> {
     let names = ["add", "remove", "close"];
     let outgoing = names.map(|id| format!("<bpmn:outgoing>race_{id}</bpmn:outgoing>")).concat();
     let events = names.iter().enumerate().map(|(at, id)| {
         let definition = if is_signal(at) { signal(id) } else { message(id, "=id") };
-        element("intermediateCatchEvent", id, "", &definition) + &flow("race", id, "")
+        element("intermediateCatchEvent", id, "", &definition)
+            + &flow("race", id, "")
+            + &flow(id, "taken", "")
     });
-    vec![
-        node("eventBasedGateway", "race", "", &outgoing) + &events.collect::<String>() + &task("done", ""),
+    let choice = node("eventBasedGateway", "race", "", &outgoing)
+        + &events.collect::<String>()
+        + &node("endEvent", "taken", "", "");
+    let choice = [choice, path("start1 race")];
+    let parts = [
+        match is_called {
+            true => element("callActivity", "next", r#"<zeebe:calledElement processId="choice"/>"#, ""),
+            false => scope("next", "", &choice),
+        },
         element(
             "scriptTask",
             "note",
@@ -226,31 +237,37 @@ fn cart(is_signal: impl Fn(usize) -> bool, has_job: bool) -> Vec<String> {
             "",
         ),
         if has_job { task("book", "") } else { node("task", "book", "", "") },
-        ["start race", "add note book race", "remove note", "close done"].map(path).concat(),
-    ]
+        node("exclusiveGateway", "last", "", "")
+            + &flow("last", "done", "closes")
+            + &flow("last", "note", "not(closes)"),
+        task("done", "") + &path("start next last") + &path("note book next"),
+    ];
+    vec![file("p", &parts), file("choice", &choice)]
 }
 
 #[test]
 fn a_suspended_loop_receives_all_events_that_it_was_waiting_for() {
     for seed in seeds(100) {
         let mut random = Random::new(seed);
-        // Without a suspension, a job would also miss signals, and messages without a time to live.
-        let has_job = random.below(3) == 0;
-        let (signals, ttl_ms) =
-            if has_job { (0, 60_000) } else { (random.below(8), random.below(2) * 60_000) };
+        // A job takes less time than there is between two events. The longest time to live ends soon after the resumption.
+        let (has_job, is_called) = (random.below(2) == 0, random.below(3) == 0);
+        let (signals, ttl_ms) = (random.below(8), *random.pick(&[0, 60_000, 105_000]).unwrap());
         let is_signal = |at: usize| signals >> at & 1 == 1;
         let (key, max_commands_in_batch) = (random.below(2).to_string(), *random.pick(&[1, 3, 100]).unwrap());
         let mut cluster =
             Cluster::configured(2, 1, |config| EngineConfig { max_commands_in_batch, ..config });
         cluster.in_order = true;
-        cluster.partitions[0].deploy_bytes(&[file("p", &cart(is_signal, has_job))]);
+        cluster.partitions[0].deploy_bytes(&cart(is_signal, has_job, is_called));
         let instance = cluster.partitions[0].create("p", json!({"id": key, "trace": []}));
-        cluster.partitions[0].suspend(instance);
-        let count = random.below(7);
+        let waiting = if is_called { cluster.partitions[0].instance_of("choice") } else { instance };
+        cluster.partitions[0].suspend(waiting);
+        // Some loops are long enough to make their instance expensive.
+        let count =
+            if seed % 8 == 0 && !has_job && max_commands_in_batch > 3 { 600 } else { random.below(7) };
         for n in 0..count + 2 {
-            cluster.wait(1);
+            cluster.wait(3);
             let at = if n == count { 2 } else { random.below(2) as usize };
-            let (name, variables) = (["add", "remove", "close"][at], json!({"n": n}));
+            let (name, variables) = (["add", "remove", "close"][at], json!({"n": n, "closes": n == count}));
             let partition = cluster.of_correlation_key(&key);
             match is_signal(at) {
                 true => partition.command(
@@ -259,32 +276,42 @@ fn a_suspended_loop_receives_all_events_that_it_was_waiting_for() {
                     -1,
                     &json!({"signalName": name, "variables": variables}),
                 ),
-                false => partition.publish(name, &key, ttl_ms as i64, variables),
+                false => partition.publish(name, &key, ttl_ms, variables),
             };
             cluster.deliver();
         }
         cluster.wait(100);
-        cluster.partitions[0].resume(instance);
+        cluster.partitions[0].resume(waiting);
         for _ in 0..10 {
             cluster.wait(1);
+            if random.below(4) == 0 {
+                cluster.partitions[0].suspend(instance);
+                cluster.wait(200);
+                cluster.partitions[0].resume(instance);
+            }
             cluster.partitions[0].complete_jobs("book");
         }
-        let case =
-            format!("seed {seed}: signals {signals}, key {key}, job: {has_job}, time to live {ttl_ms}");
+        let case = format!(
+            "seed {seed}: signals {signals}, key {key}, job: {has_job}, call: {is_called}, time to live {ttl_ms}"
+        );
         assert_eq!(
             cluster.partitions[0].variable(instance, "trace").unwrap(),
             json!(Vec::from_iter(0..count)),
             "{case}"
         );
         assert_eq!(cluster.partitions[0].complete_jobs("done"), 1, "{case}");
+        let state = cluster.partitions[0].engine.state();
+        assert!(state.lags.is_empty() && state.kept_signals.is_empty(), "{case}");
         // The last message has expired for all other instances, and is removed later.
         let other = cluster.partitions[0].create("p", json!({"id": key, "trace": []}));
-        cluster.wait(700);
+        cluster.wait(1);
+        cluster.partitions.iter_mut().for_each(|partition| _ = partition.wait(KEPT_MESSAGE_MS + HOUR_MS));
         assert_eq!(cluster.partitions[0].variable(other, "trace").unwrap(), json!([]), "{case}");
         let state = cluster.of_correlation_key(&key).engine.state();
         assert!(
             state.messages.is_empty()
                 && state.retained_messages.is_empty()
+                && state.kept_messages.is_empty()
                 && state.message_deadlines.is_empty(),
             "{case}"
         );
@@ -306,4 +333,58 @@ fn each_deferred_signal_moves_each_item_past_one_event() {
         assert_eq!(harness.open_jobs(), [["a"; 7], ["b"; 7]].concat());
         harness.check_replay();
     }
+}
+
+/// Approvals in a loop, each followed by the job `pay`.
+fn approvals() -> Resource {
+    file("p", &[catch("pay", &message("approve", "=1")), path("start on_pay"), flow("pay", "on_pay", "")])
+}
+
+#[test]
+fn a_message_that_a_running_loop_would_have_missed_is_not_delivered_later() {
+    let mut harness = Harness::deployed(&[approvals()]);
+    let instance = harness.create("p", json!({}));
+    harness.suspend(instance);
+    (0..2).for_each(|_| _ = harness.publish("approve", "1", 1_000, json!({})));
+    harness.wait(HOUR_MS);
+    harness.resume(instance);
+    harness.wait(2_000);
+    assert_eq!([harness.complete_jobs("pay"), harness.complete_jobs("pay")], [1, 0]);
+}
+
+#[test]
+fn an_instance_that_was_suspended_before_the_upgrade_keeps_its_messages_afterwards() {
+    let level = AgreedLevel::new(Level::RELEASE_0_4);
+    let mut harness =
+        Harness::with(EngineConfig { level: level.clone(), ..crate::common::harness::config() });
+    harness.deploy_bytes(&[approvals()]);
+    let instance = harness.create("p", json!({}));
+    harness.suspend(instance);
+    harness.publish("approve", "1", 60_000, json!({}));
+    harness.engine.start_upgrade_scans();
+    harness.wait(1_000);
+    level.raise(Level::RELEASE_0_5);
+    harness.wait(HOUR_MS);
+    harness.resume(instance);
+    assert_eq!(harness.open_jobs(), ["pay"]);
+    harness.check_replay();
+}
+
+#[test]
+fn a_loop_takes_a_thousand_buffered_messages_before_a_later_deadline() {
+    let inside = [
+        catch("book", &message("paid", "=1")),
+        node("task", "count", "", ""),
+        path("start1 on_book count on_book"),
+    ];
+    let deadline = boundary("deadline", "collect", true, &timer("Date", DEADLINE), "end");
+    let mut harness = Harness::deployed(&[file(
+        "p",
+        &[scope("collect", "", &inside), deadline, path("start collect end")],
+    )]);
+    (0..1_000).for_each(|_| _ = harness.publish("paid", "1", HOUR_MS, json!({})));
+    harness.wait(60_000);
+    harness.create("p", json!({}));
+    harness.wait(0);
+    assert_eq!(harness.keys_of("JOB", "CANCELED").len(), 1_000);
 }

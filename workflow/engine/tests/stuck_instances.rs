@@ -210,7 +210,7 @@ fn instances_of_an_earlier_release_are_found_after_the_upgrade() {
         while harness.complete_jobs("work") > 0 {}
         harness.cold_file = Some(ColdFile::default());
         harness.create("middle", json!({}));
-        harness.engine.start_dead_end_scan();
+        harness.engine.start_upgrade_scans();
         harness.wait(1_000);
         assert!(harness.keys_of("DEAD_END", "MARKED").is_empty(), "release 0.3 could not apply a mark");
         harness.config.level.raise(Level::RELEASE_0_4);
@@ -220,7 +220,7 @@ fn instances_of_an_earlier_release_are_found_after_the_upgrade() {
             assert_eq!(harness.keys_of("DEAD_END", "MARKED").len(), 3 * count);
             assert_eq!(harness.keys_of("DEAD_END", "SCANNED").len(), recorded_count);
             harness.check_replay();
-            harness.engine.start_dead_end_scan();
+            harness.engine.start_upgrade_scans();
         }
     }
 }
@@ -254,7 +254,7 @@ fn a_multi_instance_body_without_children_is_found_after_the_upgrade() {
         WaitStateCheck::default().check(&mut harness).is_err(),
         "the instance has no wait state and no mark yet"
     );
-    harness.engine.start_dead_end_scan();
+    harness.engine.start_upgrade_scans();
     harness.wait(1_000);
     assert_eq!(stuck(&mut harness), [key]);
     assert_eq!(reason(&mut harness, key), json!(["MULTI_INSTANCE", "each", null]));

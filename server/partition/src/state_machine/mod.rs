@@ -111,7 +111,7 @@ impl StateMachine {
         (stages, queries): (StageHistograms, QueryMetrics),
         memory_bytes_max: usize,
     ) -> Self {
-        engine.start_dead_end_scan();
+        engine.start_upgrade_scans();
         Self {
             partition,
             memory_bytes: engine.memory_bytes(),
@@ -284,7 +284,7 @@ impl StateMachine {
         let last_kept = if keeps { self.applied.max(committed) } else { committed };
         engine.lose_leadership(last_kept, |request_id| refused.push(request_id));
         // The marks of the scan may have been undone.
-        engine.start_dead_end_scan();
+        engine.start_upgrade_scans();
         for request_id in refused.into_iter().filter(|id| *id >= 0) {
             let refusal = RefusalFrame {
                 request_id,

@@ -3,7 +3,7 @@
 use tidemill_record::ValueType;
 
 use super::ApplierContext;
-use crate::state::{State, kept_until, texts_hash};
+use crate::state::{NumberRow, State, kept_until, texts_hash};
 
 pub fn apply(context: &mut ApplierContext<'_, '_>) {
     let key = context.key();
@@ -23,8 +23,13 @@ pub fn remove_message(state: &mut State, key: i64) {
     state.message_deadlines.remove(&mut state.undo, (deadline, key));
     if let Some(until_ms) = until_ms {
         state.message_deadlines.remove(&mut state.undo, (until_ms, key));
+        state.kept_messages.remove(&mut state.undo, key);
+        super::retained_messages::forget(state, key);
     }
-    if has_id {
+    // An expired message may have passed its ID on to a new one.
+    if has_id
+        && state.message_ids.row(&id).is_some_and(|NumberRow { number }| number == key || until_ms.is_none())
+    {
         state.message_ids.remove(&mut state.undo, &id);
     }
     while let Some(correlated) = state.correlated.first_from((key, 0)).filter(|(message, _)| *message == key)

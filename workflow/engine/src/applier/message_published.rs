@@ -17,6 +17,7 @@ pub fn store(state: &mut State, key: i64, message: &MessageValue<'_>) {
     state.messages.put(&mut state.undo, key, message);
     if let Some(until_ms) = kept_until(message) {
         state.message_deadlines.insert(&mut state.undo, (until_ms, key));
+        state.kept_messages.insert(&mut state.undo, key);
     }
     let name = texts_hash(&[message.name, message.correlation_key]);
     state.messages_by_name.insert(&mut state.undo, (name, key));

@@ -98,7 +98,11 @@ pub fn ended_uncorrelated(context: &mut ApplierContext<'_, '_>) {
     let row = context.state.message_subscription(value.element_instance_key, value.message_name);
     let bytes = row.expect("a subscription ends once").value.to_vec();
     let uncorrelated = MessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
-    let uncorrelated = MessageSubscriptionValue { keeps_messages: value.keeps_messages, ..uncorrelated };
+    let uncorrelated = MessageSubscriptionValue {
+        keeps_messages: value.keeps_messages,
+        root_key: value.root_key,
+        ..uncorrelated
+    };
     answered(context.state, Pending::Correlating, row_key(&uncorrelated));
     let state = &mut *context.state;
     state

@@ -74,8 +74,17 @@ pub fn applier(intent: DeferralIntent) -> Option<fn(&mut ApplierContext<'_, '_>)
 fn deferred(context: &mut ApplierContext<'_, '_>) {
     let (key, value): (i64, DeferralValue<'_>) = (context.key(), context.value());
     let state = &mut *context.state;
-    if is_shared_mark(&value) {
-        return set_shared_mark(state, value.root_key, Some(&value));
+    match value.value_type {
+        ValueType::Clock => return state.lags.put(&mut state.undo, key, &value),
+        ValueType::SignalSubscription => {
+            return state.kept_signals.put(
+                &mut state.undo,
+                (value.process_instance_key, value.target_key, value.rank),
+                &value,
+            );
+        }
+        _ if is_shared_mark(&value) => return set_shared_mark(state, value.root_key, Some(&value)),
+        _ => {}
     }
     with_head(state, value.process_instance_key, |state| {
         remove(state, value.process_instance_key, key);
@@ -95,11 +104,14 @@ fn deferred(context: &mut ApplierContext<'_, '_>) {
 fn released(context: &mut ApplierContext<'_, '_>) {
     let (key, value): (i64, DeferralValue<'_>) = (context.key(), context.value());
     let state = &mut *context.state;
-    if is_shared_mark(&value) {
-        return set_shared_mark(state, value.root_key, None);
-    }
-    if value.value_type == ValueType::Message {
-        return super::retained_messages::stop_keeping(state, key);
+    match value.value_type {
+        ValueType::Message => return super::retained_messages::stop_keeping(state, key),
+        ValueType::SignalSubscription => {
+            let at = |rank| (value.process_instance_key, value.target_key, rank);
+            return remove_kept_signals(state, at(0), at(value.rank));
+        }
+        _ if is_shared_mark(&value) => return set_shared_mark(state, value.root_key, None),
+        _ => {}
     }
     with_head(state, value.process_instance_key, |state| remove(state, value.process_instance_key, key));
     if value.value_type == ValueType::Job {
@@ -121,6 +133,12 @@ fn remove(state: &mut State, process_instance_key: i64, key: i64) {
     state.deferrals.remove(&mut state.undo, &(process_instance_key, key));
 }
 
+fn remove_kept_signals(state: &mut State, first: (i64, i64, i64), last: (i64, i64, i64)) {
+    while let Some(key) = state.kept_signals.keys().first_from(&first).filter(|key| *key <= last) {
+        state.kept_signals.remove(&mut state.undo, &key);
+    }
+}
+
 /// The due date of a deferred timer that still exists.
 fn due_date(state: &State, value: &DeferralValue<'_>) -> Option<i64> {
     (value.value_type == ValueType::Timer).then(|| state.timer(value.target_key))?.map(|timer| timer.due_date)
@@ -137,6 +155,14 @@ fn collection_frozen(context: &mut ApplierContext<'_, '_>) {
 pub fn instance_ended(state: &mut State, process_instance_key: i64) {
     if state.is_suspended(process_instance_key) {
         state.suspended.remove(&mut state.undo, process_instance_key);
+    }
+    if !(state.lags.is_empty() && state.kept_signals.is_empty()) {
+        state.lags.remove(&mut state.undo, &process_instance_key);
+        remove_kept_signals(
+            state,
+            (process_instance_key, i64::MIN, 0),
+            (process_instance_key, i64::MAX, i64::MAX),
+        );
     }
     if state.first_deferral(process_instance_key).is_some() {
         set_shared_mark(state, process_instance_key, None);

@@ -1,35 +1,44 @@
 //! The signals that reach an instance while it is suspended or catches up. A signal is deferred once for the instance, and
 //! triggers the subscriptions that are open when it is released. A loop therefore receives each broadcast.
+//!
+//! The root process instance also keeps a copy until an event has received it, for subscriptions that open after a job or in a
+//! later called instance. See [`super::lag`]. The end key of a broadcast identifies it, and is the rank of its deferrals.
 
 use tidemill_base::level::Level;
-use tidemill_record::ValueType;
 use tidemill_record::value::{DeferralValue, SignalValue, Value};
+use tidemill_record::{DeferralIntent, ValueType};
 
-use super::{events, resumption, suspension};
+use super::{events, lag, resumption, suspension};
 use crate::context::Context;
 use crate::instance::with_instance;
 use crate::state::Search;
 use crate::table::text_hash_wide;
 
-/// Defers a signal, unless the instance has deferred one with the same ID since the key `from`.
+/// Whether an instance has deferred a signal for a broadcast or a subscription with this key.
+fn is_deferred(context: &Context<'_, '_, '_>, process_instance_key: i64, id: i64) -> bool {
+    let later = context.state.deferrals.keys().range_from((process_instance_key, id));
+    later
+        .take_while(|(instance, _)| *instance == process_instance_key)
+        .filter_map(|(instance, key)| context.state.deferral(instance, key))
+        .any(|other| other.value_type == ValueType::Signal && other.target_key == id)
+}
+
+/// Defers a signal that has reached a subscription.
 pub fn defer(
     context: &mut Context<'_, '_, '_>,
     process_instance_key: i64,
-    (id, from): (i64, i64),
+    subscription_key: i64,
     signal: &SignalValue<'_>,
 ) {
-    let recent = context.state.deferrals.keys().range_from((process_instance_key, from));
-    let is_repeated = recent
-        .take_while(|(instance, _)| *instance == process_instance_key)
-        .filter_map(|(instance, key)| context.state.deferral(instance, key))
-        .any(|other| other.value_type == ValueType::Signal && other.target_key == id);
-    if context.level < Level::RELEASE_0_5 || is_repeated {
+    // If no event can repeat, only the first broadcast for a subscription has an effect.
+    let (may_repeat, rank) = (lag::may_repeat_events(context, process_instance_key), signal.end_key);
+    let id = if may_repeat { rank } else { subscription_key };
+    if context.level < Level::RELEASE_0_5 || is_deferred(context, process_instance_key, id) {
         return;
     }
     // An instance does not catch its own signal at the events that it reaches after the throw event.
-    let is_own = !context.state.is_suspended(process_instance_key)
-        && resumption::has_steps(context, process_instance_key);
-    let rank = context.keys.upper_bound();
+    let is_suspended = context.state.is_suspended(process_instance_key);
+    let is_own = !is_suspended && resumption::has_steps(context, process_instance_key);
     let signal =
         SignalValue { last_subscription_key: -1, end_key: if is_own { rank } else { i64::MAX }, ..*signal };
     let value = DeferralValue {
@@ -41,6 +50,59 @@ pub fn defer(
         ..DeferralValue::default()
     };
     write(context, &value, &signal);
+    let (key, copy) = kept_copy(context, &value, signal.signal_name);
+    if may_repeat && is_suspended && !context.state.kept_signals.contains(&key) {
+        write(context, &copy, &signal);
+    }
+}
+
+/// The key and the value under which the root process instance keeps a deferred signal.
+fn kept_copy<'v>(
+    context: &Context<'_, '_, '_>,
+    value: &DeferralValue<'v>,
+    name: &str,
+) -> ((i64, i64, i64), DeferralValue<'v>) {
+    let (root, name) =
+        (context.state.outermost_instance(value.process_instance_key), text_hash_wide(name) as i64);
+    let copy = DeferralValue {
+        process_instance_key: root,
+        value_type: ValueType::SignalSubscription,
+        target_key: name,
+        payload: &[],
+        ..*value
+    };
+    ((root, name, value.rank), copy)
+}
+
+/// An instance has subscribed to a signal. If it is behind, it gets the next one that was kept.
+pub fn subscribed(context: &mut Context<'_, '_, '_>, process_instance_key: i64, name: &str) {
+    let Some((root, reached_at)) = lag::position(context, process_instance_key) else { return };
+    let name = text_hash_wide(name) as i64;
+    let mut kept = context
+        .state
+        .kept_signals
+        .range_from((root, name, 0))
+        .take_while(|(key, _)| (key.0, key.1) == (root, name));
+    let next = kept
+        .find(|(_, row)| DeferralValue::take(row).is_ok_and(|it| it.occurred_at >= reached_at))
+        .map(|(_, row)| row.to_vec());
+    drop(kept);
+    let Some(bytes) = next else { return };
+    let copy = DeferralValue::take(&bytes).expect("rows contain valid values");
+    if is_deferred(context, process_instance_key, copy.rank) {
+        return;
+    }
+    if !context.state.is_catching_up(process_instance_key)
+        && !context.state.is_suspended(process_instance_key)
+    {
+        resumption::catch_up(context, process_instance_key);
+    }
+    let key = context.next_key();
+    suspension::defer(
+        context,
+        key,
+        &DeferralValue { process_instance_key, value_type: ValueType::Signal, target_key: copy.rank, ..copy },
+    );
 }
 
 fn write(context: &mut Context<'_, '_, '_>, value: &DeferralValue<'_>, signal: &SignalValue<'_>) {
@@ -74,7 +136,12 @@ pub fn release(context: &mut Context<'_, '_, '_>, value: &DeferralValue<'_>) -> 
     let mut signal = SignalValue::take(value.payload).expect("the engine has encoded it");
     signal.end_key = signal.end_key.min(context.keys.upper_bound());
     let work = context.config.work;
-    for (count, key) in receivers(context, value, work.signals_per_command + 1).into_iter().enumerate() {
+    let receivers = receivers(context, value, work.signals_per_command + 1);
+    let (key, copy) = kept_copy(context, value, signal.signal_name);
+    if !receivers.is_empty() && context.state.kept_signals.contains(&key) {
+        context.event(copy.process_instance_key, ValueType::Deferral, DeferralIntent::Released, &copy);
+    }
+    for (count, key) in receivers.into_iter().enumerate() {
         if count == work.signals_per_command || count > 0 && context.log.end() >= work.batch_bytes {
             // The rest precedes all other deferrals.
             write(

@@ -48,12 +48,9 @@ pub fn next_for(
             Subscriber::Returning => state.message_deadlines.contains(&(deadline, *key)),
         };
         let is_kept = |it: &MessageSubscriptionValue<'_>| {
-            let has_lived = if it.reached_at >= 0 {
-                deadline >= it.reached_at
-            } else {
-                message.kept_at.saturating_add(message.time_to_live) > context.log.timestamp
-            };
-            has_lived && state.retained_messages.contains(&(instance_slot(it.process_instance_key), *key))
+            it.root_key >= 0
+                && deadline >= it.reached_at
+                && state.retained_messages.contains(&(instance_slot(it.root_key), *key))
         };
         (is_in_time || subscription.is_some_and(is_kept) || state.retained_messages.contains(&(slot(), *key)))
             && !state.correlated.contains(&(*key, process))
@@ -129,7 +126,7 @@ pub fn correlating(
         message_key,
         published_at: if is_timed { published_at(&message) } else { -1 },
         time_to_live: if is_timed && context.level >= Level::RELEASE_0_5 { message.time_to_live } else { -1 },
-        keeps_messages: message.kept_at >= 0,
+        keeps_messages: message.kept_at >= 0 && subscription.root_key >= 0,
         variables: message.variables,
         message_business_id: message.business_id,
         ..*subscription
@@ -144,11 +141,15 @@ pub fn correlating(
 /// never refused.
 pub fn expire(context: &mut Context<'_, '_, '_>, key: i64, shown: &MessageValue<'_>) -> bool {
     let message = context.state.message(key).expect("the caller checked that the message exists");
-    if context.level < Level::RELEASE_0_2 || context.state.busy_processes(key, &message).is_empty() {
+    if context.level < Level::RELEASE_0_2
+        || message.kept_at < 0 && context.state.busy_processes(key, &message).is_empty()
+    {
         context.event(key, ValueType::Message, MessageIntent::Expired, shown);
         return true;
     }
-    if message.time_to_live <= 0 && context.state.retained_messages.len() >= RETAINED_MESSAGES_MAX {
+    if message.time_to_live <= 0
+        && context.state.retained_messages.len() >= RETAINED_MESSAGES_MAX + context.state.kept_messages.len()
+    {
         return false;
     }
     let (value_type, intent) = (ValueType::Message, MessageIntent::Expired.into());

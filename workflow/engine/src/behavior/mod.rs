@@ -30,6 +30,7 @@ pub mod input_collections;
 pub mod job_size;
 pub mod jobs;
 pub mod joins;
+pub mod lag;
 pub mod leases;
 pub mod linked_resources;
 pub mod listeners;

@@ -20,7 +20,7 @@ use tidemill_record::{
 };
 
 use super::suspension::{self, UNANSWERED};
-use super::{deferred_signals, events, partitions, push, races, subscriptions, timers};
+use super::{deferred_signals, events, lag, partitions, push, races, subscriptions, timers};
 use crate::backlog::{Role, queue_of, root_of};
 use crate::context::{Context, FollowUp};
 use crate::instance::Instance;
@@ -33,6 +33,7 @@ pub const CONTINUED: i32 = -1;
 /// Writes PROCESS_INSTANCE RESUMED and requests the release of the deferrals.
 pub fn resume(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
     context.element_event(instance, ProcessInstanceIntent::Resumed, 1);
+    lag::set_stopped(context, instance.key, false);
     if context.state.next_deferral(instance.key).is_some() {
         catch_up(context, instance.key);
     }
@@ -225,10 +226,22 @@ pub fn release(context: &mut Context<'_, '_, '_>, order_key: i64, attempt: i32) 
     request_release(context, order_key, 0);
 }
 
+/// Releases one deferral out of its turn.
+pub fn release_one(context: &mut Context<'_, '_, '_>, process_instance_key: i64, key: i64) {
+    let Some(bytes) = context.state.deferrals.get(&(process_instance_key, key)).map(<[u8]>::to_vec) else {
+        return;
+    };
+    released(context, process_instance_key, key);
+    continue_work(context, &DeferralValue::take(&bytes).expect("rows contain valid values"), false);
+}
+
 /// Records the time of the suspension that has been reached. It determines which expired messages a new subscription gets, and
 /// when a called instance returns to a suspended caller.
 fn note_progress(context: &mut Context<'_, '_, '_>, released: &DeferralValue<'_>) {
     if released.occurred_at > suspension::BEFORE_EVENTS {
+        if released.was_suspended && released.value_type != ValueType::Job {
+            lag::begin(context, released);
+        }
         update_mark(context, released.process_instance_key, |mark| {
             if released.was_suspended || mark.reached_at >= 0 {
                 mark.reached_at = mark.reached_at.max(released.occurred_at);

@@ -10,7 +10,7 @@ use tidemill_record::{
 };
 
 use super::messages::{self, Subscriber};
-use super::{partitions, resumption, suspension};
+use super::{lag, partitions, resumption, suspension};
 use crate::config::EngineConfig;
 use crate::context::Context;
 use crate::instance::Instance;
@@ -32,12 +32,11 @@ pub fn open(
             .extend_from_slice(context.state.labels_of(instance.process_instance_key).business_id.as_bytes());
     }
     let former = former_process_ids(context, instance);
+    let (root_key, reached_at) = lag::position(context, instance.process_instance_key).unwrap_or((-1, -1));
     let value = ProcessMessageSubscriptionValue {
         former_process_ids: former.as_list(),
-        reached_at: context
-            .state
-            .shared_mark(instance.process_instance_key)
-            .map_or(-1, |mark| mark.reached_at),
+        root_key,
+        reached_at,
         process_instance_key: instance.process_instance_key,
         element_instance_key: instance.key,
         bpmn_process_id: &instance.definition.process.id,
@@ -149,6 +148,7 @@ pub fn create_command<'a>(value: &ProcessMessageSubscriptionValue<'a>) -> Messag
         former_process_ids: value.former_process_ids,
         is_ordered: value.is_ordered,
         reached_at: value.reached_at,
+        root_key: value.root_key,
         ..MessageSubscriptionValue::default()
     }
 }
@@ -162,6 +162,7 @@ pub fn delete_command<'a>(
     MessageSubscriptionValue {
         message_key,
         keeps_messages: value.keeps_messages,
+        root_key: value.root_key,
         process_instance_key: value.process_instance_key,
         element_instance_key: value.element_instance_key,
         message_name: value.message_name,
@@ -241,20 +242,19 @@ pub fn send_migrate(
     partitions::send_keyed(context, partition, key, value_type, intent.into(), &command);
 }
 
-/// Whether the instance of a subscription is behind because of a suspension, and may subscribe to the message again.
-pub fn keeps_messages(
-    context: &mut Context<'_, '_, '_>,
-    subscription: &ProcessMessageSubscriptionValue<'_>,
-) -> bool {
-    let (state, key) = (&*context.state, subscription.process_instance_key);
-    let is_behind = state.shared_mark(key).is_some_and(|mark| mark.reached_at >= 0)
-        || state.is_suspended(key) && context.level >= Level::RELEASE_0_5;
-    let row = is_behind
-        .then(|| state.element(key))
-        .flatten()
-        .filter(|row| row.element_state() == ElementState::Activated);
-    row.and_then(|row| context.definition(row.process_definition_key))
-        .is_some_and(|it| it.may_repeat_events())
+/// Makes a subscription that ends during a catch-up keep its other messages, if the instance may subscribe to them again.
+pub fn keeping_messages<'v>(
+    context: &Context<'_, '_, '_>,
+    value: &ProcessMessageSubscriptionValue<'v>,
+) -> ProcessMessageSubscriptionValue<'v> {
+    let is_active =
+        |root| context.state.element(root).is_some_and(|row| row.element_state() == ElementState::Activated);
+    match lag::position(context, value.process_instance_key) {
+        Some((root_key, _)) if is_active(root_key) => {
+            ProcessMessageSubscriptionValue { keeps_messages: true, root_key, ..*value }
+        }
+        _ => *value,
+    }
 }
 
 fn close(context: &mut Context<'_, '_, '_>, element_instance_key: i64, name: &str) {
@@ -263,10 +263,7 @@ fn close(context: &mut Context<'_, '_, '_>, element_instance_key: i64, name: &st
     let bytes = context.buffers.copy(row.value);
     let value = ProcessMessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
     let has_message = context.state.deferral(value.process_instance_key, key).is_some();
-    let value = ProcessMessageSubscriptionValue {
-        keeps_messages: has_message && keeps_messages(context, &value),
-        ..value
-    };
+    let value = if has_message { keeping_messages(context, &value) } else { value };
     context.event(
         key,
         ValueType::ProcessMessageSubscription,

@@ -64,9 +64,10 @@ impl DeadEndScan {
 }
 
 impl Engine {
-    /// Starts the scan from its beginning. It runs in the sweeps of the current or the next leadership.
-    pub fn start_dead_end_scan(&mut self) {
+    /// Starts this scan and that of `reopening.rs` from their beginnings. They run in the sweeps of the current or the next leadership.
+    pub fn start_upgrade_scans(&mut self) {
         self.dead_end_scan = Some(DeadEndScan { stage: Stage::Tokens(0), visited_count: 0 });
+        self.reopen_from = Some((0, 0));
     }
 
     /// The scan, if it can continue.

@@ -79,6 +79,7 @@ impl Engine {
             .chain(self.next_permit_resend_ms())
             .chain(self.next_batch_ms())
             .chain(self.next_growth_ms())
+            .chain(self.due_reopening().map(|_| 0))
             .chain(
                 (self.due_dead_end_scan().is_some() || !self.dead_end_checks.postponed.is_empty())
                     .then_some(0),
@@ -156,6 +157,7 @@ impl Engine {
         {
             self.run_batch_operations(&mut log, effects);
         }
+        let reopen_from = self.continue_reopening(&mut log, effects);
         let scan = self.continue_dead_end_scan(&mut log, effects);
         let checks = &mut self.dead_end_checks;
         checks.noted.extend(&checks.postponed);
@@ -163,7 +165,7 @@ impl Engine {
         self.mark_dead_ends(&mut log, effects);
         let processed = self.end_entry(&log);
         self.dead_end_checks.postponed.drain(..postponed_count);
-        self.dead_end_scan = scan;
+        (self.dead_end_scan, self.reopen_from) = (scan, reopen_from);
         self.timer_shares.end();
         for SweptTimer { timer, held_for } in self.swept_timers.drain(..) {
             self.backlog.held.note_swept(timer, held_for.is_some());

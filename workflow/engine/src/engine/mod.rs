@@ -18,6 +18,7 @@ mod order;
 mod preemption;
 mod push;
 mod query;
+mod reopening;
 mod replay;
 mod resend;
 mod snapshot;
@@ -129,6 +130,8 @@ pub struct Engine {
     dead_end_checks: dead_ends::DeadEndChecks,
     /// `None` unless a scan was started and is incomplete.
     dead_end_scan: Option<dead_end_scan::DeadEndScan>,
+    /// The cursor of the scan in `reopening.rs`.
+    reopen_from: Option<(i64, i64)>,
     /// Not stored.
     memory_limits: MemoryLimits,
     /// The earliest due date of timers that the current command creates, epoch ms.
@@ -217,6 +220,7 @@ impl Engine {
             timer_shares: timer_shares::TimerShares::default(),
             dead_end_checks: dead_ends::DeadEndChecks::default(),
             dead_end_scan: None,
+            reopen_from: None,
             memory_limits: MemoryLimits::NONE,
             earliest_timer_ms: i64::MIN,
             postpones_starts: false,

@@ -12,7 +12,7 @@ pub fn expire_batch(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: MessageBatchValue<'_> = decode(context, body)?;
     for key in value.message_keys.iter() {
         let Some(message) = context.state.message(key) else { continue };
-        if message.kept_at >= 0 {
+        if message.kept_at >= 0 && !context.state.is_waiting(key) {
             let value =
                 DeferralValue { value_type: ValueType::Message, target_key: key, ..DeferralValue::default() };
             context.event(key, ValueType::Deferral, DeferralIntent::Released, &value);

@@ -128,6 +128,7 @@ fn reject_command(
 fn ending<'a>(stored: &'a [u8], command: &MessageSubscriptionValue<'_>) -> MessageSubscriptionValue<'a> {
     let mut subscription = MessageSubscriptionValue::take(stored).expect("rows contain valid values");
     subscription.keeps_messages |= command.keeps_messages;
+    subscription.root_key = subscription.root_key.max(command.root_key);
     subscription
 }
 
@@ -168,6 +169,7 @@ pub fn reject(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let shown = MessageSubscriptionValue {
         business_id: uncorrelated.business_id,
         keeps_messages: uncorrelated.keeps_messages,
+        root_key: uncorrelated.root_key,
         ..value
     };
     messages::end_uncorrelated(context, &uncorrelated, (-1, Intent::Rejected), &shown);

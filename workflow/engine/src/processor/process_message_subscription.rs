@@ -87,7 +87,11 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         }
     };
     let subscription = ProcessMessageSubscriptionValue::take(&bytes).expect("rows contain valid values");
-    let value = ProcessMessageSubscriptionValue { keeps_messages: subscription.keeps_messages, ..value };
+    let value = ProcessMessageSubscriptionValue {
+        keeps_messages: subscription.keeps_messages,
+        root_key: subscription.root_key,
+        ..value
+    };
     if value.subscription_partition_id < subscription.subscription_partition_id && context.state.has_grown() {
         // The new owner has repeated this command, and may have correlated later messages since.
         let reason = "Expected to correlate a message, but its slot has moved to another partition";
@@ -187,14 +191,14 @@ pub fn correlate(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let correlated = ProcessMessageSubscriptionValue {
         message_key: value.message_key,
         variables: value.variables,
-        keeps_messages: is_catching_up
-            && subscription.interrupting
-            && subscriptions::keeps_messages(context, &subscription),
         delivery_sequence: value.delivery_sequence,
         correlation_key: value.correlation_key,
         subscription_partition_id: value.subscription_partition_id,
         ..subscription
     };
+    let keeps_others = is_catching_up && subscription.interrupting;
+    let correlated =
+        if keeps_others { subscriptions::keeping_messages(context, &correlated) } else { correlated };
     if subscription.interrupting && !is_local {
         context.event_v2(key, ValueType::ProcessMessageSubscription, Intent::Correlated, &correlated);
     } else {
@@ -257,6 +261,7 @@ fn acknowledge(
         message_name: value.message_name,
         is_ordered: value.is_ordered,
         keeps_messages: value.keeps_messages,
+        root_key: value.root_key,
         ..MessageSubscriptionValue::default()
     };
     let (partition, command) = subscriptions::addressed(context.state, context.config, value, &command);

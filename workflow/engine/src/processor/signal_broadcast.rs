@@ -92,13 +92,7 @@ fn trigger(
         if context.state.is_suspended(key)
             || context.level >= Level::RELEASE_0_5 && context.state.is_catching_up(key)
         {
-            // If no event can repeat, only the first broadcast for a subscription has an effect.
-            let id = if definition.may_repeat_events() {
-                (signal_key, signal.end_key)
-            } else {
-                (subscription_key, subscription_key)
-            };
-            return deferred_signals::defer(context, key, id, signal);
+            return deferred_signals::defer(context, key, subscription_key, signal);
         }
         let instance = Instance::from_row(&definition, instance_key, &row);
         events::trigger(context, &instance, event.index, signal.variables.0);

@@ -9,7 +9,7 @@ use tidemill_record::{
 };
 
 use super::{decode, instance_of_parts};
-use crate::behavior::{resumption, suspension};
+use crate::behavior::{lag, resumption, suspension};
 use crate::context::{CommandHeader, Context, Outcome, Rejected};
 use crate::instance::with_row;
 use crate::state::{ElementRow, ElementState};
@@ -146,6 +146,7 @@ fn find(context: &mut Context<'_, '_, '_>, suspends: bool, body: &[u8]) -> Resul
 pub fn suspend(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let (key, row) = (context.header.key, find(context, true, body)?);
     with_row(context, key, &row, |context, root| context.element_event(root, Element::Suspended, 1));
+    lag::set_stopped(context, key, true);
     resumption::leave_order(context, key);
     context.answer_with_command(body);
     Ok(())
@@ -162,6 +163,10 @@ pub fn resume(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
 /// Processes RELEASE.
 pub fn release(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let (key, value): (i64, DeferralValue<'_>) = (context.header.key, decode(context, body)?);
+    if value.value_type == ValueType::ProcessMessageSubscription {
+        resumption::release_one(context, key, value.target_key);
+        return Ok(());
+    }
     if !value.payload.is_empty() {
         resumption::acknowledge_if_at_rest(context, &value);
         return Ok(());

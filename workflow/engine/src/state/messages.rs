@@ -5,7 +5,7 @@ use tidemill_record::value::{
 };
 
 use super::{MessageSubscriptionRow, ProcessMessageSubscriptionRow, State};
-use crate::limits::KEPT_MESSAGE_MS_MIN;
+use crate::limits::KEPT_MESSAGE_MS;
 use crate::table::text_hash_wide;
 
 /// The hash of a sequence of texts.
@@ -22,15 +22,14 @@ pub fn retention_slot(name: &str, correlation_key: &str, bpmn_process_id: &str, 
     texts_hash(if business_id.is_empty() { &texts[..3] } else { &texts })
 }
 
-/// Where expired messages are kept for a resumed process instance that may subscribe to them again.
+/// Where messages are kept for a resumed root process instance that may subscribe to them again.
 pub fn instance_slot(process_instance_key: i64) -> u128 {
     u128::from(process_instance_key.cast_unsigned())
 }
 
 /// When a message leaves its instance slots, epoch ms.
 pub fn kept_until(message: &MessageValue<'_>) -> Option<i64> {
-    (message.kept_at >= 0)
-        .then(|| message.kept_at.saturating_add(message.time_to_live.max(KEPT_MESSAGE_MS_MIN)))
+    (message.kept_at >= 0).then(|| message.kept_at.saturating_add(KEPT_MESSAGE_MS))
 }
 
 impl<'a> MessageSubscriptionRow<'a> {

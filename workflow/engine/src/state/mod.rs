@@ -297,6 +297,8 @@ tables! {
         167 => deferral_heads: Table<(i64, i64, i64, i64)> = Table::ordered;
         /// The latest `TimerValue` of each cycle of a start event, by the hashes of the process ID and the cycle's text.
         168 => start_schedules: Table<(u128, i64)> = Table::ordered;
+        /// The time that a resumed root process instance has reached: `DeferralValue`.
+        169 => lags: Table<i64> = Table::new;
         /// The identity directory by the revision that wrote each row, only on partition 1: `IdentityRowValue`.
         170 => identity_rows: Table<i64> = Table::ordered;
         /// The revisions of these rows by hash of the name.
@@ -358,6 +360,10 @@ tables! {
         222 => idempotency_queue: Table<u8> = Table::new;
         /// The running instances whose results will be stored with a key, and the number of that key.
         223 => awaited_results: Ordered<(i64, i64)> = Ordered::new;
+        /// The signals of a suspension that no event has received yet, by root process instance, name hash and rank: `DeferralValue`.
+        230 => kept_signals: Table<(i64, i64, i64)> = Table::ordered;
+        /// The messages that are kept for resumed process instances.
+        231 => kept_messages: Ordered<i64> = Ordered::new;
         beside
         /// Element instances that the current entry has changed. Their rows in `elements` are old until it ends, so
         /// [`State::element`] and its neighbours are the way to them.

@@ -90,6 +90,8 @@ impl State {
             )
             .chain(keys(&self.list_items).map(|(scope, ..)| scope))
             .chain(keys(&self.taken_flows).map(|(scope, ..)| scope))
+            .chain(keys(&self.lags))
+            .chain(keys(&self.kept_signals).map(|(root, ..)| root))
             .chain(keys(&self.deferrals).map(|(instance, _)| instance))
             .chain(
                 [&self.suspended, &self.stuck_instances].into_iter().flat_map(|set| set.range_from(i64::MIN)),

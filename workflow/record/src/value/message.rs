@@ -22,7 +22,7 @@ record_value! {
         shown tenant_id: &'a str = DEFAULT_TENANT, "tenantId";
         /// The business id of the instances that may receive the message, and of those that it starts.
         newest business_id: &'a str = "", "businessId";
-        /// When the time to live of an expired message started again for a resumed instance, epoch ms.
+        /// Since when the message is stored only for resumed instances, epoch ms; -1 if it is not kept for any.
         hidden_0_5 kept_at: i64 = -1, "keptAt";
     }
 }
@@ -89,8 +89,10 @@ record_value! {
         hidden_0_5 time_to_live: i64 = -1, "timeToLive";
         /// The time of its suspension that the instance had reached when it subscribed, epoch ms; -1 if it was not behind.
         hidden_0_5 reached_at: i64 = -1, "reachedAt";
-        /// Whether the expired messages that wait for the subscription are kept for its instance when it ends.
+        /// Whether the messages that wait for the subscription are kept for its instance when it ends.
         hidden_0_5 keeps_messages: bool = false, "keepsMessages";
+        /// The root process instance for which messages are kept; -1 if the instance is not behind.
+        hidden_0_5 root_key: i64 = -1, "rootKey";
     }
 }
 
@@ -131,8 +133,10 @@ record_value! {
         since_0_4 published_at: i64 = -1, "publishedAt";
         /// The time of its suspension that the instance had reached when it subscribed, epoch ms; -1 if it was not behind.
         hidden_0_5 reached_at: i64 = -1, "reachedAt";
-        /// Whether the expired messages that wait for the subscription are kept for its instance when it ends.
+        /// Whether the messages that wait for the subscription are kept for its instance when it ends.
         hidden_0_5 keeps_messages: bool = false, "keepsMessages";
+        /// The root process instance for which messages are kept; -1 if the instance is not behind.
+        hidden_0_5 root_key: i64 = -1, "rootKey";
     }
 }
 

@@ -28,6 +28,7 @@ fn repair(run: &mut Run<'_>, broken: &mut Vec<usize>, repaired: &mut Vec<usize>)
         broken.retain(|other| *other != expression);
         repaired.push(expression);
         run.set_broken(broken)?;
+        run.home().finish_request();
         run.command("INCIDENT", "RESOLVE", incident, &json!({}))?;
         run.expect_accepted("the resolution")?;
     }
@@ -76,5 +77,5 @@ impl Disturbance for Failures {
 
 #[test]
 fn a_resolved_incident_changes_nothing() {
-    check::<Failures>("incidents", &[6604], 24);
+    check::<Failures>("incidents", &[703, 1175, 1271, 6604], 24);
 }

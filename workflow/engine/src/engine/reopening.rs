@@ -1,0 +1,50 @@
+//! Before feature level 0.5, a message for a suspended instance closes its subscription until the resumption. Once the upgrade is
+//! finished, a leader opens these subscriptions again, so that their messages are kept.
+
+use tidemill_base::level::Level;
+use tidemill_record::value::{DeferralValue, Value};
+use tidemill_record::{DeferralIntent, ValueType};
+
+use super::Engine;
+use crate::behavior::suspension::UNANSWERED;
+use crate::command::Command;
+use crate::effects::Effects;
+use crate::log::Log;
+
+impl Engine {
+    /// The deferral at which the scan continues, if it can run.
+    pub(super) fn due_reopening(&self) -> Option<(i64, i64)> {
+        self.reopen_from
+            .filter(|_| !self.state.deferrals.is_empty() && self.config.level.get() >= Level::RELEASE_0_5)
+    }
+
+    /// Visits a limited number of deferrals, and returns the next one.
+    pub(super) fn continue_reopening(
+        &mut self,
+        log: &mut Log<'_, '_>,
+        effects: &mut Effects,
+    ) -> Option<(i64, i64)> {
+        let Some(mut from) = self.due_reopening() else { return self.reopen_from };
+        for _ in 0..self.config.work.due_per_sweep {
+            if log.record_count as usize > self.config.work.batch_records
+                || log.record_count > 0 && log.end() >= self.config.work.batch_bytes
+            {
+                break;
+            }
+            let (process_instance_key, key) = self.state.deferrals.keys().first_from(&from)?;
+            from = (process_instance_key, key + 1);
+            let DeferralValue { value_type, intent, rank, root_key, .. } =
+                self.state.deferral(process_instance_key, key)?;
+            let is_closed =
+                value_type == ValueType::ProcessMessageSubscription && intent < 0 && rank != UNANSWERED;
+            if is_closed && root_key < 0 && self.state.is_suspended(process_instance_key) {
+                let mut value = Vec::new();
+                DeferralValue { process_instance_key, value_type, target_key: key, ..Default::default() }
+                    .put(&mut value);
+                let command = Command::internal(ValueType::Deferral, DeferralIntent::Release, &value);
+                self.run_client_command(&Command { key: process_instance_key, ..command }, log, effects);
+            }
+        }
+        Some(from)
+    }
+}
