@@ -271,3 +271,20 @@ fn a_deadline_wins_against_a_later_completion_behind_many_timers_of_its_instance
         assert_eq!(harness.keys_of("TIMER", "TRIGGERED").len(), 601);
     }
 }
+
+#[test]
+fn a_start_event_with_too_many_variables_raises_an_incident() {
+    let parts = [element("startEvent", "begin", "", &signal("go")), task("work", ""), path("begin work")];
+    for (count, job_count) in [(19_994, 1), (19_995, 0)] {
+        let harness = &mut Harness::deployed(&[file("p", &parts)]);
+        let variables: Value = (0..count).map(|number| (format!("v{number}"), 1)).collect();
+        harness.command("SIGNAL", "BROADCAST", -1, &json!({"signalName": "go", "variables": variables}));
+        assert_eq!(
+            [harness.open_jobs().len(), harness.keys_of("INCIDENT", "CREATED").len()],
+            [job_count, 1 - job_count]
+        );
+        harness.cancel(harness.instance_of("p"));
+        assert!(harness.engine.state().triggers.is_empty());
+        harness.check_replay();
+    }
+}

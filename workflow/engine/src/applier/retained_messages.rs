@@ -70,11 +70,10 @@ pub fn correlated(state: &mut State, value: &MessageSubscriptionValue<'_>) {
     }
 }
 
-/// Keeps a message for a root process instance, unless a client waits for its correlation.
+/// Keeps a message for a root process instance, unless a client waits for its correlation or it never expires.
 fn keep(state: &mut State, key: i64, process_instance_key: i64, now_ms: i64) {
-    if let Some(deadline) =
-        state.message(key).filter(|message| message.time_to_live >= 0).map(|message| message.deadline)
-    {
+    let message = state.message(key).filter(|it| it.time_to_live >= 0 && it.deadline < i64::MAX);
+    if let Some(deadline) = message.map(|it| it.deadline) {
         set_kept_at(state, key, now_ms.max(deadline));
         retain(state, instance_slot(process_instance_key), key);
     }

@@ -10,7 +10,7 @@ use tidemill_record::{DeferralIntent, ValueType};
 use crate::context::Context;
 use crate::state::State;
 
-/// The row of a call hierarchy that is behind. It had reached `reached_at` at `occurred_at`, which is -1 while its time stands still.
+/// The row of a call hierarchy that is behind. It had reached `reached_at` at `occurred_at`, which is -1 in a suspension.
 fn row(state: &State, process_instance_key: i64) -> Option<DeferralValue<'_>> {
     if state.lags.is_empty() { None } else { state.lags.row(&state.outermost_instance(process_instance_key)) }
 }

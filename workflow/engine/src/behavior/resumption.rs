@@ -1,4 +1,4 @@
-//! Resumed process instances. An instance *catches up*: it processes the messages, timers and conditions of its
+//! Resumed process instances. An instance *catches up*: it processes the messages, signals, timers and conditions of its
 //! suspension one at a time, in the order in which they occurred, so that it takes the path that it would have taken.
 //!
 //! - The messages are buffered on other partitions. Each subscription that the instance opens is therefore deferred as

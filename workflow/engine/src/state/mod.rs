@@ -360,7 +360,7 @@ tables! {
         222 => idempotency_queue: Table<u8> = Table::new;
         /// The running instances whose results will be stored with a key, and the number of that key.
         223 => awaited_results: Ordered<(i64, i64)> = Ordered::new;
-        /// The signals of a suspension that no event has received yet, by root process instance, name hash and rank: `DeferralValue`.
+        /// Deferred signals that no event has received yet, by root process instance, name hash and rank: `DeferralValue`.
         230 => kept_signals: Table<(i64, i64, i64)> = Table::ordered;
         /// The messages that are kept for resumed process instances.
         231 => kept_messages: Ordered<i64> = Ordered::new;

@@ -47,7 +47,7 @@ impl State {
         })
     }
 
-    /// The earliest deferral of a caller whose time a called instance has passed while that caller was still suspended. It precedes
+    /// The earliest deferral of a caller whose time a called instance has passed during that caller's suspension. It precedes
     /// the events that the called instance has reached since, however old they are.
     fn overtaken_deferral(&self, next: &DeferralValue<'_>) -> Option<(i64, DeferralValue<'_>)> {
         let reached_at = self.deferral(next.root_key, Self::SHARED_MARK)?.reached_at;

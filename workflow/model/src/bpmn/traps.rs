@@ -65,9 +65,9 @@ pub(super) fn find<'p>(processes: impl Iterator<Item = &'p Process>) -> Vec<Viol
                 warn(ITEM_COUNT, message.to_owned());
             }
             if may_skip_its_handler(process, element) {
-                let message = "The compensation handler runs only if the whole multi-instance activity has completed, so the items \
-                    that complete before an interruption are not undone. To undo each item, put the activity and its handler \
-                    into a multi-instance sub-process";
+                let message = "The compensation handler runs only if the whole multi-instance activity has completed, so the \
+                    items that complete before an interruption are not undone. To undo each item, put the activity and its \
+                    handler into a multi-instance sub-process";
                 warn(UNCOMPENSATED_ITEMS, message.to_owned());
             }
         }
@@ -317,10 +317,10 @@ mod tests {
         let link = r#"<association id="l" associationDirection="One" sourceRef="b" targetRef="undo"/>"#;
         for (interrupts, expected) in [(true, "uncompensated-items a"), (false, "")] {
             let deadline = format!(
-                r#"<boundaryEvent id="d" attachedToRef="a" cancelActivity="{interrupts}"><outgoing>dx</outgoing>
+                r#"<boundaryEvent id="t" attachedToRef="a" cancelActivity="{interrupts}"><outgoing>tx</outgoing>
                    <timerEventDefinition><timeDuration>PT1H</timeDuration></timerEventDefinition></boundaryEvent>"#
             );
-            expect(&[booking, &deadline, &flow("d", "x", ""), link].concat(), expected);
+            expect(&[booking, &deadline, &flow("t", "x", ""), link].concat(), expected);
         }
     }
 
