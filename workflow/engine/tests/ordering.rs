@@ -7,7 +7,9 @@ use tidemill_record::RejectionType;
 
 use crate::common::bpmn::{Resource, boundary, flow, gateway, multi_instance_of};
 use crate::common::harness::{Cause, Harness};
-use crate::common::paths::{element, file, flow_if, for_each, message, path, scope, signal, task, timer};
+use crate::common::paths::{
+    element, file, flow_if, for_each, listeners, message, of_process, path, scope, signal, task, timer,
+};
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -286,5 +288,21 @@ fn a_start_event_with_too_many_variables_raises_an_incident() {
         harness.cancel(harness.instance_of("p"));
         assert!(harness.engine.state().triggers.is_empty());
         harness.check_replay();
+    }
+}
+
+#[test]
+fn an_oversized_result_of_a_process_listener_raises_an_incident() {
+    let variables = |count| (0..count).map(|number| (format!("v{number}"), 1)).collect::<Value>();
+    for listener in ["start audit", "end audit"] {
+        let harness =
+            &mut Harness::deployed(&[file("p", &[of_process(&listeners(&[listener])), path("start end")])]);
+        let key = harness.create("p", json!({}));
+        harness.complete_next("audit", variables(21_000));
+        // A variable that already has its value needs no record.
+        harness.set_variables(key, variables(2_000), true);
+        harness.resolve_incident();
+        assert!(harness.is_completed(key), "{listener}");
+        harness.check_no_instance();
     }
 }

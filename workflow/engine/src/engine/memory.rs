@@ -88,7 +88,7 @@ impl Engine {
         let row = if root >= 0 { self.state.element(root) } else { None };
         match row {
             Some(row) if row.element_state() == ElementState::Terminating => return None,
-            Some(row) if row.element_state() == ElementState::Activated => {
+            Some(row) => {
                 match (self.incident_type_of(root), self.exceeded_limit(root)) {
                     // An element instance has one incident at a time.
                     (Some(INCIDENT_TYPE), _) | (Some(_), Some(_)) => return Some(Pause::Incident),
@@ -151,7 +151,7 @@ impl Engine {
         let row = self
             .state
             .element(root)
-            .filter(|row| row.element_state() == ElementState::Activated && !is_urgent);
+            .filter(|row| row.element_state() != ElementState::Terminating && !is_urgent);
         let Some(row) = row else { return false };
         let (record, _) = RecordView::read(&self.current).expect("the engine copies complete records");
         let element = ProcessInstanceValue::take(record.body)

@@ -63,6 +63,8 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return Ok(());
     }
     match row.element_state() {
+        // The instance was paused, and continues with its leftover commands.
+        ElementState::Activating | ElementState::Completing if error_type == ErrorType::Unknown => {}
         ElementState::Activating => bpmn::retry_activation(context, &instance, error_type),
         ElementState::Activated if !has_failed_events && row.job_key < 0 && row.child_count == 0 => {
             ad_hoc::create_worker_job(context, &instance);
