@@ -105,7 +105,7 @@ impl Queue {
         usize::try_from(self.growth).unwrap_or(0)
     }
 
-    /// Whether it has run for so long that only the inputs that it may receive itself wait for it.
+    /// Whether the queue has exceeded its work budget. It then blocks only the inputs that its instance may receive.
     pub fn is_expensive(&self) -> bool {
         self.cost >= EXPENSIVE_COMMANDS || self.origin.hop_count >= LOOPING_HOPS
     }

@@ -35,7 +35,7 @@ impl State {
         self.callers(key).take_while(|caller| self.has_element(*caller)).last().unwrap_or(key)
     }
 
-    /// The next deferral for a RELEASE command with this key, which names a call hierarchy or an instance with its own order.
+    /// The next deferral for a RELEASE command with this key, which names a call hierarchy or a separately ordered instance.
     pub fn next_to_release(&self, key: i64) -> Option<(i64, DeferralValue<'_>)> {
         let own = self.next_deferral(key).filter(|(_, value)| value.root_key < 0 && !self.is_suspended(key));
         own.or_else(|| {

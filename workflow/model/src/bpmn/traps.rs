@@ -145,7 +145,7 @@ fn counts_started_items(process: &Process, item: &Element) -> bool {
     names().any(|name| name == "numberOfInstances") && !names().any(is_progress)
 }
 
-/// The elements that a token reaches next. A non-interrupting boundary event gets a token of its own.
+/// The elements that a token reaches next. A non-interrupting boundary event creates an additional token.
 fn successors<'p>(process: &'p Process, element: &'p Element) -> impl Iterator<Item = ElementIndex> + 'p {
     let targets = element.outgoing.iter().map(|flow| process.flow(*flow).target);
     targets.chain(element.link_target).chain(element.boundary_events.iter().copied())

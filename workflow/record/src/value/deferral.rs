@@ -24,7 +24,7 @@ record_value! {
         since_0_4 rank: i64 = 0, "rank";
         /// In a RELEASE command: how many commands before it have waited for the instance to reach its wait states.
         since_0_4 attempt: i32 = 0, "attempt";
-        /// The root process instance, whose call hierarchy shares one order; -1 if the instance has an order of its own.
+        /// The root process instance, whose call hierarchy shares one order; -1 if the instance is ordered separately.
         hidden_0_5 root_key: i64 = -1, "rootKey";
         /// Whether the process instance was suspended when the work was deferred.
         hidden_0_5 was_suspended: bool = false, "wasSuspended";
