@@ -59,7 +59,7 @@ pub const LONG_QUEUE_THROTTLED_COMMANDS: u64 = 10 * EXPENSIVE_COMMANDS;
 pub const LOOPING_REPETITIONS: u32 = 100;
 /// Work counts as a loop once it has passed from one instance to another this often.
 pub const LOOPING_HOPS: u32 = 64;
-/// An instance counts as looping after this many commands, even if no loop was detected.
+/// An instance counts as looping after this many commands without a stored event, even if no loop was detected.
 pub const LOOPING_COMMANDS: u64 = 5_000_000;
 /// After this many repetitions, the tokens of an expensive instance no longer advance in lockstep. Otherwise, many short loops
 /// would look like one that never ends.

@@ -36,29 +36,52 @@ pub struct LoopWindow {
     repeated_flow: Option<Box<str>>,
     /// The highest number of times that a scope has taken one flow or started one event sub-process in a window.
     pub repetition_count: u32,
+    /// The cost of the commands since the instance last consumed a message or an event of a suspension.
+    pub cost: u64,
 }
 
-/// Whether an instance consumes a message or an event that has waited for it. Their number is finite.
-fn ends_wait_state(record: &RecordView<'_>) -> bool {
+/// The end of a wait state within one queue.
+#[derive(Clone, Copy, PartialEq)]
+enum Consumed {
+    /// A message, or an event of a suspension. Their number is finite.
+    StoredEvent,
+    /// An overdue timer. A loop can create any number of them.
+    Timer,
+}
+
+fn consumed(record: &RecordView<'_>) -> Option<Consumed> {
     match record.header.value_type {
-        ValueType::ProcessMessageSubscription => {
-            record.header.intent == ProcessMessageSubscriptionIntent::Correlated.into()
+        ValueType::ProcessMessageSubscription
+            if record.header.intent == ProcessMessageSubscriptionIntent::Correlated.into() =>
+        {
+            Some(Consumed::StoredEvent)
         }
         ValueType::Deferral if record.header.intent == DeferralIntent::Released.into() => {
-            DeferralValue::take(record.body).is_ok_and(|it| {
-                it.was_suspended || matches!(it.value_type, ValueType::Timer | ValueType::SignalSubscription)
-            })
+            let value = DeferralValue::take(record.body).ok()?;
+            if value.was_suspended || value.value_type == ValueType::SignalSubscription {
+                Some(Consumed::StoredEvent)
+            } else {
+                (value.value_type == ValueType::Timer).then_some(Consumed::Timer)
+            }
         }
-        _ => false,
+        _ => None,
     }
 }
 
 impl LoopWindow {
+    /// An empty window after commands with this cost.
+    pub fn after(cost: u64) -> Self {
+        Self { cost, ..Self::default() }
+    }
+
     /// Adds the records of an entry.
-    pub fn note(&mut self, entry: &[u8]) {
+    pub fn note(&mut self, entry: &[u8], cost: u64) {
+        self.cost += cost;
         for record in records(entry).flatten() {
-            if self.repetition_count < LOOPING_REPETITIONS && ends_wait_state(&record) {
-                *self = Self::default();
+            if self.repetition_count < LOOPING_REPETITIONS
+                && let Some(event) = consumed(&record)
+            {
+                *self = Self::after(if event == Consumed::Timer { self.cost } else { 0 });
             }
             if record.header.value_type != ValueType::ProcessInstance {
                 continue;
@@ -104,36 +127,58 @@ impl LoopWindow {
 #[cfg(test)]
 mod tests {
     use tidemill_record::frame::encoded;
-    use tidemill_record::{Out, RecordHeader, RecordType, RejectionType, put_record};
+    use tidemill_record::{Intent, Out, RecordHeader, RecordType, RejectionType, put_record};
 
     use super::*;
+
+    fn entry(value_type: ValueType, intent: impl Into<Intent>, value: &[u8]) -> Vec<u8> {
+        let header = RecordHeader {
+            position: 1,
+            key: 1,
+            source_position: -1,
+            timestamp: 0,
+            operation_reference: -1,
+            value_type,
+            intent: intent.into(),
+            record_type: RecordType::Event,
+            rejection_type: RejectionType::NullVal,
+            record_version: 1,
+            flags: 0,
+        };
+        let mut entry = Vec::new();
+        put_record(&mut entry, &header, "", |out| out.put(value));
+        entry
+    }
+
+    #[test]
+    fn the_cost_restarts_at_an_event_of_a_suspension_but_not_at_an_overdue_timer() {
+        let mut window = LoopWindow::default();
+        let costs = [false, false, true, false].map(|was_suspended| {
+            let value = DeferralValue { value_type: ValueType::Timer, was_suspended, ..Default::default() };
+            window.note(&entry(ValueType::Deferral, DeferralIntent::Released, &encoded(&value)), 10);
+            window.cost
+        });
+        assert_eq!(costs, [10, 20, 0, 10]);
+    }
 
     /// Runs a window of 100 entries, and 20 more. `scope` returns the scope that takes a flow in each of them.
     fn is_loop(scope: impl Fn(i64) -> i64) -> bool {
         let mut window = LoopWindow::default();
         for number in 0..120 {
-            let header = RecordHeader {
-                position: 1,
-                key: 1,
-                source_position: -1,
-                timestamp: 0,
-                operation_reference: -1,
-                value_type: ValueType::ProcessInstance,
-                intent: ProcessInstanceIntent::SequenceFlowTaken.into(),
-                record_type: RecordType::Event,
-                rejection_type: RejectionType::NullVal,
-                record_version: 1,
-                flags: 0,
-            };
-            let value = encoded(&ProcessInstanceValue {
+            let value = ProcessInstanceValue {
                 flow_scope_key: scope(number),
                 element_id: "again",
                 ..Default::default()
-            });
-            let mut entry = Vec::new();
-            put_record(&mut entry, &header, "", |out| out.put(&value));
+            };
             window.bytes += LOOP_WINDOW_BYTES / 100;
-            window.note(&entry);
+            window.note(
+                &entry(
+                    ValueType::ProcessInstance,
+                    ProcessInstanceIntent::SequenceFlowTaken,
+                    &encoded(&value),
+                ),
+                1,
+            );
         }
         assert!(window.bytes < LOOP_WINDOW_BYTES / 4, "the window has ended");
         window.repeated_flow() == Some("again")

@@ -126,3 +126,30 @@ fn a_cycle_continues_when_a_version_with_another_cycle_is_deleted() {
         harness.check_replay();
     }
 }
+
+#[test]
+fn start_events_with_equal_cycles_have_separate_schedules() {
+    for (ids, is_interrupted) in [(["old", "new"], false), (["new", "old"], false), (["old", "new"], true)] {
+        let version = |ids: &[&str]| {
+            let start = |id: &&str| element("startEvent", id, "", &timer("Cycle", "R3/P1D"));
+            [file("p", &ids.iter().map(start).collect::<Vec<_>>())]
+        };
+        let mut harness = Harness::deployed(&version(&["renamed"]));
+        let start_ms = harness.now_ms;
+        harness.wait(DAY_MS * 5 / 4);
+        harness.deploy_bytes(&version(&["old"]));
+        harness.wait(DAY_MS / 4);
+        harness.deploy_bytes(&version(&ids));
+        if is_interrupted {
+            deploy_version(&mut harness, "R/P1Y", 1);
+            harness.delete(*harness.keys_of("PROCESS", "CREATED").last().unwrap());
+        }
+        harness.wait(10 * DAY_MS);
+        let fired =
+            harness.records.iter().filter(|it| it["valueType"] == "TIMER" && it["intent"] == "TRIGGERED");
+        let fired: Vec<_> = fired.map(|it| it["value"]["targetElementId"].clone()).collect();
+        assert_eq!(fired, ["renamed", "old", "new", "old", "new", "new"]);
+        assert_eq!(hours(&harness, start_ms), [24, 48, 60, 72, 84, 108]);
+        harness.check_replay();
+    }
+}

@@ -224,7 +224,11 @@ fn cart(is_signal: impl Fn(usize) -> bool, has_job: bool, is_called: bool) -> Ve
     let choice = node("eventBasedGateway", "race", "", &outgoing)
         + &events.collect::<String>()
         + &node("endEvent", "taken", "", "");
-    let choice = [choice, path("start1 race")];
+    // This timer gives a suspended instance a deferral before its first event.
+    let tick = node("startEvent", "tick", r#"isInterrupting="false""#, &timer("Duration", "PT1S"))
+        + &path("tick end9");
+    let choice =
+        [choice, path("start1 race"), node("subProcess", "ticks", r#"triggeredByEvent="true""#, &tick)];
     let parts = [
         match is_called {
             true => element("callActivity", "next", r#"<zeebe:calledElement processId="choice"/>"#, ""),
@@ -254,13 +258,20 @@ fn a_suspended_loop_receives_all_events_that_it_was_waiting_for() {
         let (signals, ttl_ms) = (random.below(8), *random.pick(&[0, 60_000, 105_000]).unwrap());
         let is_signal = |at: usize| signals >> at & 1 == 1;
         let (key, max_commands_in_batch) = (random.below(2).to_string(), *random.pick(&[1, 3, 100]).unwrap());
-        let mut cluster =
-            Cluster::configured(2, 1, |config| EngineConfig { max_commands_in_batch, ..config });
+        let is_upgraded = seed % 3 == 0;
+        let level = AgreedLevel::new(if is_upgraded { Level::RELEASE_0_4 } else { Level::RELEASE_0_5 });
+        let mut cluster = Cluster::configured(2, 1, |config| EngineConfig {
+            max_commands_in_batch,
+            level: level.clone(),
+            ..config
+        });
         cluster.in_order = true;
         cluster.partitions[0].deploy_bytes(&cart(is_signal, has_job, is_called));
         let instance = cluster.partitions[0].create("p", json!({"id": key, "trace": []}));
         let waiting = if is_called { cluster.partitions[0].instance_of("choice") } else { instance };
         cluster.partitions[0].suspend(waiting);
+        cluster.wait(2);
+        level.raise(Level::RELEASE_0_5);
         // Some loops are long enough to make their instance expensive.
         let count =
             if seed % 8 == 0 && !has_job && max_commands_in_batch > 3 { 600 } else { random.below(7) };
@@ -387,4 +398,34 @@ fn a_loop_takes_a_thousand_buffered_messages_before_a_later_deadline() {
     harness.create("p", json!({}));
     harness.wait(0);
     assert_eq!(harness.keys_of("JOB", "CANCELED").len(), 1_000);
+}
+
+#[test]
+fn an_event_that_repeats_without_a_loop_is_kept() {
+    let call = |id| element("callActivity", id, r#"<zeebe:calledElement processId="q"/>"#, "");
+    for (definition, is_signal) in [(signal("go"), true), (message("go", "=1"), false)] {
+        let wait = |id| element("intermediateCatchEvent", id, "", &definition);
+        for (parts, suspended) in [
+            ([call("a"), call("b"), path("start a work b")], "q"),
+            ([call("a"), wait("b"), path("start a work b")], "q"),
+            ([wait("a"), call("b"), path("start a work b")], "p"),
+            ([wait("a"), node("task", "fork", "", "") + &path("fork a"), path("start fork work a")], "p"),
+        ] {
+            let called = file("q", &[wait("inner"), path("start inner")]);
+            let mut harness = Harness::deployed(&[file("p", &[parts.concat(), task("work", "")]), called]);
+            let (root, suspended) = (harness.create("p", json!({})), harness.instance_of(suspended));
+            harness.suspend(suspended);
+            for _ in 0..2 {
+                match is_signal {
+                    true => harness.command("SIGNAL", "BROADCAST", -1, &json!({"signalName": "go"})),
+                    false => harness.publish("go", "1", 0, json!({})),
+                };
+                harness.wait(HOUR_MS);
+            }
+            harness.resume(suspended);
+            harness.complete_jobs("work");
+            assert!(harness.engine.state().element(root).is_none(), "{parts:?}");
+            harness.check_replay();
+        }
+    }
 }

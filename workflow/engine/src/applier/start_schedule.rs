@@ -3,7 +3,7 @@
 use tidemill_record::value::TimerValue;
 
 use super::ApplierContext;
-use crate::behavior::cycles::{NO_ANCHOR, schedule_key};
+use crate::behavior::cycles::{NO_ANCHOR, schedule_keys};
 use crate::state::State;
 use crate::table::text_hash_wide;
 
@@ -18,7 +18,9 @@ pub fn store(context: &mut ApplierContext<'_, '_>, timer: &TimerValue<'_>) {
         .process
         .find(timer.target_element_id)
         .expect("the process contains the element of the timer");
-    state.start_schedules.put(&mut state.undo, schedule_key(&definition, event), timer);
+    for key in schedule_keys(&definition, event) {
+        state.start_schedules.put(&mut state.undo, key, timer);
+    }
 }
 
 /// Removes the schedules of a process that has no version left.

@@ -17,6 +17,7 @@ pub use leftover::{Classified, Leftover, Role, Subject, queue_of, root_of};
 pub use queue::{Group, Origin, Pause, Queue, Rank};
 pub use turns::Task;
 
+use crate::loops::LoopWindow;
 use crate::state::State;
 
 /// The queue of commands that belong to no process instance.
@@ -175,7 +176,10 @@ impl Backlog {
         queue.growth = queue.growth.saturating_add(growth);
         queue.record_count = queue.record_count.saturating_add(record_count);
         if root >= 0 && queue.is_expensive() {
-            queue.loop_window.get_or_insert_default().note(entry);
+            queue
+                .loop_window
+                .get_or_insert_with(|| LoopWindow::after(queue.cost - usage.cost).into())
+                .note(entry, usage.cost);
         }
         // Without terminations, the next turn finds out whether the reason for a pause remains.
         queue.pause.take_if(|_| queue.urgent.is_empty());

@@ -120,7 +120,7 @@ impl Queue {
         self.pause.is_some()
             || self.repetition_count() >= LOOPING_REPETITIONS
             || self.origin.hop_count >= LOOPING_HOPS
-            || self.cost >= LOOPING_COMMANDS
+            || self.loop_window.as_ref().map_or(self.cost, |window| window.cost) >= LOOPING_COMMANDS
     }
 
     /// A sequence flow of the loop that it is in, if it has run for too long.

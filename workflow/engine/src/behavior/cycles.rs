@@ -9,15 +9,22 @@ use tidemill_record::value::TimerValue;
 use crate::context::Context;
 use crate::definition::Definition;
 use crate::failure::Failure;
+use crate::state::texts_hash;
 use crate::table::text_hash_wide;
 
 /// The anchor of a timer without an interval, or of an earlier release.
 pub const NO_ANCHOR: i64 = i64::MIN;
 
-/// The key of a timer start event in the table of schedules.
-pub fn schedule_key(definition: &Definition, event: &Element) -> (u128, i64) {
-    let text = event.timer.as_ref().expect("a timer event has a timer").text.source();
-    (text_hash_wide(&definition.process.id), text_hash_wide(text) as i64)
+/// The definition of a timer event as it stands in the model.
+pub fn timer_text(event: &Element) -> &str {
+    event.timer.as_ref().expect("a timer event has a timer").text.source()
+}
+
+/// The keys of a timer start event in the table of schedules. The second one omits its ID, and finds a renamed event.
+pub fn schedule_keys(definition: &Definition, event: &Element) -> [(u128, i64); 2] {
+    let text = timer_text(event);
+    [texts_hash(&[text, &event.id]), text_hash_wide(text)]
+        .map(|hash| (text_hash_wide(&definition.process.id), hash as i64))
 }
 
 /// The next occurrence of a timer.

@@ -31,14 +31,12 @@ fn write(context: &mut Context<'_, '_, '_>, root_key: i64, reached_at: i64, is_s
     context.event(root_key, ValueType::Deferral, DeferralIntent::Deferred, &value);
 }
 
-/// Whether a process instance, or a later one of its callers, may wait for the same message or signal again.
+/// Whether the call hierarchy of a process instance may wait for the same message or signal again.
 pub fn may_repeat_events(context: &mut Context<'_, '_, '_>, process_instance_key: i64) -> bool {
     let state = &*context.state;
-    let rows = std::iter::once(process_instance_key)
-        .chain(state.callers(process_instance_key))
-        .filter_map(|key| state.element(key));
-    rows.filter_map(|row| context.definitions.get(state, row.process_definition_key))
-        .any(|it| it.may_repeat_events())
+    let root = state.element(state.outermost_instance(process_instance_key));
+    root.and_then(|row| context.definitions.get(state, row.process_definition_key))
+        .is_some_and(|it| it.may_repeat_events())
 }
 
 /// Work that was deferred during a suspension is released.

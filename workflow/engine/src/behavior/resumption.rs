@@ -199,7 +199,7 @@ pub fn release(context: &mut Context<'_, '_, '_>, order_key: i64, attempt: i32) 
                 break;
             }
         } else if let Some(event) = event.filter(|_| is_event) {
-            if next.was_suspended && races::has_suspended_rival(context, event) {
+            if next.was_suspended && next.root_key >= 0 && races::has_suspended_rival(context, event) {
                 return;
             }
             if context.state.is_catching_up(instance_key) && races::defer_rivals(context, event) {

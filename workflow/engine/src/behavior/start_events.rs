@@ -1,7 +1,6 @@
 //! Message, signal, conditional and timer start events. Only those of the latest version are active.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 
 use tidemill_model::graph::TimerKind;
 use tidemill_model::{ElementIndex, EventType};
@@ -14,7 +13,7 @@ use tidemill_record::{
     partition_of_key,
 };
 
-use super::cycles::{Occurrence, schedule_key};
+use super::cycles::{Occurrence, schedule_keys, timer_text};
 use super::messages::{self, Subscriber};
 use super::variables::Owner;
 use super::{
@@ -62,18 +61,23 @@ pub fn change_timers(context: &mut Context<'_, '_, '_>, change: VersionChange) -
     let [from, to] = [change.from, change.to].map(|key| Some(key).filter(is_here));
     let definition = to.and_then(|key| context.definition(key));
     let definition = definition.filter(|it| start_events_of_type(it, EventType::Timer).next().is_some());
-    let mut schedules =
-        from.filter(|_| definition.is_some()).map(|key| schedules_of(context, key)).unwrap_or_default();
+    let schedules = from
+        .zip(definition.as_ref())
+        .map(|(key, next)| continued_schedules(context, key, next))
+        .unwrap_or_default();
     timers::cancel_all(context, change.from, |_| true);
     let Some(definition) = definition else { return StartEventErrors::new() };
     let owner = start_instance(&definition);
     let errors = start_events_of_type(&definition, EventType::Timer).filter_map(|start| {
-        let unchanged = schedules.get_mut(timer_text(&definition, start)).and_then(VecDeque::pop_front);
+        let unchanged = schedules.get(&start).copied();
         let next = unchanged.map(Ok).unwrap_or_else(|| match timers::evaluate(context, &owner, start)? {
             // The deletion of a version starts no instance.
             timer if change.to < change.from => {
                 let event = definition.element(start);
-                match context.state.start_schedules.row(&schedule_key(&definition, event)) {
+                match schedule_keys(&definition, event)
+                    .iter()
+                    .find_map(|key| context.state.start_schedules.row(key))
+                {
                     Some(stored) => Occurrence::of(&stored).resumed(context, event, &timer),
                     None => Occurrence::first_in_future(context, &timer),
                 }
@@ -87,17 +91,18 @@ pub fn change_timers(context: &mut Context<'_, '_, '_>, change: VersionChange) -
     errors.collect()
 }
 
-fn timer_text(definition: &Definition, start: ElementIndex) -> &Arc<str> {
-    definition.element(start).timer.as_ref().expect("a timer event has a timer").text.source()
-}
-
-/// The next occurrence of each timer start event by its text, or `None` if no occurrence remains. Omits failed cycles and
-/// dates that an expression recomputes.
-fn schedules_of(
+/// The start events of `next` that continue a schedule of the version `key`, with the next occurrence if one remains. An event
+/// continues the one with its ID and timer, or else a removed one with its timer. Failed cycles and dates that an expression
+/// recomputes are not continued.
+fn continued_schedules(
     context: &mut Context<'_, '_, '_>,
     key: i64,
-) -> BTreeMap<Arc<str>, VecDeque<Option<Occurrence>>> {
-    let mut schedules = BTreeMap::<_, VecDeque<_>>::new();
+    next: &Definition,
+) -> BTreeMap<ElementIndex, Option<Occurrence>> {
+    let (mut schedules, mut unmatched) = (BTreeMap::new(), BTreeMap::<&str, VecDeque<_>>::new());
+    let mut starts: BTreeMap<(&str, &str), ElementIndex> = start_events_of_type(next, EventType::Timer)
+        .map(|start| ((timer_text(next.element(start)), &*next.element(start).id), start))
+        .collect();
     let Some(definition) = context.definition(key) else { return schedules };
     let timers = context.state.scheduled_timers(key).filter_map(|(_, key)| context.state.timer(key));
     let timers: BTreeMap<&str, TimerValue<'_>> =
@@ -108,10 +113,17 @@ fn schedules_of(
             it.kind == TimerKind::Cycle || it.kind == TimerKind::Date && it.parsed.is_some()
         });
         if is_kept && timer.is_none_or(|timer| timer.error_message.is_empty()) {
-            schedules
-                .entry(timer_text(&definition, event.index).clone())
-                .or_default()
-                .push_back(timer.map(Occurrence::of));
+            let occurrence = timer.map(Occurrence::of);
+            match starts.remove(&(timer_text(event), &*event.id)) {
+                Some(start) => _ = schedules.insert(start, occurrence),
+                None => unmatched.entry(timer_text(event)).or_default().push_back(occurrence),
+            }
+        }
+    }
+    for start in start_events_of_type(next, EventType::Timer) {
+        if !schedules.contains_key(&start) {
+            let renamed = unmatched.get_mut(timer_text(next.element(start))).and_then(VecDeque::pop_front);
+            schedules.extend(renamed.map(|occurrence| (start, occurrence)));
         }
     }
     schedules

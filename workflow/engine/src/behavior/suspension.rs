@@ -36,7 +36,8 @@ pub fn defer(context: &mut Context<'_, '_, '_>, key: i64, value: &DeferralValue<
     let (occurred_at, rank) =
         if has_order { (value.occurred_at.max(BEFORE_EVENTS), value.rank) } else { (-1, 0) };
     let root_key = shared_order(context, value.process_instance_key).unwrap_or(-1);
-    let was_suspended = root_key >= 0 && context.state.is_suspended(value.process_instance_key);
+    let was_suspended = (root_key >= 0 || context.level >= Level::RELEASE_0_5)
+        && context.state.is_suspended(value.process_instance_key);
     context.event(
         key,
         ValueType::Deferral,

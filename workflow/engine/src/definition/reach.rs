@@ -33,8 +33,8 @@ impl Reach {
             |it: &Element| it.element_type == ElementType::StartEvent && it.scope == ElementIndex::PROCESS;
         let repeats = |it: &Element| {
             it.incoming.len() > 1
-                && !it.outgoing.is_empty()
-                && it.element_type != ElementType::ParallelGateway
+                && !matches!(it.element_type, ElementType::ParallelGateway | ElementType::EndEvent)
+                || it.called_element.is_some()
                 || it.link.is_some()
                 || it.multi_instance.is_some()
                 || it.ad_hoc.is_some()
@@ -72,7 +72,8 @@ pub enum Ability<'a> {
 }
 
 impl Definition {
-    /// Whether an instance may wait for a message or a signal that it has waited for before.
+    /// Whether an instance may wait for a message or a signal that it has waited for before. This is true of every caller, because
+    /// the called process can change.
     pub fn may_repeat_events(&self) -> bool {
         self.reach.may_repeat_events
     }

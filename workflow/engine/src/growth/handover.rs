@@ -5,7 +5,7 @@
 //! for about one commit, however many rows the partition has.
 
 use tidemill_record::value::{
-    GrowthItem, GrowthValue, MessageCorrelationValue, MessageSubscriptionValue, Value,
+    DeferralValue, GrowthItem, GrowthValue, MessageCorrelationValue, MessageSubscriptionValue, Value,
 };
 use tidemill_record::{GrowthIntent, GrowthStep, List, ListBuffer, RecordView, ValueType};
 
@@ -23,8 +23,15 @@ use crate::table::Ordered;
 /// it has to be processed before its slot leaves.
 pub(super) fn is_local_command(row: &[u8]) -> bool {
     let (record, _) = RecordView::read(BytesRow::take(row).expect(VALID).bytes).expect(VALID);
-    record.header.value_type == ValueType::MessageSubscription
-        && MessageSubscriptionValue::take(record.body).is_ok_and(|command| command.slot < 0)
+    let (value_type, body) = match record.header.value_type {
+        // A delayed acknowledgement contains such a command.
+        ValueType::Deferral => {
+            DeferralValue::take(record.body).map(|it| (it.value_type, it.payload)).expect(VALID)
+        }
+        value_type => (value_type, record.body),
+    };
+    value_type == ValueType::MessageSubscription
+        && MessageSubscriptionValue::take(body).is_ok_and(|command| command.slot < 0)
 }
 
 /// Advances the cursor to the next leftover command that has to be awaited.

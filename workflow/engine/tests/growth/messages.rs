@@ -302,3 +302,40 @@ fn many_subscriptions_move_in_bounded_chunks_and_spread_evenly() {
     network.settle();
     assert!(network.partitions.values().all(|harness| harness.engine.state().running.is_empty()));
 }
+
+#[test]
+fn the_messages_that_are_kept_for_a_resumed_loop_move_with_their_slot() {
+    for seed in crate::common::random_numbers::seeds(40) {
+        let mut network = Network::new(seed);
+        let wait = element("intermediateCatchEvent", "wait", "", &message("approve", "=id"));
+        network.first().deploy_bytes(&[file("p", &[wait, task("pay", ""), path("start wait pay wait")])]);
+        let instances = [0, 1, 2, 3, 4, 5].map(|id| network.first().create("p", json!({"id": id})));
+        network.settle();
+        instances.iter().for_each(|key| _ = network.first().suspend(*key));
+        for n in 0..4 {
+            for id in 0..instances.len() {
+                let value = json!({"name": "approve", "correlationKey": id.to_string(), "timeToLive": 0, "variables": {"n": n}});
+                network.send_message("MESSAGE", "PUBLISH", &value).unwrap();
+            }
+            while network.step() {}
+            network.advance(3_600_000);
+        }
+        instances.iter().for_each(|key| _ = network.first().resume(*key));
+        for n in 0..4 {
+            if n == seed % 4 {
+                network.grow(3);
+            }
+            network.settle();
+            let received = network
+                .events("PROCESS_MESSAGE_SUBSCRIPTION", "CORRELATED")
+                .skip(n as usize * instances.len());
+            assert_eq!(
+                Vec::from_iter(received.map(|it| it["value"]["variables"]["n"].clone())),
+                [n; 6],
+                "seed {seed}"
+            );
+            assert_eq!(network.first().complete_jobs("pay"), instances.len(), "seed {seed}");
+        }
+        network.partitions.values().for_each(|partition| partition.check_replay());
+    }
+}
