@@ -1,14 +1,16 @@
 """Measures the throughput of a broker that is restricted to a number of CPUs."""
 
-import importlib
+import json
 import os
 import pathlib
-import tempfile
+import subprocess
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
 
-IN_FLIGHT_PER_CORE = 64
+from bench import order_costs
+
+IN_FLIGHT_PER_GENERATOR = 64
+CORES_PER_GENERATOR = 3
 
 
 def available_cpus() -> list[int]:
@@ -35,31 +37,25 @@ def pinned(cpus: Sequence[int]) -> list[str]:
     return ["taskset", "--cpu-list", ",".join(map(str, cpus))]
 
 
-def measure(binary: pathlib.Path, directory: pathlib.Path, workload: str, cores: int, seconds: float) -> dict[str, float]:
-    """Runs a new broker without a history. It has a shard, a partition and a load generator per core."""
-    # These modules have no type annotations.
-    in_turn: Any = importlib.import_module("in_turn")
-    loaded_broker: Any = importlib.import_module("loaded_broker")
+def measure(binary: pathlib.Path, directory: pathlib.Path, worker: str, cores: int, seconds: float) -> dict[str, float]:
+    """Runs orders on a new broker with the default settings for its CPUs, including the history."""
     broker_cpus, client_cpus = split(available_cpus(), cores)
-    with tempfile.TemporaryDirectory(dir=directory) as data:
-        settings = ["--history", "off", "--shards", cores, "--partitions", cores]
-        broker = loaded_broker.LoadedBroker("broker", binary, pathlib.Path(data), settings, prefix=pinned(broker_cpus))
-        try:
-            # The generators complete each other's jobs. Those held by one that exits must time out soon.
-            command = [*pinned(client_cpus), binary, "load", "--address", broker.address, "--workload", workload,
-                       "--concurrency", IN_FLIGHT_PER_CORE, "--warmup", seconds / 2, "--duration", seconds,
-                       "--job-timeout", 5, "--json", "--quiet"]
-            cpu_before = broker.cpu_seconds()
-            with ThreadPoolExecutor(cores) as pool:
-                reports = [lines[-1] for lines in pool.map(in_turn.measured, [command] * cores)]
-            cpu = broker.cpu_seconds() - cpu_before
-        finally:
-            broker.end()
+    generators = -(-cores // CORES_PER_GENERATOR)
+    with order_costs.new_broker(binary, directory, "", pinned(broker_cpus)) as broker:
+        # The generators complete each other's jobs. Those held by one that exits must time out soon.
+        command = [*pinned(client_cpus), binary, "load", "--address", broker.grpc, "--workload", "order",
+                   *order_costs.Case("", worker, 4).load_flags(broker), "--concurrency", IN_FLIGHT_PER_GENERATOR,
+                   "--warmup", seconds / 2, "--duration", seconds, "--job-timeout", 5, "--json", "--quiet"]
+        cpu_before = broker.cpu_seconds()
+        with ThreadPoolExecutor(generators) as pool:
+            reports = list(pool.map(lambda _: json.loads(subprocess.check_output(list(map(str, command)))), range(generators)))
+        order_costs.wait_for_history(broker)
+        cpu = broker.cpu_seconds() - cpu_before
     if not all(report["ledger"]["exactly_once"] for report in reports):
-        raise RuntimeError(f"{workload} on {cores} cores: {[report['ledger'] for report in reports]}")
+        raise RuntimeError(f"{worker} on {cores} cores: {[report['ledger'] for report in reports]}")
     return {
         "per_second": sum(report["completed_per_s"] for report in reports),
         "p50_ms": max(report["latency_ms"].get("p50") or 0 for report in reports),
         "cpu_us": cpu * 1e6 / sum(report["ledger"]["acknowledged"] for report in reports),
-        "client_percent": 100 * sum(report["tool_cpu_s"] / report["seconds"] for report in reports) / min(cores, len(client_cpus)),
+        "client_percent": 100 * sum(report["tool_cpu_s"] / report["seconds"] for report in reports) / min(generators, len(client_cpus)),
     }

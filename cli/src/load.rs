@@ -5,6 +5,7 @@ use tidemill_core::address::BrokerAddress;
 use tidemill_core::exit::ExitCode;
 use tidemill_grpc::InTopic;
 use tidemill_load::{Connector, LoadError, LoadOptions, run as run_load};
+use tidemill_outbound::ClientTls;
 use tonic::transport::Endpoint;
 
 use super::connection::{Connection, block_on};
@@ -29,8 +30,8 @@ impl Connector for Login {
         Login::in_topic(self, topic, broker).map_err(LoadError::Option)
     }
 
-    fn authorization(&self, broker: &BrokerAddress) -> Result<Option<String>, LoadError> {
-        Login::authorization(self, broker).map_err(LoadError::Option)
+    fn tls(&self) -> Result<ClientTls, LoadError> {
+        Login::tls(self).map_err(LoadError::Option)
     }
 }
 

@@ -35,7 +35,7 @@ UNSUPPORTED = HERE / "unsupported.txt"
 
 def drive(names, io, quiet_ms, folder):
     """Writes the stream of each scenario that reaches its end. Returns the names of those that met a stall."""
-    with Broker(partitions=1, io=io) as broker:
+    with Broker(partitions=1, io=io, flags=["--log-job-variables"]) as broker:
         records = f"http://{broker.http}/records?partition=1&from={{from}}&wait_ms=200"
         command = [sys.executable, "-m", "tests.records.drive", "--gateway", broker.grpc, "--rest", broker.http,
                    "--records", records, "--out", folder, "--raw", folder / "raw", "--quiet-ms", str(quiet_ms), *names]

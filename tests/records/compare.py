@@ -45,6 +45,18 @@ def load(path):
     return [x for x in lines if x["kind"] == "record"], [x for x in lines if x["kind"] == "answer"]
 
 
+def without_empty_activations(records, answers):
+    """Zeebe logs activations without jobs. Removes them, and renumbers the later keys and positions."""
+    empty = [it for it in records if it["intent"] == "ACTIVATED" and it["value"].get("jobKeys") == []]
+    keys = [int(it["key"][1:]) for it in empty]
+    fields = ("position", "sourceRecordPosition")
+    positions = [it[field] for it in empty for field in fields]
+    kept = [{**it, **{field: it[field] - sum(other < it[field] for other in positions) for field in fields}}
+            for it in records if it["position"] not in positions]
+    return json.loads(re.sub(r"\bK(\d+)\b", lambda key: f"K{int(key[1]) - sum(other < int(key[1]) for other in keys)}",
+                             json.dumps([kept, answers])))
+
+
 def says_more(expected, actual):
     """Whether an answer goes on behind what Zeebe says: of DMN files and unreadable requests that tells no cause."""
     texts = isinstance(expected, str) and isinstance(actual, str)
@@ -115,7 +127,7 @@ def compare(name, golden, folder, arguments):
         print(f"{name}: absent in {folder}")
         return False
     ignored = set(arguments.ignore)
-    (expected, expected_answers), (actual, actual_answers) = load(golden), load(actual_path)
+    (expected, expected_answers), (actual, actual_answers) = without_empty_activations(*load(golden)), load(actual_path)
     difference = first_record_difference(expected, actual, ignored)
     if difference:
         show(name, expected, actual, *difference)

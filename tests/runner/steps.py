@@ -181,6 +181,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("history/lifecycle", "history.lifecycle")
     yield suite("history/durability", "history.durability")
     yield history_oracle("history/oracle", "--seeds", "0..16", "--per-cluster", "8")
+    yield suite("cores", "broker.cores", needs=["openssl"])
     yield suite("sizes/small", "broker.sizes", "--sizes", "10,1000")
     yield slow(suite("sizes/large", "broker.sizes", "--sizes", "10000,100000", cores=2))
     yield slow(suite("shares", "broker.shares", cores=0.6))
@@ -295,6 +296,7 @@ def simulations() -> Iterator[Step]:
         "checkpoints": "--scenario checkpoints --seeds 9..12 --seconds 30",
         "crash-in-checkpoints": "--scenario crash-in-checkpoints --seed 1",
         "job-policies": "--scenario job-policies --seeds 1..9 --seconds 8",
+        "waiting-polls": "--scenario waiting-polls --seeds 1..5 --seconds 8",
     }
     for number, line in enumerate((ROOT / "tests" / "seeds").read_text().splitlines(), 1):
         if line.strip() and not line.startswith("#"):
@@ -311,6 +313,7 @@ def simulations() -> Iterator[Step]:
         ("careless-operator", "--scenario careless-operator --seconds 10", range(1, 301), 2),
         ("backup-restore", "--scenario backup-restore --seconds 8", range(1, 251), 4),
         ("job-policies", "--scenario job-policies --seconds 8", range(1, 2001), 20),
+        ("waiting-polls", "--scenario waiting-polls --seconds 8", range(5, 65), 4),
     ):
         long_runs |= {f"{name}/{part}": f"{arguments} --seeds {first}..{end}" for part, first, end in seed_ranges(seeds, count)}
     for name, arguments in long_runs.items():

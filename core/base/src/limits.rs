@@ -32,7 +32,7 @@ pub const MESSAGE_BYTES_MAX: usize = 4 * MIB;
 pub const FRAME_OVERHEAD_BYTES_MAX: usize = 64 * KIB;
 /// The largest frame between threads or brokers.
 pub const FRAME_BYTES_MAX: usize = MESSAGE_BYTES_MAX + FRAME_OVERHEAD_BYTES_MAX;
-/// Buffer of one ring. It is small, to stay in a core's cache. Larger frames than half of it are passed on the heap.
+/// The largest ring buffer. It is small, to stay in a core's cache. Larger frames than half of it are passed on the heap.
 pub const RING_BYTES: usize = 256 * KIB;
 /// Inbound rings of one shard: from gateways, other shards and helper threads.
 pub const RINGS_PER_SHARD_MAX: usize = GATEWAY_COUNT_MAX + SHARD_COUNT_MAX + 16;

@@ -1,7 +1,7 @@
 //! Metrics: counters, gauges and histograms. One thread updates a metric and another renders it, without a lock.
 //!
 //! Components register their metrics in a [`Registry`] at the start and keep the handles. An update is a relaxed atomic
-//! operation. The HTTP thread renders the same atomics in the text format of Prometheus. Only registering and rendering
+//! operation. A helper thread renders the same atomics in the text format of Prometheus. Only registering and rendering
 //! take the registry's lock.
 
 mod long_durations;
@@ -85,7 +85,7 @@ pub struct Alias {
 }
 
 /// All series of one name.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Family {
     name: String,
     help: String,
@@ -93,7 +93,7 @@ struct Family {
 }
 
 /// The value for one set of labels.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Series {
     /// The escaped text between the braces of the text format.
     labels: String,
@@ -178,7 +178,9 @@ impl Registry {
 
     /// Appends all metrics to `text`, in the Prometheus text format 0.0.4.
     pub fn render(&self, text: &mut String) {
-        for family in self.lock().iter() {
+        // Shards register series while they run, so the lock is only held to copy one family.
+        for family in (0..).map_while(|index| self.lock().get(index).cloned()) {
+            let family = &family;
             render::family(text, family);
             for alias in self.aliases.iter().filter(|alias| alias.of == family.name) {
                 render::family(text, &alias.family(family));

@@ -29,8 +29,8 @@ pub use system::{
     IS_PORTABLE, RawRing, advise_huge_pages, allowed_cpus, anonymous_memory_bytes, cgroup_memory_limit,
     cgroup_task_limit, clock_source, cpu_seconds, disable_copy_on_write, filesystem_of,
     is_clock_synchronized, is_copy_on_write_disabled, limit_retained_memory, limit_unread_time,
-    listening_process, open_uring, probe, processor_name, release_free_memory, resident_memory_bytes,
-    written_bytes,
+    listening_process, open_uring, probe, processor_name, release_free_memory, reserve_cpu,
+    resident_memory_bytes, written_bytes,
 };
 
 /// Not all rings could be created.

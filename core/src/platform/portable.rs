@@ -175,6 +175,11 @@ pub fn allowed_cpus() -> io::Result<Vec<usize>> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
+/// Always `None`, so that no thread is pinned.
+pub fn reserve_cpu() -> Option<(usize, std::os::unix::net::UnixDatagram)> {
+    None
+}
+
 pub(crate) fn set_affinity(_cpu: usize) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }

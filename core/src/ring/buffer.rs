@@ -2,13 +2,14 @@
 //! same time. Under loom each word has a tracked cell, which detects violations.
 
 use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
-use std::ptr::NonNull;
+use std::sync::atomic::{AtomicPtr, Ordering};
 
 const ALIGNMENT: usize = 128;
 
-/// Zero-filled bytes; pages that were never touched cost no memory.
+/// Zero-filled bytes, which are allocated for the first frame.
 pub(super) struct Buffer {
-    start: NonNull<u8>,
+    /// Null until [`Self::allocate`]. The producer's cursor publishes it to the consumer.
+    start: AtomicPtr<u8>,
     capacity: usize,
     #[cfg(loom)]
     words: Vec<loom::cell::UnsafeCell<()>>,
@@ -26,14 +27,24 @@ impl Buffer {
             capacity.is_power_of_two() && capacity >= 64,
             "ring capacity {capacity}: no power of two >= 64"
         );
-        // SAFETY: the size is not zero.
-        let start = unsafe { alloc_zeroed(Self::layout(capacity)) };
-        let Some(start) = NonNull::new(start) else { handle_alloc_error(Self::layout(capacity)) };
         Self {
-            start,
+            start: AtomicPtr::default(),
             capacity,
             #[cfg(loom)]
             words: (0..capacity / 8).map(|_| loom::cell::UnsafeCell::new(())).collect(),
+        }
+    }
+
+    /// Allocates the memory, unless it exists. Only the producer calls this.
+    #[inline]
+    pub(super) fn allocate(&self) {
+        if self.start.load(Ordering::Relaxed).is_null() {
+            // SAFETY: the size is not zero.
+            let start = unsafe { alloc_zeroed(Self::layout(self.capacity)) };
+            if start.is_null() {
+                handle_alloc_error(Self::layout(self.capacity));
+            }
+            self.start.store(start, Ordering::Relaxed);
         }
     }
 
@@ -45,11 +56,10 @@ impl Buffer {
         self.capacity
     }
 
-    /// The address of a byte.
+    /// The address of a byte. It is valid after [`Self::allocate`].
     pub(super) fn at(&self, offset: usize) -> *mut u8 {
         assert!(offset < self.capacity, "offset {offset} outside of a ring of {}", self.capacity);
-        // SAFETY: inside of the allocation, checked above.
-        unsafe { self.start.as_ptr().add(offset) }
+        self.start.load(Ordering::Relaxed).wrapping_add(offset)
     }
 
     /// Reports a read to loom. Does nothing in the product.
@@ -71,7 +81,10 @@ impl Buffer {
 
 impl Drop for Buffer {
     fn drop(&mut self) {
-        // SAFETY: allocated in `new` with the same layout.
-        unsafe { dealloc(self.start.as_ptr(), Self::layout(self.capacity)) }
+        let start = *self.start.get_mut();
+        if !start.is_null() {
+            // SAFETY: `allocate` has used the same layout.
+            unsafe { dealloc(start, Self::layout(self.capacity)) }
+        }
     }
 }

@@ -112,6 +112,7 @@ impl Producer {
     /// Finds the cursor for a frame that takes `space` bytes: the tail, or the start of the buffer after padding.
     #[inline]
     fn make_room(&mut self, space: usize, heap_bytes: usize) -> Result<usize, ClaimError> {
+        self.shared.buffer.allocate();
         let capacity = self.shared.buffer.capacity();
         let to_end = capacity - self.shared.offset(self.tail);
         let padding = if to_end < space { to_end } else { 0 };

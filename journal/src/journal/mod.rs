@@ -111,6 +111,8 @@ pub struct JournalStatus {
     pub entry_count: u64,
     /// Bytes of appended entries including headers, as if they were not compressed.
     pub content_bytes: u64,
+    /// Bytes of written entries, without padding.
+    pub stored_bytes: u64,
     /// Bytes written including padding.
     pub written_bytes: u64,
     /// There is no disk space for the next segment. The current one is still used, and the allocation is retried.

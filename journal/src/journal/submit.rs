@@ -109,6 +109,7 @@ impl Journal {
             range.start = 0;
         }
         batch.replace(|buffer| self.buffers.register(io, buffer));
+        self.status.stored_bytes += batch.content_bytes() as u64;
         let (before, last) = (batch.before, batch.last);
         let buffer = batch.into_buffer();
         let durability = match self.options.flush {

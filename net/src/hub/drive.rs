@@ -178,6 +178,7 @@ impl PeerHub {
             return true;
         }
         self.counters.dropped_bytes += link.queue.clear(&mut self.pool) as u64;
+        self.peers.iter_mut().filter(|peer| link.is_to(peer.node)).for_each(|peer| peer.send_failures += 1);
         (link.socket, link.session) = (None, None);
         (link.is_close_submitted, link.is_close_done) = (false, false);
         link.control.filled = 0;

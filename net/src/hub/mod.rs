@@ -291,6 +291,11 @@ impl PeerHub {
         self.is_connected(node).then(|| self.peers[peer].losses)
     }
 
+    /// A counter that grows when frames to the broker may have been lost.
+    pub fn send_failures(&self, node: u32) -> u64 {
+        self.peers.binary_search_by_key(&node, |peer| peer.node).map_or(0, |at| self.peers[at].send_failures)
+    }
+
     /// Whether an outbound connection to the broker is established.
     pub fn is_connected(&self, node: u32) -> bool {
         self.links.iter().flatten().any(|link| link.is_to(node) && link.state == State::Open)

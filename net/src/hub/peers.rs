@@ -21,6 +21,8 @@ pub(super) struct Peer {
     pub(super) process: Option<(u64, u16)>,
     /// How often the last inbound connection of one of its shards ended.
     pub(super) losses: u64,
+    /// See [`PeerHub::send_failures`].
+    pub(super) send_failures: u64,
 }
 
 /// The receiver in frames for `node`; 0 for a contact point, whose broker is unknown.
@@ -55,6 +57,7 @@ impl PeerHub {
                     answered_by: None,
                     process: None,
                     losses: 0,
+                    send_failures: 0,
                 };
                 self.peers.insert(at, peer);
             }
@@ -219,6 +222,7 @@ impl PeerHub {
             staying.queue.append(&mut going);
         } else {
             self.counters.dropped_bytes += going.clear(&mut self.pool) as u64;
+            self.peers.iter_mut().for_each(|peer| peer.send_failures += 1);
         }
         if let Some(peer) = self.peer_mut(node) {
             let routes = peer.routes.iter_mut().filter(|route| usize::from(route.1) == goes);

@@ -13,6 +13,7 @@ mod placement;
 mod report;
 mod security;
 mod settings;
+mod threads;
 mod time_zone;
 
 use std::net::SocketAddr;
@@ -66,6 +67,8 @@ pub struct Config {
     pub handed_sockets: HandedSockets,
     /// The number of gateway threads.
     pub gateway_threads: usize,
+    /// The basis of the default numbers of partitions and threads.
+    pub host: threads::Host,
     /// How new instances are assigned to partitions.
     pub placement: PlacementSettings,
     /// How much acknowledged work a crash of the machine may lose.
@@ -147,6 +150,9 @@ pub enum ConfigError {
     },
 }
 
+/// The size of the kernel's default CPU set.
+const CORE_COUNT_MAX: usize = 1024;
+
 /// The number of cores that the process may use.
 pub fn core_count() -> usize {
     std::thread::available_parallelism().map_or(1, |count| count.get())
@@ -190,8 +196,9 @@ impl Settings {
         let listeners = settings.global_task_listeners.clone().unwrap_or_default();
         let sink_directories = settings.sink_dir.iter().flatten().filter(|path| *path != Path::new(""));
         let with_key = |location| StoreSettings { location, key_file: settings.backup_key_file.clone() };
-        let gateway_threads =
-            settings.gateway_threads.unwrap_or((core_count() / 2).clamp(1, limits::GATEWAY_COUNT_MAX));
+        let memory_bytes = memory::resolve(settings.memory)?;
+        let host = threads::Host::new(settings.cores.unwrap_or_else(core_count), memory_bytes);
+        let gateway_threads = settings.gateway_threads.unwrap_or(host.gateway_threads());
         Ok(Config {
             data_dir: settings.data_dir(),
             grpc_addr,
@@ -208,7 +215,8 @@ impl Settings {
             may_lose,
             cluster,
             security: SecurityConfig::resolve(&settings)?,
-            memory_bytes: memory::resolve(settings.memory)?,
+            memory_bytes,
+            host,
             masks: history::masks(&settings)?,
             secrets: settings.secrets.open()?,
             checks_webhooks: settings.check_webhooks.unwrap_or(connectors.has(ConnectorKind::Webhook)),
@@ -229,6 +237,7 @@ impl Settings {
     fn check_ranges(&self) -> Result<(), ConfigError> {
         for (setting, value, max) in [
             ("partitions", self.partitions.map(|count| count as usize), limits::PARTITION_COUNT_MAX),
+            ("cores", self.cores, CORE_COUNT_MAX),
             ("shards", self.shards, limits::SHARD_COUNT_MAX),
             ("document-bytes", Some(self.document_bytes().0 as usize), DOCUMENT_BYTES_MAX as usize),
             ("document-days", self.document_days.map(|days| days as usize), DAYS_MAX),

@@ -61,7 +61,7 @@ pub use metadata::{
 };
 pub use problems::{Problem, Problems};
 pub use release::Release;
-pub use settings::{OnlineSetting, SettingValues, SharedSettings};
+pub use settings::{OnlineSetting, SINKS_ENTRY, SettingValues, SharedSettings};
 
 pub use placement::{ClusterRow, ReplicaPlacement, joined};
 pub use topics::{DEFAULT_TOPIC, Policy, Topic, TopicDirectory};

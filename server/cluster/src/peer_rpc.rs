@@ -48,6 +48,8 @@ pub enum ServiceId {
     Exporters,
     /// The effective settings of a broker. Its requests start with the byte 6.
     Settings,
+    /// Lookups by key in the history, from feature level 0.5 on. Its requests start with the byte 7.
+    Lookup,
 }
 
 impl ServiceId {
@@ -60,14 +62,23 @@ impl ServiceId {
             Self::AuditCopy => &[4],
             Self::Exporters => &[5],
             Self::Settings => &[6],
+            Self::Lookup => &[7],
         }
     }
 
     fn of(request: &[u8]) -> Self {
-        [Self::Backup, Self::Audit, Self::HistoryCopy, Self::AuditCopy, Self::Exporters, Self::Settings]
-            .into_iter()
-            .find(|id| request.starts_with(id.prefix()))
-            .unwrap_or(Self::History)
+        [
+            Self::Backup,
+            Self::Audit,
+            Self::HistoryCopy,
+            Self::AuditCopy,
+            Self::Exporters,
+            Self::Settings,
+            Self::Lookup,
+        ]
+        .into_iter()
+        .find(|id| request.starts_with(id.prefix()))
+        .unwrap_or(Self::History)
     }
 }
 

@@ -13,6 +13,9 @@ use tidemill_record::value::JOB_POLICY_ENTRIES;
 
 use crate::{ClusterView, Metadata};
 
+/// The metadata entry with the entries of all sinks. A single one makes the import from earlier releases atomic.
+pub const SINKS_ENTRY: &str = "sinks";
+
 /// Values by the names of their flags.
 pub type SettingValues = BTreeMap<String, String>;
 
@@ -24,17 +27,19 @@ pub enum OnlineSetting {
     BackupLog,
     BackupRetentionSeconds,
     IdempotencySeconds,
+    LogJobVariables,
     TimeZone,
     UniqueBusinessIds,
 }
 
 impl OnlineSetting {
     /// All of them.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::BackupIntervalSeconds,
         Self::BackupLog,
         Self::BackupRetentionSeconds,
         Self::IdempotencySeconds,
+        Self::LogJobVariables,
         Self::TimeZone,
         Self::UniqueBusinessIds,
     ];
@@ -46,6 +51,7 @@ impl OnlineSetting {
             Self::BackupLog => "backup-log",
             Self::BackupRetentionSeconds => "backup-retention-seconds",
             Self::IdempotencySeconds => "idempotency-seconds",
+            Self::LogJobVariables => "log-job-variables",
             Self::TimeZone => "time-zone",
             Self::UniqueBusinessIds => "unique-business-ids",
         }
@@ -64,6 +70,12 @@ pub struct SharedSettings {
     overrides: Mutex<SettingValues>,
     version: AtomicU64,
     has_job_policies: AtomicBool,
+    /// The effective value of [`OnlineSetting::LogJobVariables`].
+    logs_job_variables: AtomicBool,
+    /// The revision of [`SINKS_ENTRY`].
+    sinks_revision: AtomicU64,
+    /// The revision for which it is known that no sink exports activations; `u64::MAX` if one does.
+    revision_without_activations: AtomicU64,
 }
 
 impl SharedSettings {
@@ -75,6 +87,17 @@ impl SharedSettings {
     /// Sets this broker's values, at its start.
     pub fn set_own(&self, values: SettingValues) {
         *locked(&self.own) = values;
+        self.update_switches();
+    }
+
+    fn update_switches(&self) {
+        let is_on = self.get(OnlineSetting::LogJobVariables).is_some_and(|value| value == "true");
+        self.logs_job_variables.store(is_on, Ordering::Relaxed);
+    }
+
+    /// Records whether a sink exports job activations, as of a revision of [`SINKS_ENTRY`].
+    pub fn set_exports_activations(&self, revision: u64, exports: bool) {
+        self.revision_without_activations.store(if exports { u64::MAX } else { revision }, Ordering::Relaxed);
     }
 
     /// The overrides. Until the catalog is confirmed, they are those that the data directory has stored.
@@ -88,12 +111,15 @@ impl SharedSettings {
         if *overrides != values {
             *overrides = values;
             self.version.fetch_add(1, Ordering::Release);
+            drop(overrides);
+            self.update_switches();
         }
     }
 
     pub(crate) fn learn(&self, metadata: &Metadata) {
         let value = |it: OnlineSetting| Some((it.name().to_owned(), metadata.get(&it.entry())?.to_owned()));
         self.set_overrides(OnlineSetting::ALL.into_iter().filter_map(value).collect());
+        self.sinks_revision.store(metadata.revision_of(SINKS_ENTRY), Ordering::Relaxed);
         let has_job_policies = metadata.values().any(|entry| entry.name.starts_with(JOB_POLICY_ENTRIES));
         self.has_job_policies.store(has_job_policies, Ordering::Relaxed);
     }
@@ -139,6 +165,16 @@ fn registration_entry(broker: BrokerId) -> String {
 }
 
 impl ClusterView {
+    /// Whether polls must write the variables of their jobs to the log. They do unless it is known that no reader needs them.
+    pub fn logs_job_variables(&self) -> bool {
+        let settings = self.settings();
+        // Without a confirmed metadata store, this broker may not know all sinks.
+        !self.catalog().has_metadata()
+            || settings.logs_job_variables.load(Ordering::Relaxed)
+            || settings.sinks_revision.load(Ordering::Relaxed)
+                != settings.revision_without_activations.load(Ordering::Relaxed)
+    }
+
     /// The values that a broker was last started with; `None` if it has registered none.
     pub fn settings_of(&self, broker: BrokerId) -> Option<SettingValues> {
         if broker == self.broker_id() {

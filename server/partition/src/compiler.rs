@@ -12,8 +12,10 @@ use tidemill_engine::{CompiledModel, ParsedDeployment};
 use crate::Partition;
 use crate::snapshot::Task;
 
-/// Work that has waited more often than this compiles on the shard. It may need more models than the cache can hold.
+/// Work that has waited more often than this compiles on the shard if the helper makes no progress.
 const ROUNDS_MAX: u32 = 4;
+/// The number of results that are remembered to detect that.
+const DELIVERED_COUNT_MAX: usize = 1024;
 
 /// The input of a compilation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +37,10 @@ pub(crate) struct Compiler {
     /// The number of each waiting work item, and the compilation that it needs. The limit on waiters bounds it.
     queue: VecDeque<(u64, Source)>,
     running: Option<(Source, Task<Option<Output>>)>,
+    /// The compilations that have finished since no work was waiting.
+    delivered: Vec<Source>,
+    /// One of them was needed again: it has failed, or a single command needs more models than the cache can hold.
+    is_stalled: bool,
 }
 
 impl Partition {
@@ -45,6 +51,7 @@ impl Partition {
 
     /// Makes the waiting work with this number wait for a compilation.
     pub(crate) fn await_compilation(&mut self, number: u64, source: Source) {
+        self.compiler.is_stalled |= self.compiler.delivered.contains(&source);
         let (queue, waiting) = (&mut self.compiler.queue, &mut self.spill.waiting);
         queue.retain(|(number, _)| waiting.contains(*number));
         queue.push_back((number, source));
@@ -54,7 +61,7 @@ impl Partition {
     /// Runs work that has waited `round_count` times.
     #[inline]
     pub(crate) fn after_rounds<R>(&mut self, round_count: u32, work: impl FnOnce(&mut Self) -> R) -> R {
-        self.state.engine.defer_compilation(round_count <= ROUNDS_MAX);
+        self.state.engine.defer_compilation(round_count <= ROUNDS_MAX || !self.compiler.is_stalled);
         let result = work(self);
         self.state.engine.defer_compilation(true);
         result
@@ -62,7 +69,7 @@ impl Partition {
 
     /// Starts the next compilation, if none is running.
     pub(crate) fn start_compilation(&mut self, io: &dyn Io) {
-        let Compiler { queue, running: running @ None } = &mut *self.compiler else { return };
+        let Compiler { queue, running: running @ None, .. } = &mut *self.compiler else { return };
         // Models go first, because a deployment that is already parsed may need the previous version of a process.
         let model = queue.iter().find(|(_, source)| matches!(source, Source::Model(_)));
         let Some(&(_, source)) = model.or(queue.front()) else { return };
@@ -87,9 +94,21 @@ impl Partition {
     pub(crate) fn finish_compilation(&mut self) {
         // A model is pinned for one turn, so that other work cannot evict it before its waiters have used it.
         self.state.engine.unpin_model();
+        if !self.compiler.delivered.is_empty()
+            && self.compiler.running.is_none()
+            && self.spill.waiting.is_empty()
+            && self.spill.waiting.own_round_count() == 0
+        {
+            *self.compiler = Compiler::default();
+        }
         let Some((source, task)) = &self.compiler.running else { return };
         let (source, Some(output)) = (*source, task.poll()) else { return };
         self.compiler.running = None;
+        if self.compiler.delivered.len() < DELIVERED_COUNT_MAX {
+            self.compiler.delivered.push(source);
+        } else {
+            self.compiler.is_stalled = true;
+        }
         let waiting = &mut self.spill.waiting;
         match output {
             Some(Output::Model(model)) => self.state.engine.insert_model(model),

@@ -120,7 +120,7 @@ impl Partition {
     /// A follower applies committed entries. Returns `true` if more work is ready.
     pub fn work(&mut self, now: Now, scratch: &mut [u8]) -> bool {
         self.finish_compilation();
-        let is_behind = self.catch_up() || self.consensus.waits_for_disk();
+        let is_behind = self.catch_up() || self.consensus.waits_for_disk() && !self.log.is_reading();
         self.fairness.advance(self.spill.is_eviction_behind(), now.monotonic_ns);
         if !self.can_append() {
             return is_behind;

@@ -1,144 +1,119 @@
-//! Calls of the gateway's gRPC service: past the library over plain TCP, by the library with TLS or a login.
+//! The calls of creators and workers, over gRPC or REST. Both take and return the messages of the gRPC API.
 
-use http::uri::PathAndQuery;
 use prost::Message;
-use tidemill_grpc::InTopic;
-use tidemill_grpc::metadata::{IDEMPOTENCY_METADATA, TOPIC_METADATA};
-use tonic::client::Grpc;
-use tonic::service::interceptor::InterceptedService;
-use tonic::transport::Channel;
-use tonic::{Request, Status, Streaming};
-use tonic_prost::ProstCodec;
+use tidemill_grpc::proto::gateway::{
+    ActivateJobsRequest, ActivateJobsResponse, ActivatedJob, CompleteJobRequest, CompleteJobResponse,
+    CreateProcessInstanceResponse, CreateProcessInstanceWithResultRequest,
+    CreateProcessInstanceWithResultResponse, PublishMessageRequest, PublishMessageResponse,
+    StreamActivatedJobsRequest,
+};
+use tonic::Status;
 
-use super::LoadError;
-use super::direct::{DirectClient, DirectMessages};
-use super::options::{Connector, LoadOptions};
+use crate::direct::{DirectClient, DirectMessages};
+use crate::rest::RestClient;
+use crate::{Connector, LoadError, LoadOptions};
 
-/// HTTP/2 window of a connection. The library allows half of it for small unread frames. With the default, a few
-/// hundred simultaneous answers would end the connection.
-const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
+const CREATE: &str = "/gateway_protocol.Gateway/CreateProcessInstance";
+const CREATE_WITH_RESULT: &str = "/gateway_protocol.Gateway/CreateProcessInstanceWithResult";
+const STREAM_JOBS: &str = "/gateway_protocol.Gateway/StreamActivatedJobs";
+const ACTIVATE_JOBS: &str = "/gateway_protocol.Gateway/ActivateJobs";
+const PUBLISH_MESSAGE: &str = "/gateway_protocol.Gateway/PublishMessage";
+const COMPLETE_JOB: &str = "/gateway_protocol.Gateway/CompleteJob";
 
-/// The methods that a load needs.
-pub mod method {
-    pub const CREATE: &str = "/gateway_protocol.Gateway/CreateProcessInstance";
-    pub const CREATE_WITH_RESULT: &str = "/gateway_protocol.Gateway/CreateProcessInstanceWithResult";
-    pub const STREAM_JOBS: &str = "/gateway_protocol.Gateway/StreamActivatedJobs";
-    pub const ACTIVATE_JOBS: &str = "/gateway_protocol.Gateway/ActivateJobs";
-    pub const PUBLISH_MESSAGE: &str = "/gateway_protocol.Gateway/PublishMessage";
-    pub const COMPLETE_JOB: &str = "/gateway_protocol.Gateway/CompleteJob";
-}
-
-/// The channel of the library, with what goes along with each call.
-pub type Library = InterceptedService<Channel, InTopic>;
-
-/// A client with a connection of its own.
+/// A client. Its clones share its connections.
 #[derive(Clone)]
 pub enum Caller {
-    Direct(DirectClient),
-    Library(Box<Grpc<Library>>),
-}
-
-/// The messages that answer a call.
-pub enum Messages<M> {
-    Direct(DirectMessages),
-    Library(Box<Streaming<M>>),
-}
-
-/// Connects by the library.
-///
-/// # Errors
-/// The options do not fit together, or there is no token.
-pub fn library(
-    options: &LoadOptions,
-    connector: &dyn Connector,
-    number: usize,
-) -> Result<Library, LoadError> {
-    let address = &options.address[number % options.address.len()];
-    let endpoint = connector.endpoint(address)?;
-    let endpoint = endpoint.initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-    let topic = connector.in_topic(options.topic.as_deref(), address)?;
-    Ok(InterceptedService::new(endpoint.connect_lazy(), topic))
+    Grpc(DirectClient),
+    Rest(RestClient),
 }
 
 impl Caller {
     /// The client with this number.
     ///
     /// # Errors
-    /// The options do not fit together, or there is no token.
+    /// The credentials or the certificates are invalid.
     pub fn connect(
         options: &LoadOptions,
         connector: &dyn Connector,
         number: usize,
     ) -> Result<Self, LoadError> {
-        let address = &options.address[number % options.address.len()];
-        let url = address.url();
-        if let Some(place) = url.strip_prefix("http://")
-            && connector.authorization(address)?.is_none()
-        {
-            let topic = options.topic.iter().map(|topic| (TOPIC_METADATA, topic.clone())).collect();
-            return Ok(Self::Direct(DirectClient::new(place.trim_end_matches('/').to_owned(), topic)));
+        let topic = options.topic.as_deref();
+        match &options.rest {
+            Some(address) => RestClient::of(address, topic, connector).map(Self::Rest),
+            None => DirectClient::new(&options.address[number % options.address.len()], topic, connector)
+                .map(Self::Grpc),
         }
-        Ok(Self::Library(Box::new(Grpc::new(library(options, connector, number)?))))
     }
 
-    /// Calls a method that answers with one message.
-    ///
-    /// # Errors
-    /// What the gateway says, or that it does not answer.
-    pub async fn ask<Q, M>(
-        &mut self,
-        method: &'static str,
-        request: Q,
-        idempotency_key: Option<String>,
-    ) -> Result<M, Status>
-    where
-        Q: Message + 'static,
-        M: Message + Default + 'static,
-    {
+    /// Creates an instance, and waits for its result unless the timeout is 0. Returns its key and the fetched variables.
+    pub async fn create(
+        &self,
+        request: CreateProcessInstanceWithResultRequest,
+        key: Option<String>,
+    ) -> Result<(i64, String), Status> {
         match self {
-            Self::Direct(client) => client.ask(method, &request, idempotency_key).await,
-            Self::Library(client) => {
-                client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
-                let (path, codec) = (PathAndQuery::from_static(method), ProstCodec::<Q, M>::default());
-                let mut request = Request::new(request);
-                if let Some(key) = idempotency_key {
-                    request.metadata_mut().insert(IDEMPOTENCY_METADATA, key.parse().expect("keys are ASCII"));
-                }
-                client.unary(request, path, codec).await.map(tonic::Response::into_inner)
+            Self::Rest(client) => Box::pin(client.create(request, key)).await,
+            Self::Grpc(client) if request.request_timeout == 0 => {
+                let response: CreateProcessInstanceResponse =
+                    client.ask(CREATE, &request.request.unwrap_or_default(), key).await?;
+                Ok((response.process_instance_key, String::new()))
+            }
+            Self::Grpc(client) => {
+                let response: CreateProcessInstanceWithResultResponse =
+                    client.ask(CREATE_WITH_RESULT, &request, key).await?;
+                Ok((response.process_instance_key, response.variables))
             }
         }
     }
 
-    /// Calls a method that answers with several messages.
-    ///
-    /// # Errors
-    /// What the gateway says, or that it does not answer.
-    pub async fn messages<Q, M>(&mut self, method: &'static str, request: Q) -> Result<Messages<M>, Status>
-    where
-        Q: Message + 'static,
-        M: Message + Default + 'static,
-    {
+    /// Polls once.
+    pub async fn activate(
+        &self,
+        request: &ActivateJobsRequest,
+        take: impl Fn(ActivatedJob),
+    ) -> Result<(), Status> {
         match self {
-            Self::Direct(client) => Ok(Messages::Direct(client.call(method, &request, None))),
-            Self::Library(client) => {
-                client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
-                let (path, codec) = (PathAndQuery::from_static(method), ProstCodec::<Q, M>::default());
-                let answer = client.server_streaming(Request::new(request), path, codec).await?;
-                Ok(Messages::Library(Box::new(answer.into_inner())))
+            Self::Rest(client) => client.activate(request, take).await,
+            Self::Grpc(client) => {
+                each(client.call(ACTIVATE_JOBS, request, None), |batch: ActivateJobsResponse| {
+                    batch.jobs.into_iter().for_each(&take)
+                })
+                .await
+            }
+        }
+    }
+
+    pub async fn complete(&self, request: &CompleteJobRequest) -> Result<(), Status> {
+        match self {
+            Self::Rest(client) => Box::pin(client.complete(request)).await,
+            Self::Grpc(client) => {
+                client.ask::<CompleteJobResponse>(COMPLETE_JOB, request, None).await.map(drop)
+            }
+        }
+    }
+
+    pub async fn publish(&self, request: &PublishMessageRequest) -> Result<(), Status> {
+        match self {
+            Self::Rest(client) => Box::pin(client.publish(request)).await,
+            Self::Grpc(client) => {
+                client.ask::<PublishMessageResponse>(PUBLISH_MESSAGE, request, None).await.map(drop)
             }
         }
     }
 }
 
-impl<M: Message + Default> Messages<M> {
-    /// The next one, `None` after the last.
-    ///
-    /// # Errors
-    /// How the call ended.
-    pub async fn next(&mut self) -> Result<Option<M>, Status> {
-        match self {
-            Self::Direct(messages) => messages.next().await,
-            Self::Library(messages) => messages.message().await,
-        }
+/// Reads a job stream until it ends.
+pub async fn stream_jobs(
+    client: &DirectClient,
+    request: &StreamActivatedJobsRequest,
+    take: impl Fn(ActivatedJob),
+) -> Result<(), Status> {
+    each(client.call(STREAM_JOBS, request, None), take).await
+}
+
+async fn each<M: Message + Default>(mut messages: DirectMessages, take: impl Fn(M)) -> Result<(), Status> {
+    while let Some(message) = messages.next().await? {
+        take(message);
     }
+    Ok(())
 }

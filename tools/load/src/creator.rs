@@ -3,13 +3,10 @@
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use tidemill_grpc::proto::gateway::{
-    CreateProcessInstanceRequest, CreateProcessInstanceResponse, CreateProcessInstanceWithResultRequest,
-    CreateProcessInstanceWithResultResponse,
-};
+use tidemill_grpc::proto::gateway::{CreateProcessInstanceRequest, CreateProcessInstanceWithResultRequest};
 use tokio::task::JoinSet;
 
-use super::calls::{Caller, method};
+use super::calls::Caller;
 use super::run::Shared;
 use super::{order, pacer};
 use tidemill_checks::linear::Action;
@@ -18,7 +15,7 @@ use tidemill_checks::linear::Action;
 const REST_AFTER_ERROR: Duration = Duration::from_millis(20);
 
 /// Creates one instance and records the result. Returns `false` after an error.
-async fn create_one(shared: &Shared, client: &mut Caller, due: Instant) -> bool {
+async fn create_one(shared: &Shared, client: &Caller, due: Instant) -> bool {
     loop {
         let outcome = send_create(shared, client).await;
         let is_refused =
@@ -33,7 +30,7 @@ async fn create_one(shared: &Shared, client: &mut Caller, due: Instant) -> bool 
 }
 
 /// Sends one request, and returns the key of the instance.
-async fn send_create(shared: &Shared, client: &mut Caller) -> Result<i64, tonic::Status> {
+async fn send_create(shared: &Shared, client: &Caller) -> Result<i64, tonic::Status> {
     let instance = shared.next_number();
     let request = CreateProcessInstanceRequest {
         process_definition_key: shared.process_definition_key,
@@ -45,31 +42,22 @@ async fn send_create(shared: &Shared, client: &mut Caller) -> Result<i64, tonic:
     // It has the length of a UUID.
     let key = shared.idempotency_prefix.map(|run| format!("{run:019}-{instance:016x}"));
     let number = shared.begun(Action::Create, 0);
-    let outcome = if let Some(rest) = &shared.rest {
-        let result_ms = (!shared.create_only).then_some(timeout.as_millis() as i64);
-        let call = rest.create(request.process_definition_key, &request.variables, result_ms, key);
-        tokio::time::timeout(timeout, call).await
-    } else if shared.create_only {
-        let call = client.ask(method::CREATE, request, key);
-        let answer = tokio::time::timeout(timeout, call).await;
-        answer.map(|answer| answer.map(|it: CreateProcessInstanceResponse| it.process_instance_key))
-    } else {
-        let request = CreateProcessInstanceWithResultRequest {
-            request: Some(request),
-            request_timeout: timeout.as_millis() as i64,
-            fetch_variables: vec![if shared.is_order { order::RESULT_VARIABLE } else { "bench_id" }.into()],
-        };
-        let call = client.ask(method::CREATE_WITH_RESULT, request, key);
-        let answer = tokio::time::timeout(timeout, call).await;
-        let check = |result: CreateProcessInstanceWithResultResponse| {
-            if let Some(mismatch) = shared.variables.mismatch(instance, &result.variables) {
-                shared.wrong_result(result.process_instance_key, &mismatch);
-            }
-            result.process_instance_key
-        };
-        answer.map(|answer| answer.map(check))
+    let request = CreateProcessInstanceWithResultRequest {
+        request: Some(request),
+        request_timeout: if shared.create_only { 0 } else { (timeout.as_millis() as i64).max(1) },
+        fetch_variables: vec![if shared.is_order { order::RESULT_VARIABLE } else { "bench_id" }.into()],
     };
-    let answer = outcome.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("the request timed out")));
+    let outcome = tokio::time::timeout(timeout, client.create(request, key)).await;
+    let answer = outcome
+        .unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("the request timed out")))
+        .map(|(key, variables)| {
+            if !shared.create_only
+                && let Some(mismatch) = shared.variables.mismatch(instance, &variables)
+            {
+                shared.wrong_result(key, &mismatch);
+            }
+            key
+        });
     shared.ended(number, &answer.clone().map(Some));
     answer
 }
@@ -79,10 +67,10 @@ pub async fn closed(shared: Rc<Shared>, clients: Vec<Caller>, concurrency: usize
     let mut tasks = JoinSet::new();
     for number in 0..concurrency {
         let shared = shared.clone();
-        let mut client = clients[number % clients.len()].clone();
+        let client = clients[number % clients.len()].clone();
         tasks.spawn_local(async move {
             while Instant::now() < end && !shared.is_over() {
-                if !create_one(&shared, &mut client, Instant::now()).await {
+                if !create_one(&shared, &client, Instant::now()).await {
                     tokio::time::sleep(REST_AFTER_ERROR).await;
                 }
             }
@@ -106,9 +94,9 @@ pub async fn open(shared: Rc<Shared>, clients: Vec<Caller>, rate: f64, seconds: 
             break;
         }
         let shared = shared.clone();
-        let mut client = clients[number % clients.len()].clone();
+        let client = clients[number % clients.len()].clone();
         number += 1;
-        tasks.spawn_local(async move { create_one(&shared, &mut client, due).await });
+        tasks.spawn_local(async move { create_one(&shared, &client, due).await });
     }
     while tasks.join_next().await.is_some() {}
 }

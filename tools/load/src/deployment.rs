@@ -3,11 +3,13 @@
 use std::time::{Duration, Instant};
 
 use tidemill_grpc::proto::GatewayClient;
-use tidemill_grpc::proto::gateway::{DeployResourceRequest, Resource, deployment::Metadata};
+use tidemill_grpc::proto::gateway::{
+    DeployResourceRequest, DeployResourceResponse, Resource, deployment::Metadata,
+};
 use tonic::{Code, Status};
 
-use super::calls::library;
 use super::options::{Connector, LoadOptions, WorkerMode, Workload};
+use super::rest::RestClient;
 use super::{LoadError, order};
 
 /// A process with one service task of type `bench`.
@@ -46,29 +48,39 @@ pub async fn deploy(options: &LoadOptions, connector: &dyn Connector) -> Result<
     let mut foreign_job_types = job_types(&String::from_utf8_lossy(&resources[0].content));
     foreign_job_types.retain(|it| options.worker_mode == WorkerMode::None || it != job_type);
     let request = DeployResourceRequest { resources, ..Default::default() };
-    let failed = |message| LoadError::Gateway {
-        doing: "cannot deploy",
-        address: options.address[0].to_string(),
-        message,
-    };
-    let (mut client, begin) = (GatewayClient::new(library(options, connector, 0)?), Instant::now());
-    let answer = loop {
-        match client.deploy_resource(request.clone()).await {
-            Ok(answer) => break answer.into_inner(),
+    let (address, topic) = (options.rest.as_ref().unwrap_or(&options.address[0]), options.topic.as_deref());
+    let failed =
+        |message| LoadError::Gateway { doing: "cannot deploy", address: address.to_string(), message };
+    let begin = Instant::now();
+    let processes = loop {
+        let result = if options.rest.is_some() {
+            RestClient::of(address, topic, connector)?.deploy(&request.resources).await
+        } else {
+            let channel = connector.endpoint(address)?.connect_lazy();
+            let mut client = GatewayClient::with_interceptor(channel, connector.in_topic(topic, address)?);
+            client.deploy_resource(request.clone()).await.map(|response| processes_of(response.into_inner()))
+        };
+        match result {
+            Ok(processes) => break processes,
             Err(status) if is_transient(&status) && begin.elapsed() < LEADER_WAIT => {
                 tokio::time::sleep(LOOK_AGAIN).await;
             }
             Err(status) => return Err(failed(reason(&status))),
         }
     };
-    let processes = answer.deployments.iter().filter_map(|deployment| match &deployment.metadata {
-        Some(Metadata::Process(process)) => Some(process),
+    let wanted = processes.into_iter().find(|(id, _)| process_id.is_none_or(|wanted| wanted == id));
+    let (_, definition_key) =
+        wanted.ok_or_else(|| failed("the file does not contain the requested process".into()))?;
+    Ok(Process { definition_key, foreign_job_types })
+}
+
+/// The IDs and keys of the deployed processes.
+fn processes_of(response: DeployResourceResponse) -> Vec<(String, i64)> {
+    let processes = response.deployments.into_iter().filter_map(|deployment| match deployment.metadata {
+        Some(Metadata::Process(process)) => Some((process.bpmn_process_id, process.process_definition_key)),
         _ => None,
     });
-    let mut wanted = processes.filter(|it| process_id.is_none_or(|id| id == it.bpmn_process_id));
-    let process =
-        wanted.next().ok_or_else(|| failed("the file does not contain the requested process".into()))?;
-    Ok(Process { definition_key: process.process_definition_key, foreign_job_types })
+    processes.collect()
 }
 
 /// Whether a broker reports that a partition currently has no leader. Such a status has no source, because the

@@ -1,10 +1,11 @@
-//! Calls to a gateway past the gRPC library, whose processor time would be a good part of what a load takes on a machine
-//! that the broker shares. Over plain TCP alone.
+//! A minimal gRPC client. A general library would take much of the CPU time on a machine that the broker shares.
 //!
 //! ```text
 //!   calls ─▶ requests ─▶ one task for each connection ─▶ inboxes ─▶ calls
 //!                        (one write for all that has gathered)
 //! ```
+
+use crate::{Connector, LoadError};
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -12,15 +13,19 @@ use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use prost::Message;
+use tidemill_core::address::BrokerAddress;
 use tidemill_grpc::metadata::IDEMPOTENCY_METADATA;
-use tidemill_grpc::{GRPC_PREFIX_BYTES, encoded_message};
+use tidemill_grpc::{GRPC_PREFIX_BYTES, InTopic, encoded_message};
 use tidemill_http2::{ClientConnection, ClientEvent, ResponseEnd};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::pki_types::ServerName;
 use tonic::Status;
 
 /// As in the gRPC library.
@@ -119,16 +124,34 @@ impl Requests {
     }
 }
 
-/// A client with a connection of its own, which is made again when it is lost.
+/// A client with one connection. It reconnects when that is lost.
 #[derive(Clone)]
 pub struct DirectClient(Rc<Requests>);
 
 impl DirectClient {
-    /// For a place like `127.0.0.1:26500`. `fields` are further headers of each request.
-    pub fn new(place: String, fields: Vec<(&'static str, String)>) -> Self {
-        let requests = Rc::new(Requests::default());
-        tokio::task::spawn_local(connect_always(place, fields, requests.clone()));
-        Self(requests)
+    /// Connects at the first call.
+    pub fn new(
+        address: &BrokerAddress,
+        topic: Option<&str>,
+        connector: &dyn Connector,
+    ) -> Result<Self, LoadError> {
+        let invalid = |error: &dyn std::fmt::Display| LoadError::Option(format!("{address}: {error}"));
+        let url: http::Uri = address.url().parse().map_err(|error| invalid(&error))?;
+        let (host, mut tls) = (url.host().unwrap_or_default(), None);
+        if address.is_tls() {
+            let mut config = Arc::unwrap_or_clone(connector.tls()?.config());
+            config.alpn_protocols = vec![b"h2".to_vec()];
+            let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
+                .map_err(|error| invalid(&error))?;
+            tls = Some((TlsConnector::from(Arc::new(config)), name));
+        }
+        let authority = format!("{host}:{}", url.port_u16().unwrap_or(if tls.is_some() { 443 } else { 80 }));
+        let (target, requests) = (
+            Target { authority, tls, metadata: connector.in_topic(topic, address)? },
+            Rc::<Requests>::default(),
+        );
+        tokio::task::spawn_local(connect_always(target, requests.clone()));
+        Ok(Self(requests))
     }
 
     /// Calls a method of the gateway's service.
@@ -161,12 +184,34 @@ impl DirectClient {
     }
 }
 
-async fn connect_always(place: String, fields: Vec<(&'static str, String)>, requests: Rc<Requests>) {
+trait Socket: AsyncRead + AsyncWrite + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Socket for S {}
+
+/// A gateway, and what each request to it needs.
+struct Target {
+    authority: String,
+    tls: Option<(TlsConnector, ServerName<'static>)>,
+    metadata: InTopic,
+}
+
+impl Target {
+    async fn connect(&self) -> io::Result<Box<dyn Socket>> {
+        let socket = TcpStream::connect(&self.authority).await?;
+        socket.set_nodelay(true)?;
+        Ok(match &self.tls {
+            Some((connector, name)) => Box::new(connector.connect(name.clone(), socket).await?),
+            None => Box::new(socket),
+        })
+    }
+}
+
+async fn connect_always(target: Target, requests: Rc<Requests>) {
     loop {
         poll_fn(|context| requests.poll(context)).await;
-        let error = match TcpStream::connect(&place).await {
+        let error = match target.connect().await {
             Ok(socket) => {
-                let mut connection = Connection::new(socket, &place, &fields);
+                let mut connection = Connection::new(socket, &target);
                 let error = poll_fn(|context| connection.poll(&requests, context)).await;
                 connection.lose(&error);
                 continue;
@@ -181,9 +226,8 @@ async fn connect_always(place: String, fields: Vec<(&'static str, String)>, requ
 }
 
 struct Connection<'a> {
-    socket: TcpStream,
-    place: &'a str,
-    fields: &'a [(&'static str, String)],
+    socket: Box<dyn Socket>,
+    target: &'a Target,
     http2: ClientConnection<SharedInbox>,
     /// What was read, and how much of it is not whole yet.
     input: Vec<u8>,
@@ -191,11 +235,9 @@ struct Connection<'a> {
 }
 
 impl<'a> Connection<'a> {
-    fn new(socket: TcpStream, place: &'a str, fields: &'a [(&'static str, String)]) -> Self {
-        // Without it the answers are the same, only later.
-        let _ = socket.set_nodelay(true);
+    fn new(socket: Box<dyn Socket>, target: &'a Target) -> Self {
         let (http2, input) = (ClientConnection::default(), vec![0; READ_BYTES]);
-        Self { socket, place, fields, http2, input, unread_count: 0 }
+        Self { socket, target, http2, input, unread_count: 0 }
     }
 
     /// What is under way will not be answered.
@@ -223,14 +265,16 @@ impl<'a> Connection<'a> {
             let request = requests.waiting.borrow_mut().pop_front().expect("there is one");
             let head = [
                 (":method", "POST"),
-                (":scheme", "http"),
+                (":scheme", if self.target.tls.is_some() { "https" } else { "http" }),
                 (":path", request.method),
-                (":authority", self.place),
+                (":authority", &*self.target.authority),
                 ("te", "trailers"),
                 ("content-type", "application/grpc"),
                 ("user-agent", concat!("tidemill/", env!("CARGO_PKG_VERSION"))),
             ];
-            let further = self.fields.iter().map(|(name, value)| (*name, &**value));
+            let metadata = self.target.metadata.metadata();
+            let further =
+                metadata.iter().flatten().map(|(name, value)| (*name, value.to_str().unwrap_or_default()));
             let key = request.idempotency_key.as_deref().map(|key| (IDEMPOTENCY_METADATA, key));
             self.http2.begin(head.into_iter().chain(further).chain(key), &request.body, request.inbox);
         }
@@ -240,6 +284,8 @@ impl<'a> Connection<'a> {
     fn write(&mut self, context: &mut Context<'_>) -> io::Result<bool> {
         let output = self.http2.output();
         if output.is_empty() {
+            // TLS may still have buffered records.
+            let _ = Pin::new(&mut self.socket).poll_flush(context)?;
             return Ok(false);
         }
         match Pin::new(&mut self.socket).poll_write(context, output)? {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use tidemill_core::address::BrokerAddress;
 use tidemill_grpc::InTopic;
+use tidemill_outbound::ClientTls;
 use tonic::transport::Endpoint;
 
 use crate::LoadError;
@@ -15,8 +16,8 @@ pub trait Connector {
     fn endpoint(&self, broker: &BrokerAddress) -> Result<Endpoint, LoadError>;
     /// The interceptor that adds the topic and the credentials to gRPC calls.
     fn in_topic(&self, topic: Option<&str>, broker: &BrokerAddress) -> Result<InTopic, LoadError>;
-    /// The `Authorization` header, or `None` without credentials.
-    fn authorization(&self, broker: &BrokerAddress) -> Result<Option<String>, LoadError>;
+    /// The trusted certificates and the client certificate.
+    fn tls(&self) -> Result<ClientTls, LoadError>;
 }
 
 /// How instances are started.

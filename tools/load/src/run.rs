@@ -46,8 +46,6 @@ pub(super) struct Shared {
     pub work_time: Duration,
     pub payment_delay: Duration,
     pub stop: Stop,
-    /// Where requests go instead of gRPC.
-    pub rest: Option<RestClient>,
     pub variables: Variables,
     next_number: Cell<u64>,
     is_warm: Cell<bool>,
@@ -154,10 +152,10 @@ impl Shared {
 }
 
 fn check(options: &LoadOptions) -> Result<(), LoadError> {
-    let is_customized = options.rest.is_some() || options.variables.is_some() || options.process_id.is_some();
+    let is_customized = options.variables.is_some() || options.process_id.is_some();
     if options.workload == Workload::Order && is_customized {
         return Err(LoadError::Option(
-            "--workload order cannot be used with --rest, --variables or --process-id".into(),
+            "--workload order cannot be used with --variables or --process-id".into(),
         ));
     }
     let is_time = |seconds: &f64| *seconds > 0.0 && *seconds <= SECONDS_MAX;
@@ -209,7 +207,7 @@ async fn run_here(
         Workload::OneTask => Variables::new(options.variables.as_deref(), run)?,
     };
     let mut files = Files::create(options)?;
-    let rest_client = |address| RestClient::of(address, connector);
+    let rest_client = |address| RestClient::of(address, options.topic.as_deref(), connector);
     let brokers: Vec<_> = options.verify_history.iter().map(rest_client).collect::<Result<_, _>>()?;
     let process = deploy(options, connector).await?;
     let shared = Rc::new(Shared {
@@ -222,7 +220,6 @@ async fn run_here(
         work_time: Duration::from_millis(options.work_ms.into()),
         payment_delay: Duration::from_millis(options.payment_ms.into()),
         stop: Stop::default(),
-        rest: options.rest.as_ref().map(rest_client).transpose()?,
         variables,
         next_number: Cell::new(0),
         is_warm: Cell::new(false),

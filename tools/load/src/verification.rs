@@ -230,7 +230,13 @@ mod tests {
         });
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let result = tokio::task::LocalSet::new().block_on(&runtime, async {
-            expect_count(&RestClient::new(address, None), "process-instances", &json!({}), 3).await
+            expect_count(
+                &RestClient::new(&address, Default::default(), Default::default()),
+                "process-instances",
+                &json!({}),
+                3,
+            )
+            .await
         });
         server.join().unwrap();
         result

@@ -3,17 +3,14 @@
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use prost::Message;
 use tidemill_grpc::proto::gateway::{
-    ActivateJobsRequest, ActivateJobsResponse, ActivatedJob, CompleteJobRequest, CompleteJobResponse,
-    PublishMessageRequest, PublishMessageResponse, StreamActivatedJobsRequest,
+    ActivateJobsRequest, ActivatedJob, CompleteJobRequest, PublishMessageRequest, StreamActivatedJobsRequest,
 };
-use tonic::Status;
 
-use super::calls::{Caller, Messages, method};
+use super::calls::{Caller, stream_jobs};
+use super::direct::DirectClient;
 use super::options::{LoadOptions, WorkerMode};
 use super::order::{self, Payment};
-use super::rest::{Job, RestClient};
 use super::run::Shared;
 use tidemill_checks::linear::Action;
 
@@ -33,6 +30,10 @@ pub fn start(shared: &Rc<Shared>, clients: Vec<Caller>, options: &LoadOptions) {
         } else {
             (options.job_type.clone(), vec!["bench_id".to_owned()])
         };
+        let streaming = match &client {
+            Caller::Grpc(grpc) if options.worker_mode == WorkerMode::Stream => Some(grpc.clone()),
+            _ => None,
+        };
         let name = format!("load-{number}");
         let timeout_ms = (options.job_timeout * 1_000.0) as i64;
         let poll = ActivateJobsRequest {
@@ -41,14 +42,10 @@ pub fn start(shared: &Rc<Shared>, clients: Vec<Caller>, options: &LoadOptions) {
             timeout: timeout_ms,
             max_jobs_to_activate: options.jobs_at_once,
             fetch_variable: fetch_variable.clone(),
-            request_timeout: if options.worker_mode == WorkerMode::Poll { 5_000 } else { -1 },
+            request_timeout: if streaming.is_none() { 5_000 } else { -1 },
             ..Default::default()
         };
-        if let Some(rest) = shared.rest.clone() {
-            tokio::task::spawn_local(work_by_rest(shared.clone(), rest, poll));
-            continue;
-        }
-        if options.worker_mode == WorkerMode::Stream {
+        if let Some(grpc) = streaming {
             let stream = StreamActivatedJobsRequest {
                 r#type: job_type,
                 worker: name,
@@ -56,76 +53,31 @@ pub fn start(shared: &Rc<Shared>, clients: Vec<Caller>, options: &LoadOptions) {
                 fetch_variable,
                 ..Default::default()
             };
-            tokio::task::spawn_local(work_stream(shared.clone(), client.clone(), stream));
+            tokio::task::spawn_local(work_stream(shared.clone(), grpc, stream));
         }
         tokio::task::spawn_local(work_polls(shared.clone(), client, poll));
     }
 }
 
-async fn work_stream(shared: Rc<Shared>, mut client: Caller, request: StreamActivatedJobsRequest) {
+async fn work_stream(shared: Rc<Shared>, grpc: DirectClient, request: StreamActivatedJobsRequest) {
+    let client = Caller::Grpc(grpc.clone());
     loop {
-        let jobs = client.messages(method::STREAM_JOBS, request.clone()).await;
-        let ended = each(jobs, |job| complete(&shared, &client, job)).await;
+        let ended = stream_jobs(&grpc, &request, |job| complete(&shared, &client, job)).await;
         ended.err().into_iter().for_each(|status| shared.failed("stream", &status));
         tokio::time::sleep(REST_AFTER_ERROR).await;
     }
 }
 
-async fn work_polls(shared: Rc<Shared>, mut client: Caller, request: ActivateJobsRequest) {
+async fn work_polls(shared: Rc<Shared>, client: Caller, request: ActivateJobsRequest) {
     let leftovers = request.request_timeout < 0;
     loop {
         if leftovers {
             tokio::time::sleep(LEFTOVER_POLL).await;
         }
-        let batches = client.messages(method::ACTIVATE_JOBS, request.clone()).await;
-        let complete_all = |batch: ActivateJobsResponse| {
-            batch.jobs.into_iter().for_each(|job| complete(&shared, &client, job));
-        };
-        if let Err(status) = each(batches, complete_all).await {
+        if let Err(status) = client.activate(&request, |job| complete(&shared, &client, job)).await {
             shared.failed("activate", &status);
             tokio::time::sleep(REST_AFTER_ERROR).await;
         }
-    }
-}
-
-/// Takes all messages of an answer.
-async fn each<M: Message + Default>(
-    answer: Result<Messages<M>, Status>,
-    take: impl Fn(M),
-) -> Result<(), Status> {
-    let mut messages = answer?;
-    while let Some(message) = messages.next().await? {
-        take(message);
-    }
-    Ok(())
-}
-
-async fn work_by_rest(shared: Rc<Shared>, rest: RestClient, wanted: ActivateJobsRequest) {
-    loop {
-        match rest.activate(&wanted.r#type, wanted.timeout, wanted.max_jobs_to_activate).await {
-            Ok(jobs) => {
-                for job in jobs {
-                    shared.given(job.key, job.process_instance_key);
-                    tokio::task::spawn_local(complete_by_rest(shared.clone(), rest.clone(), job));
-                }
-            }
-            Err(status) => {
-                shared.failed("activate", &status);
-                tokio::time::sleep(REST_AFTER_ERROR).await;
-            }
-        }
-    }
-}
-
-async fn complete_by_rest(shared: Rc<Shared>, rest: RestClient, job: Job) {
-    pause(shared.work_time).await;
-    let begin = Instant::now();
-    let number = shared.begun(Action::Complete, job.key);
-    let answer = rest.complete(job.key).await;
-    shared.ended(number, &answer.clone().map(|()| None));
-    match answer {
-        Ok(()) => shared.job_completed(job.key, Some(job.process_instance_key), begin),
-        Err(status) => shared.failed("complete", &status),
     }
 }
 
@@ -154,7 +106,7 @@ fn complete(shared: &Rc<Shared>, client: &Caller, job: ActivatedJob) {
     {
         shared.wrong_result(job.process_instance_key, &mismatch);
     }
-    let (shared, mut client) = (shared.clone(), client.clone());
+    let (shared, client) = (shared.clone(), client.clone());
     let job = ActivatedJob { variables: String::new(), ..job };
     tokio::task::spawn_local(async move {
         pause(shared.work_time).await;
@@ -164,22 +116,22 @@ fn complete(shared: &Rc<Shared>, client: &Caller, job: ActivatedJob) {
         let begin = Instant::now();
         let request = CompleteJobRequest { job_key: job.key, variables, ..Default::default() };
         let number = shared.begun(Action::Complete, job.key);
-        let answer: Result<CompleteJobResponse, _> = client.ask(method::COMPLETE_JOB, request, None).await;
+        let answer = client.complete(&request).await;
         shared.ended(number, &answer.as_ref().map(|_| None).map_err(Clone::clone));
         match answer {
-            Ok(_) => shared.job_completed(job.key, is_last.then_some(job.process_instance_key), begin),
+            Ok(()) => shared.job_completed(job.key, is_last.then_some(job.process_instance_key), begin),
             Err(status) => shared.failed("complete", &status),
         }
         // A completion that failed may still have been committed.
         if let Some(payment) = payment {
             pause(shared.payment_delay).await;
-            Box::pin(publish(&shared, &mut client, payment)).await;
+            Box::pin(publish(&shared, &client, payment)).await;
         }
     });
 }
 
 /// Publishes a payment. A duplicate is harmless, because it expires without a subscription.
-async fn publish(shared: &Shared, client: &mut Caller, payment: Payment) {
+async fn publish(shared: &Shared, client: &Caller, payment: Payment) {
     let request = PublishMessageRequest {
         name: order::MESSAGE_NAME.to_owned(),
         correlation_key: payment.correlation_key,
@@ -189,8 +141,8 @@ async fn publish(shared: &Shared, client: &mut Caller, payment: Payment) {
     };
     let start = Instant::now();
     while start.elapsed() < PAYMENT_LIFETIME {
-        match client.ask::<_, PublishMessageResponse>(method::PUBLISH_MESSAGE, request.clone(), None).await {
-            Ok(_) => return,
+        match client.publish(&request).await {
+            Ok(()) => return,
             Err(status) => shared.failed("publish", &status),
         }
         tokio::time::sleep(REST_AFTER_ERROR).await;

@@ -73,6 +73,8 @@ pub struct Common {
     pub policy_count: u32,
     /// The faults are over, and all open instances must be completed.
     pub draining: bool,
+    /// Whether clients start no calls.
+    pub is_paused: bool,
     /// Number of deployments, which makes each one a new version.
     pub version: u32,
 }
@@ -112,6 +114,9 @@ impl Client {
         oracle: &Oracle,
         rng: &mut Rng,
     ) -> Option<Call> {
+        if common.is_paused {
+            return None;
+        }
         let (ledger, topics) = (&oracle.ledger, &oracle.catalog.topics);
         self.topic =
             if topics.len() > 1 { topics[rng.below(topics.len())].first() } else { PartitionId::FIRST };

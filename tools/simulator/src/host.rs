@@ -139,7 +139,8 @@ impl Host {
         self.start_count += 1;
         let seed = now_ns ^ self.start_count << 20 ^ (self.site.number as u64) << 56;
         let (clock, time) = Clock::simulated(Timestamp(wall_ms));
-        let (gateway_sides, mut shard_sides) = wire_to(vec![waker_for_io().0], self.site.shard_count);
+        let (gateway_sides, mut shard_sides) =
+            wire_to(vec![waker_for_io().0], self.site.shard_count, u64::MAX);
         let mailbox = ShardMailbox::between(&mut shard_sides);
         let (mut membership, mut parts) = (None, Vec::new().into_iter());
         let view = self.site.view();

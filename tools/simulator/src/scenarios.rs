@@ -5,6 +5,7 @@ mod cluster;
 pub mod forced;
 mod foreign_client;
 mod loss;
+mod waiting_polls;
 
 use tidemill_core::exit::ExitCode;
 

@@ -65,6 +65,8 @@ pub struct World {
     /// The latest time that any wall clock has shown, ms.
     pub wall_max_ms: i64,
     results: Vec<(CallId, CallResult)>,
+    /// The results of the calls that a scenario has started itself, each with its machine.
+    pub other_results: Option<Vec<(usize, CallId, CallResult)>>,
 }
 
 /// What runs next.
@@ -122,6 +124,7 @@ impl World {
             client_rng: Rng::new(seed, 3),
             wall_max_ms: WALL_START_MS,
             results: Vec::new(),
+            other_results: None,
             swarm,
         }
     }

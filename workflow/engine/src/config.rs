@@ -41,6 +41,8 @@ pub struct EngineConfig {
     pub nonce: u64,
     /// Whether two active root instances of a process must not have the same business id.
     pub has_unique_business_ids: bool,
+    /// Whether the events of polls contain the variables of their jobs.
+    pub logs_job_variables: bool,
     /// How long an idempotency key is stored, ms.
     pub idempotency_ms: i64,
     /// Whether deployments with invalid webhooks or with clashing webhook addresses are rejected.
@@ -96,6 +98,7 @@ impl EngineConfig {
             is_restored: false,
             nonce: 0,
             has_unique_business_ids: false,
+            logs_job_variables: false,
             idempotency_ms: limits::IDEMPOTENCY_MS,
             checks_webhooks: false,
             global_listeners: Vec::new(),

@@ -77,6 +77,12 @@ impl Effects {
         })
     }
 
+    /// The frames that announce available jobs.
+    pub fn notifications(&self) -> impl Iterator<Item = &[u8]> {
+        let items = self.items.iter().filter(|(kind, ..)| *kind == Kind::Frame(FrameKind::JobsAvailable));
+        items.map(|(_, start, end)| &self.bytes[*start as usize..*end as usize])
+    }
+
     pub(crate) fn frame<'a>(&mut self, kind: FrameKind, value: &impl Value<'a>) {
         self.put(Kind::Frame(kind), value);
     }

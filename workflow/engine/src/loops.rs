@@ -11,7 +11,7 @@ use tidemill_record::{
     ValueType, records,
 };
 
-use crate::limits::{LOOP_ITERATIONS_MIN, LOOP_WINDOW_BYTES, LOOPING_REPETITIONS};
+use crate::limits::{LOOP_ITERATIONS_MIN, LOOP_WINDOW_BYTES, LOOPING_COMMANDS, LOOPING_REPETITIONS};
 
 /// The number of flows that one window tracks. A loop that starts later is found in the next window.
 const TRACKED_FLOWS_MAX: usize = 256;
@@ -78,7 +78,9 @@ impl LoopWindow {
     pub fn note(&mut self, entry: &[u8], cost: u64) {
         self.cost += cost;
         for record in records(entry).flatten() {
+            // Inputs may already have overtaken a loop, so it remains one.
             if self.repetition_count < LOOPING_REPETITIONS
+                && self.cost < LOOPING_COMMANDS
                 && let Some(event) = consumed(&record)
             {
                 *self = Self::after(if event == Consumed::Timer { self.cost } else { 0 });

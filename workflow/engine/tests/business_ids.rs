@@ -72,8 +72,8 @@ fn publish(harness: &mut Harness, correlation_key: &str, id: &str, time_to_live:
 /// Activates the jobs of a type, and returns their business ids.
 fn ids_of_jobs(harness: &mut Harness, job_type: &str) -> Vec<String> {
     let value = json!({"type": job_type, "timeout": 1_000_000, "maxJobsToActivate": 100});
-    let records = harness.command("JOB_BATCH", "ACTIVATE", -1, &value);
-    let jobs = find(&records, "JOB_BATCH", "ACTIVATED").unwrap()["value"]["jobs"].as_array().unwrap();
+    let batch = harness.poll(&value);
+    let jobs = batch["jobs"].as_array().unwrap();
     jobs.iter().map(|job| job["businessId"].as_str().unwrap_or_default().to_owned()).collect()
 }
 

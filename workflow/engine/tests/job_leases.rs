@@ -17,8 +17,7 @@ fn work(extensions: &str) -> Resource {
 fn activate(harness: &mut Harness, mut request: Value) -> Value {
     (request["type"], request["timeout"], request["maxJobsToActivate"]) =
         (json!("work"), json!(1_000), json!(1_000));
-    find(&harness.command("JOB_BATCH", "ACTIVATE", -1, &request), "JOB_BATCH", "ACTIVATED").unwrap()["value"]
-        .clone()
+    harness.poll(&request)
 }
 
 fn lease(harness: &mut Harness) -> (i64, Value) {

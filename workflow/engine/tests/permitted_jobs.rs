@@ -5,7 +5,6 @@ use tidemill_engine::limits::{JOBS_PASSED_OVER_MAX, PUSHED_PER_ENTRY_MAX};
 use tidemill_record::ListBuffer;
 use tidemill_record::frame::{QueryFrame, StreamOpenFrame};
 
-use crate::common::commands::find;
 use crate::common::harness::{Cause, Harness};
 
 /// A process with one job of the type `ship`.
@@ -27,8 +26,7 @@ fn process(id: &str) -> (String, Vec<u8>) {
 fn activate(harness: &mut Harness, ids: &[&str], from: i64) -> Value {
     let value = json!({"type": "ship", "worker": "w", "timeout": 600_000, "maxJobsToActivate": 10,
         "tenantIds": ["<default>"], "processIds": ids, "fromKey": from});
-    let caused = harness.command("JOB_BATCH", "ACTIVATE", -1, &value);
-    find(&caused, "JOB_BATCH", "ACTIVATED").expect("an answer")["value"].clone()
+    harness.poll(&value)
 }
 
 fn owner(harness: &Harness, key: i64) -> Option<Value> {

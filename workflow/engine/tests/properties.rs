@@ -297,11 +297,7 @@ fn every_request_gets_one_answer() {
     let mut harness = deployed();
     let mut random = Random::new(21);
     (0..300).for_each(|_| step(&mut harness, &mut random));
-    let asked = harness.log.iter().filter_map(|entry| match &entry.cause {
-        Cause::Command(given) => Some(given.request_id),
-        _ => None,
-    });
     let mut answered: Vec<i64> = harness.answers.iter().map(|answer| answer.request_id).collect();
     answered.sort_unstable();
-    assert!(answered.into_iter().eq(asked), "each request is answered once");
+    assert!(answered.into_iter().eq(1..=harness.last_request()), "each request is answered once");
 }

@@ -154,7 +154,7 @@ record_value! {
 record_value! {
     /// Notifies gateways that a partition has a job that no stream took.
     JobsAvailableFrame {
-        /// The job type.
+        /// The job type. If it is empty, notifications may have been lost, and any partition may have jobs of any type.
         shown job_type: &'a str = "", "type";
         /// The partition that has the job.
         shown partition_id: i32 = -1, "partitionId";

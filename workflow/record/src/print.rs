@@ -56,7 +56,11 @@ pub fn shape_of(value_type: ValueType) -> Option<crate::Shape> {
     with_value!(value_type, View => Some(<View<'_> as Value<'_>>::SHAPE), None)
 }
 
-fn print_value_keys(
+/// Prints a value as JSON.
+///
+/// # Errors
+/// The value is malformed.
+pub fn print_value_keys(
     value_type: ValueType,
     body: &[u8],
     form: KeyForm,

@@ -1,6 +1,7 @@
 //! The platform on Linux.
 
 mod copy_on_write;
+mod cpu_reservation;
 mod event;
 mod files;
 mod filesystem;
@@ -14,6 +15,7 @@ mod threads;
 mod uring;
 
 pub use copy_on_write::{disable_copy_on_write, is_copy_on_write_disabled};
+pub use cpu_reservation::reserve_cpu;
 pub(crate) use event::{Event, poll};
 pub(crate) use files::{allocate, direct_io_flag, sync_data, write_durably};
 pub use filesystem::filesystem_of;

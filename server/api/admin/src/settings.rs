@@ -65,7 +65,7 @@ fn parse(setting: OnlineSetting, text: &str) -> Result<(String, bool), String> {
             let seconds: u32 = text.parse().map_err(|_| format!("{name} must be a number of seconds"))?;
             Ok((seconds.to_string(), seconds > 0))
         }
-        OnlineSetting::BackupLog | OnlineSetting::UniqueBusinessIds => {
+        OnlineSetting::BackupLog | OnlineSetting::LogJobVariables | OnlineSetting::UniqueBusinessIds => {
             let is_on: bool =
                 text.to_lowercase().parse().map_err(|_| format!("{name} must be true or false"))?;
             Ok((is_on.to_string(), is_on && setting == OnlineSetting::BackupLog))

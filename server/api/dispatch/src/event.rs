@@ -94,6 +94,11 @@ pub struct JobBatch {
 }
 
 impl JobBatch {
+    /// The encoded size of the jobs.
+    pub fn byte_count(&self) -> usize {
+        self.event.value.len()
+    }
+
     /// The jobs with their keys.
     pub fn jobs(&self) -> impl Iterator<Item = (i64, JobValue<'_>)> {
         let batch: JobBatchValue<'_> = self.event.value().expect("the poll has validated it");

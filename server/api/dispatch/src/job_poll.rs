@@ -1,23 +1,21 @@
 //! A long poll for jobs, as a stream of batches.
 //!
 //! A request for several tenants polls the topic of each. The topics share the request's job limit and take turns, so only
-//! one activation is in flight at a time. They wait for jobs concurrently.
+//! one of them has open requests at a time. They wait for jobs concurrently.
 
-use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use crate::call::PendingReply;
 use crate::commands::ActivateJobs;
-use crate::requests::{JobFilter, LongPoll, Step, thread_local};
-use crate::{ApiError, JobBatch, RequestContext};
+use crate::requests::{LongPoll, PendingRequests, Progress};
+use crate::{ApiError, JobBatch, RequestContext, thread_local};
 
 /// The responses of one call.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct JobPoll {
-    /// The polls that have not finished yet.
-    topics: Vec<TopicPoll>,
-    /// The number of jobs that the client still accepts.
-    remaining: i32,
+    /// The polls that have not finished yet. The first one has its turn.
+    topics: Vec<LongPoll>,
+    /// The number of jobs that may still be requested.
+    remaining: usize,
     has_jobs: bool,
     /// The first error of a topic. The client receives it only if no topic has returned jobs.
     error: Option<ApiError>,
@@ -25,19 +23,9 @@ pub struct JobPoll {
     delivery: Option<i64>,
 }
 
-/// The poll in one topic.
-#[derive(Debug)]
-struct TopicPoll {
-    poll: LongPoll,
-    state: State,
-}
-
-#[derive(Debug)]
-enum State {
-    Step,
-    Waiting(PendingReply),
-    Parked(i64),
-}
+/// Jobs that are collected for one response. They are yielded if this is dropped, as after a disconnect.
+#[derive(Debug, Default)]
+pub struct CollectedJobs(Vec<i64>);
 
 impl JobPoll {
     /// Starts the poll.
@@ -45,151 +33,102 @@ impl JobPoll {
     /// # Errors
     /// The request was refused.
     pub fn open(request: ActivateJobs, context: &RequestContext) -> Result<Self, ApiError> {
-        let remaining = request.max_jobs_to_activate;
-        let mut topics = thread_local::with_time(|requests, now_ms| {
-            let parts = requests.split_by_topic("ActivateJobs", request, context)?;
-            let polls = parts.into_iter().map(|(topic, request)| {
+        let mut poll = Self::default();
+        poll.remaining = usize::try_from(request.max_jobs_to_activate).unwrap_or(0);
+        thread_local::with_time(|requests, now_ms| {
+            for (topic, request) in requests.split_by_topic("ActivateJobs", request, context)? {
                 let process_ids = context.principal.allowed_ids().map(|ids| ids.patterns);
-                let filter = JobFilter { process_ids, ..JobFilter::default() };
-                TopicPoll {
-                    poll: LongPoll::new(request, filter, topic, requests, now_ms),
-                    state: State::Step,
-                }
-            });
-            Ok::<Vec<_>, ApiError>(polls.collect())
+                poll.topics.push(LongPoll::new(request, process_ids, topic, requests, now_ms)?);
+            }
+            Ok::<_, ApiError>(())
         })?;
-        if topics.len() > 1 {
+        if poll.topics.len() > 1 {
             // Start at a pseudorandom topic, so that one tenant's backlog cannot starve the others.
-            let first =
-                (thread_local::now_ns().wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as usize % topics.len();
-            topics.rotate_left(first);
+            let first = (thread_local::now_ns().wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as usize
+                % poll.topics.len();
+            poll.topics.rotate_left(first);
         }
-        Ok(Self { topics, remaining, has_jobs: false, error: None, delivery: None })
+        Ok(poll)
+    }
+
+    /// Ends a poll that has returned jobs after the responses to its open requests.
+    pub fn stop_requesting(&mut self) {
+        self.remaining = 0;
     }
 
     /// Returns the next batch. The poll is over after `None` or an error.
     pub fn poll_batch(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<JobBatch, ApiError>>> {
-        while let Some(index) = ready!(self.poll_next_topic(context)) {
-            match ready!(self.topics[index].poll_batch(self.remaining, self.delivery, context)) {
-                Progress::Jobs(batch) => {
-                    self.record(&batch);
-                    return Poll::Ready(Some(Ok(batch)));
+        thread_local::with_time(|requests, now_ms| {
+            let mut waiting_count = 0;
+            while let Some(poll) = self.topics.get_mut(waiting_count) {
+                poll.limit_jobs(self.remaining);
+                // After a full message, more jobs are activated only once it has been written to the client.
+                if let Some(delivery) = self.delivery.filter(|_| poll.is_truncated()) {
+                    ready!(requests.deliveries.poll_written(delivery, context));
                 }
-                Progress::Parked => {}
-                Progress::Finished(error) => {
-                    self.topics.remove(index);
-                    self.error = self.error.take().or(error);
+                match poll.poll(requests, context, now_ms) {
+                    Poll::Pending => {
+                        self.topics[..=waiting_count].rotate_right(1);
+                        return Poll::Pending;
+                    }
+                    Poll::Ready(Progress::Jobs(batch)) => {
+                        if let Some(batch) = requests.resolve_batch(batch) {
+                            self.record(&batch, requests);
+                            return Poll::Ready(Some(Ok(batch)));
+                        }
+                    }
+                    Poll::Ready(Progress::Waiting) if !self.has_jobs => waiting_count += 1,
+                    Poll::Ready(Progress::Waiting) => self.topics.remove(waiting_count).close(requests),
+                    Poll::Ready(Progress::Finished(error)) => {
+                        self.topics.remove(waiting_count).close(requests);
+                        self.error = self.error.take().or(error);
+                    }
                 }
             }
-        }
-        self.topics.clear();
-        Poll::Ready(self.error.take().filter(|_| !self.has_jobs).map(Err))
-    }
-
-    /// The index of the topic whose turn it is; `None` if the call is complete. A topic keeps its turn until it parks or
-    /// finishes, because parked topics are resumed only when no other is running.
-    fn poll_next_topic(&mut self, context: &Context<'_>) -> Poll<Option<usize>> {
-        if self.topics.is_empty() || (self.has_jobs && self.remaining < 1) {
-            return Poll::Ready(None);
-        }
-        match self.topics.iter().position(|topic| !matches!(topic.state, State::Parked(_))) {
-            Some(running) => Poll::Ready(Some(running)),
-            None if self.has_jobs => Poll::Ready(None),
-            None => match self.topics.iter_mut().position(|topic| topic.resume(context)) {
-                Some(resumed) => Poll::Ready(Some(resumed)),
-                None => Poll::Pending,
-            },
-        }
+            if waiting_count > 0 {
+                Poll::Pending
+            } else {
+                Poll::Ready(self.error.take().filter(|_| !self.has_jobs).map(Err))
+            }
+        })
     }
 
     /// Counts the jobs of a batch and tracks their delivery.
-    fn record(&mut self, batch: &JobBatch) {
+    fn record(&mut self, batch: &JobBatch, requests: &mut PendingRequests) {
         self.has_jobs = true;
-        self.remaining = self.remaining.saturating_sub(i32::try_from(batch.keys.len()).unwrap_or(i32::MAX));
-        thread_local::with(|requests| {
-            self.delivery = self.delivery.or_else(|| requests.deliveries.open());
-            if let Some(delivery) = self.delivery {
-                requests.deliveries.stage(delivery, batch.keys.iter().copied());
-            }
-        });
+        self.remaining = self.remaining.saturating_sub(batch.keys.len());
+        // New jobs must wake other calls, because this one may now be blocked by its client.
+        self.topics.extract_if(.., |poll| poll.is_waiting()).for_each(|mut poll| poll.close(requests));
+        self.delivery = self.delivery.or_else(|| requests.deliveries.open());
+        if let Some(delivery) = self.delivery {
+            requests.deliveries.stage(delivery, batch.keys.iter().copied());
+        }
     }
 }
 
 impl Drop for JobPoll {
     fn drop(&mut self) {
-        if let Some(delivery) = self.delivery {
-            thread_local::try_with(|requests| requests.deliveries.close(delivery));
-        }
+        thread_local::try_with(|requests| {
+            self.topics.iter_mut().for_each(|poll| poll.close(requests));
+            self.delivery.into_iter().for_each(|delivery| requests.deliveries.close(delivery));
+        });
     }
 }
 
-/// The result of a topic's turn.
-enum Progress {
-    Jobs(JobBatch),
-    Parked,
-    Finished(Option<ApiError>),
-}
-
-impl TopicPoll {
-    /// Requests up to `remaining` jobs from the topic's partitions, until one of them has some.
-    fn poll_batch(
-        &mut self,
-        remaining: i32,
-        delivery: Option<i64>,
-        context: &mut Context<'_>,
-    ) -> Poll<Progress> {
-        loop {
-            match &mut self.state {
-                State::Step => {
-                    // After a full message, more jobs are activated only once it has been written to the client.
-                    if let Some(delivery) = delivery.filter(|_| self.poll.is_truncated()) {
-                        ready!(thread_local::with(|requests| requests
-                            .deliveries
-                            .poll_written(delivery, context)));
-                    }
-                    self.poll.limit_jobs(remaining);
-                    self.state =
-                        match thread_local::with_time(|requests, now_ms| self.poll.step(requests, now_ms)) {
-                            Step::AwaitResponse(id) => State::Waiting(PendingReply::new(id)),
-                            Step::Park(id) => State::Parked(id),
-                            Step::End => return Poll::Ready(Progress::Finished(None)),
-                            Step::Fail(error) => return Poll::Ready(Progress::Finished(Some(error))),
-                        };
-                }
-                State::Waiting(pending) => {
-                    let outcome = ready!(Pin::new(pending).poll(context));
-                    self.state = State::Step;
-                    match self.poll.take_outcome(outcome) {
-                        Ok(None) => {}
-                        Ok(Some(batch)) => {
-                            if let Some(batch) = thread_local::with(|requests| requests.resolve_batch(batch))
-                            {
-                                return Poll::Ready(Progress::Jobs(batch));
-                            }
-                        }
-                        Err(error) => return Poll::Ready(Progress::Finished(Some(error))),
-                    }
-                }
-                State::Parked(_) => return Poll::Ready(Progress::Parked),
-            }
-        }
+impl CollectedJobs {
+    /// Adds the jobs of a batch.
+    pub fn add(&mut self, batch: &JobBatch) {
+        self.0.extend(&batch.keys);
     }
 
-    /// Resumes a parked poll if it was woken. Otherwise registers the task's waker and returns `false`.
-    fn resume(&mut self, context: &Context<'_>) -> bool {
-        let State::Parked(id) = self.state else { return true };
-        let is_woken = thread_local::with(|requests| requests.poll_parked(id, context)).is_ready();
-        if is_woken {
-            thread_local::with_time(|requests, now_ms| self.poll.woken(requests, id, now_ms));
-            self.state = State::Step;
-        }
-        is_woken
+    /// Passes the jobs to the client.
+    pub fn deliver(mut self) {
+        self.0.clear();
     }
 }
 
-impl Drop for TopicPoll {
+impl Drop for CollectedJobs {
     fn drop(&mut self) {
-        let parked = if let State::Parked(id) = self.state { Some(id) } else { None };
-        thread_local::try_with(|requests| self.poll.close(requests, parked));
+        thread_local::try_with(|requests| requests.yield_jobs(&self.0));
     }
 }

@@ -18,8 +18,8 @@
 //!   request or stream ID identify that thread. A rejection carries the command's `intent` and `value_type`.
 //! - A `Refusal` means that nothing was appended to the log. After `RESOURCE_EXHAUSTED` or `UNAVAILABLE`, a command
 //!   that any partition can handle is retried on the next partition.
-//! - When a job becomes activatable and is not pushed to a stream, the shard sends `JobsAvailable` to every thread,
-//!   after the responses to earlier commands.
+//! - When a job becomes activatable and is not pushed to a stream, the shard sends `JobsAvailable` to one thread. If
+//!   the log entry also has a response, the notification precedes it on the same ring.
 //! - A shard pushes no more jobs to a stream than its credit allows, and it removes the stream on `StreamClose`. A
 //!   negative credit revokes all credit until the stream is reopened. The gateway returns undelivered jobs as
 //!   `JOB YIELD` commands without a request ID.
@@ -64,13 +64,13 @@ pub use context::{
 pub use error::{ApiError, ErrorCode, JOB_HEADER, REASON_HEADER, Reason};
 pub use event::{Event, JobBatch, activated_job_keys};
 pub use identity_store::IdentityStore;
-pub use job_poll::JobPoll;
+pub use job_poll::{CollectedJobs, JobPoll};
 pub use job_stream::JobStream;
 pub use metrics::GatewayMetrics;
 pub use open_streams::{OpenStreams, StreamInfo};
 pub use pump::{ShardLink, start};
 pub use query::{QueryResponse, query, query_key, query_page};
 pub use requests::{
-    ChunkJobs, JobEncoder, PROBE_MS_DEFAULT, PendingRequests, PlacementSettings, PushedJob, RequestsConfig,
-    thread_local,
+    ChunkJobs, JobAvailability, JobEncoder, PROBE_MS_DEFAULT, PendingRequests, PlacementSettings, PushedJob,
+    RequestsConfig, thread_local,
 };

@@ -108,6 +108,10 @@ fn take_frames(rings: &mut [Consumer], gone: &mut [bool]) -> bool {
     for (shard, ring) in rings.iter_mut().enumerate() {
         // Check before reading: a closed ring may still hold frames.
         let closed = !gone[shard] && ring.is_closed();
+        if !closed && ring.is_empty() {
+            ring.release();
+            continue;
+        }
         let taken = thread_local::with_time(|requests, now_ms| {
             let mut taken = 0;
             while taken < TURN_FRAME_COUNT_MAX

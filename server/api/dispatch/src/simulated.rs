@@ -17,9 +17,7 @@ use tokio::sync::Notify;
 
 use crate::commands::{ActivateJobs, Command};
 pub use crate::requests::Reply;
-use crate::requests::{
-    Attempt, Failure, JobFilter, LongPoll, PROBE_MS_DEFAULT, PendingRequests, RequestsConfig, Step,
-};
+use crate::requests::{Attempt, Failure, LongPoll, PendingRequests, Progress, RequestsConfig};
 use crate::{ApiError, GatewayMetrics, PlacementSettings, RequestContext, ShardLink};
 
 const NS_PER_MS: u64 = 1_000_000;
@@ -91,14 +89,8 @@ pub enum CallResult {
 
 enum Call {
     Command { request: ClientCall, context: RequestContext, attempt: Attempt, id: i64 },
-    Poll { poll: LongPoll, state: PollState },
+    Poll(LongPoll),
     Stream(i64),
-}
-
-enum PollState {
-    Step,
-    Waiting(i64),
-    Parked(i64),
 }
 
 /// The gateway thread.
@@ -123,7 +115,9 @@ impl SimulatedGateway {
             open_request_count_max: tidemill_core::limits::OPEN_REQUEST_COUNT_MAX,
             request_timeout_ms: config.request_timeout_ms,
             long_poll_ms: config.long_poll_ms,
-            probe_ms: PROBE_MS_DEFAULT,
+            // Periodic probes would hide lost notifications.
+            probe_ms: u64::MAX,
+            availability: Arc::default(),
             address: "simulated:26500".to_owned(),
             secrets: Default::default(),
         };
@@ -170,8 +164,7 @@ impl SimulatedGateway {
         let call = match request {
             ClientCall::Activate(request) => {
                 let topic = self.requests.choose_own(&context, request.tenants(), 0)?;
-                let poll = LongPoll::new(request, JobFilter::default(), topic, &mut self.requests, now_ms);
-                Call::Poll { poll, state: PollState::Step }
+                Call::Poll(LongPoll::new(request, None, topic, &mut self.requests, now_ms)?)
             }
             ClientCall::Stream(request) => {
                 Call::Stream(self.requests.open_stream(&request, &context, |_, job, out| job.put(out))?)
@@ -197,13 +190,7 @@ impl SimulatedGateway {
         let Some(call) = self.calls.remove(&call) else { return };
         match call {
             Call::Command { id, .. } => self.requests.abandon(id),
-            Call::Poll { mut poll, state } => {
-                let parked = if let PollState::Parked(id) = state { Some(id) } else { None };
-                if let PollState::Waiting(id) = state {
-                    self.requests.abandon(id);
-                }
-                poll.close(&mut self.requests, parked);
-            }
+            Call::Poll(mut poll) => poll.close(&mut self.requests),
             Call::Stream(id) => self.requests.close_stream(id),
         }
         self.is_dirty = true;
@@ -251,6 +238,7 @@ impl SimulatedGateway {
         for id in over {
             self.calls.remove(&id);
         }
+        self.is_dirty = self.calls.values().any(|call| matches!(call, Call::Poll(poll) if poll.is_woken()));
         self.identity.take_results(results);
         self.requests.flush();
     }
@@ -284,15 +272,19 @@ fn advance(
                 }
             }
         },
-        Call::Poll { poll, state } => {
-            let end = advance_poll(requests, call_id, poll, state, now_ms, results);
-            if let Some(end) = end {
-                poll.close(requests, None);
-                results.push((call_id, end));
-                return true;
+        Call::Poll(poll) => loop {
+            match poll.poll(requests, &mut context, now_ms) {
+                Poll::Pending | Poll::Ready(Progress::Waiting) => return false,
+                Poll::Ready(Progress::Jobs(batch)) => {
+                    results.push((call_id, CallResult::Jobs(batch.jobs().map(received).collect())))
+                }
+                Poll::Ready(Progress::Finished(error)) => {
+                    poll.close(requests);
+                    results.push((call_id, error.map_or(CallResult::End, CallResult::Failed)));
+                    return true;
+                }
             }
-            false
-        }
+        },
         Call::Stream(id) => loop {
             match requests.poll_stream(*id, &context, now_ms) {
                 Poll::Pending => return false,
@@ -307,46 +299,6 @@ fn advance(
                 }
             }
         },
-    }
-}
-
-/// The synchronous equivalent of `JobPoll`.
-fn advance_poll(
-    requests: &mut PendingRequests,
-    call_id: CallId,
-    poll: &mut LongPoll,
-    state: &mut PollState,
-    now_ms: u64,
-    results: &mut Vec<(CallId, CallResult)>,
-) -> Option<CallResult> {
-    let mut context = Context::from_waker(Waker::noop());
-    loop {
-        match *state {
-            PollState::Step => match poll.step(requests, now_ms) {
-                Step::AwaitResponse(id) => *state = PollState::Waiting(id),
-                Step::Park(id) => *state = PollState::Parked(id),
-                Step::End => return Some(CallResult::End),
-                Step::Fail(error) => return Some(CallResult::Failed(error)),
-            },
-            PollState::Waiting(id) => {
-                let Poll::Ready(outcome) = requests.poll_outcome(id, &mut context) else { return None };
-                *state = PollState::Step;
-                match poll.take_outcome(outcome) {
-                    Ok(None) => {}
-                    Ok(Some(batch)) => {
-                        results.push((call_id, CallResult::Jobs(batch.jobs().map(received).collect())))
-                    }
-                    Err(error) => return Some(CallResult::Failed(error)),
-                }
-            }
-            PollState::Parked(id) => {
-                if requests.poll_parked(id, &context).is_pending() {
-                    return None;
-                }
-                poll.woken(requests, id, now_ms);
-                *state = PollState::Step;
-            }
-        }
     }
 }
 

@@ -15,25 +15,25 @@ use tidemill_core::limits::{
     CLIENT_CONNECTION_COUNT_MAX, GATEWAY_COUNT_MAX, HTTP_CONNECTION_COUNT_MAX, OPEN_REQUEST_COUNT_MAX,
     PARKED_POLL_MS_DEFAULT,
 };
-use tidemill_core::metrics::{Gauge, Registry};
+use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
 use tidemill_core::wake::Sleeper;
 use tidemill_dispatch::auth::Guard;
 use tidemill_dispatch::auth::TrustedProxies;
 use tidemill_dispatch::{
-    GatewayMetrics, OpenStreams, PROBE_MS_DEFAULT, PlacementSettings, RequestsConfig, ShardLink,
+    GatewayMetrics, JobAvailability, OpenStreams, PROBE_MS_DEFAULT, PlacementSettings, RequestsConfig,
+    ShardLink,
 };
 use tidemill_feel::Zone;
 use tidemill_identity::{EndpointTls, Identity};
 use tidemill_record::masks::Masks;
-use tidemill_rest::{Backends, RestConfig, Routes, routers};
+use tidemill_rest::{Backends, RestConfig, Routers, Routes, helper_thread_count, routers};
 use tokio::sync::watch;
 
-use crate::connection::ConnectionLimit;
-use crate::http_connection::HttpService;
-use crate::listen::{HandedSockets, ipv6_loopback, listener, listeners};
+use crate::endpoint::{ConnectionLimit, Endpoint, ThreadConnections};
+use crate::listen::{HandedSockets, ipv6_loopback, listener};
 use crate::local::{LocalClient, LocalService};
-use crate::thread::{HttpListener, ThreadPlan, run};
+use crate::thread::{Listener, ThreadPlan, run};
 
 /// The default request timeout, which matches Zeebe's.
 const REQUEST_TIMEOUT_MS_DEFAULT: u64 = 15_000;
@@ -61,7 +61,7 @@ pub enum RestAddress {
 pub struct GatewayConfig {
     /// The gRPC address; port 0 picks a free port.
     pub address: SocketAddr,
-    /// The HTTP address, served by the first thread; `None` disables it.
+    /// The HTTP address; `None` disables it.
     pub http_address: Option<SocketAddr>,
     /// The second HTTP address.
     pub rest_address: RestAddress,
@@ -107,6 +107,8 @@ pub struct GatewayConfig {
     pub zone: Zone,
     /// The broker's memory budget.
     pub memory_bytes: u64,
+    /// The number of searches that the host can run at once.
+    pub search_threads: usize,
     /// Authentication and TLS.
     pub security: Security,
     /// Host names of the console in addition to the machine's; `*` for all.
@@ -145,6 +147,7 @@ impl GatewayConfig {
             secrets: Default::default(),
             zone: Zone::UTC,
             memory_bytes: u64::MAX,
+            search_threads: 1,
             security: Security::default(),
             console_hosts: Vec::new(),
             trusted_proxies: TrustedProxies::default(),
@@ -205,37 +208,42 @@ impl Gateway {
         registry: &Registry,
     ) -> io::Result<GatewayHandle> {
         assert!((1..=GATEWAY_COUNT_MAX).contains(&threads.len()), "{} gateway threads", threads.len());
-        let sockets = listeners(config.address, threads.len(), &config.handed_sockets)?;
-        let address = sockets[0].local_addr()?;
-        let mut second_loopback = config.has_both_loopbacks.then(|| ipv6_loopback(address)).flatten();
-        let open_streams = Arc::new(OpenStreams::default());
-        let all_clients = Arc::new(AtomicUsize::new(0));
-        let (mut http, http_addresses, router) = match http {
-            Some(parts) => {
-                http_listeners(&config, parts, &topology, &open_streams, (registry, &all_clients))?
-            }
-            None => Default::default(),
+        let (count, open_streams, availability) =
+            (threads.len(), Arc::new(OpenStreams::default()), Arc::default());
+        let metrics = Vec::from_iter((0..count).map(|index| GatewayMetrics::register(registry, index)));
+        let mut listeners = Listeners {
+            config: &config,
+            thread_count: count,
+            all_clients: Arc::default(),
+            opened: Vec::new(),
         };
-        let (mut local_service, local) = router.map(LocalService::new).unzip();
+        let address = listeners.open_grpc(&metrics)?;
+        if threads[0].links.is_empty() {
+            // A standby has no shards. It closes the gRPC port, so that clients and load balancers try another address.
+            listeners.opened.clear();
+        }
+        let routers = http.map(|parts| {
+            routers(rest_config(&config, &topology, &open_streams), parts.backends, parts.routes, registry)
+        });
+        let http =
+            routers.as_ref().map(|routers| listeners.open_http(routers)).transpose()?.unwrap_or_default();
+        let (mut local_services, local) =
+            routers.map(|routers| LocalService::for_threads(&routers.all, count)).unzip();
+        let (inboxes, receivers): (Vec<_>, Vec<_>) =
+            (0..count).map(|_| tokio::sync::mpsc::unbounded_channel()).unzip();
         let (shutdown, receiver) = watch::channel(false);
         let (started, starts) = mpsc::channel();
-        let mut handle =
-            GatewayHandle { address, http: http_addresses, local, shutdown, threads: Vec::new() };
-        for (index, (thread, listener)) in threads.into_iter().zip(sockets).enumerate() {
-            let metrics = GatewayMetrics::register(registry, index);
-            let limit = ConnectionLimit {
-                own: metrics.connections.clone(),
-                own_max: config.connection_count_max,
-                all: all_clients.clone(),
-                all_max: config.client_count_max,
-            };
+        let mut handle = GatewayHandle { address, http, local, shutdown, threads: Vec::new() };
+        for (index, ((thread, metrics), inbox)) in threads.into_iter().zip(metrics).zip(receivers).enumerate()
+        {
             let plan = ThreadPlan {
-                config: requests_config(&config, index),
-                limit,
+                config: requests_config(&config, index, &availability),
+                helper_count: helper_thread_count(config.search_threads),
                 drain: Duration::from_millis(config.drain_ms),
-                listeners: std::iter::once(listener).chain(second_loopback.take()).collect(),
-                http: std::mem::take(&mut http),
-                local: local_service.take(),
+                listeners: std::mem::take(&mut listeners.opened),
+                inboxes: inboxes.clone(),
+                inbox,
+                local: local_services.as_mut().and_then(Vec::pop),
                 thread,
                 topology: topology.clone(),
                 open_streams: open_streams.clone(),
@@ -246,14 +254,13 @@ impl Gateway {
                     .clone()
                     .map(|identity| Guard::new(identity, config.trusted_proxies.clone())),
                 identity: config.security.identity.clone().filter(|_| index == 0),
-                tls: config.security.tls.clone(),
                 clock: config.clock.clone(),
                 shutdown: receiver.clone(),
                 started: started.clone(),
             };
             handle.threads.push(background::spawn(&format!("gateway-{index}"), move || run(plan))?);
         }
-        drop(started);
+        drop((started, inboxes));
         if starts.iter().take(handle.threads.len()).count() < handle.threads.len() {
             // The thread that failed returns the error.
             handle.shutdown()?;
@@ -271,15 +278,12 @@ struct HttpAddresses {
     metrics: Option<SocketAddr>,
 }
 
-/// The HTTP sockets, each with its service, and the router for local clients.
-fn http_listeners(
+fn rest_config(
     config: &GatewayConfig,
-    parts: HttpParts,
     topology: &Arc<dyn TopologySource>,
     open_streams: &Arc<OpenStreams>,
-    (registry, all_clients): (&Registry, &Arc<AtomicUsize>),
-) -> io::Result<(Vec<HttpListener>, HttpAddresses, Option<Router>)> {
-    let rest_config = RestConfig {
+) -> RestConfig {
+    RestConfig {
         topology: topology.clone(),
         open_streams: open_streams.clone(),
         identity: config.security.identity.clone(),
@@ -294,51 +298,74 @@ fn http_listeners(
         zone: config.zone,
         clock: config.clock.clone(),
         memory_bytes: config.memory_bytes,
+        search_threads: config.search_threads,
         rpcs: tidemill_grpc::operations(),
-    };
-    let routers = routers(rest_config, parts.backends, parts.routes, registry);
-    let mut opened = Vec::new();
-    let own_max = config.http_connection_count_max;
-    let of_clients = || ConnectionLimit {
-        own: Gauge::default(),
-        own_max,
-        all: all_clients.clone(),
-        all_max: config.client_count_max / 7 * 6,
-    };
-    // A separate limit, so that probes work while clients use all of theirs.
-    let of_scrapers = ConnectionLimit {
-        own_max: own_max.min(SCRAPER_COUNT_MAX),
-        all_max: usize::MAX,
-        ..ConnectionLimit::default()
-    };
-    let mut open = |socket: Option<TcpListener>,
-                    router: &Router,
-                    tls: &Option<Arc<EndpointTls>>,
-                    limit: ConnectionLimit| {
-        let Some(socket) = socket else { return Ok(None) };
-        let address = socket.local_addr()?;
-        let second_loopback = config.has_both_loopbacks.then(|| ipv6_loopback(address)).flatten();
-        for socket in std::iter::once(socket).chain(second_loopback) {
-            opened.push((
-                socket,
-                HttpService { router: router.clone(), limit: limit.clone(), tls: tls.clone() },
-            ));
-        }
-        Ok::<_, io::Error>(Some(address))
-    };
-    let handed = &config.handed_sockets;
-    let listener = |address| listener(address, handed);
-    let http = open(
-        config.http_address.map(listener).transpose()?,
-        &routers.all,
-        &config.security.tls,
-        of_clients(),
-    )?;
-    let metrics = config.metrics_address.map(listener).transpose()?;
-    let metrics = open(metrics, &routers.scrapers, &None, of_scrapers)?;
-    let rest =
-        open(rest_listener(config.rest_address, handed)?, &routers.all, &config.security.tls, of_clients())?;
-    Ok((opened, HttpAddresses { http, rest, metrics }, Some(routers.all)))
+    }
+}
+
+/// Opens the sockets of a gateway.
+struct Listeners<'a> {
+    config: &'a GatewayConfig,
+    thread_count: usize,
+    all_clients: Arc<AtomicUsize>,
+    opened: Vec<Listener>,
+}
+
+impl Listeners<'_> {
+    fn add(&mut self, socket: TcpListener, endpoint: Endpoint) -> io::Result<SocketAddr> {
+        let (address, endpoint) = (socket.local_addr()?, Arc::new(endpoint));
+        let second_loopback = self.config.has_both_loopbacks.then(|| ipv6_loopback(address)).flatten();
+        self.opened
+            .extend(std::iter::once(socket).chain(second_loopback).map(|socket| (socket, endpoint.clone())));
+        Ok(address)
+    }
+
+    fn open_grpc(&mut self, metrics: &[GatewayMetrics]) -> io::Result<SocketAddr> {
+        let (config, all) = (self.config, self.all_clients.clone());
+        let limit = ConnectionLimit {
+            own_max: config.connection_count_max * self.thread_count,
+            all,
+            all_max: config.client_count_max,
+        };
+        let threads = metrics
+            .iter()
+            .map(|it| ThreadConnections { count: it.connections.clone(), idle: Arc::default() })
+            .collect();
+        self.add(
+            listener(config.address, &config.handed_sockets)?,
+            Endpoint { router: None, tls: config.security.tls.clone(), limit, threads },
+        )
+    }
+
+    fn open_http(&mut self, routers: &Routers) -> io::Result<HttpAddresses> {
+        let (config, own_max) = (self.config, self.config.http_connection_count_max);
+        let of_clients = ConnectionLimit {
+            own_max,
+            all: self.all_clients.clone(),
+            all_max: config.client_count_max / 7 * 6,
+        };
+        // A separate limit, so that probes work while clients use all of theirs.
+        let of_scrapers = ConnectionLimit {
+            own_max: own_max.min(SCRAPER_COUNT_MAX),
+            all: Arc::default(),
+            all_max: usize::MAX,
+        };
+        let mut open = |socket: Option<TcpListener>, router: &Router, tls, limit| {
+            let threads = (0..self.thread_count).map(|_| ThreadConnections::default()).collect();
+            socket
+                .map(|socket| {
+                    self.add(socket, Endpoint { router: Some(router.clone()), tls, limit, threads })
+                })
+                .transpose()
+        };
+        let (tls, handed) = (&config.security.tls, &config.handed_sockets);
+        let bind = |address: Option<SocketAddr>| address.map(|address| listener(address, handed)).transpose();
+        Ok(HttpAddresses {
+            http: open(bind(config.http_address)?, &routers.all, tls.clone(), of_clients.clone())?,
+            metrics: open(bind(config.metrics_address)?, &routers.scrapers, None, of_scrapers)?,
+            rest: open(rest_listener(config.rest_address, handed)?, &routers.all, tls.clone(), of_clients)?,
+        })
+    }
 }
 
 fn rest_listener(address: RestAddress, handed: &HandedSockets) -> io::Result<Option<TcpListener>> {
@@ -356,8 +383,13 @@ fn rest_listener(address: RestAddress, handed: &HandedSockets) -> io::Result<Opt
     }
 }
 
-fn requests_config(config: &GatewayConfig, thread: usize) -> RequestsConfig {
+fn requests_config(
+    config: &GatewayConfig,
+    thread: usize,
+    availability: &Arc<JobAvailability>,
+) -> RequestsConfig {
     RequestsConfig {
+        availability: availability.clone(),
         thread,
         topics: config.topics.clone(),
         placement: config.placement.clone(),

@@ -3,7 +3,6 @@
 use std::convert::Infallible;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
@@ -14,12 +13,12 @@ use hyper::server::conn::http1;
 use hyper::service::Service;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tidemill_dispatch::auth::Client;
-use tidemill_identity::EndpointTls;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpListener;
+use tokio::net::TcpStream;
 
-use crate::connection::{ConnectionLimit, Shutdown, accept, handshake, shutdown_requested};
-use crate::idle::{Activity, IdleConnections};
+use crate::connection::{Shutdown, handshake, shutdown_requested};
+use crate::endpoint::Permit;
+use crate::idle::Activity;
 
 /// How long a connection may be idle, including the time for the headers of the next request. A proxy that sends a
 /// request on a connection that is just being closed reports 502, so this exceeds the idle timeouts of common proxies:
@@ -32,39 +31,23 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a client may leave a response unread before its connection is closed.
 const UNREAD_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// The HTTP service of one address.
-pub(crate) struct HttpService {
-    pub(crate) router: Router,
-    pub(crate) limit: ConnectionLimit,
-    pub(crate) tls: Option<Arc<EndpointTls>>,
-}
-
-/// Serves until the gateway has shut down and all connections are closed.
+/// Serves one connection.
 pub(crate) async fn serve_http(
-    listener: TcpListener,
-    HttpService { router, limit, tls }: HttpService,
+    stream: TcpStream,
+    mut client: Client,
+    router: Router,
+    permit: Permit,
     shutdown: Shutdown,
 ) {
-    let idle = Rc::new(IdleConnections::default());
-    accept(listener, limit.clone(), shutdown.clone(), |stream, mut client| {
-        let (router, shutdown, acceptor) =
-            (router.clone(), shutdown.clone(), tls.as_ref().map(|tls| tls.http()));
-        if limit.is_nearly_reached() {
-            idle.close_longest();
-        }
-        let activity = Rc::new(Activity::new(idle.clone()));
-        tidemill_core::platform::limit_unread_time(&stream, UNREAD_TIME_MAX);
-        async move {
-            let service = |client| ClientService { router, client, activity: activity.clone() };
-            let Some(acceptor) = acceptor else {
-                return serve_connection(stream, service(client), &activity, shutdown).await;
-            };
-            if let Some(stream) = handshake(acceptor, stream, &mut client).await {
-                serve_connection(stream, service(client), &activity, shutdown).await;
-            }
-        }
-    })
-    .await;
+    let activity = Rc::new(Activity::new(permit.connections().idle.clone()));
+    tidemill_core::platform::limit_unread_time(&stream, UNREAD_TIME_MAX);
+    let service = |client| ClientService { router, client, activity: activity.clone() };
+    let Some(tls) = &permit.endpoint.tls else {
+        return serve_connection(stream, service(client), &activity, shutdown).await;
+    };
+    if let Some(stream) = handshake(tls.http(), stream, &mut client).await {
+        serve_connection(stream, service(client), &activity, shutdown).await;
+    }
 }
 
 /// The service for one connection.
@@ -120,18 +103,20 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
+    use crate::idle::IdleConnections;
 
     /// Simulated seconds until the server closes a connection on which the client has sent `bytes`.
     async fn seconds_until_closed(bytes: &[u8], is_evicted: bool) -> u64 {
         let (mut client, server) = duplex(1024);
         client.write_all(bytes).await.unwrap();
-        let (idle, (_running, shutdown)) = (Rc::new(IdleConnections::default()), watch::channel(false));
+        let (idle, (_running, shutdown)) =
+            (std::sync::Arc::new(IdleConnections::default()), watch::channel(false));
         let (activity, start) = (Activity::new(idle.clone()), Instant::now());
         let service = service_fn(|_| std::future::ready(Ok(Response::default())));
         let evict = async {
             tokio::time::sleep(Duration::from_secs(1)).await;
             if is_evicted {
-                idle.close_longest();
+                IdleConnections::close_longest([&*idle].into_iter());
             }
         };
         tokio::join!(serve_connection(server, service, &activity, shutdown), evict);

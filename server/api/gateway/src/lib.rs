@@ -12,6 +12,7 @@
 //! rings to every shard. The first thread also serves HTTP.
 
 mod connection;
+mod endpoint;
 mod gateway;
 mod http_connection;
 mod idle;

@@ -1,4 +1,4 @@
-//! Listening sockets: one per gateway thread on the same address, so that the kernel spreads connections.
+//! Listening sockets.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use socket2::{Domain, Protocol, Socket, Type};
 
 /// Connections that wait to be accepted on one socket.
-const BACKLOG: i32 = 1024;
+const BACKLOG: i32 = 4096;
 
 /// Listening sockets that are opened before the gateway starts: by the broker for port 0, or by a service manager. A
 /// service manager keeps them open while no broker runs, so that clients wait instead of being refused.
@@ -60,35 +60,7 @@ fn is_same(one: SocketAddr, other: SocketAddr) -> bool {
     one == other || (are_all && one.port() == other.port())
 }
 
-/// Binds one socket per thread to `address`. With port 0, all share the first one's port.
-///
-/// # Errors
-/// The address cannot be bound, or another process shares its port, which `SO_REUSEPORT` would otherwise hide.
-pub(crate) fn listeners(
-    address: SocketAddr,
-    count: usize,
-    handed: &HandedSockets,
-) -> io::Result<Vec<TcpListener>> {
-    assert!(count > 0, "a gateway without threads");
-    if let Some(socket) = handed.get(address) {
-        return (0..count).map(|_| socket.try_clone()).collect();
-    }
-    if address.port() != 0 {
-        bound(address, false)?;
-    }
-    let first = bound(address, true)?;
-    let address = first.local_addr()?;
-    let mut listeners = vec![first];
-    for _ in 1..count {
-        listeners.push(bound(address, true)?);
-    }
-    for listener in &listeners {
-        socket2::SockRef::from(listener).listen(BACKLOG)?;
-    }
-    Ok(listeners)
-}
-
-/// A socket that does not share its port.
+/// An inherited or a new socket.
 ///
 /// # Errors
 /// The address cannot be bound.
@@ -96,9 +68,12 @@ pub(crate) fn listener(address: SocketAddr, handed: &HandedSockets) -> io::Resul
     if let Some(socket) = handed.get(address) {
         return socket.try_clone();
     }
-    let listener = bound(address, false)?;
-    socket2::SockRef::from(&listener).listen(BACKLOG)?;
-    Ok(listener)
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
+    socket.set_reuse_address(true)?;
+    socket.set_nonblocking(true)?;
+    socket.bind(&address.into())?;
+    socket.listen(BACKLOG)?;
+    Ok(socket.into())
 }
 
 /// A socket for `[::1]` with the port of one for `127.0.0.1`, because `localhost` can resolve to either.
@@ -117,30 +92,9 @@ pub(crate) fn ipv6_loopback(address: SocketAddr) -> Option<TcpListener> {
     socket.ok()
 }
 
-fn bound(address: SocketAddr, shared: bool) -> io::Result<TcpListener> {
-    let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-    socket.set_reuse_address(true)?;
-    if shared {
-        socket.set_reuse_port(true)?;
-    }
-    socket.set_nonblocking(true)?;
-    socket.bind(&address.into())?;
-    Ok(socket.into())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn threads_share_a_port_and_processes_do_not() {
-        let nothing = HandedSockets::default();
-        let listeners = listeners("127.0.0.1:0".parse().unwrap(), 3, &nothing).unwrap();
-        let address = listeners[0].local_addr().unwrap();
-        assert!(listeners.iter().all(|listener| listener.local_addr().unwrap() == address));
-        let error = super::listeners(address, 1, &nothing).unwrap_err();
-        assert_eq!(error.kind(), io::ErrorKind::AddrInUse);
-    }
 
     #[test]
     fn an_inherited_socket_is_used_for_its_address() {
@@ -150,8 +104,6 @@ mod tests {
         let other = "127.0.0.1:1".parse().unwrap();
         assert!(handed.has(address) && !handed.has(other));
         assert_eq!((handed.unwanted(&[other, address]), handed.unwanted(&[other])), (None, Some(address)));
-        let listeners = listeners(address, 2, &handed).unwrap();
-        assert!(listeners.iter().all(|listener| listener.local_addr().unwrap() == address));
         assert_eq!(listener(address, &handed).unwrap().local_addr().unwrap(), address);
     }
 }

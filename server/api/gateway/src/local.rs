@@ -3,6 +3,7 @@
 use std::io;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -19,9 +20,12 @@ const QUEUE_LENGTH: usize = 1024;
 
 type Call = (Request<Bytes>, oneshot::Sender<io::Result<Response<Bytes>>>);
 
-/// Sends requests to the first gateway thread. They pass the same permission checks and audit as those of other clients.
+/// Sends requests to the gateway threads in turn. They pass the same permission checks and audit as those of other clients.
 #[derive(Clone, Debug)]
-pub struct LocalClient(mpsc::Sender<Call>);
+pub struct LocalClient {
+    threads: Arc<[mpsc::Sender<Call>]>,
+    turn: Arc<AtomicUsize>,
+}
 
 impl LocalClient {
     /// Sends a request on behalf of `caller`, who needs no credentials. Dropping the future cancels the request.
@@ -37,7 +41,8 @@ impl LocalClient {
         request.extensions_mut().insert(BuiltinCaller(caller.clone()));
         request.extensions_mut().insert(Client { address: Ipv4Addr::LOCALHOST.into(), certificate: None });
         let (reply, response) = oneshot::channel();
-        self.0.send((request, reply)).await.map_err(|_| stopped())?;
+        let thread = &self.threads[self.turn.fetch_add(1, Ordering::Relaxed) % self.threads.len()];
+        thread.send((request, reply)).await.map_err(|_| stopped())?;
         response.await.map_err(|_| stopped())?
     }
 }
@@ -49,9 +54,12 @@ pub(crate) struct LocalService {
 }
 
 impl LocalService {
-    pub(crate) fn new(router: Router) -> (Self, LocalClient) {
-        let (sender, calls) = mpsc::channel(QUEUE_LENGTH);
-        (Self { router, calls }, LocalClient(sender))
+    /// Creates a service for each thread.
+    pub(crate) fn for_threads(router: &Router, count: usize) -> (Vec<Self>, LocalClient) {
+        let channels = (0..count).map(|_| mpsc::channel(QUEUE_LENGTH));
+        let (senders, services): (Vec<_>, _) =
+            channels.map(|(sender, calls)| (sender, Self { router: router.clone(), calls })).unzip();
+        (services, LocalClient { threads: senders.into(), turn: Arc::default() })
     }
 
     /// Serves until the gateway has shut down and all requests have ended.

@@ -9,13 +9,13 @@ use tidemill_core::time::Clock;
 use tidemill_dispatch::auth::Guard;
 use tidemill_dispatch::{GatewayMetrics, OpenStreams, PendingRequests, RequestsConfig, thread_local};
 use tidemill_grpc::Services;
-use tidemill_identity::{EndpointTls, Identity};
-use tidemill_rest::HELPER_THREAD_COUNT;
+use tidemill_identity::Identity;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 use tokio::task::{JoinSet, LocalSet};
 
 use crate::GatewayThread;
-use crate::connection::{ConnectionLimit, Shutdown, accept, handshake, shutdown_requested};
-use crate::http_connection::{HttpService, serve_http};
+use crate::connection::{Shutdown, serve_connections, shutdown_requested};
+use crate::endpoint::{Accepted, Endpoint};
 use crate::local::LocalService;
 
 /// How often a shutdown checks for open requests.
@@ -23,19 +23,20 @@ const DRAIN_STEP: Duration = Duration::from_millis(20);
 /// The time for clients to learn of a shutdown, and again to receive the last responses.
 const GRACE: Duration = Duration::from_millis(200);
 
-/// An HTTP socket and its service.
-pub(crate) type HttpListener = (TcpListener, HttpService);
+/// A socket and its service.
+pub(crate) type Listener = (TcpListener, Arc<Endpoint>);
 
 /// The arguments of a thread.
 pub(crate) struct ThreadPlan {
     pub(crate) config: RequestsConfig,
-    /// For gRPC connections.
-    pub(crate) limit: ConnectionLimit,
+    /// The limit for the blocking threads of its runtime.
+    pub(crate) helper_count: usize,
     /// How long open requests may take after a shutdown has started.
     pub(crate) drain: Duration,
-    /// For gRPC.
-    pub(crate) listeners: Vec<TcpListener>,
-    pub(crate) http: Vec<HttpListener>,
+    /// The sockets on which it accepts connections for all threads.
+    pub(crate) listeners: Vec<Listener>,
+    pub(crate) inboxes: Vec<UnboundedSender<Accepted>>,
+    pub(crate) inbox: UnboundedReceiver<Accepted>,
     pub(crate) local: Option<LocalService>,
     pub(crate) thread: GatewayThread,
     pub(crate) topology: Arc<dyn TopologySource>,
@@ -44,7 +45,6 @@ pub(crate) struct ThreadPlan {
     pub(crate) guard: Option<Guard>,
     /// Set for the thread that replicates users and roles.
     pub(crate) identity: Option<Arc<Identity>>,
-    pub(crate) tls: Option<Arc<EndpointTls>>,
     pub(crate) clock: Clock,
     pub(crate) shutdown: Shutdown,
     /// Receives a message when the thread accepts clients. It is dropped without one if the thread fails to start.
@@ -58,7 +58,7 @@ pub(crate) struct ThreadPlan {
 pub(crate) fn run(plan: ThreadPlan) -> std::io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
-        .max_blocking_threads(HELPER_THREAD_COUNT)
+        .max_blocking_threads(plan.helper_count)
         .build()?;
     let served = LocalSet::new().block_on(&runtime, serve_all(plan));
     // A blocked helper thread must not delay the shutdown.
@@ -67,8 +67,6 @@ pub(crate) fn run(plan: ThreadPlan) -> std::io::Result<()> {
 }
 
 async fn serve_all(plan: ThreadPlan) -> std::io::Result<()> {
-    // A standby has no shards. It closes the gRPC port, so that clients and load balancers try another address.
-    let grpc = Some(plan.listeners).filter(|_| !plan.thread.links.is_empty()).unwrap_or_default();
     let pump = tidemill_dispatch::start(
         plan.config,
         plan.thread.links,
@@ -77,29 +75,24 @@ async fn serve_all(plan: ThreadPlan) -> std::io::Result<()> {
         plan.clock,
     );
     let services = Services::new(plan.topology, plan.open_streams, plan.guard);
-    let grpc = grpc.into_iter().map(tokio::net::TcpListener::from_std).collect::<Result<Vec<_>, _>>()?;
-    let mut http = Vec::new();
-    for (listener, served) in plan.http {
-        http.push((tokio::net::TcpListener::from_std(listener)?, served));
+    let mut listeners = JoinSet::new();
+    for (listener, endpoint) in plan.listeners {
+        let listener = tokio::net::TcpListener::from_std(listener)?;
+        listeners.spawn_local(endpoint.accept(listener, plan.inboxes.clone(), plan.shutdown.clone()));
     }
+    // The inboxes close with the last listener.
+    drop(plan.inboxes);
     // If another thread has failed to start, the receiver is gone and a shutdown follows.
     let _ = plan.started.send(());
     let mut pump = tokio::task::spawn_local(pump);
 
-    let mut listeners = JoinSet::new();
-    for (listener, served) in http {
-        listeners.spawn_local(serve_http(listener, served, plan.shutdown.clone()));
-    }
+    listeners.spawn_local(serve_connections(plan.inbox, services, plan.shutdown.clone()));
     if let Some(identity) = plan.identity {
         let shutdown = shutdown_requested(plan.shutdown.clone());
         listeners.spawn_local(async move { identity.replicate(shutdown).await });
     }
     if let Some(local) = plan.local {
         listeners.spawn_local(local.serve(plan.shutdown.clone()));
-    }
-    for listener in grpc {
-        let (limit, tls) = (plan.limit.clone(), plan.tls.clone());
-        listeners.spawn_local(serve_grpc(listener, limit, services.clone(), tls, plan.shutdown.clone()));
     }
     let end = async {
         shutdown_requested(plan.shutdown).await;
@@ -131,26 +124,4 @@ async fn drained(time_max: Duration) -> usize {
         }
         tokio::time::sleep(DRAIN_STEP).await;
     }
-}
-
-async fn serve_grpc(
-    listener: tokio::net::TcpListener,
-    limit: ConnectionLimit,
-    services: Services,
-    tls: Option<Arc<EndpointTls>>,
-    shutdown: Shutdown,
-) {
-    accept(listener, limit, shutdown.clone(), |stream, mut client| {
-        let (services, acceptor) = (services.clone(), tls.as_ref().map(|tls| tls.grpc()));
-        let shutdown = shutdown_requested(shutdown.clone());
-        async move {
-            let Some(acceptor) = acceptor else {
-                return tidemill_grpc::serve(stream, services, client, shutdown).await;
-            };
-            if let Some(stream) = handshake(acceptor, stream, &mut client).await {
-                tidemill_grpc::serve(stream, services, client, shutdown).await;
-            }
-        }
-    })
-    .await;
 }

@@ -66,6 +66,17 @@ impl InTopic {
         Ok(Self { topic: value.map_err(unusable)?, authorization: None })
     }
 
+    /// The current metadata of a call.
+    pub fn metadata(&self) -> [Option<(&'static str, MetadataValue<Ascii>)>; 2] {
+        let current = |Authorization(header): &Authorization| {
+            header.read().unwrap_or_else(PoisonError::into_inner).clone()
+        };
+        [
+            self.topic.clone().map(|topic| (TOPIC_HEADER, topic)),
+            self.authorization.as_ref().map(|it| (AUTHORIZATION_METADATA, current(it))),
+        ]
+    }
+
     /// With this `Authorization` header.
     #[must_use]
     pub fn with_authorization(self, authorization: Authorization) -> Self {
@@ -75,12 +86,8 @@ impl InTopic {
 
 impl Interceptor for InTopic {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        if let Some(topic) = &self.topic {
-            request.metadata_mut().insert(TOPIC_HEADER, topic.clone());
-        }
-        if let Some(Authorization(header)) = &self.authorization {
-            let header = header.read().unwrap_or_else(PoisonError::into_inner).clone();
-            request.metadata_mut().insert(AUTHORIZATION_METADATA, header);
+        for (name, value) in self.metadata().into_iter().flatten() {
+            request.metadata_mut().insert(name, value);
         }
         Ok(request)
     }

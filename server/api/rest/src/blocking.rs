@@ -21,10 +21,13 @@ pub(crate) enum Work {
     Expression,
     Password,
     Documents,
+    /// A read by key from the history.
+    Lookup,
+    Metrics,
 }
 
-/// The thread limit of each [`Work`], and the error when it is exhausted.
-const LIMITS: [(usize, ErrorCode, &str); 7] = [
+/// The thread limit of each [`Work`] on a small host, and the error when it is exhausted.
+const LIMITS: [(usize, ErrorCode, &str); 9] = [
     (4, ErrorCode::Unavailable, "too many concurrent requests for records; try again later"),
     (4, ErrorCode::Unavailable, "too many concurrent administrative requests; try again later"),
     (4, ErrorCode::ResourceExhausted, "Too many concurrent searches; try again later"),
@@ -32,18 +35,32 @@ const LIMITS: [(usize, ErrorCode, &str); 7] = [
     (2, ErrorCode::ResourceExhausted, "Too many expressions are being evaluated; try again later"),
     (1, ErrorCode::ResourceExhausted, "Too many passwords are being changed; try again later"),
     (8, ErrorCode::ResourceExhausted, "Too many concurrent requests for documents; try again later"),
+    (4, ErrorCode::ResourceExhausted, "Too many concurrent lookups; try again later"),
+    (2, ErrorCode::Unavailable, "too many concurrent requests for metrics; try again later"),
 ];
 
 impl Work {
-    pub(crate) const THREAD_COUNT: usize =
-        LIMITS[0].0 + LIMITS[1].0 + LIMITS[2].0 + LIMITS[3].0 + LIMITS[4].0 + LIMITS[5].0 + LIMITS[6].0;
+    /// The kind of a request to the history.
+    pub(crate) fn of(request: &tidemill_search::Request) -> Self {
+        if request.is_by_key() { Self::Lookup } else { Self::Search }
+    }
+}
+
+/// The limit of each [`Work`] on a host that can run `search_threads` searches at once.
+pub(crate) fn thread_counts(search_threads: usize) -> [usize; LIMITS.len()] {
+    let mut counts = LIMITS.map(|(count, ..)| count);
+    for work in [Work::Search, Work::Lookup, Work::Records] {
+        // These threads also wait for the log or the history.
+        counts[work as usize] = counts[work as usize].max(2 * search_threads);
+    }
+    counts
 }
 
 pub(crate) struct Helpers([Arc<Semaphore>; LIMITS.len()]);
 
 impl Helpers {
-    pub(crate) fn new(memory_bytes: u64) -> Self {
-        let mut counts = LIMITS.map(|(count, ..)| count);
+    pub(crate) fn new(memory_bytes: u64, search_threads: usize) -> Self {
+        let mut counts = thread_counts(search_threads);
         // An evaluation may use about 80 MiB.
         if memory_bytes < 512 << 20 {
             counts[Work::Expression as usize] = 1;

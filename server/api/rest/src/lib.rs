@@ -39,4 +39,4 @@ pub use http::Method;
 pub use response::{HttpResponse, HttpResult};
 pub use router::{Routers, routers};
 pub use routes::{AdminRequest, Route, Routes};
-pub use state::{Backends, HELPER_THREAD_COUNT, HealthStatus, RestConfig, TextSource};
+pub use state::{Backends, HealthStatus, RestConfig, TextSource, helper_thread_count};

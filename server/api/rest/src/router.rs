@@ -14,7 +14,7 @@ use tidemill_identity::Requirement;
 
 use crate::blocking::Helpers;
 use crate::console::Sessions;
-use crate::middleware::{self, BodyBudget, MatchedRoute, Observer, OwnNames, RouteTable};
+use crate::middleware::{self, BodyBudget, Front, MatchedRoute, Observer, OwnNames, RouteTable};
 use crate::problem::Problem;
 use crate::state::RestState;
 use crate::v2::documents::{DownloadBudget, upload_bytes_max};
@@ -61,10 +61,11 @@ pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, regis
             scrapers = scrapers.route(&operation.path, route.handler.clone());
         }
         all = all.route(&operation.path, route.handler);
-        table
-            .entry(operation.path.clone())
-            .or_default()
-            .push(Arc::new(MatchedRoute { operation, metric_label }));
+        table.entry(operation.path.clone()).or_default().push(Arc::new(MatchedRoute {
+            operation,
+            metric_label,
+            metrics: Default::default(),
+        }));
     }
     all = match routes.unavailable {
         Some(reason) => all.fallback(move || async move { Problem::new(503, "UNAVAILABLE", reason) }),
@@ -75,12 +76,9 @@ pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, regis
     // The layer that is added last runs first.
     let upload_bytes =
         upload_bytes_max(backends.documents.as_ref().map_or(0, |documents| documents.document_bytes()));
-    all = all.layer(from_fn_with_state(
-        BodyBudget::new(config.memory_bytes, upload_bytes),
-        middleware::buffer_body,
-    ));
+    let budget = BodyBudget::new(config.memory_bytes, upload_bytes);
     let guard = identity.clone().map(|identity| Guard::new(identity, proxies.clone()));
-    all = all.layer(from_fn_with_state(guard, middleware::authorize));
+    all = all.layer(from_fn_with_state(Arc::new((guard, budget)), middleware::authorize));
     if let Some(identity) = identity {
         let sessions = Arc::new(Sessions::new(identity.clone(), config.clock.clone(), *has_tls));
         all = all.layer(from_fn_with_state(sessions, console::resume_session));
@@ -95,21 +93,19 @@ pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, regis
     } else {
         OwnNames::any(console_hosts)
     };
-    all = all.layer(from_fn_with_state(names, middleware::check_site));
-    if !proxies.is_empty() {
-        all = all.layer(from_fn_with_state(proxies.clone(), middleware::resolve_proxy));
-    }
-    let all = all.layer(from_fn_with_state(
-        (RouteTable(Arc::new(table)), Observer::new(registry)),
-        middleware::observe,
-    ));
-
+    let front = Front {
+        table: RouteTable(table),
+        observer: Observer::new(registry),
+        proxies: proxies.clone(),
+        names,
+    };
+    let all = all.layer(from_fn_with_state(Arc::new(front), middleware::observe));
     let only_metrics = async || {
         HttpResponse::error(404, "not found; this address only serves /metrics, /health and /health/ready")
     };
     let scrapers = scrapers.fallback(only_metrics).method_not_allowed_fallback(only_metrics);
     let state = Arc::new(RestState {
-        helpers: Helpers::new(config.memory_bytes),
+        helpers: Helpers::new(config.memory_bytes, config.search_threads),
         downloads: DownloadBudget::new(config.memory_bytes),
         config,
         backends,

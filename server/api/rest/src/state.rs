@@ -16,11 +16,13 @@ use tidemill_record::masks::Masks;
 use tidemill_search::Searcher;
 
 use crate::RecordSource;
-use crate::blocking::{Helpers, Work};
+use crate::blocking::{Helpers, thread_counts};
 use crate::v2::documents::DownloadBudget;
 
 /// The blocking threads that the runtime must allow. One is for changes of users and roles.
-pub const HELPER_THREAD_COUNT: usize = Work::THREAD_COUNT + PROVIDER_CALL_COUNT_MAX + 1;
+pub fn helper_thread_count(search_threads: usize) -> usize {
+    thread_counts(search_threads).iter().sum::<usize>() + PROVIDER_CALL_COUNT_MAX + 1
+}
 
 /// Appends text to a buffer.
 pub type TextSource<T> = Arc<dyn Fn(&mut String) -> T + Send + Sync>;
@@ -80,6 +82,8 @@ pub struct RestConfig {
     pub clock: Clock,
     /// The broker's memory budget.
     pub memory_bytes: u64,
+    /// The number of searches that the host can run at once.
+    pub search_threads: usize,
     /// The gRPC operations, for the permission table.
     pub rpcs: Vec<Operation>,
 }

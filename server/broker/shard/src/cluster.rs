@@ -176,6 +176,7 @@ impl BrokerShard {
         }
         cluster.metrics.look(&remote.hub, now_ns);
         remote.preconnect();
+        remote.resume_notifications();
         remote.take_lost(now_ns, &mut cluster.lost);
         self.report_congestion();
         self.refuse_lost_requests();

@@ -1,6 +1,9 @@
 //! Polls the free space of the data directory's disk, so that commands are refused before it is full.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use tidemill_core::ids::PartitionId;
 use tidemill_core::limits::DISK_FREE_BYTES_MIN;
@@ -62,6 +65,32 @@ pub fn journal_lacks_space(registry: &Registry, partition: PartitionId) -> Gauge
     )
 }
 
+/// Samples the free space for all shards, which must not wait for a filesystem.
+pub struct DiskSampler {
+    path: PathBuf,
+    free_bytes: AtomicU64,
+    /// Whether a shard has read the last sample.
+    is_requested: AtomicBool,
+}
+
+impl DiskSampler {
+    /// Takes the first sample of the filesystem of `path`.
+    pub fn new(path: &Path) -> Arc<Self> {
+        Arc::new(Self {
+            path: path.to_owned(),
+            free_bytes: free_bytes(path).into(),
+            is_requested: false.into(),
+        })
+    }
+
+    /// Takes a sample, and returns the time until the next one. It follows the rate at which the shards read them.
+    pub fn sample(&self) -> Duration {
+        self.free_bytes.store(free_bytes(&self.path), Ordering::Relaxed);
+        let is_requested = self.is_requested.swap(false, Ordering::Relaxed);
+        Duration::from_nanos(if is_requested { 3 * INTERVAL_NEAR_NS / 2 } else { INTERVAL_NS / 10 })
+    }
+}
+
 /// Watches one filesystem.
 pub struct DiskSpace {
     gauges: DiskGauges,
@@ -72,12 +101,17 @@ pub struct DiskSpace {
 }
 
 impl DiskSpace {
-    /// Watches the filesystem of `path`. It is full if less than `reserved_bytes` are free, which the journals need, or
+    /// Watches the samples of a filesystem. It is full if less than `reserved_bytes` are free, which the journals need, or
     /// less than a few large segments (at most a quarter of the disk).
-    pub fn new(path: &Path, reserved_bytes: u64) -> Self {
-        let usual = (DISK_FREE_BYTES_MIN as u64).min(disk_bytes(path) / 4);
-        let path = path.to_path_buf();
-        Self::of(usual.max(reserved_bytes), Box::new(move || free_bytes(&path)))
+    pub fn new(sampler: Arc<DiskSampler>, reserved_bytes: u64) -> Self {
+        let usual = (DISK_FREE_BYTES_MIN as u64).min(disk_bytes(&sampler.path) / 4);
+        Self::of(
+            usual.max(reserved_bytes),
+            Box::new(move || {
+                sampler.is_requested.store(true, Ordering::Relaxed);
+                sampler.free_bytes.load(Ordering::Relaxed)
+            }),
+        )
     }
 
     /// Watches any source of `free_bytes`. The disk is full below `free_bytes_min`.

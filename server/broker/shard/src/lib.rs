@@ -15,6 +15,7 @@ pub mod disk_space;
 mod error;
 mod failover;
 mod forwarded_requests;
+mod job_notifications;
 mod job_streams;
 pub mod memory;
 mod outbound;
@@ -46,7 +47,7 @@ use tidemill_record::frame::{
 };
 use tidemill_record::query::{GetAwaitedInstance, Request as _};
 use tidemill_record::value::Value;
-use tidemill_record::{Input, RecordView};
+use tidemill_record::{Input, RecordView, ValueType};
 
 use crate::disk_space::DiskSpace;
 use crate::memory::MemoryWatch;
@@ -264,6 +265,9 @@ impl BrokerShard {
             value: frame.value,
         };
         let partition = &mut self.partitions[index];
+        if command.value_type == ValueType::JobBatch {
+            partition.engine_mut().log_job_variables(self.view.logs_job_variables());
+        }
         // Backpressure keeps local frames in their rings. A remote frame gets here if the overflow queue is full.
         let no_room = (!is_here && !partition.has_room()).then_some(Refusal::LEADER_BUSY);
         if let Some(refusal) = no_room.or_else(|| partition.refusal(&command, context.now)) {

@@ -5,7 +5,8 @@
 //! measurement divides the rest of the budget among the partitions, which count their own rows until the next one.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use tidemill_core::metrics::{Gauge, Registry};
 use tidemill_core::platform::{anonymous_memory_bytes, limit_retained_memory, release_free_memory};
@@ -123,8 +124,7 @@ pub struct MemoryBudget {
     bytes: u64,
     shards: Vec<ShardUsage>,
     gauges: MemoryGauges,
-    /// When a shard last made the allocator release its free memory, monotonic ns.
-    released_ns: AtomicU64,
+    is_trim_due: AtomicBool,
 }
 
 impl MemoryBudget {
@@ -140,7 +140,17 @@ impl MemoryBudget {
         if bytes < DEFAULT_ALLOCATOR_BUDGET {
             limit_retained_memory((bytes / RETAINED_DIVISOR) as usize);
         }
-        Arc::new(Self { bytes, shards, gauges, released_ns: AtomicU64::new(0) })
+        Arc::new(Self { bytes, shards, gauges, is_trim_due: AtomicBool::new(false) })
+    }
+
+    /// Makes the allocator return its free memory if a shard has requested it. Returns the time until the next call. It
+    /// blocks for all heaps, so it must not run on a shard.
+    pub fn trim_allocator(&self) -> Duration {
+        if self.is_trim_due.swap(false, Ordering::Relaxed) {
+            release_free_memory();
+            return Duration::from_nanos(RELEASE_INTERVAL_NEAR_NS);
+        }
+        Duration::from_nanos(INTERVAL_NEAR_NS)
     }
 
     fn sum(&self, of: impl Fn(&ShardUsage) -> &AtomicU64) -> u64 {
@@ -248,7 +258,7 @@ impl MemoryWatch {
         self.was_exhausted = is_exhausted || self.was_exhausted && headroom.for_new == 0;
     }
 
-    /// Returns free memory to the kernel if that is due. Returns whether it was.
+    /// Frees the unused memory of the partitions if that is due. Returns whether it was.
     fn release(&mut self, partitions: &mut [Partition], by_process: u64, now_ns: u64) -> bool {
         let budget = &*self.budget;
         let interval_ns =
@@ -259,11 +269,7 @@ impl MemoryWatch {
         }
         self.released_ns = now_ns;
         partitions.iter_mut().for_each(Partition::release_unused_memory);
-        // All shards share the allocator.
-        if is_due(budget.released_ns.load(Ordering::Relaxed)) {
-            budget.released_ns.store(now_ns, Ordering::Relaxed);
-            release_free_memory();
-        }
+        budget.is_trim_due.store(true, Ordering::Relaxed);
         true
     }
 

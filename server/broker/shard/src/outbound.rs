@@ -20,8 +20,9 @@ use tidemill_record::value::Value;
 use tidemill_record::{Input, Out};
 
 use super::PeerRouting;
+use super::job_notifications::{self, JobNotifications};
 use tidemill_cluster::ClusterView;
-use tidemill_cluster::peer_frames::{ALL_GATEWAYS, PeerFrameKind};
+use tidemill_cluster::peer_frames::PeerFrameKind;
 use tidemill_partition::EffectKind;
 
 /// The number of bits in an ID that the gateway thread assigns.
@@ -70,6 +71,11 @@ pub struct Outbound {
     gateways: Vec<Outbox>,
     shards: Vec<Outbox>,
     remote: Option<PeerRouting>,
+    notifications: JobNotifications,
+    /// The gateway thread that got the last response.
+    last_gateway: usize,
+    /// The versions of the leaders and the topics at the last invalidation.
+    routing_versions: (u64, u64),
     scratch: Vec<u8>,
     /// Activated jobs that could not be sent, with their partitions.
     undelivered: Vec<(PartitionId, i64)>,
@@ -110,6 +116,9 @@ impl Outbound {
             gateways: gateways.into_iter().map(outbox).collect(),
             shards: shards.into_iter().map(outbox).collect(),
             remote: None,
+            notifications: JobNotifications::default(),
+            last_gateway: 0,
+            routing_versions: (0, 0),
             scratch: Vec::new(),
             undelivered: Vec::new(),
         }
@@ -150,13 +159,10 @@ impl Outbound {
     pub fn send(&mut self, partition_id: PartitionId, kind: EffectKind, bytes: &[u8]) -> bool {
         match kind {
             EffectKind::Send(to) => self.send_to_partition(to, bytes),
-            EffectKind::Frame(tag) if tag == FrameKind::JobsAvailable as u32 => {
-                // A notification that does not fit is dropped, because pollers retry anyway.
-                for gateway in &mut self.gateways {
-                    let _ = gateway.send(tag, bytes);
-                }
+            EffectKind::Frame(job_notifications::TAG) => {
+                self.notifications.push(bytes);
                 if let Some(remote) = &mut self.remote {
-                    remote.broadcast(tag, bytes);
+                    remote.notify(partition_id, bytes);
                 }
                 true
             }
@@ -197,6 +203,8 @@ impl Outbound {
             self.note_undelivered(partition_id, tag, bytes);
             return true;
         };
+        self.notifications.send_to(ring);
+        self.last_gateway = gateway;
         let sent = ring.send_with(tag, scratch.len() + rest.len(), |frame| {
             frame[..scratch.len()].copy_from_slice(scratch);
             frame[scratch.len()..].copy_from_slice(rest);
@@ -261,14 +269,15 @@ impl Outbound {
         })
     }
 
-    /// Passes another broker's frame to one gateway thread, or to all.
+    /// Passes another broker's response or notification to the gateway.
     pub fn pass_to_gateway(&mut self, gateway: u8, tag: u32, bytes: &[u8]) {
-        let all = gateway == ALL_GATEWAYS;
-        for (number, ring) in self.gateways.iter_mut().enumerate() {
-            if all || number == usize::from(gateway) {
-                // If the ring is full, the frame is dropped, and the client gets an unknown outcome.
-                let _ = ring.send(tag, bytes);
-            }
+        if tag == job_notifications::TAG {
+            self.notifications.push(bytes);
+        } else if let Some(ring) = self.gateways.get_mut(usize::from(gateway)) {
+            self.notifications.send_to(ring);
+            self.last_gateway = gateway.into();
+            // If the ring is full, the frame is dropped, and the client gets an unknown outcome.
+            let _ = ring.send(tag, bytes);
         }
     }
 
@@ -288,6 +297,13 @@ impl Outbound {
 
     /// Flushes the outboxes and wakes their readers. Returns whether all are empty.
     pub fn flush(&mut self) -> bool {
+        // A former leader may not have sent its last notifications, and the gateway ignores those of partitions that it
+        // does not know.
+        let versions = (self.view.leaders().version(), self.view.topic_directory().version());
+        if std::mem::replace(&mut self.routing_versions, versions) != versions {
+            self.notifications.push(&job_notifications::invalidation());
+        }
+        self.notifications.send_to(&mut self.gateways[self.last_gateway]);
         let rings = self.gateways.iter_mut().chain(&mut self.shards);
         // Do not short-circuit: a full ring must not keep the others from being flushed.
         rings.filter_map(|ring| ring.flush().ok()).filter(|all_out| !all_out).count() == 0

@@ -10,6 +10,7 @@ use tidemill_raft::message::Message;
 
 use super::coalesced_heartbeats::CoalescedHeartbeats;
 use super::forwarded_requests::{ForwardedRequests, Recipient};
+use super::job_notifications;
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::peer_frames::{ALL_GATEWAYS, PeerFrameKind, envelope};
 use tidemill_partition::{Peers, ReplicaFrame};
@@ -42,6 +43,9 @@ pub struct PeerRouting {
     pub view: Arc<ClusterView>,
     /// The reachable brokers, which receive broadcasts.
     pub reachable: Vec<BrokerId>,
+    /// The brokers that have received all job notifications, unless their [count of failures](PeerHub::send_failures) has
+    /// changed.
+    notified: Vec<(BrokerId, u64)>,
     forwarded: ForwardedRequests,
     heartbeats: CoalescedHeartbeats,
 }
@@ -62,6 +66,7 @@ impl PeerRouting {
             hub,
             view,
             reachable: Vec::new(),
+            notified: Vec::new(),
             forwarded: ForwardedRequests::default(),
             heartbeats: CoalescedHeartbeats::default(),
         }
@@ -115,12 +120,23 @@ impl PeerRouting {
         self.hub.send(broker.node(), partition, PeerFrameKind::Answer.number(), &parts).is_ok()
     }
 
-    /// Sends a notification to all gateway threads of all reachable brokers.
-    pub fn broadcast(&mut self, tag: u32, frame: &[u8]) {
-        let header = envelope(ALL_GATEWAYS, tag);
-        for broker in &self.reachable {
-            // It may be lost, because pollers retry anyway.
-            let _ = self.hub.send(broker.node(), 0, PeerFrameKind::Answer.number(), &[&header, frame]);
+    /// Notifies all reachable brokers of a job, on the connections that also carry the partition's responses.
+    pub fn notify(&mut self, partition: PartitionId, frame: &[u8]) {
+        self.notified.retain(|(broker, _)| send_notification(&mut self.hub, *broker, partition.get(), frame));
+    }
+
+    /// Sends an invalidation to the brokers that may have missed a notification.
+    pub fn resume_notifications(&mut self) {
+        self.notified.retain(|(broker, failures)| {
+            self.reachable.contains(broker) && self.hub.send_failures(broker.node()) == *failures
+        });
+        for &broker in &self.reachable {
+            if self.notified.iter().all(|(other, _)| *other != broker)
+                && self.hub.is_connected(broker.node())
+                && send_notification(&mut self.hub, broker, 0, &job_notifications::invalidation())
+            {
+                self.notified.push((broker, self.hub.send_failures(broker.node())));
+            }
         }
     }
 
@@ -153,6 +169,11 @@ impl PeerRouting {
             }
         }
     }
+}
+
+fn send_notification(hub: &mut PeerHub, broker: BrokerId, partition: u32, frame: &[u8]) -> bool {
+    let header = envelope(ALL_GATEWAYS, job_notifications::TAG);
+    hub.send(broker.node(), partition, PeerFrameKind::Answer.number(), &[&header, frame]).is_ok()
 }
 
 impl Peers for PeerRouting {

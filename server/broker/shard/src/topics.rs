@@ -1,6 +1,8 @@
 //! A shard's part in managing topics. It opens and retires partitions while it serves others, and the shard of
 //! partition 1 publishes the committed catalog.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender};
 
 use tidemill_cluster::Topic;
@@ -47,19 +49,28 @@ pub enum ShardOrder {
 pub struct OrderSender {
     orders: Sender<ShardOrder>,
     waker: Waker,
+    is_started: Arc<AtomicBool>,
 }
 
 impl OrderSender {
     /// `waker` wakes the shard that receives `orders`.
     pub fn new(orders: Sender<ShardOrder>, waker: Waker) -> Self {
-        Self { orders, waker }
+        Self { orders, waker, is_started: Arc::default() }
     }
 
-    /// Queues an order and wakes the shard.
+    /// Records that the shard's thread exists.
+    pub fn mark_started(&self) {
+        self.is_started.store(true, Ordering::Release);
+    }
+
+    /// Queues an order and wakes the shard. A shard that was never started has no partitions, so its orders are dropped.
     ///
     /// # Errors
     /// The shard has stopped.
     pub fn send(&self, order: ShardOrder) -> Result<(), ShardError> {
+        if !self.is_started.load(Ordering::Acquire) {
+            return Ok(());
+        }
         let sent = self.orders.send(order).map_err(|_| ShardError::Stopped);
         self.waker.wake();
         sent

@@ -23,7 +23,7 @@ const JOBS_PER_SAMPLE_MAX: usize = 5_000;
 /// The most process definitions whose instances one sample adds up.
 const DEFINITIONS_PER_SAMPLE_MAX: usize = 5_000;
 
-const GAUGES: [(&str, &str); 19] = [
+const GAUGES: [(&str, &str); 21] = [
     ("atomix_role", "Role of this broker in the partition: 3 for leader, 1 for follower, 0 for inactive."),
     ("zeebe_health", "1 if this replica of the partition is healthy, 0 otherwise."),
     ("atomix_partition_raft_commit_index", "Index of the last committed log entry."),
@@ -34,6 +34,11 @@ const GAUGES: [(&str, &str); 19] = [
     ("zeebe_snapshot_count_total", "Snapshots taken by this replica since the broker started."),
     ("zeebe_snapshot_size_bytes", "Size of the newest snapshot."),
     ("tidemill_checkpoints_total", "Checkpoints taken by this replica since the broker started."),
+    (
+        "tidemill_journal_writes_total",
+        "Batches that this replica has written to its log since the broker started.",
+    ),
+    ("tidemill_journal_entry_bytes_total", "Size of the entries in those batches, without padding."),
     // Only the leader reports the remaining gauges, so that sums over brokers are correct.
     ("zeebe_backpressure_requests_limit", "Maximum number of uncommitted entries on the leader."),
     ("zeebe_backpressure_inflight_requests_count", "Uncommitted entries on the leader."),
@@ -197,6 +202,8 @@ impl PartitionGauges {
             number(snapshots.taken_count),
             number(snapshots.newest_bytes),
             number(snapshots.checkpoint_count),
+            number(journal.status().block_count),
+            number(journal.status().stored_bytes),
         ];
         let of_leader = [
             UNCOMMITTED_ENTRY_COUNT_MAX as i64,

@@ -49,6 +49,7 @@ impl Config {
             ("document-store", presence(settings.document_store.is_some())),
             ("global-task-listeners", format!("checksum {listeners:016x}")),
             ("idempotency-seconds", settings.idempotency_seconds().to_string()),
+            ("log-job-variables", settings.log_job_variables().to_string()),
             (
                 "sinks",
                 Vec::from_iter(settings.sinks.iter().flat_map(BTreeMap::keys).map(String::as_str)).join(","),

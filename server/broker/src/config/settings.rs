@@ -93,15 +93,19 @@ tidemill_core::settings! {
         /// Serve the Model Context Protocol (MCP) for AI agents at `/mcp/cluster` on the HTTP addresses
         #[arg(help_heading = NETWORK)]
         mcp: bool = false,
+        /// Number of cores for which the default numbers of partitions and threads are chosen [default: the cores within the CPU
+        /// set and the CPU quota]
+        #[arg(value_name = "N", help_heading = RESOURCES)]
+        cores: usize,
         /// Initial number of partitions in the default topic. To add more later, use `tidemill cluster change`
-        /// [default: one per core]
+        /// [default: one per three or four cores, and two on 2 to 6 cores]
         #[arg(value_name = "N", help_heading = RESOURCES)]
         partitions: u32,
-        /// Number of shard threads. Each is pinned to a core, and the leaders and replicas of all topics are spread evenly
-        /// across them [default: one per core]
+        /// Maximum number of shard threads. The leaders and replicas of all topics are spread evenly across them, and each one
+        /// starts with its first partition [default: one per core]
         #[arg(value_name = "N", help_heading = RESOURCES)]
         shards: usize,
-        /// Number of threads that handle client connections [default: one per two cores]
+        /// Number of threads that handle client connections [default: one per three cores, up to 16]
         #[arg(value_name = "N", help_heading = RESOURCES)]
         gateway_threads: usize,
         /// How new process instances are assigned to partitions, unless the topic overrides it
@@ -118,6 +122,10 @@ tidemill_core::settings! {
         /// brokers
         #[arg(help_heading = RESOURCES)]
         unique_business_ids: bool = false,
+        /// Write the variables of polled jobs to JOB_BATCH ACTIVATED records, even if no sink exports them. Use the same value on
+        /// all brokers
+        #[arg(help_heading = RESOURCES)]
+        log_job_variables: bool = false,
         /// How long a repeated request with the same idempotency key returns the first process instance. Use the same value
         /// on all brokers
         #[arg(value_name = "SECONDS", help_heading = RESOURCES)]

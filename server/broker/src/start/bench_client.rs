@@ -51,7 +51,7 @@ impl BenchClient {
         let config = advertised_address::resolve(&config, &directory)?;
         let directory = Arc::new(directory);
         let machine =
-            Arc::new(machine::examine(&config, directory.path(), super::running::shard_count(&config))?);
+            Arc::new(machine::examine(&config, directory.path(), super::shards::count_max(&config))?);
         let (running, mut parts) = Running::start_without_endpoints(&config, &directory, &machine)?;
         let mut side = parts.gateways.pop().expect("one gateway thread");
         let producer = side.producers.pop().expect("one shard");

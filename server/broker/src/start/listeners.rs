@@ -6,7 +6,6 @@ use std::sync::Arc;
 use tidemill_admin::health::{self, BrokerFacts};
 use tidemill_admin::{BrokerHistory, ClusterSettings, backups, sinks, stages, standby};
 use tidemill_cluster::{ClusterView, ViewTopology};
-use tidemill_core::descriptors;
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
@@ -44,8 +43,7 @@ pub fn choose_free_ports(config: &mut Config) -> Result<(), Fatal> {
     Ok(())
 }
 
-/// Checks that no other process is listening on the addresses, before the log is replayed. The gateway's own sockets
-/// share their port between threads, and would not detect a conflict.
+/// Checks that no other process is listening on the addresses, before the log is replayed.
 ///
 /// # Errors
 /// An address is unavailable. The message names the flag to change.
@@ -111,6 +109,7 @@ pub(super) fn gateway_config(config: &Config, partition_count: u32, clock: &Cloc
         metrics_address: config.metrics_addr,
         handed_sockets: config.handed_sockets.clone(),
         memory_bytes: config.memory_bytes,
+        search_threads: config.host.helper_threads(),
         trusted_proxies: config.security.trusted_proxies.clone(),
         console_hosts: config.settings.console_host.clone().unwrap_or_default(),
         ..GatewayConfig::new(config.grpc_addr, partition_count, clock.clone())
@@ -156,9 +155,8 @@ pub(super) fn open(
     setup.has_mcp = config.settings.mcp();
     setup.masks = config.masks.clone();
     setup.secrets = config.secrets.clone();
-    // Reserve an eighth of the file descriptors for journals, snapshots and peer connections.
-    let files = usize::try_from(descriptors::raise_limit()).unwrap_or(usize::MAX);
-    setup.client_count_max = files - files / 8;
+    let files = config.host.files;
+    setup.client_count_max = config.host.clients(map.partitions().count());
     let per_thread = files / 2 / gateways.len();
     setup.connection_count_max = setup.connection_count_max.min(per_thread).max(1);
     setup.http_connection_count_max = setup.http_connection_count_max.min(files / 4 * 3).max(1);
@@ -204,7 +202,9 @@ pub(super) fn open(
         records: records.clone(),
         clock: clock.clone(),
     });
-    let history = history.map(|local| HistorySearch::start(local, search_client)).transpose();
+    let history = history
+        .map(|local| HistorySearch::start(local, search_client, config.host.helper_threads()))
+        .transpose();
     let audit = audit.map(AuditSearch::start).transpose();
     let backends = Backends {
         metrics: health::metrics(view.clone(), registry.clone()),

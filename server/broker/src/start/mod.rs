@@ -23,6 +23,7 @@ mod machine;
 mod metric_names;
 mod plan;
 mod running;
+mod shards;
 mod sinks;
 mod standby;
 mod supervisor;
@@ -41,7 +42,7 @@ use tidemill_core::signal::StopSignals;
 use tidemill_directory::DataDirectory;
 use tidemill_gateway::HandedSockets;
 
-use crate::config::{Config, Settings, core_count};
+use crate::config::{Config, Settings};
 use supervisor::Supervisor;
 
 /// Runs a broker until a signal stops it. It logs `warnings` first, and calls `on_ready` when it serves clients.
@@ -96,7 +97,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
         bootstrap::check_new_standalone(config)?;
     }
     let wanted = joined.unwrap_or_else(|| config.cluster.requested.clone());
-    let fallback = core_count().min(tidemill_core::limits::PARTITION_COUNT_MAX) as u32;
+    let fallback = config.host.partitions() as u32;
     let directory = DataDirectory::open(&config.data_dir, &wanted, fallback, bootstrap::random())
         .map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
     // Before anything else can fail: the next start would not know that the directory is new.
@@ -111,7 +112,8 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     warn_of_old_formats(&directory);
     warn_of_unknown_zone(config);
     supervisor.status("replaying the log");
-    let machine = Arc::new(machine::examine(config, directory.path(), running::shard_count(config))?);
+    let machine =
+        Arc::new(machine::examine(config, directory.path(), shards::expected_count(config, &directory))?);
     let running = running::Running::start(config, &directory, &machine)?;
     tracing::info!(
         grpc = %config.grpc_addr,
@@ -130,7 +132,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     let endpoints = Endpoints::new(config, running.rest_address(), running.webhook_url());
     tracing::info!("the console is at {}/", endpoints.url(endpoints.http));
     on_ready(endpoints);
-    let signal = supervisor.wait(&signals, &running.turn_counters());
+    let signal = supervisor.wait(&signals, || running.turn_counts());
     supervisor.stopping();
     tracing::info!(?signal, "shutting down; refusing new requests and finishing pending ones");
     running.stop()?;

@@ -1,8 +1,9 @@
 //! Derives the settings of each partition from the configuration, the data directory and the machine's capabilities.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use tidemill_cluster::ClusterView;
+use tidemill_core::exit::Fatal;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::io::Token;
 use tidemill_core::limits;
@@ -16,7 +17,7 @@ use tidemill_partition::snapshot::{CheckpointSettings, Helper, LoadAhead, Snapsh
 use tidemill_partition::{
     ComparisonMetrics, ConsensusSettings, LagMetrics, PartitionSettings, QueryMetrics, RecordMetrics,
 };
-use tidemill_shard::disk_space::{disk_bytes, journal_lacks_space};
+use tidemill_shard::disk_space::{DiskSampler, disk_bytes, journal_lacks_space};
 use tidemill_shard::memory::{HOT_ROWS_DIVISOR_MIN, MemoryBudget};
 use tidemill_shard::reconciler::ReplicaSpec;
 
@@ -39,14 +40,29 @@ pub(super) struct Plan {
     pub(super) view: Arc<ClusterView>,
     pub(super) clock: Clock,
     pub(super) registry: Registry,
-    pub(super) shard_count: usize,
-    pub(super) helper: Helper,
+    /// Each one is started with its first shard.
+    pub(super) helpers: Vec<OnceLock<Helper>>,
+    pub(super) disk: Arc<DiskSampler>,
     pub(super) memory: Arc<MemoryBudget>,
     /// Job types with series of their own in the metrics.
     pub(super) job_types: SeriesLimit,
 }
 
 impl Plan {
+    /// Two neighboring shards share a helper, and further ones if there are not enough.
+    fn helper(&self, shard: usize) -> &OnceLock<Helper> {
+        &self.helpers[shard / 2 % self.helpers.len()]
+    }
+
+    /// Starts the helper threads of a shard, unless they are running.
+    pub(super) fn start_helper(&self, shard: usize) -> Result<(), Fatal> {
+        if self.helper(shard).get().is_none() {
+            let helper = Helper::start()?;
+            self.helper(shard).get_or_init(|| helper);
+        }
+        Ok(())
+    }
+
     /// The number of replicas on this broker. It is at least 1, because it is used as a divisor.
     fn held_count(&self) -> usize {
         self.view.map().held_count().max(1)
@@ -75,7 +91,7 @@ impl Plan {
 
 /// Completes the settings of a replica.
 pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
-    let ReplicaSpec { partition, tenant, engine, consensus, .. } = replica;
+    let ReplicaSpec { partition, tenant, engine, consensus, shard } = replica;
     let identity = plan.directory.identity();
     assert!(tenant != HUB_TENANT || !plan.directory.has_peers(), "the hub's tenant byte is reserved");
     let journal_identity = Identity { cluster: plan.view.cluster_id(), partition: partition.get() };
@@ -106,7 +122,8 @@ pub(super) fn settings(plan: &Plan, replica: ReplicaSpec) -> PartitionSettings {
                 ..CheckpointSettings::DEFAULT
             },
         },
-        helper: plan.helper.clone(),
+        // During a shutdown, no further shard is started, and the replica is not opened.
+        helper: plan.helper(shard).get().cloned().unwrap_or_else(Helper::inline),
         engine: EngineConfig {
             compiled_bytes_max: compiled_bytes_max(plan),
             zone: plan.config.time_zone.zone,

@@ -2,64 +2,52 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::mpsc;
-use std::thread::JoinHandle;
 
 use tidemill_admin::{ClusterRoutes, Records};
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_cluster::{ClusterView, MetadataWriter};
 use tidemill_connectors::Connectors;
-use tidemill_core::exit::{ExitCode, Fatal};
-use tidemill_core::ids::{PartitionId, ShardId};
-use tidemill_core::limits;
+use tidemill_core::exit::Fatal;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::{Registry, SeriesLimit};
-use tidemill_core::platform::allowed_cpus;
-use tidemill_core::shard::{Shard, ShardConfig, ShardMetrics, StopHandle, spawn_pinned};
-use tidemill_core::task::Task;
+use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
 use tidemill_directory::DataDirectory;
 use tidemill_gateway::GatewayHandle;
 use tidemill_net::ListenerThread;
-use tidemill_partition::snapshot::Helper;
 use tidemill_recovery::HistoryPeers;
 use tidemill_recovery::coordinator::{HistoryBackup, Participant};
-use tidemill_shard::OrderSender;
-use tidemill_shard::disk_space::{DiskGauges, DiskSpace};
-use tidemill_shard::memory::{MemoryBudget, MemoryWatch};
+use tidemill_shard::ShardOrder;
+use tidemill_shard::disk_space::DiskSampler;
+use tidemill_shard::memory::MemoryBudget;
 use tidemill_shard::reconciler::Reconciler;
-use tidemill_shard::wiring::{GatewaySide, ShardSide, wire};
-use tidemill_shard::{BrokerShard, Outbound, PartitionMetrics, ShardOrder};
+use tidemill_shard::wiring::{GatewaySide, wire};
 
 use super::clustering::Clustering;
 use super::errors::no_thread;
 use super::loading::{Loading, Receivers};
-use super::machine::{self, Machine};
+use super::machine::Machine;
 use super::metric_names::ALIASES;
 use super::plan::{Plan, settings};
+use super::shards::Shards;
 use super::sinks::LogConsumers;
-use super::supervisor::TurnCounters;
 use super::topics::start_reconciler;
 use super::{bootstrap, listeners};
-use crate::config::{Config, core_count};
+use crate::config::Config;
 
 /// All threads of a broker.
 pub struct Running {
     registry: Registry,
-    shards: Vec<(StopHandle, JoinHandle<()>)>,
+    shards: Arc<Shards>,
     /// `None` for a benchmark client.
     endpoints: Option<GatewayHandle>,
     connectors: Option<Connectors>,
     view: Arc<ClusterView>,
     /// The peer port, while it is open.
     peer_port: Option<ListenerThread>,
-    /// The reconciler and the switch of the log archiver.
+    /// The reconciler and other periodic work.
     tasks: Vec<Task>,
     consumers: LogConsumers,
-}
-
-/// The default is one shard per core. A shard without partitions is idle until topics are created.
-pub(super) fn shard_count(config: &Config) -> usize {
-    config.settings.shards.unwrap_or(core_count()).clamp(1, limits::SHARD_COUNT_MAX)
 }
 
 /// The components that the endpoints need.
@@ -83,9 +71,8 @@ impl Running {
     }
 
     /// The shards' turn counters, for the watchdog.
-    pub(super) fn turn_counters(&self) -> TurnCounters {
-        let shards = (0..self.shards.len()).filter_map(ShardId::new);
-        TurnCounters(shards.map(|shard| ShardMetrics::register(&self.registry, shard).turns).collect())
+    pub(super) fn turn_counts(&self) -> Vec<u64> {
+        self.shards.turn_counts()
     }
 
     /// The separate address of the REST API, if it has one.
@@ -126,9 +113,10 @@ impl Running {
         directory: &Arc<DataDirectory>,
         machine: &Arc<Machine>,
     ) -> Result<(Self, Wiring), Fatal> {
-        let (shard_count, bootstrap) = (shard_count(config), bootstrap::examine(config, directory)?);
+        let (shard_count, bootstrap) =
+            (super::shards::count_max(config), bootstrap::examine(config, directory)?);
         let (clock, registry) = (Clock::system(), Registry::with_aliases(ALIASES));
-        let (gateways, shard_sides) = wire(config.gateway_threads, shard_count)?;
+        let (gateways, shard_sides) = wire(config.gateway_threads, shard_count, config.memory_bytes)?;
         let mut clustering = Clustering::new(config, directory, &shard_sides, (&clock, &registry))?;
         let view = clustering.view.clone();
         let plan = Plan {
@@ -138,22 +126,16 @@ impl Running {
             view: view.clone(),
             clock: clock.clone(),
             registry: registry.clone(),
-            shard_count,
-            helper: Helper::start()?,
+            helpers: vec![Default::default(); config.host.helper_threads()],
+            disk: DiskSampler::new(directory.path()),
             memory: MemoryBudget::new(config.memory_bytes, shard_count, &registry),
             job_types: SeriesLimit::default(),
         };
         let (reconciler, replicas) = Reconciler::start(view.clone(), bootstrap);
+        let shards = Shards::new(shard_sides, &mut clustering);
+        shards.start_needed(&plan, &Vec::from_iter(replicas.iter().map(|it| it.partition)))?;
+        let (orders, monitors) = (shards.orders.clone(), start_monitors(&plan)?);
         let partitions: Vec<_> = replicas.into_iter().map(|it| (it.shard, settings(&plan, it))).collect();
-        let (mut shards, mut orders) = (Vec::new(), Vec::new());
-        for (number, side) in shard_sides.into_iter().enumerate() {
-            let waker = side.sleeper.waker();
-            let (order, taken) = mpsc::channel();
-            orders.push(OrderSender::new(order, waker));
-            let own =
-                partitions.iter().filter(|it| it.0 == number).map(|it| it.1.engine.partition_id).collect();
-            shards.push(start_shard(&plan, number, side, &mut clustering, (own, taken))?);
-        }
         let peers = HistoryPeers { view: view.clone(), rpc: clustering.rpc.clone() };
         let to_catalog = orders[view.map().shard_of(PartitionId::CATALOG)].clone();
         // The writer repeats a command that is lost.
@@ -179,7 +161,7 @@ impl Running {
             clock.clone(),
         );
         let backup = Arc::new(backup);
-        let reconciler = start_reconciler(reconciler, plan, receivers)?;
+        let reconciler = start_reconciler(reconciler, plan, receivers, shards.clone())?;
         let peer_port = clustering.open_peer_port(config, directory.identity(), submit)?;
         let routes = ClusterRoutes::new(view.clone(), clustering.take_controls());
         let rpc = clustering.rpc.take();
@@ -192,7 +174,7 @@ impl Running {
             connectors: None,
             view,
             peer_port,
-            tasks: [reconciler].into_iter().chain(sink_tasks).collect(),
+            tasks: [reconciler].into_iter().chain(sink_tasks).chain(monitors).collect(),
             consumers: parts.consumers.clone(),
         };
         Ok((running, parts))
@@ -216,58 +198,20 @@ impl Running {
             audit.local.flush();
         }
         drop(self.peer_port);
-        for (stop, _) in &self.shards {
-            stop.stop();
-        }
-        for (_, thread) in self.shards {
-            thread.join().map_err(|_| Fatal::new(ExitCode::Panic, "a shard thread panicked"))?;
-        }
+        self.shards.stop()?;
         self.tasks.into_iter().for_each(Task::stop);
         self.consumers.exporters.stop();
         Ok(())
     }
 }
 
-fn start_shard(
-    plan: &Plan,
-    number: usize,
-    side: ShardSide,
-    clustering: &mut Clustering,
-    (partitions, orders): (Vec<PartitionId>, mpsc::Receiver<ShardOrder>),
-) -> Result<(StopHandle, JoinHandle<()>), Fatal> {
-    let id = ShardId::new(number).expect("the shard count is within its bound");
-    let gateway_count = side.to_gateways.len();
-    let outbound = Outbound::new(side.to_gateways, side.to_shards, clustering.view.clone());
-    let (outbound, part) = match clustering.take_part(number) {
-        Some((remote, part, requests)) => (outbound.with_remote(remote), Some((part, requests))),
-        None => (outbound, None),
-    };
-    let disk_space = DiskSpace::new(plan.directory.path(), plan.reserved_bytes())
-        .with_gauges(DiskGauges::register(&plan.registry));
-    let memory = MemoryWatch::new(Arc::clone(&plan.memory), number);
-    let workload = PartitionMetrics::new(&plan.registry, &plan.job_types);
-    let mut config = ShardConfig::new(id, plan.clock.clone(), side.sleeper, side.consumers);
-    config.metrics = ShardMetrics::register(&plan.registry, id);
-    let stop = config.stop.clone();
-    let machine = Arc::clone(&plan.machine);
-    let cpus = allowed_cpus().unwrap_or_default();
-    // Brokers on the same machine start at different cores, so that their first shards do not share one.
-    let first = clustering.view.broker_id().index();
-    // Development brokers often run side by side, and would all choose the same cores.
-    let is_pinned = plan.shard_count <= cpus.len() && plan.config.settings.development.is_none();
-    let cpu = is_pinned.then(|| cpus[(first + number) % cpus.len()]);
-    let thread = spawn_pinned(&format!("shard-{number}"), cpu, move |pinned| {
-        if let Err(error) = pinned {
-            tracing::warn!(shard = number, "cannot pin the shard to a core: {error}");
-        }
-        let io = machine::open(&machine.io)?;
-        let app = BrokerShard::new(Vec::new(), outbound, gateway_count, disk_space).awaiting(partitions);
-        let app = app.with_orders(orders).with_workload(workload).with_memory(memory);
-        let app = match part {
-            Some((part, requests)) => app.with_cluster(part).with_requests(requests),
-            None => app,
-        };
-        Shard::new(config, io, app).run().map(drop)
-    });
-    thread.map(|thread| (stop, thread)).map_err(|error| no_thread("shard", &error))
+/// Starts the tasks that make blocking system calls for the shards.
+fn start_monitors(plan: &Plan) -> Result<[Task; 2], Fatal> {
+    let (disk, memory) = (plan.disk.clone(), plan.memory.clone());
+    Ok([
+        Task::start("disk-space", move || Next::After(disk.sample()))
+            .map_err(|error| no_thread("disk-space", &error))?,
+        Task::start("allocator", move || Next::After(memory.trim_allocator()))
+            .map_err(|error| no_thread("allocator", &error))?,
+    ])
 }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use sd_notify::NotifyState;
-use tidemill_core::metrics::Counter;
 use tidemill_core::signal::{StopSignal, StopSignals};
 
 /// The service manager, if there is one.
@@ -11,9 +10,6 @@ pub struct Supervisor {
     /// The service manager kills the process if the watchdog is not reset within this time.
     watchdog_timeout: Option<Duration>,
 }
-
-/// The number of event loop turns of each shard. Even an idle shard runs at least one per second.
-pub struct TurnCounters(pub Vec<Counter>);
 
 impl Supervisor {
     /// Reads the watchdog settings from the environment.
@@ -51,11 +47,12 @@ impl Supervisor {
 
     /// Waits for a stop signal. Resets the watchdog only while every shard makes progress, so that the service manager
     /// kills a broker with a hung shard.
-    pub fn wait(&self, signals: &StopSignals, turn_counters: &TurnCounters) -> StopSignal {
+    pub fn wait(&self, signals: &StopSignals, turn_counts: impl Fn() -> Vec<u64>) -> StopSignal {
         let Some(watchdog_timeout) = self.watchdog_timeout else { return signals.wait() };
-        let mut seen: Vec<u64> = vec![u64::MAX; turn_counters.0.len()];
+        let mut seen: Vec<u64> = Vec::new();
         loop {
-            let turns: Vec<u64> = turn_counters.0.iter().map(Counter::get).collect();
+            // Even an idle shard runs at least one turn per second.
+            let turns = turn_counts();
             if turns.iter().zip(&seen).all(|(turns, seen)| turns != seen) {
                 self.send(&[NotifyState::Watchdog]);
                 seen = turns;

@@ -1,5 +1,6 @@
 //! The task that drives the [`Reconciler`] with the broker's data directory, shards and sinks.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tidemill_cluster::bootstrap::BootstrapRecord;
@@ -17,6 +18,7 @@ use tidemill_shard::{ShardError, ShardOrder};
 use super::errors::no_thread;
 use super::loading::Receivers;
 use super::plan::{Plan, settings};
+use super::shards::Shards;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -29,17 +31,22 @@ pub(super) fn start_reconciler(
     mut reconciler: Reconciler,
     plan: Plan,
     receivers: Receivers,
+    shards: Arc<Shards>,
 ) -> Result<Task, Fatal> {
     let mut broker = Broker { plan, receivers };
-    let task = Task::start("topics", move || match reconciler.step(&mut broker) {
-        Ok(Progress::Idle) if !reconciler.wait() => Next::Done,
-        Ok(Progress::Idle | Progress::Advanced) => Next::After(Duration::ZERO),
-        Ok(Progress::Waiting) => Next::After(POLL_INTERVAL),
-        // The shards may have stopped already.
-        Err(_) if broker.plan.view.catalog().is_closed() => Next::Done,
-        Err(reason) => {
-            tracing::error!("cannot apply a change of the cluster or its topics: {reason}; retrying");
-            Next::After(RETRY_INTERVAL)
+    let task = Task::start("topics", move || {
+        // The step that adds partitions to the map does nothing else with them.
+        shards.start_needed(&broker.plan, &[]).unwrap_or_else(|fatal| fatal.exit());
+        match reconciler.step(&mut broker) {
+            Ok(Progress::Idle) if !reconciler.wait() => Next::Done,
+            Ok(Progress::Idle | Progress::Advanced) => Next::After(Duration::ZERO),
+            Ok(Progress::Waiting) => Next::After(POLL_INTERVAL),
+            // The shards may have stopped already.
+            Err(_) if broker.plan.view.catalog().is_closed() => Next::Done,
+            Err(reason) => {
+                tracing::error!("cannot apply a change of the cluster or its topics: {reason}; retrying");
+                Next::After(RETRY_INTERVAL)
+            }
         }
     });
     task.map_err(|error| no_thread("topics", &error))

@@ -1,8 +1,6 @@
 //! The directory in effect, and the logins that were verified against it.
 
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
-
-use tidemill_core::background::locked;
+use std::sync::{Arc, PoisonError, RwLock};
 
 use crate::access::Directory;
 use crate::expiring_map::{ExpiringMap, Mac};
@@ -12,7 +10,7 @@ use crate::{Caller, CallerKind};
 pub(crate) struct LoginCache {
     directory: RwLock<Arc<Directory>>,
     /// Locked while the directory is replaced, so that the two always match.
-    verified: Mutex<ExpiringMap<Arc<Caller>>>,
+    verified: RwLock<ExpiringMap<Arc<Caller>>>,
 }
 
 /// The caller's entry in `new`, if the password that was verified against `old` is still valid.
@@ -26,7 +24,7 @@ impl LoginCache {
     pub(crate) fn new() -> Self {
         Self {
             directory: RwLock::default(),
-            verified: Mutex::new(ExpiringMap::new(VERIFIED_LOGIN_COUNT_MAX)),
+            verified: RwLock::new(ExpiringMap::new(VERIFIED_LOGIN_COUNT_MAX)),
         }
     }
 
@@ -38,13 +36,13 @@ impl LoginCache {
     /// all its clients again.
     pub(crate) fn replace_directory(&self, new: Directory) {
         let old = self.directory();
-        let mut verified = locked(&self.verified);
+        let mut verified = self.verified.write().unwrap_or_else(PoisonError::into_inner);
         verified.retain(|caller| carried_over(caller, &old, &new).map(|updated| *caller = updated).is_some());
         *self.directory.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
     }
 
     pub(crate) fn get(&self, mac: &Mac, now_ns: u64) -> Option<Arc<Caller>> {
-        locked(&self.verified).get(mac, now_ns).cloned()
+        self.verified.read().unwrap_or_else(PoisonError::into_inner).get(mac, now_ns).cloned()
     }
 
     /// Caches a login that was verified against `directory`, unless it has become invalid since.
@@ -56,7 +54,7 @@ impl LoginCache {
         ttl_ns: u64,
         now_ns: u64,
     ) {
-        let mut verified = locked(&self.verified);
+        let mut verified = self.verified.write().unwrap_or_else(PoisonError::into_inner);
         let current = self.directory();
         let is_current = Arc::ptr_eq(directory, &current);
         if let Some(caller) =

@@ -39,6 +39,11 @@ pub trait Target: Send + Sync {
         false
     }
 
+    /// Whether it exports JOB_BATCH ACTIVATED, which must then contain the variables of the jobs.
+    fn exports_activations(&self, filter: &Filter) -> bool {
+        !self.reads_history() && filter.matches_activations()
+    }
+
     /// Returns the reader of the exported instances, if searches should use them.
     fn history_reader(&self) -> Option<&dyn HistoryReader> {
         None

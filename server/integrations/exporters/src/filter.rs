@@ -2,7 +2,7 @@
 
 use tidemill_cluster::Topic;
 use tidemill_record::value::{self, Value};
-use tidemill_record::{DEFAULT_TENANT, Intent, RecordType, RecordView, ValueType};
+use tidemill_record::{DEFAULT_TENANT, Intent, JobBatchIntent, RecordType, RecordView, ValueType};
 
 use crate::definition::Common;
 
@@ -110,6 +110,14 @@ impl Filter {
     /// Whether it selects anything other than all events.
     pub fn selects_records(&self) -> bool {
         self.record_types != [RecordType::Event] || !self.value_types.is_empty() || !self.intents.is_empty()
+    }
+
+    /// Whether JOB_BATCH ACTIVATED is exported. It belongs to no single process.
+    pub fn matches_activations(&self) -> bool {
+        allows(&self.record_types, &RecordType::Event)
+            && allows(&self.value_types, &ValueType::JobBatch)
+            && allows(&self.intents, &(ValueType::JobBatch, JobBatchIntent::Activated.into()))
+            && self.processes.is_empty()
     }
 
     /// Whether a record is exported.

@@ -215,6 +215,8 @@ impl Exporters {
     /// Makes the running sinks match the configuration file and the shared state. The file wins if both have a name.
     fn reconcile(&self, running: &mut Option<BTreeMap<String, Running>>) {
         let Some(running) = running else { return };
+        let catalog = self.broker.view.catalog();
+        let revision = if catalog.is_confirmed() { catalog.metadata().revision_of(SINKS_ENTRY) } else { 0 };
         self.broker.state.follow(&self.broker.view);
         let (sinks, mut entries) = (&self.broker.sinks, self.broker.state.entries());
         for (name, settings) in &self.settings.configured {
@@ -250,6 +252,12 @@ impl Exporters {
             }
             running.insert(name, Running { generation: entry.generation, settings: entry.definition, sink });
         }
+        let exports = |it: &Running| {
+            it.sink
+                .as_ref()
+                .map_or(true, |sink| sink.definition.target.exports_activations(&sink.definition.filter))
+        };
+        self.broker.view.settings().set_exports_activations(revision, running.values().any(exports));
         self.history_sinks
             .update(running.iter().filter_map(|(name, it)| Some((name, &it.sink.as_ref().ok()?.definition))));
     }

@@ -22,8 +22,7 @@ use crate::limits::TOMBSTONE_COUNT_MAX;
 /// The version of the file's format.
 const FORMAT: u32 = 1;
 
-/// The metadata entry with the entries of all sinks. A single one makes the import from earlier releases atomic.
-pub const SINKS_ENTRY: &str = "sinks";
+pub use tidemill_cluster::SINKS_ENTRY;
 
 /// The entries of all sinks, by name.
 pub type Entries = BTreeMap<String, Entry>;

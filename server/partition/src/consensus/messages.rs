@@ -1,6 +1,7 @@
 //! Raft messages as peer frames: a header, followed by the entries of an append or a repair.
 
 use std::collections::VecDeque;
+use std::task::{Poll, ready};
 
 use tidemill_core::exit::Fatal;
 use tidemill_core::ids::Index;
@@ -144,22 +145,13 @@ impl Consensus {
         peers: &mut dyn Peers,
     ) {
         let mut budget = READ_BYTES_PER_TURN;
-        for _ in 0..self.outgoing.waiting_for_disk.len() {
-            let message = self.outgoing.waiting_for_disk.pop_front().expect("counted");
+        for message in std::mem::take(&mut self.outgoing.waiting_for_disk) {
             self.send_one(&message, log, snapshots, peers, &mut budget);
         }
         let mut at = 0;
         while let Some(message) = self.raft.output().messages.get(at).copied() {
             at += 1;
-            if peers.gather(self.partition, &message) {
-                continue;
-            }
-            let has_same_recipient = |other: &Message| other.to == message.to;
-            if matches!(message.body, Body::Append(_))
-                && self.outgoing.waiting_for_disk.iter().any(has_same_recipient)
-            {
-                self.wait_for_disk(message);
-            } else {
+            if !peers.gather(self.partition, &message) {
                 self.send_one(&message, log, snapshots, peers, &mut budget);
             }
         }
@@ -197,6 +189,9 @@ impl Consensus {
                 if !self.is_leader || message.term != self.term() {
                     return;
                 }
+                if self.outgoing.waiting_for_disk.iter().any(|other| other.to == message.to) {
+                    return self.wait_for_disk(*message);
+                }
                 Some((append.previous_index.get() + 1, append.last_index().get()))
             }
             Body::RepairReply { index, .. } => Some((index.get(), index.get())),
@@ -213,8 +208,12 @@ impl Consensus {
                     return self.wait_for_disk(*message);
                 }
                 match self.read_from_disk(first, last, log, snapshots) {
-                    Some(read_to) => next = read_to + 1,
-                    None => return self.raft.unreachable(message.to),
+                    Poll::Ready(Some(read_to)) => next = read_to + 1,
+                    Poll::Ready(None) => return self.raft.unreachable(message.to),
+                    Poll::Pending => {
+                        *budget = 0;
+                        return self.wait_for_disk(*message);
+                    }
                 }
                 *budget = budget.saturating_sub(self.outgoing.from_disk.len());
             }
@@ -234,7 +233,7 @@ impl Consensus {
         }
     }
 
-    /// Reads entries from `first` on, stopping at `last` or where the cache starts. Returns the last index that was
+    /// Reads entries from `first` on, stopping at `last` or within the cache. Returns the last index that was
     /// read, or `None` if an entry is unreadable.
     fn read_from_disk(
         &mut self,
@@ -242,9 +241,9 @@ impl Consensus {
         last: u64,
         log: &mut ReplicaLog,
         snapshots: &mut SnapshotDriver,
-    ) -> Option<u64> {
-        let (index, error) = match log.read_for_follower(first, last, &mut self.outgoing.from_disk) {
-            Ok(read_to) => return read_to,
+    ) -> Poll<Option<u64>> {
+        let (index, error) = match ready!(log.read_for_follower(first, last, &mut self.outgoing.from_disk)) {
+            Ok(read_to) => return Poll::Ready(read_to),
             Err(unreadable) => unreadable,
         };
         let partition = self.partition;
@@ -260,6 +259,6 @@ impl Consensus {
         } else {
             snapshots.replace_log_up_to(index, &mut self.raft);
         }
-        None
+        Poll::Ready(None)
     }
 }

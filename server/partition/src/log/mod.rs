@@ -8,6 +8,7 @@
 //!
 //! The log does not interpret entries. Raft decides which ones are stored, truncated and committed.
 
+mod catch_up_reads;
 mod entry_cache;
 mod entry_id;
 mod reads;
@@ -15,6 +16,7 @@ mod reads;
 pub(crate) use entry_id::{entry_id, log_position_after, meta_of};
 
 use std::borrow::Cow;
+use std::task::{Poll, ready};
 
 use tidemill_core::exit::Fatal;
 use tidemill_core::ids::{Index, PartitionId, Position, Term};
@@ -38,7 +40,10 @@ pub(crate) struct ReplicaLog {
     base: LogPosition,
     cache: EntryCache,
     expander: Expander,
-    /// Reads entries for lagging followers.
+    catch_up_reads: catch_up_reads::CatchUpReads,
+    /// Wakes the shard; `None` before its first turn.
+    waker: Option<tidemill_core::io::Waker>,
+    /// Reads the entries for followers that may still change: uncommitted and repaired ones.
     follower_reads: LogReads,
     /// Reads unapplied entries that are not cached.
     apply_reads: LogReads,
@@ -77,6 +82,8 @@ impl ReplicaLog {
             base,
             cache: EntryCache::default(),
             expander: Expander::default(),
+            catch_up_reads: Default::default(),
+            waker: None,
             follower_reads: LogReads::default(),
             apply_reads: LogReads::default(),
             rebuild: None,
@@ -242,7 +249,7 @@ impl ReplicaLog {
         Ok(entry.map(|entry| self.expander.expand(entry.records())))
     }
 
-    /// Copies entries from `first` on into `bytes`, stopping at `last` or where the cache starts. Returns the last
+    /// Copies entries from `first` on into `bytes`, stopping at `last` or within the cache. Returns the last
     /// index that was read, or `None` if an entry is not durable yet.
     ///
     /// # Errors
@@ -252,26 +259,46 @@ impl ReplicaLog {
         first: u64,
         last: u64,
         bytes: &mut Vec<u8>,
-    ) -> Result<Option<u64>, (u64, ReadError)> {
+    ) -> Poll<Result<Option<u64>, (u64, ReadError)>> {
+        let stable_last = last.min(self.stored_commit());
+        let is_stable = first <= stable_last
+            && (stable_last == last || self.cache.holds(stable_last + 1))
+            && (first..=stable_last).all(|index| self.journal.repaired(index).is_none());
+        if let Some(waker) = self.waker.as_ref().filter(|_| is_stable) {
+            let Some(entries) =
+                ready!(self.catch_up_reads.poll(first..=stable_last, &self.journal, &self.helper, waker))?
+            else {
+                return Poll::Ready(Ok(None));
+            };
+            *bytes = entries;
+            return Poll::Ready(Ok(Some(stable_last)));
+        }
         let mut index = first;
         loop {
             let entry = self.follower_reads.entry(&self.journal, index).map_err(|error| (index, error))?;
-            let Some(entry) = entry else { return Ok(None) };
+            let Some(entry) = entry else { return Poll::Ready(Ok(None)) };
             entry.write_to(bytes);
             if index == last || self.cache.holds(index + 1) {
-                return Ok(Some(index));
+                return Poll::Ready(Ok(Some(index)));
             }
             index += 1;
         }
     }
 
+    /// Whether the helper thread is reading entries for a follower.
+    pub(crate) fn is_reading(&self) -> bool {
+        self.catch_up_reads.is_busy()
+    }
+
     /// Closes the readers that have not been used since the last call.
     pub(crate) fn close_idle_readers(&mut self) {
+        self.catch_up_reads.close_if_idle(false);
         self.follower_reads.close_if_idle(false);
         self.apply_reads.close_if_idle(false);
     }
 
     fn close_readers(&mut self) {
+        self.catch_up_reads.close_if_idle(true);
         self.follower_reads.close_if_idle(true);
         self.apply_reads.close_if_idle(true);
     }
@@ -288,6 +315,7 @@ impl ReplicaLog {
 
     /// Starts or polls the task that writes repaired entries back into their segment.
     pub(crate) fn drive_rebuild(&mut self, io: &dyn Io) {
+        self.waker.get_or_insert_with(|| io.waker());
         if self.rebuild.is_none() {
             let Some(work) = self.journal.take_rebuild() else { return };
             self.rebuild = Some(self.helper.run(io.waker(), move || work.run()));

@@ -1,5 +1,4 @@
-//! Reads uncached entries from the disk, for lagging followers and for catching up after startup. Reads block, so
-//! callers limit them per turn.
+//! Blocking reads of uncached entries, which a replica needs after its start or a repair. Callers limit them per turn.
 
 use tidemill_journal::{Entry, Journal, ReadError, Reader};
 

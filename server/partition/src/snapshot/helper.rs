@@ -1,4 +1,4 @@
-//! Blocking work off the shard: three threads for all partitions, each with a FIFO queue. The simulator runs it inline.
+//! Blocking work off the shard: three threads for a group of shards, each with a FIFO queue. The simulator runs it inline.
 
 use std::sync::{Arc, mpsc};
 

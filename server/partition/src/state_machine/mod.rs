@@ -52,6 +52,9 @@ const MEMORY_CHECK_ENTRY_COUNT: u64 = 16;
 /// After an entry of this size the memory is measured at once, bytes.
 const LARGE_ENTRY_BYTES: usize = 32 << 10;
 
+/// With this much headroom, both thresholds are multiplied by the factor. At most 32 MiB of entries then go unmeasured.
+const AMPLE_HEADROOM_BYTES: usize = 256 << 20;
+const AMPLE_HEADROOM_FACTOR: usize = 8;
 /// gRPC's ABORTED. Gateways do not retry the command, because its outcome is unknown.
 const ABORTED: i32 = 10;
 const OUTCOME_UNKNOWN: &str =
@@ -205,7 +208,11 @@ impl StateMachine {
         }
         assert_eq!(processed.first_position, first_position, "positions have no gaps");
         self.entry_bytes += out.bytes().len() as u64;
-        if index.is_multiple_of(MEMORY_CHECK_ENTRY_COUNT) || out.bytes().len() >= LARGE_ENTRY_BYTES {
+        let has_headroom = self.memory_bytes_max.saturating_sub(self.memory_bytes) >= AMPLE_HEADROOM_BYTES;
+        let factor = if has_headroom { AMPLE_HEADROOM_FACTOR } else { 1 };
+        if index.is_multiple_of(MEMORY_CHECK_ENTRY_COUNT * factor as u64)
+            || out.bytes().len() >= LARGE_ENTRY_BYTES * factor
+        {
             self.memory_bytes = self.engine.memory_bytes();
             self.update_memory_limits();
         }

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use tidemill_core::invariant::{Violation, ensure};
 use tidemill_engine::{Effect, Effects};
+use tidemill_record::frame::FrameKind;
 
 /// The kind and destination of an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,10 +34,14 @@ pub struct PendingEffects {
 }
 
 impl PendingEffects {
-    /// Adds the effects of the entry at `index`.
+    /// Adds the effects of the entry at `index`. Notifications come first, so that a poll after the response finds the new jobs.
     pub fn hold(&mut self, index: u64, effects: &Effects) {
+        for bytes in effects.notifications() {
+            self.push(index, EffectKind::Frame(FrameKind::JobsAvailable as u32), bytes);
+        }
         for effect in effects.iter() {
             match effect {
+                Effect::Frame(FrameKind::JobsAvailable, _) => {}
                 Effect::Frame(kind, bytes) => self.push(index, EffectKind::Frame(kind as u32), bytes),
                 Effect::Send(send) => {
                     self.push(index, EffectKind::Send(send.partition_id as u32), send.record)

@@ -41,6 +41,11 @@ pub struct Request {
 }
 
 impl Request {
+    /// Whether it reads one entity or its parts by key, so that its cost does not depend on the size of the history or the log.
+    pub fn is_by_key(&self) -> bool {
+        matches!(&self.search, Search::One(lookup) if !matches!(lookup, Lookup::Records(_)))
+    }
+
     /// The same list search for up to `limit` items that follow a sort key in scan order.
     pub(crate) fn continued(
         &self,

@@ -199,6 +199,7 @@ fn threads_are_supervised_and_files_are_replaced_in_one_way() {
                 "server/integrations/exporters/src/pipeline.rs",
                 "server/partition/src/snapshot/part_reader.rs",
                 "server/partition/sinks/src/runner.rs",
+                "server/query/search/src/scatter/history.rs",
             ],
         ),
         ("thread::spawn", "use `background::spawn`", &[]),

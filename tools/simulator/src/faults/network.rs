@@ -68,7 +68,7 @@ impl World {
         }
     }
 
-    pub(super) fn reset(&mut self, host: usize) {
+    pub(crate) fn reset(&mut self, host: usize) {
         let count = self.hosts.len();
         let other = (host + 1 + self.rng.below(count.max(2) - 1)) % count;
         if other != host {
@@ -134,7 +134,7 @@ impl World {
     }
 
     /// An operator requests a transfer of leadership to a random broker.
-    pub(super) fn ask_for_transfer(&mut self, host: usize) {
+    pub(crate) fn ask_for_transfer(&mut self, host: usize) {
         let partition = self.rng.pick(&self.oracle.catalog.partitions());
         let to = BrokerId(self.rng.below(self.hosts.len()) as u32);
         let place = &mut self.hosts[host];

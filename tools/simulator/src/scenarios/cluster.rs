@@ -9,7 +9,7 @@ use tidemill_core::ids::PartitionId;
 use tidemill_core::io::sim::NetworkRates;
 
 /// Names and descriptions of the scenarios.
-pub const CLUSTER_SCENARIOS: [(&str, &str); 15] = [
+pub const CLUSTER_SCENARIOS: [(&str, &str); 16] = [
     ("cluster-calm", "three brokers without faults"),
     ("isolate-leader", "a leader is partitioned: the others serve, and it discards its uncommitted entries"),
     ("isolate-follower", "a follower is partitioned: the leader still serves"),
@@ -31,6 +31,10 @@ pub const CLUSTER_SCENARIOS: [(&str, &str); 15] = [
     ("duels", "leaders are killed and moved every second: terms, keys and positions are unique"),
     ("cluster-power-loss", "a random broker loses power every 2 s, with any of its unflushed sectors"),
     ("cluster-disk-full", "random disks are full: the other brokers serve"),
+    (
+        "waiting-polls",
+        "leaders change and connections break, with job policies: no job waits while a poll is open",
+    ),
 ];
 
 /// Runs a scenario of this module; `None` for other names.
@@ -105,6 +109,14 @@ pub fn run(name: &str, plan: &Plan, trace: Trace) -> Option<Outcome> {
         "cluster-disk-full" => {
             swarm.faults = FaultTimes { disk_full: 3 * SECOND_NS, ..none };
             proof = |counts| counts.full_disks;
+        }
+        "waiting-polls" if brokers == 1 => proof = |counts| counts.acknowledged,
+        "waiting-polls" => {
+            (swarm.partition_count, swarm.hot_bytes_max) = (3, usize::MAX);
+            (swarm.mix.work, swarm.mix.stream) = (0, 0);
+            swarm.mix.policies = if plan.seed.is_multiple_of(2) { swarm.mix.create } else { 0 };
+            act = super::waiting_polls::run;
+            proof = |counts| counts.acknowledged;
         }
         _ => return loss::run(name, plan, swarm, trace),
     }

@@ -83,7 +83,12 @@ impl World {
                     || client.call.as_ref().is_some_and(|(other, _)| *other == call))
         };
         let think_ns = self.think_ns();
-        let Some(client) = self.clients.iter_mut().find(mine) else { return };
+        let Some(client) = self.clients.iter_mut().find(mine) else {
+            if let Some(others) = &mut self.other_results {
+                others.push((host, call, result));
+            }
+            return;
+        };
         let number = client.number as i64;
         if let CallResult::Jobs(jobs) = result {
             for job in jobs {

@@ -14,7 +14,7 @@ use super::{
 use crate::context::Context;
 use crate::definition::Definition;
 use crate::instance::Instance;
-use crate::state::{ElementState, NumberRow, VariableRow};
+use crate::state::{ElementState, JobState, NumberRow, VariableRow};
 
 /// Nil in MessagePack, because the event does not repeat the value.
 const NOT_SHOWN: &[u8] = &[0xc0];
@@ -143,8 +143,13 @@ fn migrate_job(context: &mut Context<'_, '_, '_>, instance: &Instance<'_>) {
         element_id: &instance.element.id,
         ..row.job
     };
+    // Workers that are restricted to the new process may now have the job.
+    let available_type = (row.job_state() == JobState::Activatable).then(|| job.job_type.to_owned());
     let written = context.log.event(key, ValueType::Job, JobIntent::Migrated, &job);
     context.apply(written);
+    if let Some(job_type) = available_type {
+        crate::job_limits::wake_workers(context, &job_type);
+    }
     if let Some(NumberRow { number }) = context.state.job_incidents.row(&key) {
         migrate_incident(context, instance, number);
     }

@@ -72,8 +72,8 @@ pub enum Ability<'a> {
 }
 
 impl Definition {
-    /// Whether an instance may wait for a message or a signal that it has waited for before. This is true of every caller, because
-    /// the called process can change.
+    /// Whether an instance may wait for a message or a signal that it has waited for before. This is true of every caller,
+    /// because the called process can change.
     pub fn may_repeat_events(&self) -> bool {
         self.reach.may_repeat_events
     }

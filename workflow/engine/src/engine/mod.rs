@@ -325,6 +325,10 @@ impl Engine {
             self.reject_current(log, effects, command.request_id, rejection);
         } else if fits {
             self.run_batch(log, effects, command.request_id);
+            if command.value_type == ValueType::JobBatch && log.next_position == position + 1 {
+                // An activation that has changed nothing is only a read.
+                log.roll_back_to(savepoint);
+            }
         } else {
             let reason = "Expected to process the command, but it exceeds the size of a batch";
             let rejection = (RejectionType::ExceededBatchRecordSize, reason);
@@ -434,6 +438,11 @@ impl Engine {
     /// clients.
     pub fn postpone_starts(&mut self, holds: bool) {
         self.postpones_starts = holds;
+    }
+
+    /// Sets [`EngineConfig::logs_job_variables`].
+    pub fn log_job_variables(&mut self, is_on: bool) {
+        self.config.logs_job_variables = is_on;
     }
 
     /// A digest of all tables. Equal states have equal digests.

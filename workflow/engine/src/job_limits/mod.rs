@@ -127,11 +127,18 @@ fn wake(context: &mut Context<'_, '_, '_>, job_type: u128) {
     }
 }
 
+/// Whether a job of this type is activatable, and no policy holds it.
+pub fn has_available_job(state: &State, job_type: &str) -> bool {
+    let hash = crate::table::text_hash_wide(job_type);
+    match state.job_gate(job_type) {
+        Some(policy) => state.free_permits(&policy) > 0 && state.first_job(&policy, hash).is_some(),
+        None => state.activatable_from(hash, i64::MIN).is_some(),
+    }
+}
+
 /// Notifies the polls and streams of a job type, if one of its jobs can be activated.
 pub fn wake_workers(context: &mut Context<'_, '_, '_>, job_type: &str) {
-    let policy = context.state.job_gate(job_type).unwrap_or_default();
-    let hash = crate::table::text_hash_wide(job_type);
-    if context.state.free_permits(&policy) > 0 && context.state.first_job(&policy, hash).is_some() {
+    if has_available_job(context.state, job_type) {
         let partition_id = i32::from(context.config.partition_id);
         context.effects.frame(FrameKind::JobsAvailable, &JobsAvailableFrame { job_type, partition_id });
         context.streams.job_returned(job_type);

@@ -1,7 +1,11 @@
 //! JOB_BATCH ACTIVATE: activates jobs of a type for a worker. The number and the message size are limited.
+//!
+//! Only the response has the variables of the jobs, unless a reader of the log needs them. An activation without jobs has
+//! no event.
 
 use std::collections::BTreeSet;
 
+use tidemill_base::level::Level;
 use tidemill_record::pattern::matches;
 use tidemill_record::value::{JobBatchValue, JobKey, JobValue, Value};
 use tidemill_record::{Document, JobBatchIntent, List, ListBuffer, RejectionType, ValueType};
@@ -12,56 +16,48 @@ use crate::behavior::{leases, task_listener_jobs};
 use crate::context::{Context, Outcome};
 use crate::job_limits;
 use crate::limits::{JOBS_IN_ACTIVATION_MAX, JOBS_PASSED_OVER_MAX};
-use crate::log::WrittenRecord;
 use crate::state::{JobPosition, LabelsRow, PolicyRow, State};
 use crate::table::text_hash_wide;
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let value: JobBatchValue<'_> = decode(context, body)?;
     check(context, &value, body)?;
-    let (mut keys, mut jobs) = (context.buffers.take_list(), context.buffers.take_list());
-    let Collected { too_large, continues_at, has_called_instance } =
-        collect(context, &value, &mut keys, &mut jobs);
+    let [mut keys, mut jobs, mut logged] = std::array::from_fn(|_| context.buffers.take_list());
+    let Collected { too_large, continues_at } = collect(context, &value, &mut keys, &mut jobs, &mut logged);
     let activated = JobBatchValue {
         job_keys: keys.as_list(),
-        jobs: jobs.as_list(),
+        jobs: logged.as_list(),
         truncated: too_large.is_some() || continues_at.is_some(),
         variables: List::EMPTY,
         process_ids: List::EMPTY,
+        share_bytes: 0,
         from_key: continues_at.map_or(i64::MIN, |position| position.key),
         from_priority: continues_at
             .filter(|position| *position != JobPosition::FIRST)
             .map_or(0, |position| position.priority),
         ..value
     };
-    let key = context.next_key();
-    let written = context.event(key, ValueType::JobBatch, JobBatchIntent::Activated, &activated);
-    if has_called_instance {
-        respond_with_roots(context, written, &activated);
-    } else {
-        context.respond(written);
-    }
     let is_empty = keys.is_empty();
-    context.buffers.give_list(keys);
-    context.buffers.give_list(jobs);
+    let written = (!is_empty).then(|| {
+        let key = context.next_key();
+        context.event(key, ValueType::JobBatch, JobBatchIntent::Activated, &activated)
+    });
+    let is_drained = context.level >= Level::RELEASE_0_5
+        && !activated.truncated
+        && !job_limits::has_available_job(context.state, value.job_type);
+    let mut response = context.buffers.take();
+    JobBatchValue { jobs: jobs.as_list(), is_drained, ..activated }.put(&mut response);
+    match written {
+        Some(written) => context.respond_with(written, &response),
+        None => context.answer_with_command(&response),
+    }
+    context.buffers.give(response);
+    [logged, jobs, keys].into_iter().for_each(|list| context.buffers.give_list(list));
     // Without an incident, a job that exceeds the message size alone would block the activation again and again.
-    if let Some(job_key) = too_large.filter(|_| is_empty) {
+    if let Some(job_key) = too_large.filter(|_| is_empty && value.share_bytes <= 0) {
         create_size_incident(context, job_key);
     }
     Ok(())
-}
-
-/// Adds the root instance to the jobs of called instances. The log does not need it, so only the response has it.
-fn respond_with_roots(context: &mut Context<'_, '_, '_>, written: WrittenRecord, batch: &JobBatchValue<'_>) {
-    let (mut jobs, mut value) = (context.buffers.take_list(), context.buffers.take());
-    for job in batch.jobs.iter() {
-        let root_process_instance_key = context.state.callers(job.process_instance_key).last().unwrap_or(-1);
-        jobs.push(&JobValue { root_process_instance_key, ..job });
-    }
-    JobBatchValue { jobs: jobs.as_list(), ..*batch }.put(&mut value);
-    context.respond_with(written, &value);
-    context.buffers.give_list(jobs);
-    context.buffers.give(value);
 }
 
 fn check(context: &mut Context<'_, '_, '_>, value: &JobBatchValue<'_>, body: &[u8]) -> Outcome {
@@ -83,8 +79,6 @@ struct Collected {
     too_large: Option<i64>,
     /// Where the search continues, after too many jobs that the worker may not have.
     continues_at: Option<JobPosition>,
-    /// Whether a job in the batch belongs to a called instance.
-    has_called_instance: bool,
 }
 
 /// The jobs that an activation considers: by descending priority, and in the order of their keys within a priority.
@@ -154,14 +148,16 @@ impl Candidates {
     }
 }
 
-/// Fills the batch.
+/// Fills the batch: `jobs` for the response, and `logged` for the event.
 fn collect(
     context: &mut Context<'_, '_, '_>,
     value: &JobBatchValue<'_>,
     keys: &mut ListBuffer,
     jobs: &mut ListBuffer,
+    logged: &mut ListBuffer,
 ) -> Collected {
-    let bytes_max = context.config.max_message_bytes;
+    let share = if value.share_bytes > 0 { value.share_bytes as usize } else { usize::MAX };
+    let bytes_max = context.config.max_message_bytes.min(share);
     let count_max = (value.max_jobs_to_activate.max(0) as usize).min(JOBS_IN_ACTIVATION_MAX);
     let deadline = context.now_ms().saturating_add(value.timeout);
     let job_type = text_hash_wide(value.job_type);
@@ -222,7 +218,8 @@ fn collect(
             traceparent,
             ..job
         };
-        jobs.push(&activated);
+        let root_process_instance_key = context.state.callers(instance_key).last().unwrap_or(-1);
+        jobs.push(&JobValue { root_process_instance_key, ..activated });
         if size.is_over(jobs, &activated, bytes_max) {
             jobs.truncate(count, byte_count);
             collected.too_large = Some(key);
@@ -230,7 +227,8 @@ fn collect(
         }
         keys.push(&key);
         candidates.take(key, policy_key);
-        collected.has_called_instance |= context.state.callers(instance_key).next().is_some();
+        let variables = if context.config.logs_job_variables { activated.variables } else { Document::EMPTY };
+        logged.push(&JobValue { variables, ..activated });
     }
     context.buffers.give(variables);
     collected

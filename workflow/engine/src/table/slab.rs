@@ -22,8 +22,8 @@ const CHUNK_BYTES_MAX: usize = 32 << 20;
 const CHUNK_BLOCK_COUNT_FIRST: usize = 8;
 /// The maximal size of free large blocks that remain allocated, bytes.
 const LARGE_RETAINED_BYTES: usize = 4 << 20;
-/// A class with fewer free bytes is not searched for free chunks.
-const SEARCHED_FREE_BYTES_MIN: usize = 256 << 10;
+/// A class with fewer free bytes keeps its free chunks.
+const RELEASED_FREE_BYTES_MIN: usize = 256 << 10;
 const CLASS_COUNT: usize = class_of(BLOCK_BYTES_MAX) + 1;
 
 /// The location of a row.
@@ -63,15 +63,19 @@ const fn block_bytes(class: usize) -> usize {
 
 #[derive(Default, Debug)]
 struct Class {
-    free: Vec<(u32, u32)>,
+    /// The chunks that have free blocks.
+    free_chunks: Vec<u32>,
     chunk_count: usize,
     /// The newest chunk, and how many of its blocks were never used.
     newest_chunk: u32,
     unused_count: usize,
-    /// The number of small blocks in its chunks, whether or not they were ever used.
-    block_count: usize,
-    /// The smallest length of `free` that was seen since the last search for free chunks.
-    searched_count: usize,
+}
+
+/// The free blocks of a chunk. Each one starts with the offset of the next.
+#[derive(Default, Debug)]
+struct FreeList {
+    first: u32,
+    count: u32,
 }
 
 /// The rows of one table.
@@ -79,14 +83,15 @@ struct Class {
 pub(super) struct Slab {
     /// Each ends with its last block that was ever used.
     chunks: Vec<Vec<u8>>,
+    /// By chunk.
+    free: Vec<FreeList>,
     vacant_chunks: Vec<u32>,
     /// Boxed, because the state with all its tables is built on the stack.
     classes: Box<[Class; CLASS_COUNT]>,
     used_bytes: usize,
     /// Memory of all blocks that were ever used, except for released ones.
     touched_bytes: usize,
-    /// Memory of the lists of free blocks.
-    list_bytes: usize,
+
     large_free_bytes: usize,
 }
 
@@ -94,11 +99,12 @@ impl Slab {
     pub(super) fn new() -> Self {
         Self {
             chunks: Vec::new(),
+            free: Vec::new(),
             vacant_chunks: Vec::new(),
             classes: Box::new(std::array::from_fn(|_| Class::default())),
             used_bytes: 0,
             touched_bytes: 0,
-            list_bytes: 0,
+
             large_free_bytes: 0,
         }
     }
@@ -106,8 +112,8 @@ impl Slab {
     /// The bytes of used blocks and the allocated bytes.
     pub(super) fn bytes(&self) -> (usize, usize) {
         // The engine asks for it often.
-        let chunks = self.chunks.capacity() * size_of::<Vec<u8>>();
-        (self.used_bytes, self.touched_bytes + self.list_bytes + chunks)
+        let chunks = self.chunks.capacity() * size_of::<(Vec<u8>, FreeList)>();
+        (self.used_bytes, self.touched_bytes + chunks)
     }
 
     /// The row at `location`.
@@ -120,7 +126,15 @@ impl Slab {
         assert!(row.len() <= BLOCK_BYTES_MAX, "a row of {} bytes exceeds the maximum", row.len());
         let class = class_of(row.len());
         self.used_bytes += block_bytes(class);
-        let Some((chunk, offset)) = self.classes[class].free.pop() else { return self.append(class, row) };
+        let Some(&chunk) = self.classes[class].free_chunks.last() else { return self.append(class, row) };
+        let free = &mut self.free[chunk as usize];
+        let offset = free.first;
+        let next =
+            self.chunks[chunk as usize][offset as usize..].first_chunk().expect("a block holds an offset");
+        *free = FreeList { first: u32::from_ne_bytes(*next), count: free.count - 1 };
+        if free.count == 0 {
+            self.classes[class].free_chunks.pop();
+        }
         if block_bytes(class) >= LARGE_BYTES {
             self.large_free_bytes -= block_bytes(class);
         }
@@ -157,42 +171,29 @@ impl Slab {
         }
     }
 
-    /// Releases the chunks of small blocks that hold no row. A search reads all free blocks of a class, so it is repeated
-    /// only when their number has doubled or the class is empty.
+    /// Releases the chunks of small blocks that hold no row. The time is linear in the number of chunks.
     pub(super) fn release_free_chunks(&mut self) {
-        for number in 0..class_of(LARGE_BYTES) {
-            let class = &mut self.classes[number];
-            class.searched_count = class.searched_count.min(class.free.len());
-            let is_empty = class.free.len() + class.unused_count == class.block_count;
-            let is_due = is_empty || class.free.len() >= 2 * class.searched_count;
-            if is_due && class.free.len() * block_bytes(number) >= SEARCHED_FREE_BYTES_MIN {
-                self.release_free_chunks_of(number);
-            }
-        }
-    }
-
-    fn release_free_chunks_of(&mut self, number: usize) {
-        let (class, bytes) = (&mut self.classes[number], block_bytes(number));
-        let mut free_bytes = vec![0; self.chunks.len()];
-        class.free.iter().for_each(|(chunk, _)| free_bytes[*chunk as usize] += bytes);
-        for (index, chunk) in (0..).zip(&mut self.chunks) {
-            if chunk.is_empty() || free_bytes[index as usize] < chunk.len() {
+        for (number, class) in self.classes[..class_of(LARGE_BYTES)].iter_mut().enumerate() {
+            let free_count: usize =
+                class.free_chunks.iter().map(|chunk| self.free[*chunk as usize].count as usize).sum();
+            if free_count * block_bytes(number) < RELEASED_FREE_BYTES_MIN {
                 continue;
             }
-            if index == class.newest_chunk {
-                class.block_count -= std::mem::take(&mut class.unused_count);
-            }
-            class.block_count -= chunk.len() / bytes;
-            class.chunk_count -= 1;
-            self.touched_bytes -= chunk.len();
-            *chunk = Vec::new();
-            self.vacant_chunks.push(index);
+            class.free_chunks.retain(|&index| {
+                let (chunk, free) = (&mut self.chunks[index as usize], &mut self.free[index as usize]);
+                if free.count as usize * block_bytes(number) < chunk.len() {
+                    return true;
+                }
+                if index == class.newest_chunk {
+                    class.unused_count = 0;
+                }
+                class.chunk_count -= 1;
+                self.touched_bytes -= std::mem::take(chunk).len();
+                free.count = 0;
+                self.vacant_chunks.push(index);
+                false
+            });
         }
-        let capacity = class.free.capacity();
-        class.free.retain(|(chunk, _)| !self.chunks[*chunk as usize].is_empty());
-        class.free.shrink_to_fit();
-        self.list_bytes -= (capacity - class.free.capacity()) * size_of::<(u32, u32)>();
-        class.searched_count = class.free.len();
     }
 
     fn block_mut(&mut self, location: RowLocation) -> &mut [u8] {
@@ -223,9 +224,8 @@ impl Slab {
         } else {
             let doublings = self.classes[class].chunk_count.min(20);
             self.classes[class].chunk_count += 1;
-            let block_count = (CHUNK_BLOCK_COUNT_FIRST << doublings).min(CHUNK_BYTES_MAX / bytes);
-            self.classes[class].block_count += block_count;
-            block_count
+            self.classes[class].free_chunks.reserve(doublings + 1);
+            (CHUNK_BLOCK_COUNT_FIRST << doublings).min(CHUNK_BYTES_MAX / bytes)
         };
         let chunk = Vec::with_capacity(bytes * block_count);
         prefer_huge_pages(&chunk);
@@ -236,6 +236,7 @@ impl Slab {
             }
             None => {
                 self.chunks.push(chunk);
+                self.free.push(FreeList::default());
                 u32::try_from(self.chunks.len() - 1).expect("chunk numbers fit into 32 bits")
             }
         };
@@ -243,11 +244,14 @@ impl Slab {
     }
 
     #[inline(always)]
-    fn add_free(&mut self, class: usize, block: (u32, u32)) {
-        let free = &mut self.classes[class].free;
-        let capacity = free.capacity();
-        free.push(block);
-        self.list_bytes += (free.capacity() - capacity) * size_of::<(u32, u32)>();
+    fn add_free(&mut self, class: usize, (chunk, offset): (u32, u32)) {
+        let free = &mut self.free[chunk as usize];
+        if free.count == 0 {
+            self.classes[class].free_chunks.push(chunk);
+        }
+        self.chunks[chunk as usize][offset as usize..][..size_of::<u32>()]
+            .copy_from_slice(&free.first.to_ne_bytes());
+        *free = FreeList { first: offset, count: free.count + 1 };
     }
 }
 

@@ -4,6 +4,8 @@ use super::harness::Harness;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
+use tidemill_record::KeyForm;
+use tidemill_record::print::print_value_keys;
 
 pub const KEY_BASE: i64 = 1 << 51;
 
@@ -47,6 +49,16 @@ impl Harness {
             .flat_map(|keys| keys.as_array().unwrap().clone())
             .map(|key| key.as_i64().unwrap())
             .collect()
+    }
+
+    /// The response to an activation. One without jobs has no record.
+    pub fn poll(&mut self, request: &Value) -> Value {
+        self.command("JOB_BATCH", "ACTIVATE", -1, request);
+        let response =
+            self.answers.iter().rfind(|it| it.request_id == self.last_request()).expect("a response");
+        let mut text = String::new();
+        print_value_keys(response.value_type, &response.value, KeyForm::Numbers, &mut text).unwrap();
+        serde_json::from_str(&text).unwrap()
     }
 
     pub fn complete(&mut self, job: i64, variables: Value) -> Vec<Value> {

@@ -28,6 +28,7 @@ pub fn fingerprint(text: &str) -> String {
 pub struct Golden {
     pub name: String,
     steps: Vec<Value>,
+    commands: Vec<Value>,
     pub records: Vec<Value>,
 }
 
@@ -59,6 +60,40 @@ fn read_steps(scenario: &str) -> Vec<Value> {
     steps.into_iter().map(|step| step.into_iter().map(field).collect()).collect()
 }
 
+/// Zeebe logs activations without jobs. Renumbers the keys and positions after them, and returns the indexes of their
+/// events, the last first.
+fn skip_empty_activations(records: &mut [Value]) -> Vec<usize> {
+    let is_empty = |it: &Value| it["intent"] == "ACTIVATED" && it["value"]["jobKeys"] == json!([]);
+    let indexes = Vec::from_iter((0..records.len()).rev().filter(|at| is_empty(&records[*at])));
+    for &at in &indexes {
+        let skipped: u64 = records[at]["key"].as_str().unwrap()[1..].parse().unwrap();
+        let position = records[at]["position"].as_i64();
+        for record in &mut records[at + 1..] {
+            let renumber = |word: &str| {
+                let number = word.strip_prefix('K').and_then(|rest| {
+                    rest.trim_end_matches(|it: char| !it.is_alphanumeric()).parse::<u64>().ok()
+                });
+                number
+                    .filter(|it| *it > skipped)
+                    .map_or(word.to_owned(), |it| word.replace(&it.to_string(), &(it - 1).to_string()))
+            };
+            *record = record
+                .to_string()
+                .split_inclusive(|it: char| !it.is_alphanumeric())
+                .map(renumber)
+                .collect::<String>()
+                .parse()
+                .unwrap();
+            for name in ["position", "sourceRecordPosition"] {
+                if record[name].as_i64() > position {
+                    record[name] = json!(record[name].as_i64().unwrap() - 2);
+                }
+            }
+        }
+    }
+    indexes
+}
+
 impl Golden {
     /// Reads a scenario and its golden stream. Where the real broker has a bug, the corrected stream is used. `None` if
     /// there is no stream.
@@ -68,8 +103,11 @@ impl Golden {
         let mut streams = streams.iter().map(|stream| scenario.with_file_name(stream));
         let text = read(&streams.find(|stream| stream.exists())?);
         let lines = text.lines().map(|line| serde_json::from_str(line).expect("a golden line is JSON"));
-        let records = lines.filter(|line: &Value| line["kind"] == "record").collect();
-        Some(Self { name, steps: read_steps(&read(scenario)), records })
+        let mut records: Vec<Value> = lines.filter(|line: &Value| line["kind"] == "record").collect();
+        let positions = skip_empty_activations(&mut records);
+        let commands = records.iter().filter(|record| has_no_source(record)).cloned().collect();
+        positions.into_iter().for_each(|at| drop(records.drain(at - 1..=at)));
+        Some(Self { name, steps: read_steps(&read(scenario)), commands, records })
     }
 
     /// Processes all client commands with an engine and returns its normalized records.
@@ -79,7 +117,7 @@ impl Golden {
         let streams = self.steps.iter().enumerate().filter(|(_, step)| step.get("stream").is_some());
         let mut streams: VecDeque<(usize, &Value)> = streams.collect();
         let (mut scheduled, mut sent) = (0, 0);
-        for command in self.records.iter().filter(|record| has_no_source(record)) {
+        for command in &self.commands {
             if is_scheduled(command) {
                 scheduled += 1;
                 self.pass_time(harness, scheduled);

@@ -117,6 +117,8 @@ impl Harness {
     }
 
     pub fn with(config: EngineConfig) -> Self {
+        // Tests read the variables of jobs from the records.
+        let config = EngineConfig { logs_job_variables: true, ..config };
         Self {
             engine: Engine::new(config.clone()),
             now_ms: START_MS,
@@ -254,7 +256,9 @@ impl Harness {
             file.freeze(&mut self.engine);
         }
         assert_eq!(processed.record_count == 0, bytes.is_empty(), "no record, no bytes");
-        if !bytes.is_empty() {
+        if bytes.is_empty() {
+            self.engine.undo_after(self.entry_index);
+        } else {
             self.entry_index = index;
             self.add_records(&bytes, processed);
             self.log.push(Entry { index, now_ms: self.now_ms, cause, bytes });

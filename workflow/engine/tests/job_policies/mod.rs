@@ -11,7 +11,7 @@ use tidemill_record::frame::{QueryFrame, StreamOpenFrame};
 
 use crate::common::bpmn::{Resource, flows, process, start, task_with};
 use crate::common::cluster::Cluster;
-use crate::common::commands::{find, rejection};
+use crate::common::commands::rejection;
 use crate::common::harness::{Cause, Harness};
 
 /// A process with one task of the type `work`, whose priority is the variable `urgency`.
@@ -270,13 +270,8 @@ fn a_job_that_no_worker_may_have_gives_up_its_permit() {
         let poll = json!({"type": "work", "timeout": 9_000, "maxJobsToActivate": 1, "processIds": ["q"]});
         let counts = [(); 2].map(|()| {
             topic.run(100);
-            let responses =
-                topic.0.partitions.iter_mut().map(|it| it.command("JOB_BATCH", "ACTIVATE", -1, &poll));
-            responses
-                .filter(|records| {
-                    find(records, "JOB_BATCH", "ACTIVATED").unwrap()["value"]["jobKeys"] != json!([])
-                })
-                .count()
+            let responses = topic.0.partitions.iter_mut().map(|it| it.poll(&poll));
+            responses.filter(|batch| batch["jobKeys"] != json!([])).count()
         });
         assert_eq!(counts, [0, 1], "{settings}");
     }

@@ -102,6 +102,10 @@ record_value! {
         newest from_priority: i32 = 0, "fromPriority";
         /// Whether each job gets a lease token.
         newest with_lease: bool = false, "withLease";
+        /// In a response: the partition has no further job for this request.
+        hidden_0_5 is_drained: bool = false, "drained";
+        /// If positive, the jobs may have only this size, because they share a response with those of other partitions.
+        hidden_0_5 share_bytes: i32 = 0, "shareBytes";
     }
 }
 

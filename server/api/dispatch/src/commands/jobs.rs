@@ -47,6 +47,7 @@ impl Command for ActivateJobs {
             process_ids: scratch.process_ids.as_list(),
             from_key: scratch.from_key,
             from_priority: scratch.from_priority,
+            share_bytes: scratch.share_bytes,
             with_lease: self.with_lease,
             ..Default::default()
         };

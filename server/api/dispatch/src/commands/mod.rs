@@ -121,6 +121,8 @@ pub struct Scratch {
     pub(crate) from_key: i64,
     /// The priority of that job.
     pub(crate) from_priority: i32,
+    /// The size limit of one of several concurrent activations; 0 for a single one.
+    pub(crate) share_bytes: i32,
     /// The tenant of the command's topic; empty if it has none.
     pub(crate) tenant: String,
     /// The trace context for a new instance.
@@ -151,7 +153,7 @@ impl Scratch {
         self.caller.clear();
         (self.idempotency_key, self.redirected_to) = (IdempotencyKey::default(), None);
         self.process_ids.clear();
-        (self.from_key, self.from_priority) = (i64::MIN, 0);
+        (self.from_key, self.from_priority, self.share_bytes) = (i64::MIN, 0, 0);
         for list in [&mut self.list, &mut self.other_list] {
             if list.byte_count() > Self::RETAINED_BYTES_MAX {
                 *list = ListBuffer::default()

@@ -2,6 +2,7 @@
 
 use std::task::{Context, Poll};
 
+use super::long_poll::Cursor;
 use crate::auth::Principal;
 use crate::tenant::public_id;
 use tidemill_cluster::OnlineSetting;
@@ -13,6 +14,7 @@ use tidemill_record::value::JobValue;
 use tidemill_record::value::Value;
 use tidemill_record::{JobIntent, ValueType, level_of_value, partition_of_key};
 
+use super::claims::OpenClaim;
 use super::open_requests::{OpenRequest, Outcome};
 use super::shard_link::{RESERVED, SendError};
 use super::{Attempt, JobFilter, PendingRequests, Refusal, Reply};
@@ -228,7 +230,15 @@ impl PendingRequests {
             return Err(error::exhausted(text));
         }
         let deadline_ms = now_ms.saturating_add(timeout_ms);
-        let open = OpenRequest { deadline_ms, timeout_ms, partition_id, link, outcome: None, waker: None };
+        let open = OpenRequest {
+            deadline_ms,
+            timeout_ms,
+            partition_id,
+            link,
+            outcome: None,
+            waker: None,
+            claim: None,
+        };
         let id = self.open.insert(open);
         self.note_deadline(deadline_ms);
         Ok(id)
@@ -254,22 +264,44 @@ impl PendingRequests {
     pub(crate) fn request_jobs(
         &mut self,
         request: &ActivateJobs,
-        filter: &JobFilter,
-        partition_id: PartitionId,
+        open: OpenClaim,
+        cursor: Cursor,
         now_ms: u64,
     ) -> Result<i64, ApiError> {
-        self.clear_scratch(self.topic_of(partition_id));
+        let OpenClaim { group, claim } = &open;
+        let header = self.encode_activation(
+            request,
+            &group.filter,
+            self.topic_of(claim.partition),
+            cursor,
+            claim.share_bytes,
+        )?;
+        let id = self.submit(&header, claim.partition, self.config.request_timeout_ms, now_ms)?;
+        self.open.slab.get_mut(id).expect("it was just submitted").claim = Some(Box::new(open));
+        Ok(id)
+    }
+
+    /// Validates a request for jobs, and encodes it into the scratch buffer.
+    pub(super) fn encode_activation(
+        &mut self,
+        request: &ActivateJobs,
+        filter: &JobFilter,
+        topic: usize,
+        cursor: Cursor,
+        share_bytes: i32,
+    ) -> Result<Header, ApiError> {
+        self.clear_scratch(topic);
+        self.scratch.share_bytes = share_bytes;
         for pattern in filter.process_ids.iter().flat_map(|patterns| patterns.iter()) {
             self.scratch.process_ids.push(&pattern.as_str());
         }
         // Release 0.1 always starts at the first job.
         if self.config.topics.level() >= Level::RELEASE_0_2 {
-            (self.scratch.from_key, self.scratch.from_priority) = (filter.from_key, filter.from_priority);
+            (self.scratch.from_key, self.scratch.from_priority) = cursor;
         }
         let header = request.encode(&mut self.scratch)?;
         self.check_level(&header)?;
-        let timeout_ms = self.config.request_timeout_ms;
-        self.submit(&header, partition_id, timeout_ms, now_ms)
+        Ok(header)
     }
 
     /// Queries a partition's state.

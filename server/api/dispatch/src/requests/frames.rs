@@ -14,15 +14,16 @@ impl PendingRequests {
     pub(crate) fn receive(&mut self, shard: usize, kind: u32, bytes: &[u8], now_ms: u64) {
         self.refresh_topics();
         let read = match FrameKind::from_tag(kind) {
-            Some(FrameKind::Answer) => AnswerFrame::take(bytes).map(|frame| self.on_response(&frame)),
-            Some(FrameKind::Refusal) => RefusalFrame::take(bytes).map(|frame| self.on_refusal(&frame)),
+            Some(FrameKind::Answer) => AnswerFrame::take(bytes).map(|frame| self.on_response(&frame, now_ms)),
+            Some(FrameKind::Refusal) => {
+                RefusalFrame::take(bytes).map(|frame| self.on_refusal(&frame, now_ms))
+            }
             Some(FrameKind::Push) => PushFrame::take(bytes).map(|frame| self.on_push(shard, &frame, now_ms)),
-            Some(FrameKind::JobsAvailable) => JobsAvailableFrame::take(bytes).map(|frame| {
-                let topic = self.topic_of_number(frame.partition_id.into());
-                self.job_waiters.notice(topic, frame.job_type);
-            }),
+            Some(FrameKind::JobsAvailable) => {
+                JobsAvailableFrame::take(bytes).map(|frame| self.on_jobs_available(&frame, now_ms))
+            }
             Some(FrameKind::QueryAnswer) => {
-                QueryAnswerFrame::take(bytes).map(|frame| self.on_query_response(&frame))
+                QueryAnswerFrame::take(bytes).map(|frame| self.on_query_response(&frame, now_ms))
             }
             _ => {
                 tracing::error!(shard, kind, "received an unexpected frame type from a shard");
@@ -34,10 +35,20 @@ impl PendingRequests {
         }
     }
 
-    fn on_response(&mut self, answer: &AnswerFrame<'_>) {
+    fn on_jobs_available(&mut self, frame: &JobsAvailableFrame<'_>, now_ms: u64) {
+        self.watch_wakeups(now_ms);
+        if frame.job_type.is_empty() {
+            self.config.availability.invalidate(now_ms);
+        } else if let Some(partition) = self.linked(frame.partition_id.into()) {
+            let topic = self.topic(self.topic_of(partition)).topic.first();
+            self.config.availability.notify(topic, partition, frame.job_type, now_ms);
+        }
+    }
+
+    fn on_response(&mut self, answer: &AnswerFrame<'_>, now_ms: u64) {
         let request_id = answer.request_id;
         if answer.rejection_type != RejectionType::NullVal {
-            return self.finish(request_id, Err(Failure::Failed(error::rejection(answer))));
+            return self.finish(request_id, Err(Failure::Failed(error::rejection(answer))), now_ms);
         }
         let mut event = Event::from(answer);
         // Camunda's clients do not show the warnings of a response.
@@ -49,10 +60,10 @@ impl PendingRequests {
             return self.yield_jobs(&event.job_keys());
         };
         event.tenant.push_str(self.topics.tenant_of(open.partition_id));
-        open.finish(Ok(Reply::Event(event)));
+        open.finish(Ok(Reply::Event(event)), now_ms);
     }
 
-    fn on_refusal(&mut self, refusal: &RefusalFrame<'_>) {
+    fn on_refusal(&mut self, refusal: &RefusalFrame<'_>, now_ms: u64) {
         self.metrics.refusals.add(u64::from(refusal.moved_to == 0));
         let code = ErrorCode::from_number(refusal.code);
         let error = ApiError::new(code, refusal.message);
@@ -64,22 +75,22 @@ impl PendingRequests {
             }
             _ => Failure::Failed(error),
         };
-        self.finish(refusal.request_id, Err(failure));
+        self.finish(refusal.request_id, Err(failure), now_ms);
     }
 
-    fn on_query_response(&mut self, answer: &QueryAnswerFrame<'_>) {
+    fn on_query_response(&mut self, answer: &QueryAnswerFrame<'_>, now_ms: u64) {
         let QueryAnswerFrame { found, json, next, .. } = *answer;
         let reply = QueryResponse {
             json: found.then(|| json.to_owned()),
             next: (next >= 0).then_some(next),
             response: std::marker::PhantomData,
         };
-        self.finish(answer.request_id, Ok(Reply::Query(reply)));
+        self.finish(answer.request_id, Ok(Reply::Query(reply)), now_ms);
     }
 
-    fn finish(&mut self, id: i64, outcome: Outcome) {
+    fn finish(&mut self, id: i64, outcome: Outcome, now_ms: u64) {
         match self.open.slab.get_mut(id) {
-            Some(open) if open.outcome.is_none() => open.finish(outcome),
+            Some(open) if open.outcome.is_none() => open.finish(outcome, now_ms),
             _ => self.metrics.unclaimed.increment(),
         }
     }
@@ -118,7 +129,7 @@ impl PendingRequests {
         self.links[shard].close();
         let lost = |open: &&mut super::OpenRequest| open.link == shard && open.outcome.is_none();
         for open in self.open.slab.iter_mut().filter(lost) {
-            open.finish(Err(Failure::Failed(error::aborted(open.partition_id))));
+            open.finish(Err(Failure::Failed(error::aborted(open.partition_id))), self.now_ns / 1_000_000);
         }
     }
 }

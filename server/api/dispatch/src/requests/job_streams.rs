@@ -91,7 +91,7 @@ impl PendingRequests {
         let frame = StreamOpenFrame::take(&stream.opening).expect("encoded here");
         let frame = StreamOpenFrame { credit: credit as i32, ..frame };
         let mut all_sent = true;
-        for link in &mut self.links {
+        for link in self.links.iter_mut().filter(|link| link.is_used) {
             all_sent &= link.send(FrameKind::StreamOpen, &frame, stream.opening.len(), RESERVED).is_ok();
         }
         all_sent
@@ -103,7 +103,7 @@ impl PendingRequests {
         self.streams.slab.get_mut(id).expect("the caller has looked it up").block(&mut keys);
         // A negative credit revokes all credit.
         let frame = StreamCreditFrame { stream_id: id, credit: -1, job_type: "" };
-        for link in &mut self.links {
+        for link in self.links.iter_mut().filter(|link| link.is_used) {
             // A job that is pushed anyway is yielded.
             let _ = link.send(FrameKind::StreamCredit, &frame, 0, RESERVED);
         }
@@ -160,7 +160,11 @@ impl PendingRequests {
         let Some(mut stream) = self.streams.slab.remove(id) else { return };
         self.metrics.streams.add(-1);
         // Close before yielding, so that no job is pushed to this stream again.
-        (0..self.links.len()).for_each(|shard| self.send_close(id, shard));
+        for shard in 0..self.links.len() {
+            if self.links[shard].is_used {
+                self.send_close(id, shard);
+            }
+        }
         let mut keys = std::mem::take(&mut self.keys);
         stream.drain(&mut keys);
         self.yield_jobs(&keys);

@@ -7,12 +7,13 @@
 //! - Jobs activated for a disconnected client are yielded, never lost.
 //! - Once a frame has been sent, the client never gets UNAVAILABLE.
 
+mod availability;
+mod claims;
 mod commands;
 mod deliveries;
 mod frames;
 mod job_secrets;
 mod job_streams;
-mod job_waiters;
 mod large_requests;
 mod long_poll;
 mod open_requests;
@@ -23,8 +24,9 @@ mod streams;
 pub mod thread_local;
 mod topics;
 
+pub use availability::JobAvailability;
 pub use deliveries::ChunkJobs;
-pub(crate) use long_poll::{JobFilter, LongPoll, Step};
+pub(crate) use long_poll::{LongPoll, Progress};
 pub use open_requests::Reply;
 pub(crate) use open_requests::{Failure, Outcome, Refusal};
 pub use streams::{JobEncoder, PushedJob};
@@ -41,11 +43,13 @@ use tokio::sync::Notify;
 use crate::commands::{ActivateJobs, Scratch};
 use crate::error;
 use crate::metrics::GatewayMetrics;
+use availability::JobFilter;
 use deliveries::Deliveries;
-use job_waiters::JobWaiters;
 use large_requests::LargeRequests;
 use open_requests::{OpenRequest, OpenRequests};
+use polls::PollTimer;
 use shard_link::Link;
+use slab::Slab;
 use streams::Streams;
 use tidemill_cluster::TopicDirectory;
 use topics::KnownTopics;
@@ -67,6 +71,8 @@ pub struct RequestsConfig {
     pub thread: usize,
     /// The cluster's topics. The links define the default topic's partitions.
     pub topics: Arc<TopicDirectory>,
+    /// The availability of jobs, which all threads of the broker share.
+    pub availability: Arc<JobAvailability>,
     /// Placement for topics without their own policy.
     pub placement: PlacementSettings,
     /// Limit for open requests.
@@ -90,7 +96,8 @@ pub struct PendingRequests {
     /// The link of each partition, by partition id. Index 0 is unused.
     link_of: Vec<Option<usize>>,
     open: OpenRequests,
-    job_waiters: JobWaiters,
+    poll_timers: Slab<PollTimer>,
+    wakeup_check_ms: u64,
     streams: Streams,
     /// Tracks activated jobs until they reach the client's socket.
     pub deliveries: Deliveries,
@@ -179,18 +186,22 @@ impl PendingRequests {
         }
         Self {
             open: OpenRequests::new(config.thread, config.open_request_count_max),
-            job_waiters: JobWaiters::new(config.thread, config.probe_ms),
+            poll_timers: Slab::new(config.thread, tidemill_core::limits::PARKED_POLL_COUNT_MAX),
             streams: Streams::new(config.thread, links.len()),
             deliveries: Deliveries::new(config.thread),
             large_requests: LargeRequests::new(config.thread),
             topics: KnownTopics::new(config.topics.clone(), partitions.clone(), config.thread),
-            links: links.into_iter().map(|(producer, _)| Link::new(producer)).collect(),
+            links: links
+                .into_iter()
+                .map(|(producer, partitions)| Link::new(producer, !partitions.is_empty()))
+                .collect(),
             link_of,
             scratch: Scratch::default(),
             keys: Vec::new(),
             draining: false,
             now_ns: 0,
             earliest_ms: u64::MAX,
+            wakeup_check_ms: u64::MAX,
             rearm,
             metrics,
             config,
@@ -222,21 +233,21 @@ impl PendingRequests {
         if now_ms < self.earliest_ms {
             return;
         }
-        let mut earliest_ms = u64::MAX;
+        let mut earliest_ms = self.check_wakeups(now_ms);
         for open in self.open.slab.iter_mut().filter(|open| open.outcome.is_none()) {
             if open.deadline_ms <= now_ms {
                 self.metrics.timeouts.increment();
                 let text = error::timed_out(open.partition_id, &self.config.address, open.timeout_ms);
-                open.finish(Err(Failure::Failed(text)));
+                open.finish(Err(Failure::Failed(text)), now_ms);
             } else {
                 earliest_ms = earliest_ms.min(open.deadline_ms);
             }
         }
-        for parked in self.job_waiters.parked.iter_mut().filter(|parked| !parked.awake) {
-            if parked.wake_at_ms <= now_ms {
-                parked.wake();
+        for timer in self.poll_timers.iter_mut().filter(|timer| !timer.has_fired) {
+            if timer.deadline_ms <= now_ms {
+                timer.fire();
             } else {
-                earliest_ms = earliest_ms.min(parked.wake_at_ms);
+                earliest_ms = earliest_ms.min(timer.deadline_ms);
             }
         }
         for id in self.streams.slab.ids(|stream| stream.blocks_at_ms().is_some_and(|at_ms| at_ms <= now_ms)) {
@@ -260,7 +271,7 @@ impl PendingRequests {
     /// Refuses new requests, and ends polls and streams.
     pub fn drain(&mut self) {
         self.draining = true;
-        self.job_waiters.wake_all();
+        self.poll_timers.iter_mut().for_each(PollTimer::fire);
         self.large_requests.wake_all();
         self.streams.slab.iter_mut().for_each(streams::JobStream::wake);
     }
@@ -281,7 +292,7 @@ impl PendingRequests {
     /// Fails the remaining requests explicitly. Clients would take a closed connection to mean that nothing happened.
     pub fn give_up(&mut self) {
         for open in self.open.slab.iter_mut().filter(|open| open.outcome.is_none()) {
-            open.finish(Err(Failure::Failed(error::ended(open.partition_id))));
+            open.finish(Err(Failure::Failed(error::ended(open.partition_id))), self.now_ns / 1_000_000);
         }
     }
 
@@ -304,15 +315,8 @@ impl PendingRequests {
     }
 }
 
-/// The result of parking a poll.
-#[derive(Debug)]
-pub(crate) enum Parking {
-    /// Parked under this id.
-    At(i64),
-    /// Too many are parked.
-    Full,
-}
-
+#[cfg(test)]
+mod poll_tests;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]

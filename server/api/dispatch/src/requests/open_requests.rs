@@ -6,6 +6,7 @@ use crate::ApiError;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::limits::OPEN_REQUEST_COUNT_MAX;
 
+use super::claims::OpenClaim;
 use super::slab::Slab;
 use crate::commands::Lane;
 use crate::{Event, QueryResponse};
@@ -51,12 +52,16 @@ pub(crate) struct OpenRequest {
     pub(crate) link: usize,
     pub(crate) outcome: Option<Outcome>,
     pub(crate) waker: Option<Waker>,
+    pub(crate) claim: Option<Box<OpenClaim>>,
 }
 
 impl OpenRequest {
     /// Sets the outcome, once.
-    pub(crate) fn finish(&mut self, outcome: Outcome) {
+    pub(crate) fn finish(&mut self, outcome: Outcome, now_ms: u64) {
         assert!(self.outcome.is_none(), "a request has one outcome");
+        if let Some(claim) = self.claim.take() {
+            claim.settle(&outcome, now_ms);
+        }
         self.outcome = Some(outcome);
         if let Some(waker) = self.waker.take() {
             waker.wake();

@@ -86,11 +86,13 @@ pub(crate) struct Link {
     reserved: Line,
     normal: Line,
     closed: bool,
+    /// Whether the shard has ever served a partition. Otherwise, its thread may not exist.
+    pub(crate) is_used: bool,
 }
 
 impl Link {
-    pub(crate) fn new(producer: Producer) -> Self {
-        Self { producer, reserved: Line::default(), normal: Line::default(), closed: false }
+    pub(crate) fn new(producer: Producer, is_used: bool) -> Self {
+        Self { producer, reserved: Line::default(), normal: Line::default(), closed: false, is_used }
     }
 
     /// Encodes a frame with `payload_bytes` of payload directly into the ring, or queues it. New work stays queued only
@@ -178,7 +180,7 @@ mod tests {
     fn link() -> (Link, Consumer) {
         let (_, consumer_waker) = waker().unwrap();
         let (producer, consumer) = ring(4096, 65_536, consumer_waker, None);
-        (Link::new(producer), consumer)
+        (Link::new(producer, true), consumer)
     }
 
     fn send(link: &mut Link, number: i64, payload: &[u8], lane: Lane) -> Result<(), SendError> {

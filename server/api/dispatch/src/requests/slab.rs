@@ -82,10 +82,6 @@ impl<T> Slab<T> {
         self.slots[index].item.as_mut()
     }
 
-    pub(crate) fn contains(&self, id: i64) -> bool {
-        self.index_of(id).is_some()
-    }
-
     pub(crate) fn remove(&mut self, id: i64) -> Option<T> {
         let index = self.index_of(id)?;
         let slot = &mut self.slots[index];
@@ -127,7 +123,7 @@ mod tests {
         assert_ne!(first, third);
         assert_eq!(slab.get_mut(first), None);
         assert_eq!(slab.get_mut(third), Some(&mut "c"));
-        assert!(slab.contains(second) && slab.len() == 2);
+        assert!(slab.get(second).is_some() && slab.len() == 2);
         assert_eq!((slab.ids(|item| *item == "b"), slab.ids(|_| true).len()), (vec![second], 2));
     }
 
@@ -136,7 +132,7 @@ mod tests {
         let mut slab = Slab::new(1, 2);
         let id = slab.insert(()).unwrap();
         for foreign in [-1, 0, id | 1 << 50, id + 1, i64::MIN, i64::MAX] {
-            assert!(!slab.contains(foreign), "{foreign}");
+            assert!(slab.get(foreign).is_none(), "{foreign}");
         }
     }
 }

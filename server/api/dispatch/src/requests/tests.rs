@@ -7,9 +7,7 @@ use crate::ErrorCode;
 use tidemill_core::level::{AgreedLevel, Level};
 use tidemill_core::ring::{Consumer, ring};
 use tidemill_core::wake::waker;
-use tidemill_record::frame::{
-    AnswerFrame, CommandFrame, FrameKind, JobsAvailableFrame, PushFrame, RefusalFrame, encoded,
-};
+use tidemill_record::frame::{AnswerFrame, CommandFrame, FrameKind, PushFrame, RefusalFrame, encoded};
 use tidemill_record::value::{JobBatchValue, JobValue, Value};
 use tidemill_record::{JobBatchIntent, ListBuffer, ValueType, compose_key};
 use tokio::sync::Notify;
@@ -38,6 +36,7 @@ pub(super) fn requests_of(
         ends.push(consumer);
     }
     let config = RequestsConfig {
+        availability: Arc::default(),
         thread: 2,
         topics: Arc::new(topic_directory),
         placement: PlacementSettings::default(),
@@ -99,6 +98,12 @@ fn answer_batch(requests: &mut PendingRequests, request_id: i64, keys: &[i64]) {
 const YIELD: i32 = tidemill_record::JobIntent::Yield as i32;
 
 /// A leader of release 0.1 would create the instance without its tags.
+fn claim() -> claims::OpenClaim {
+    let partition = PartitionId::FIRST;
+    let group = JobAvailability::default().group(partition, "t", JobFilter::default());
+    claims::OpenClaim { group, claim: availability::Claim { partition, count: 1, share_bytes: 0, added: 0 } }
+}
+
 #[test]
 fn commands_unknown_to_an_earlier_release_are_not_sent() {
     let level = AgreedLevel::new(Level::RELEASE_0_1);
@@ -211,106 +216,17 @@ fn jobs_of_a_client_that_is_gone_are_yielded() {
     let request = ActivateJobs { job_type: "t".to_owned(), max_jobs_to_activate: 1, ..Default::default() };
     // The client disconnects before the response.
     let (mut requests, mut ends) = requests(&[&[1]]);
-    let id = requests.request_jobs(&request, &JobFilter::default(), PartitionId::FIRST, 0).unwrap();
+    let id = requests.request_jobs(&request, claim(), long_poll::FIRST_JOB, 0).unwrap();
     requests.abandon(id);
     sent(&mut ends[0]);
     answer_batch(&mut requests, id, &[key]);
     assert_eq!(sent(&mut ends[0]), [(FrameKind::Command, YIELD, key)]);
     // The client disconnects before reading the response.
-    let id = requests.request_jobs(&request, &JobFilter::default(), PartitionId::FIRST, 0).unwrap();
+    let id = requests.request_jobs(&request, claim(), long_poll::FIRST_JOB, 0).unwrap();
     answer_batch(&mut requests, id, &[key]);
     sent(&mut ends[0]);
     requests.abandon(id);
     assert_eq!(sent(&mut ends[0]), [(FrameKind::Command, YIELD, key)]);
-}
-
-fn poll_request(request_timeout: i64) -> ActivateJobs {
-    let job_type = "t".to_owned();
-    ActivateJobs { job_type, max_jobs_to_activate: 1, request_timeout, ..Default::default() }
-}
-
-/// Runs an empty poll until it parks or ends. Returns its request count and wait entry.
-fn go_on(requests: &mut PendingRequests, poll: &mut LongPoll, now_ms: u64) -> (usize, Option<i64>) {
-    let mut asked = 0;
-    loop {
-        match poll.step(requests, now_ms) {
-            Step::AwaitResponse(id) => {
-                asked += 1;
-                answer_batch(requests, id, &[]);
-                let outcome = outcome(requests, id).unwrap();
-                assert!(poll.take_outcome(outcome).unwrap().is_none());
-            }
-            Step::Park(id) => return (asked, Some(id)),
-            Step::End => return (asked, None),
-            Step::Fail(error) => panic!("{error:?}"),
-        }
-    }
-}
-
-fn is_awake(requests: &mut PendingRequests, parked: i64) -> bool {
-    requests.poll_parked(parked, &Context::from_waker(Waker::noop())).is_ready()
-}
-
-#[test]
-fn an_idle_poll_queries_each_partition_once() {
-    let (mut requests, _ends) = requests(&[&[1], &[2]]);
-    let mut poll = LongPoll::new(poll_request(10_000), JobFilter::default(), 0, &mut requests, 0);
-    let (asked, parked) = go_on(&mut requests, &mut poll, 0);
-    let parked = parked.expect("it waits");
-    assert_eq!((asked, requests.earliest_ms()), (2, 1000), "the asks' own deadlines were first");
-    requests.expire(9_999);
-    assert!(!is_awake(&mut requests, parked));
-    requests.expire(10_000);
-    assert!(is_awake(&mut requests, parked));
-    poll.woken(&mut requests, parked, 10_000);
-    assert_eq!(go_on(&mut requests, &mut poll, 10_000), (0, None), "its time is over, and no job has come");
-    poll.close(&mut requests, None);
-}
-
-/// As in Zeebe, an idle worker costs an occasional log entry, however often it polls.
-#[test]
-fn requests_pause_after_three_empty_polls() {
-    let (mut requests, _ends) = requests(&[&[1]]);
-    let counts: Vec<usize> = (0..30)
-        .map(|number| {
-            let now_ms = number * 1000;
-            let mut poll = LongPoll::new(poll_request(1000), JobFilter::default(), 0, &mut requests, now_ms);
-            let (asked, parked) = go_on(&mut requests, &mut poll, now_ms);
-            poll.close(&mut requests, parked);
-            asked
-        })
-        .collect();
-    let expected: Vec<usize> =
-        (0..30).map(|number| usize::from([0, 1, 2, 12, 22].contains(&number))).collect();
-    assert_eq!(counts, expected);
-    let mut at_once = LongPoll::new(poll_request(-1), JobFilter::default(), 0, &mut requests, 30_000);
-    assert_eq!(
-        go_on(&mut requests, &mut at_once, 30_000),
-        (1, None),
-        "who does not wait hears what is true now"
-    );
-    at_once.close(&mut requests, None);
-    let notice = encoded(&JobsAvailableFrame { job_type: "t", partition_id: 1 });
-    requests.receive(0, FrameKind::JobsAvailable as u32, &notice, 0);
-    let mut poll = LongPoll::new(poll_request(1000), JobFilter::default(), 0, &mut requests, 30_000);
-    let (asked, parked) = go_on(&mut requests, &mut poll, 30_000);
-    assert_eq!(asked, 1, "there is a job by now");
-    poll.close(&mut requests, parked);
-}
-
-/// The notification arrives after the partition's response, before the poll parks.
-#[test]
-fn a_notification_during_a_round_is_not_lost() {
-    let (mut requests, _ends) = requests(&[&[1]]);
-    let mut poll = LongPoll::new(poll_request(10_000), JobFilter::default(), 0, &mut requests, 0);
-    let Step::AwaitResponse(id) = poll.step(&mut requests, 0) else { panic!("it asks first") };
-    answer_batch(&mut requests, id, &[]);
-    let notice = encoded(&JobsAvailableFrame { job_type: "t", partition_id: 1 });
-    requests.receive(0, FrameKind::JobsAvailable as u32, &notice, 0);
-    let empty = outcome(&mut requests, id).unwrap();
-    assert!(poll.take_outcome(empty).unwrap().is_none());
-    assert!(matches!(poll.step(&mut requests, 0), Step::AwaitResponse(_)), "the job is behind the answer");
-    poll.close(&mut requests, None);
 }
 
 #[test]

@@ -150,7 +150,7 @@ impl PendingRequests {
         for open in
             self.open.slab.iter_mut().filter(|it| it.outcome.is_none() && deleted.contains(it.partition_id))
         {
-            open.finish(Err(Failure::Failed(error())));
+            open.finish(Err(Failure::Failed(error())), self.now_ns / 1_000_000);
         }
     }
 
@@ -159,19 +159,20 @@ impl PendingRequests {
         self.topics.of_partition.resize(self.link_of.len(), 0);
         assert_eq!(range.shards.len(), range.partition_count as usize, "each partition has its shard");
         for (partition, shard) in range.range().zip(&range.shards) {
-            assert!(usize::from(*shard) < self.links.len(), "the shard exists");
+            self.links[usize::from(*shard)].is_used = true;
             self.link_of[partition as usize] = Some(usize::from(*shard));
             self.topics.of_partition[partition as usize] = topic as u16;
         }
     }
 
-    /// Fails the open requests of a deleted topic, and ends its job streams.
+    /// Fails the open requests of a deleted topic, and ends its job streams and polls.
     fn remove_topic(&mut self, index: usize) {
         let known = &mut self.topics.list[index];
         (known.topic.stage, known.partitions, known.unready_count) = (TopicStage::Deleted, Vec::new(), 0);
         let topic = known.topic.clone();
         self.unlink(&topic, || unknown_topic(&topic.name));
         self.update_streams(index);
+        self.config.availability.invalidate(self.now_ns / 1_000_000);
     }
 
     pub(crate) fn topic(&self, index: usize) -> &KnownTopic {

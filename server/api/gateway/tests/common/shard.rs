@@ -44,13 +44,11 @@ pub struct State {
 }
 
 impl State {
-    /// Makes a job activatable and notifies all gateway threads.
+    /// Makes a job activatable and notifies one gateway thread.
     pub fn add_job(&mut self, job_type: &str, key: i64) {
         self.jobs.entry(job_type.to_owned()).or_default().push_back(key);
-        for thread in 0..self.thread_count {
-            let frame = encoded(&JobsAvailableFrame { job_type, ..Default::default() });
-            self.outgoing.push((thread, FrameKind::JobsAvailable, frame));
-        }
+        let frame = encoded(&JobsAvailableFrame { job_type, partition_id: partition_of_key(key) as i32 });
+        self.outgoing.push((key as usize % self.thread_count, FrameKind::JobsAvailable, frame));
     }
 
     /// Pushes a job to a stream, credit or not.
@@ -270,6 +268,7 @@ fn activate(state: &mut State, command: &CommandFrame<'_>, answer: AnswerFrame<'
     let all: Vec<i64> = queue.iter().copied().filter(here).take(wanted).collect();
     let given = &all[..all.len().min(state.jobs_in_answer_max.unwrap_or(usize::MAX))];
     queue.retain(|key| !given.contains(key));
+    let is_drained = !queue.iter().any(here);
     let mut variables = vec![0x80];
     if state.variables_bytes > 0 {
         variables = vec![0x81, 0xa1, b'a'];
@@ -287,8 +286,13 @@ fn activate(state: &mut State, command: &CommandFrame<'_>, answer: AnswerFrame<'
         });
     }
     let truncated = given.len() < all.len();
-    let value =
-        encoded(&JobBatchValue { job_keys: keys.as_list(), jobs: jobs.as_list(), truncated, ..batch });
+    let value = encoded(&JobBatchValue {
+        job_keys: keys.as_list(),
+        jobs: jobs.as_list(),
+        truncated,
+        is_drained,
+        ..batch
+    });
     let intent = JobBatchIntent::Activated as i32;
     encoded(&AnswerFrame { intent, value: &value, ..answer })
 }

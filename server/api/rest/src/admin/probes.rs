@@ -9,9 +9,10 @@ use serde_json::json;
 use tidemill_cluster::topology::{Health, Role};
 use tidemill_dispatch::auth::declare::*;
 
+use crate::blocking::Work;
 use crate::extract::Caller;
 use crate::state::AppState;
-use crate::{HealthStatus, HttpResponse, Routes, visibility};
+use crate::{HealthStatus, HttpResponse, HttpResult, Routes, visibility};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -71,11 +72,18 @@ async fn probe(State(state): AppState, check: Check) -> HttpResponse {
     HttpResponse::json(&json!({ "status": word })).with_status(status)
 }
 
-async fn metrics(State(state): AppState, Caller(principal): Caller) -> HttpResponse {
-    let mut text = String::new();
-    (state.backends.metrics)(&mut text);
-    let body = visibility::filter_metrics(&principal, text);
-    HttpResponse::ok("text/plain; version=0.0.4; charset=utf-8", body)
+async fn metrics(State(state): AppState, Caller(principal): Caller) -> HttpResult {
+    let metrics = state.backends.metrics.clone();
+    let render = move || {
+        let mut text = String::new();
+        metrics(&mut text);
+        text
+    };
+    let text = state.helpers.run(Work::Metrics, render).await?;
+    Ok(HttpResponse::ok(
+        "text/plain; version=0.0.4; charset=utf-8",
+        visibility::filter_metrics(&principal, text),
+    ))
 }
 
 async fn partitions(State(state): AppState) -> Json<BTreeMap<u32, PartitionStatus>> {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
 use bytes::Bytes;
@@ -80,11 +80,7 @@ impl Drop for Reservation<'_> {
 }
 
 /// Passes the request on with its complete body.
-pub(crate) async fn buffer_body(
-    State(budget): State<Arc<BodyBudget>>,
-    request: Request,
-    next: Next,
-) -> Response {
+pub(crate) async fn buffer_body(budget: &BodyBudget, request: Request, next: Next) -> Response {
     if request.body().is_end_stream() {
         return next.run(request).await;
     }
@@ -97,7 +93,7 @@ pub(crate) async fn buffer_body(
         Some(operation) if UPLOAD_PATHS.contains(&operation.path.as_str()) => budget.upload_bytes_max,
         _ => MESSAGE_BYTES_MAX,
     };
-    let (status, title, detail) = match receive(body, bytes_max, &budget).await {
+    let (status, title, detail) = match receive(body, bytes_max, budget).await {
         Ok((bytes, reservation)) => {
             let mut response = pin!(next.run(Request::from_parts(head, bytes.into())));
             if is_long_lived && reservation.bytes > SMALL_REQUEST_BYTES {

@@ -1,9 +1,6 @@
 //! Requests that a trusted reverse proxy has forwarded.
 
 use axum::body::Body;
-use axum::extract::State;
-use axum::middleware::Next;
-use axum::response::Response;
 use http::Request;
 use tidemill_dispatch::auth::Client;
 use tidemill_dispatch::auth::TrustedProxies;
@@ -13,16 +10,11 @@ use tidemill_dispatch::auth::TrustedProxies;
 pub(super) struct OriginalHost(pub(super) String);
 
 /// Replaces the proxy's address with that of its client, and records the original host.
-pub(crate) async fn resolve_proxy(
-    State(proxies): State<TrustedProxies>,
-    mut request: Request<Body>,
-    next: Next,
-) -> Response {
+pub(super) fn resolve_proxy(proxies: &TrustedProxies, request: &mut Request<Body>) {
     let peer = request.extensions_mut().remove::<Client>().expect("each connection has its client");
     if let Some(host) = proxies.original_host(peer.address, request.headers()).map(str::to_owned) {
         request.extensions_mut().insert(OriginalHost(host));
     }
-    let client = peer.original(&proxies, request.headers());
+    let client = peer.original(proxies, request.headers());
     request.extensions_mut().insert(client);
-    next.run(request).await
 }

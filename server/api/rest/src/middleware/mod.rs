@@ -8,26 +8,27 @@ mod resource_metadata;
 mod same_site;
 
 use std::collections::HashMap;
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::Poll;
 
 use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::Method;
-use tidemill_dispatch::auth::{BuiltinCaller, Client, Guard, Operation, Principal};
+use tidemill_dispatch::auth::{BuiltinCaller, Client, Guard, Operation, Principal, TrustedProxies};
 use tidemill_dispatch::thread_local;
 use tidemill_identity::{Refusal, RefusalKind};
-use tokio::task::JoinSet;
 
 use crate::HttpResponse;
 use crate::problem::Problem;
 use crate::v2::is_api_path;
-pub(crate) use body::{BodyBudget, buffer_body};
-pub(crate) use forwarded::resolve_proxy;
-pub(crate) use observer::{Observer, observe};
+pub(crate) use body::BodyBudget;
+pub(crate) use observer::Observer;
 pub(crate) use own_names::OwnNames;
 pub(crate) use resource_metadata::{ProtectedResource, publish_metadata};
-pub(crate) use same_site::check_site;
 
 /// Limit for the method and URI in the audit log.
 const AUDIT_CHARACTERS_MAX: usize = 300;
@@ -37,11 +38,11 @@ const AUDIT_CHARACTERS_MAX: usize = 300;
 pub(crate) struct MatchedRoute {
     pub(crate) operation: Operation,
     pub(crate) metric_label: String,
+    pub(crate) metrics: observer::RouteMetrics,
 }
 
 /// The declarations by the path that the router reports.
-#[derive(Clone)]
-pub(crate) struct RouteTable(pub(crate) Arc<HashMap<String, Vec<Arc<MatchedRoute>>>>);
+pub(crate) struct RouteTable(pub(crate) HashMap<String, Vec<Arc<MatchedRoute>>>);
 
 impl RouteTable {
     fn find(&self, request: &Request) -> Option<Arc<MatchedRoute>> {
@@ -60,18 +61,52 @@ fn error(is_api: bool, status: u16, title: &'static str, detail: String) -> Resp
     }
 }
 
-/// Admits a request, and passes the [`Principal`] to its handler.
+/// The state of the outermost layer.
+pub(crate) struct Front {
+    pub(crate) table: RouteTable,
+    pub(crate) observer: Observer,
+    pub(crate) proxies: TrustedProxies,
+    pub(crate) names: OwnNames,
+}
+
+/// Attaches the [`MatchedRoute`] to a request, checks its origin, completes its response, and records its metrics. These steps
+/// share one layer, because each layer clones all inner layers for every request.
+pub(crate) async fn observe(State(front): State<Arc<Front>>, mut request: Request, next: Next) -> Response {
+    let (route, uri, start_ns) = (front.table.find(&request), request.uri().clone(), thread_local::now_ns());
+    if let Some(route) = &route {
+        request.extensions_mut().insert(route.clone());
+    }
+    let response = pin!(async {
+        if !front.proxies.is_empty() {
+            forwarded::resolve_proxy(&front.proxies, &mut request);
+        }
+        match same_site::violation(&front.names, &request) {
+            None => next.run(request).await,
+            Some(detail) => error(is_api_path(uri.path()), 403, "FORBIDDEN", detail),
+        }
+    });
+    let response = crate::problem::finish(uri.path(), catch_panic(uri.path(), response).await);
+    front.observer.record(
+        route.as_deref(),
+        response.status().as_u16(),
+        thread_local::now_ns().saturating_sub(start_ns),
+    );
+    response
+}
+
+/// Admits a request, and passes the [`Principal`] and the complete body to its handler.
 pub(crate) async fn authorize(
-    State(guard): State<Option<Guard>>,
+    State(state): State<Arc<(Option<Guard>, Arc<BodyBudget>)>>,
     mut request: Request,
     next: Next,
 ) -> Response {
+    let (guard, budget) = &*state;
     let Some(guard) = guard else {
         request.extensions_mut().insert(Principal::unrestricted());
-        return next.run(request).await;
+        return body::buffer_body(budget, request, next).await;
     };
     let is_api = is_api_path(request.uri().path());
-    admit(&guard, request, next).await.unwrap_or_else(|refusal| {
+    Box::pin(admit(guard, budget, request, next)).await.unwrap_or_else(|refusal| {
         let (status, title) = match refusal.kind() {
             RefusalKind::Unauthenticated => (401, "Unauthorized"),
             RefusalKind::Forbidden => (403, "FORBIDDEN"),
@@ -81,12 +116,17 @@ pub(crate) async fn authorize(
     })
 }
 
-async fn admit(guard: &Guard, mut request: Request, next: Next) -> Result<Response, Refusal> {
+async fn admit(
+    guard: &Guard,
+    budget: &BodyBudget,
+    mut request: Request,
+    next: Next,
+) -> Result<Response, Refusal> {
     let client = request.extensions().get::<Client>().cloned().expect("each connection has its client");
     let Some(route) = request.extensions().get::<Arc<MatchedRoute>>().cloned() else {
         // Only a fallback can follow, and it needs no principal.
         guard.authenticate(request.headers(), &client).await?;
-        return Ok(next.run(request).await);
+        return Ok(body::buffer_body(budget, request, next).await);
     };
     let description: String =
         format!("{} {}", request.method(), request.uri()).chars().take(AUDIT_CHARACTERS_MAX).collect();
@@ -95,22 +135,20 @@ async fn admit(guard: &Guard, mut request: Request, next: Next) -> Result<Respon
         None => guard.admit(&route.operation, &description, request.headers(), &client).await?,
     };
     request.extensions_mut().insert(admission.principal.clone());
-    admission.serve(next.run(request), |response| Problem::status_of(response).to_string()).await
+    admission
+        .serve(body::buffer_body(budget, request, next), |response| Problem::status_of(response).to_string())
+        .await
 }
 
-/// Runs a request in its own task, which ends with the connection. A panic fails only that request.
-async fn catch_panic(request: Request, next: Next) -> Response {
-    let is_api = is_api_path(request.uri().path());
-    let mut task = JoinSet::new();
-    task.spawn_local(next.run(request));
-    task.join_next().await.expect("it was just spawned").unwrap_or_else(|panic| {
-        tracing::error!("HTTP handler panicked: {panic}");
-        thread_local::with(|requests| requests.metrics.http_failures.increment());
-        error(
-            is_api,
-            500,
-            "INTERNAL",
-            "The request failed with an internal error; see the broker's log for details".into(),
-        )
+/// A panic fails only its request. The panic hook has logged the message.
+async fn catch_panic(path: &str, mut response: Pin<&mut impl Future<Output = Response>>) -> Response {
+    poll_fn(|context| {
+        catch_unwind(AssertUnwindSafe(|| response.as_mut().poll(context))).unwrap_or_else(|_| {
+            tracing::error!("HTTP handler panicked");
+            thread_local::with(|requests| requests.metrics.http_failures.increment());
+            let detail = "The request failed with an internal error; see the broker's log for details";
+            Poll::Ready(error(is_api_path(path), 500, "INTERNAL", detail.into()))
+        })
     })
+    .await
 }

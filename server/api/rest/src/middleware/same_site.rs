@@ -7,32 +7,17 @@
 //!   are bound to a name.
 
 use axum::body::Body;
-use axum::extract::State;
-use axum::middleware::Next;
-use axum::response::Response;
 use http::header::{ACCEPT_LANGUAGE, CONTENT_TYPE, HOST, HeaderMap, ORIGIN};
 use http::{Method, Request};
 
 use super::forwarded::OriginalHost;
 use super::own_names::{OwnNames, without_port};
-use crate::v2::is_api_path;
 
 /// Routes that accept uploads from the console.
 const UPLOADS: [&str; 3] = ["/v2/deployments", "/v2/documents", "/v2/documents/batch"];
 
-/// Refuses a request from another site's page.
-pub(crate) async fn check_site(
-    State(names): State<OwnNames>,
-    request: Request<Body>,
-    next: Next,
-) -> Response {
-    match violation(&names, &request) {
-        None => next.run(request).await,
-        Some(detail) => super::error(is_api_path(request.uri().path()), 403, "FORBIDDEN", detail),
-    }
-}
-
-fn violation(names: &OwnNames, request: &Request<Body>) -> Option<String> {
+/// The reason for refusing a request from another site's page.
+pub(super) fn violation(names: &OwnNames, request: &Request<Body>) -> Option<String> {
     let headers = request.headers();
     let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let original = request.extensions().get::<OriginalHost>().map(|host| host.0.as_str());

@@ -68,7 +68,7 @@ async fn delete(
         Scope { partitions: searched_partitions(context, &[key])?, ..history_scope(context, &request)? };
     let is_exported = scope.partitions.iter().any(|partition| history.is_exported(*partition));
     let Response::Page(found) =
-        state.helpers.run(Work::Search, move || history.search(&request, &scope)).await??
+        state.helpers.run(Work::of(&request), move || history.search(&request, &scope)).await??
     else {
         return Err(Problem::internal("The search did not return a page"));
     };

@@ -13,6 +13,7 @@ mod expressions;
 mod global_listeners;
 mod history_deletion;
 mod identity;
+mod job_activation;
 mod job_policies;
 mod jobs;
 mod messages;

@@ -139,7 +139,7 @@ pub(super) async fn look_up(
     request: Request,
 ) -> ApiResult<search::Response> {
     let (searcher, scope) = (history(state)?, history_scope(context, &request)?);
-    Ok(state.helpers.run(Work::Search, move || searcher.search(&request, &scope)).await??)
+    Ok(state.helpers.run(Work::of(&request), move || searcher.search(&request, &scope)).await??)
 }
 
 async fn serve(
@@ -172,10 +172,11 @@ async fn serve(
     if endpoint.path != "jobs/search" {
         return Ok(state
             .helpers
-            .run(Work::Search, move || searcher.search(&request, &scope).map(Found::from))
+            .run(Work::of(&request), move || searcher.search(&request, &scope).map(Found::from))
             .await??);
     }
-    let mut response = state.helpers.run(Work::Search, move || searcher.search(&request, &scope)).await??;
+    let mut response =
+        state.helpers.run(Work::of(&request), move || searcher.search(&request, &scope)).await??;
     if let search::Response::Page(page) = &mut response {
         super::job_policies::add_holds(&context, page).await;
     }

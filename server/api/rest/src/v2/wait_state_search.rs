@@ -158,7 +158,7 @@ async fn find(
     let request = Request::parse("POST", path, "", body.as_bytes())?;
     let scope = history_scope(context, &request)?;
     let searcher = history(state)?;
-    match state.helpers.run(Work::Search, move || searcher.search(&request, &scope)).await?? {
+    match state.helpers.run(Work::of(&request), move || searcher.search(&request, &scope)).await?? {
         search::Response::Page(page) if page.items.len() <= ELEMENT_COUNT_MAX && !page.page.is_truncated => {
             Ok(page)
         }

@@ -1,11 +1,12 @@
 //! A pool of connections for searches. Opening a file and reading its schema costs more than most queries.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{LazyLock, Mutex, MutexGuard};
 
 use rusqlite::Connection;
 use tidemill_core::background::locked;
+use tidemill_core::descriptors;
 use tidemill_search::Visibility;
 
 use super::functions::Session;
@@ -17,6 +18,11 @@ use crate::tables::{Stuck, TABLES, Table};
 
 /// Prepared statements that a connection keeps.
 const STATEMENTS_KEPT: usize = 32;
+
+/// The connections of all partitions, idle or in use.
+static OPEN_COUNT: AtomicUsize = AtomicUsize::new(0);
+/// Beyond this number, no pool grows. With four file descriptors each, they take a sixteenth of the limit of the process.
+static OPEN_COUNT_MAX: LazyLock<u64> = LazyLock::new(|| descriptors::raise_limit() / 64);
 
 /// The databases that a connection opens.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,6 +44,12 @@ pub struct Lent {
     pub session: Session,
     target: Target,
     generation: u64,
+}
+
+impl Drop for Lent {
+    fn drop(&mut self) {
+        OPEN_COUNT.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 /// The idle connections of a partition.
@@ -96,7 +108,9 @@ impl Connections {
         let generation = self.generation.load(Ordering::Acquire);
         drop(kept);
         let session = Session::default();
-        Ok(Lent { connection: connect(&target, &session)?, session, target, generation })
+        let connection = connect(&target, &session)?;
+        OPEN_COUNT.fetch_add(1, Ordering::Relaxed);
+        Ok(Lent { connection, session, target, generation })
     }
 
     /// Keeps a connection for the next search, without its cached pages.
@@ -106,10 +120,12 @@ impl Connections {
         let mut kept = self.lock();
         let is_current = lent.generation == self.generation.load(Ordering::Acquire);
         if is_ready && is_current {
-            if kept.len() == SEARCH_CONNECTIONS_KEPT_MAX {
+            kept.push(lent);
+            if kept.len() > SEARCH_CONNECTIONS_KEPT_MAX
+                || OPEN_COUNT.load(Ordering::Relaxed) as u64 > *OPEN_COUNT_MAX
+            {
                 kept.remove(0);
             }
-            kept.push(lent);
         }
     }
 

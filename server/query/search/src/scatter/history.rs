@@ -4,12 +4,16 @@
 //! leader does not respond, another replica is used, and the response marks the partition as incomplete.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::{Arc, Mutex};
+use std::thread::Builder;
 
+use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, Key, PartitionId};
+use tidemill_core::level::Level;
 
 use super::PeerClient;
-use super::messages::{HistoryRequest, HistoryResponse, numbers, partition_ids};
+use super::messages::{HistoryRequest, HistoryResponse, LookupRequest, numbers, partition_ids};
 use crate::limits::SEARCH_PAGE_BYTES_MAX;
 use crate::part::first_beyond;
 use crate::{
@@ -17,8 +21,8 @@ use crate::{
     Searcher, Start, Statistic,
 };
 
-/// Threads that serve the requests of peers.
-const THREAD_COUNT: usize = 2;
+/// Each thread of a search reads at least this many partitions.
+const PARTITIONS_PER_THREAD_MIN: usize = 2;
 
 /// The history of this broker. Searches wait for it to catch up with the log, so that clients can read their own writes.
 pub trait LocalHistory: Send + Sync + 'static {
@@ -55,6 +59,8 @@ pub trait LocalHistory: Send + Sync + 'static {
 pub struct HistorySearch<H> {
     local: H,
     peers: Arc<PeerClient>,
+    /// The number of additional threads that searches may still start.
+    spare_threads: Mutex<usize>,
 }
 
 /// Chooses the broker for each partition during one search.
@@ -91,15 +97,16 @@ impl Replicas<'_> {
 }
 
 impl<H: LocalHistory> HistorySearch<H> {
-    /// Also starts to serve the requests of peers.
+    /// Also starts to serve the requests of peers. `thread_count` is the number of searches that the host can run at once.
     ///
     /// # Errors
     /// A thread cannot be started.
-    pub fn start(local: H, peers: Arc<PeerClient>) -> std::io::Result<Arc<Self>> {
-        let search = Arc::new(Self { local, peers });
+    pub fn start(local: H, peers: Arc<PeerClient>, thread_count: usize) -> std::io::Result<Arc<Self>> {
+        let search = Arc::new(Self { local, peers, spare_threads: Mutex::new(thread_count - 1) });
         if let Some(rpc) = &search.peers.rpc {
-            let search = search.clone();
-            rpc.serve(THREAD_COUNT, move |request| search.serve_peer(request))?;
+            let (searches, lookups) = (search.clone(), search.clone());
+            rpc.serve(thread_count.max(2), move |request| searches.serve_peer(request))?;
+            rpc.serve(thread_count.max(2), move |LookupRequest(request)| lookups.serve_peer(request))?;
         }
         Ok(search)
     }
@@ -149,8 +156,13 @@ impl<H: LocalHistory> HistorySearch<H> {
             if broker == self.peers.view.broker_id() {
                 return self.local.lookup(lookup, &Scope { partitions: vec![partition], ..scope.clone() });
             }
-            let request = HistoryRequest::new(request, &[partition], scope.visibility.as_ref());
-            match self.peers.send(broker, &request, deadline_ns)() {
+            let message = HistoryRequest::new(request, &[partition], scope.visibility.as_ref());
+            let response = if request.is_by_key() && self.peers.view.level().get() >= Level::RELEASE_0_5 {
+                self.peers.send(broker, &LookupRequest(message), deadline_ns)()
+            } else {
+                self.peers.send(broker, &message, deadline_ns)()
+            };
+            match response {
                 Some(response) => return response.into_result(),
                 None => replicas.failed.push((partition, broker)),
             }
@@ -163,6 +175,35 @@ impl<H: LocalHistory> HistorySearch<H> {
             ))),
             (result, _) => result,
         }
+    }
+
+    /// Divides partitions among this thread and the spare ones.
+    fn in_parallel<T: Send>(
+        &self,
+        partitions: &[PartitionId],
+        search: impl Fn(&[PartitionId]) -> T + Sync,
+    ) -> Vec<T> {
+        let mut spare = locked(&self.spare_threads);
+        let extra_count = (partitions.len() / PARTITIONS_PER_THREAD_MIN).saturating_sub(1).min(*spare);
+        *spare -= extra_count;
+        drop(spare);
+        let (mut groups, search) = (partitions.chunks(partitions.len().div_ceil(extra_count + 1)), &search);
+        let results = catch_unwind(AssertUnwindSafe(|| {
+            std::thread::scope(|scope| {
+                let own = groups.next();
+                let start =
+                    |group| Builder::new().spawn_scoped(scope, move || search(group)).map_err(|_| group);
+                let others: Vec<_> = groups.map(start).collect();
+                let others = others.into_iter().map(|it| {
+                    it.map_or_else(search, |thread| {
+                        thread.join().unwrap_or_else(|panic| resume_unwind(panic))
+                    })
+                });
+                own.map(search).into_iter().chain(others).collect()
+            })
+        }));
+        *locked(&self.spare_threads) += extra_count;
+        results.unwrap_or_else(|panic| resume_unwind(panic))
     }
 
     /// Collects parts in rounds. A partition whose broker fails moves to its next replica in the next round.
@@ -193,10 +234,15 @@ impl<H: LocalHistory> HistorySearch<H> {
             let calls: Vec<_> = round.iter().filter(|(broker, _)| **broker != own).map(send).collect();
             let mut results = Vec::new();
             if let Some(partitions) = round.get(&own) {
-                let scope = Scope { partitions: partitions.clone(), ..scope.clone() };
-                let (part, lagging, completeness) = self.local.part(query, statistic, &scope)?;
-                history = history.and(completeness);
-                results.push((own, scope.partitions, part, lagging));
+                let search = |partitions: &[PartitionId]| {
+                    let scope = Scope { partitions: partitions.to_vec(), ..scope.clone() };
+                    self.local.part(query, statistic, &scope).map(|result| (scope.partitions, result))
+                };
+                for result in self.in_parallel(partitions, search) {
+                    let (searched, (part, lagging, completeness)) = result?;
+                    history = history.and(completeness);
+                    results.push((own, searched, part, lagging));
+                }
             }
             for (broker, wait) in calls {
                 match wait() {

@@ -44,6 +44,23 @@ impl PeerRequest for HistoryRequest {
     }
 }
 
+/// A lookup by key. It has a separate service, so that it does not wait for searches.
+#[derive(Serialize, Deserialize)]
+pub(super) struct LookupRequest(pub(super) HistoryRequest);
+
+impl PeerRequest for LookupRequest {
+    const SERVICE: ServiceId = ServiceId::Lookup;
+    type Response = HistoryResponse;
+
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.0.encode(out);
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        HistoryRequest::decode(bytes).map(Self)
+    }
+}
+
 impl HistoryRequest {
     pub(super) fn new(
         request: &Request,

@@ -185,6 +185,10 @@ fn check_name(setting: &str, name: &str, punctuation: &str) -> Result<(), String
 }
 
 impl Target for SearchCluster {
+    fn exports_activations(&self, filter: &Filter) -> bool {
+        filter.matches_activations() && !filter.clone().value_types_or(std::iter::empty()).is_empty()
+    }
+
     fn test(&self, _filter: &Filter) -> Result<String, Failure> {
         let api = Api::connect(&self.endpoint, &self.credentials)?;
         let (version, origin) = (&api.call("GET", "/", None)?["version"], api.origin());

@@ -91,6 +91,10 @@ pub(crate) fn build(settings: Value, environment: &Environment) -> Result<Arc<dy
 }
 
 impl Target for Otlp {
+    fn exports_activations(&self, _filter: &Filter) -> bool {
+        false
+    }
+
     fn test(&self, _filter: &Filter) -> Result<String, Failure> {
         self.receiver.connect()?.test()
     }
