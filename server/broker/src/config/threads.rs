@@ -1,4 +1,4 @@
-//! The default numbers of partitions and threads for a host. `docs/operate/sizing.md` has the measurements behind them.
+//! The default numbers of partitions and threads for a host. See `docs/benchmarks/scaling.md` for the measurements.
 
 use tidemill_core::descriptors;
 use tidemill_core::limits::{GATEWAY_COUNT_MAX, SHARD_COUNT_MAX};

@@ -94,7 +94,7 @@ pub(crate) struct Claim {
     pub(super) added: u64,
 }
 
-/// What a poll has learned about a partition.
+/// The state of a partition after an activation request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Finding {
     /// It has no further job.
