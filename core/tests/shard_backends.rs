@@ -79,7 +79,7 @@ impl ShardApp for Echo {
         }
     }
 
-    fn after_completions(&mut self, _: &mut Context<'_>) -> Result<(), Fatal> {
+    fn after_completions(&mut self, _: &mut Context<'_>, _: bool) -> Result<(), Fatal> {
         self.answers.flush().map(drop).map_err(|error| Fatal::new(ExitCode::Panic, error))
     }
 }

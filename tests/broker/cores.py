@@ -157,6 +157,21 @@ def sudden_large_jobs():
         same((broker.metric("tidemill_gateway_yielded_jobs_total"), broker.search("incidents")), (0, []))
 
 
+@suite.check("a REST poll returns its jobs while another partition does not respond")
+def frozen_partition():
+    with Cluster(replicas=1) as cluster:
+        broker, other = cluster.leader(1), cluster.leader(3)
+        broker.deploy(MODEL)
+        broker.create("p")
+        broker.wait_for_jobs("work")
+        keys = {broker.create("p") for _ in range(3)}
+        other.pause()
+        jobs = broker.activate("work", timeout=2000, requestTimeout=60_000)
+        same(broker.metric("tidemill_gateway_timeouts_total"), 0)
+        other.resume()
+        expect(jobs and {job["processInstanceKey"] for job in jobs} < keys, jobs)
+
+
 @suite.check("the deletion of a topic ends its waiting polls")
 def deleted_topic():
     with host(8) as broker, ThreadPoolExecutor(5) as pool:

@@ -25,7 +25,7 @@ class Refused(AssertionError):
     """A failed gRPC call, HTTP request or subcommand. `code` is the name of a gRPC status wherever one applies."""
 
     def __init__(self, code: str, message: str, request: str) -> None:
-        super().__init__(f"{request:.300}: {code}: {message:.3000}")
+        super().__init__(f"{code}: {message:.3000} (request: {request:.300})")
         self.code, self.message = code, message
 
     def matches(self, errors: Errors) -> bool:

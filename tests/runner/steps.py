@@ -188,9 +188,10 @@ def broker_suites() -> Iterator[Step]:
     yield slow(suite("parallel", "broker.parallel", cores=0.6))
     for name in ("verbs", "cli_commands", "dev", "tenant_jobs", "dashboards", "batches", "selection", "search_filters", "isolation"):
         yield suite(name, f"broker.{name}")
-    # On a share of a slow core, ten large cancellations can exceed the gateway's request timeout.
+    # On a share of a slow core, ten large cancellations or the compilation of a large model can exceed the request timeout.
+    yield replace(suite("features/deployments", "broker.deployments"), is_exclusive=True)
     yield replace(suite("memory", "broker.memory"), is_exclusive=True)
-    features = ("ad_hoc", "called_instances", "conditional_events", "context", "deployments", "jobs", "plans", "stuck")
+    features = ("ad_hoc", "called_instances", "conditional_events", "context", "jobs", "plans", "stuck")
     for name in (*features, "suspension", "task_listeners", "job_policies", "idempotency"):
         yield suite(f"features/{name}", f"broker.{name}")
     for name in ("offline", "replay", "zeebe"):
@@ -255,6 +256,7 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/analytics", "released.analytics", cores=0.3)
     yield suite("compat/policies", "released.policies", cores=0.3)
     yield suite("compat/schedules", "released.schedules", cores=0.3)
+    yield suite("compat/polls", "released.polls", cores=0.3)
     yield suite("compat/redo", "released.redo", cores=0.3)
     yield shared("compat/data", "compat/check.py")
     yield shared("compat/stores", "compat/stores.py")
@@ -322,6 +324,8 @@ def simulations() -> Iterator[Step]:
         arguments = f"--sabotage {fault} --seeds 1..201 --seconds 20 --brokers 3"
         # No other build contains the planted faults.
         yield Step(f"sabotage/{fault}", ALL, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"])
+    arguments = "--sabotage skip-invalidation --scenario waiting-polls --seeds 1..21 --seconds 8"
+    yield Step("sabotage/skip-invalidation", ALL, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"])
     raft = ["nice", *module("cargo", "run", "raft", "--test", "raft", "simulation::seeds")]
     yield Step("seeds/raft", ALL, raft, ["build-tests"], environment={"SEEDS": "5000"})
     engine = ["nice", *module("cargo", "run", "engine", "--test", "engine", "properties::")]

@@ -78,10 +78,10 @@ pub trait ShardApp {
     /// Called when an operation has finished.
     fn on_completion(&mut self, context: &mut Context<'_>, completion: Completion) -> Result<(), Fatal>;
 
-    /// Called after each group of completions. Answers that they released can be sent here, without waiting for the
-    /// next turn.
-    fn after_completions(&mut self, context: &mut Context<'_>) -> Result<(), Fatal> {
-        let _ = context;
+    /// Called after each group of completions, to send the responses that they have released. If `has_frames` is set, the
+    /// next turn has input, and operations that are submitted here start only after it.
+    fn after_completions(&mut self, context: &mut Context<'_>, has_frames: bool) -> Result<(), Fatal> {
+        let _ = (context, has_frames);
         Ok(())
     }
 }

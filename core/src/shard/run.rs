@@ -231,7 +231,8 @@ impl<A: ShardApp> Shard<A> {
             .try_for_each(|done| self.app.on_completion(&mut self.core.context(now, &mut *self.io), done));
         self.completions = completions;
         handled?;
-        self.app.after_completions(&mut self.core.context(now, &mut *self.io))?;
+        let has_frames = self.has_frames();
+        self.app.after_completions(&mut self.core.context(now, &mut *self.io), has_frames)?;
         self.metrics.busy_ns.add(self.core.clock.monotonic_ns() - now.monotonic_ns);
         Ok(count)
     }

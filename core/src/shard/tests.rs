@@ -132,7 +132,7 @@ impl ShardApp for RecordingApp {
         Ok(())
     }
 
-    fn after_completions(&mut self, _context: &mut Context<'_>) -> Result<(), Fatal> {
+    fn after_completions(&mut self, _context: &mut Context<'_>, _has_frames: bool) -> Result<(), Fatal> {
         self.events.push("after".to_owned());
         Ok(())
     }

@@ -18,16 +18,19 @@ pub enum InjectedFault {
     RetryAfterHandOver,
     /// A command of another partition that arrives twice is processed twice.
     ApplyTwice,
+    /// Waiting polls do not learn that notifications may have been lost.
+    SkipInvalidation,
 }
 
 /// All faults with their names.
-pub const ALL: [(&str, InjectedFault); 6] = [
+pub const ALL: [(&str, InjectedFault); 7] = [
     ("skip-durable-vote", InjectedFault::SkipDurableVote),
     ("acknowledge-before-quorum", InjectedFault::AcknowledgeBeforeQuorum),
     ("drop-chain-check", InjectedFault::DropChainCheck),
     ("skip-undo", InjectedFault::SkipUndo),
     ("retry-after-hand-over", InjectedFault::RetryAfterHandOver),
     ("apply-twice", InjectedFault::ApplyTwice),
+    ("skip-invalidation", InjectedFault::SkipInvalidation),
 ];
 
 thread_local! {

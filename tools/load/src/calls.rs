@@ -1,6 +1,9 @@
-//! The calls of creators and workers, over gRPC or REST. Both take and return the messages of the gRPC API.
+//! The calls of creators and workers, over gRPC or REST. Both take the messages of the gRPC API.
+
+use std::collections::BTreeMap;
 
 use prost::Message;
+use serde_json::value::RawValue;
 use tidemill_grpc::proto::gateway::{
     ActivateJobsRequest, ActivateJobsResponse, ActivatedJob, CompleteJobRequest, CompleteJobResponse,
     CreateProcessInstanceResponse, CreateProcessInstanceWithResultRequest,
@@ -19,6 +22,27 @@ const STREAM_JOBS: &str = "/gateway_protocol.Gateway/StreamActivatedJobs";
 const ACTIVATE_JOBS: &str = "/gateway_protocol.Gateway/ActivateJobs";
 const PUBLISH_MESSAGE: &str = "/gateway_protocol.Gateway/PublishMessage";
 const COMPLETE_JOB: &str = "/gateway_protocol.Gateway/CompleteJob";
+
+/// The fields of a job that workers read.
+pub struct Job<'a> {
+    pub key: i64,
+    pub process_instance_key: i64,
+    pub element_id: String,
+    pub variables: JobVariables<'a>,
+}
+
+/// With either protocol, a worker parses the variables once.
+pub enum JobVariables<'a> {
+    Text(&'a str),
+    Parsed(BTreeMap<&'a str, &'a RawValue>),
+}
+
+fn pass_job(
+    ActivatedJob { key, process_instance_key, element_id, variables, .. }: ActivatedJob,
+    take: impl Fn(Job<'_>),
+) {
+    take(Job { key, process_instance_key, element_id, variables: JobVariables::Text(&variables) });
+}
 
 /// A client. Its clones share its connections.
 #[derive(Clone)]
@@ -70,13 +94,13 @@ impl Caller {
     pub async fn activate(
         &self,
         request: &ActivateJobsRequest,
-        take: impl Fn(ActivatedJob),
+        take: impl Fn(Job<'_>),
     ) -> Result<(), Status> {
         match self {
             Self::Rest(client) => client.activate(request, take).await,
             Self::Grpc(client) => {
                 each(client.call(ACTIVATE_JOBS, request, None), |batch: ActivateJobsResponse| {
-                    batch.jobs.into_iter().for_each(&take)
+                    batch.jobs.into_iter().for_each(|job| pass_job(job, &take))
                 })
                 .await
             }
@@ -106,9 +130,9 @@ impl Caller {
 pub async fn stream_jobs(
     client: &DirectClient,
     request: &StreamActivatedJobsRequest,
-    take: impl Fn(ActivatedJob),
+    take: impl Fn(Job<'_>),
 ) -> Result<(), Status> {
-    each(client.call(STREAM_JOBS, request, None), take).await
+    each(client.call(STREAM_JOBS, request, None), |job| pass_job(job, &take)).await
 }
 
 async fn each<M: Message + Default>(mut messages: DirectMessages, take: impl Fn(M)) -> Result<(), Status> {

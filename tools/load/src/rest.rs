@@ -1,5 +1,6 @@
 //! The load generator's client of the REST API. Connections are reused, and carry one request at a time.
 
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::rc::Rc;
 
@@ -13,7 +14,7 @@ use tidemill_core::address::BrokerAddress;
 use tidemill_grpc::InTopic;
 use tidemill_grpc::metadata::IDEMPOTENCY_METADATA;
 use tidemill_grpc::proto::gateway::{
-    ActivateJobsRequest, ActivatedJob, CompleteJobRequest, CreateProcessInstanceRequest,
+    ActivateJobsRequest, CompleteJobRequest, CreateProcessInstanceRequest,
     CreateProcessInstanceWithResultRequest, PublishMessageRequest, Resource,
 };
 use tidemill_outbound::limits::HTTP_CALL_TIME_MAX;
@@ -21,6 +22,7 @@ use tidemill_outbound::{ClientTls, HttpClient, HttpResponse, RequestOptions, Rou
 use tonic::{Code, Status};
 
 use super::LoadError;
+use super::calls::{Job, JobVariables};
 use super::options::Connector;
 
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
@@ -38,16 +40,16 @@ pub struct RestClient {
 #[derive(Deserialize)]
 struct Jobs<'a> {
     #[serde(borrow)]
-    jobs: Vec<Job<'a>>,
+    jobs: Vec<JsonJob<'a>>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Job<'a> {
+struct JsonJob<'a> {
     job_key: &'a str,
     process_instance_key: &'a str,
     element_id: String,
-    variables: &'a RawValue,
+    variables: BTreeMap<&'a str, &'a RawValue>,
 }
 
 #[derive(Deserialize)]
@@ -199,11 +201,11 @@ impl RestClient {
         ))
     }
 
-    /// Polls once. The jobs have only the fields that workers read.
+    /// Polls once.
     pub async fn activate(
         &self,
         request: &ActivateJobsRequest,
-        take: impl Fn(ActivatedJob),
+        take: impl Fn(Job<'_>),
     ) -> Result<(), Status> {
         let body = json!({
             "type": request.r#type, "worker": request.worker, "timeout": request.timeout, "fetchVariable": request.fetch_variable,
@@ -211,12 +213,11 @@ impl RestClient {
         });
         let response = self.send(self.request(Method::POST, "/v2/jobs/activation"), body.to_string()).await?;
         for job in parse::<Jobs<'_>>(&response)?.jobs {
-            take(ActivatedJob {
+            take(Job {
                 key: parse(job.job_key.as_bytes())?,
                 process_instance_key: parse(job.process_instance_key.as_bytes())?,
                 element_id: job.element_id,
-                variables: job.variables.get().to_owned(),
-                ..Default::default()
+                variables: JobVariables::Parsed(job.variables),
             });
         }
         Ok(())

@@ -4,10 +4,10 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use tidemill_grpc::proto::gateway::{
-    ActivateJobsRequest, ActivatedJob, CompleteJobRequest, PublishMessageRequest, StreamActivatedJobsRequest,
+    ActivateJobsRequest, CompleteJobRequest, PublishMessageRequest, StreamActivatedJobsRequest,
 };
 
-use super::calls::{Caller, stream_jobs};
+use super::calls::{Caller, Job, stream_jobs};
 use super::direct::DirectClient;
 use super::options::{LoadOptions, WorkerMode};
 use super::order::{self, Payment};
@@ -89,10 +89,9 @@ async fn pause(time: Duration) {
 }
 
 /// Completes a job in a separate task.
-fn complete(shared: &Rc<Shared>, client: &Caller, job: ActivatedJob) {
+fn complete(shared: &Rc<Shared>, client: &Caller, job: Job<'_>) {
     shared.given(job.key, job.process_instance_key);
-    let (variables, payment) = match shared.is_order.then(|| order::perform(&job.element_id, &job.variables))
-    {
+    let (variables, payment) = match shared.is_order.then(|| order::perform(&job.element_id, job.variables)) {
         None => (String::new(), None),
         Some(Ok(output)) => output,
         Some(Err(error)) => {
@@ -107,7 +106,6 @@ fn complete(shared: &Rc<Shared>, client: &Caller, job: ActivatedJob) {
         shared.wrong_result(job.process_instance_key, &mismatch);
     }
     let (shared, client) = (shared.clone(), client.clone());
-    let job = ActivatedJob { variables: String::new(), ..job };
     tokio::task::spawn_local(async move {
         pause(shared.work_time).await;
         if shared.is_order {

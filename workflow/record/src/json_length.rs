@@ -2,6 +2,7 @@
 //! times as long in JSON as in MessagePack.
 
 use crate::json::print_float;
+use crate::json_scan;
 use crate::message_pack::{DEPTH_MAX, Reader, Token};
 
 /// The most bytes of JSON text for one byte of MessagePack: a control character, or nearly `false`.
@@ -61,7 +62,8 @@ fn escaped_length(text: &str) -> usize {
         0xf0.. => 8,
         _ => 0,
     };
-    2 + text.len() + text.bytes().map(more).sum::<usize>()
+    let plain_count = json_scan::find(text.as_bytes(), json_scan::escaped);
+    2 + text.len() + text.bytes().skip(plain_count).map(more).sum::<usize>()
 }
 
 #[cfg(test)]

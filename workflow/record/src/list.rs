@@ -160,6 +160,13 @@ impl ListBuffer {
         self.count = count as u32;
     }
 
+    /// The item that starts at a byte offset, and its encoded size.
+    pub fn item_at<'a, T: Field<'a>>(&'a self, offset: usize) -> Option<(T, usize)> {
+        let bytes = self.bytes.get(offset..).filter(|bytes| !bytes.is_empty())?;
+        let mut input = Input::new(bytes);
+        Some((T::take(&mut input).ok()?, bytes.len() - input.rest().len()))
+    }
+
     /// The list of all items.
     pub fn as_list<'a, T: Field<'a>>(&'a self) -> List<'a, T> {
         List { bytes: &self.bytes, count: self.count, item: PhantomData }

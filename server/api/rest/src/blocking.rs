@@ -96,3 +96,17 @@ impl Helpers {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_lookup_runs_while_searches_hold_all_their_threads() {
+        let helpers = Helpers::new(1 << 30, 1);
+        let searches = &helpers.0[Work::Search as usize];
+        searches.forget_permits(searches.available_permits());
+        let lookup = tidemill_search::Request::parse("GET", "/v2/process-instances/1", "", b"").unwrap();
+        assert_eq!(helpers.run(Work::of(&lookup), || 7).await.unwrap(), 7);
+    }
+}

@@ -25,6 +25,13 @@ pub(super) struct JobNotifications {
 
 impl JobNotifications {
     pub(super) fn push(&mut self, frame: &[u8]) {
+        #[cfg(feature = "sabotage")]
+        if tidemill_partition::sabotage::is_injected(
+            tidemill_partition::sabotage::InjectedFault::SkipInvalidation,
+        ) && frame == invalidation()
+        {
+            return;
+        }
         if self.bytes.len() > QUEUED_BYTES_MAX {
             (self.bytes, self.starts) = (invalidation(), vec![0]);
         }
@@ -40,5 +47,18 @@ impl JobNotifications {
         {
             self.bytes.truncate(start);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_invalidation_replaces_too_many_notifications() {
+        let (mut queue, frame) = (JobNotifications::default(), [7; 1000]);
+        (0..3 * QUEUED_BYTES_MAX / frame.len()).for_each(|_| queue.push(&frame));
+        assert!(queue.bytes.len() <= QUEUED_BYTES_MAX + frame.len());
+        assert_eq!(queue.bytes[..queue.starts[1]], invalidation());
     }
 }

@@ -381,8 +381,8 @@ impl BrokerShard {
     }
 
     /// Sends the turn's output to clients and then to other brokers, so the responses have left before a peer learns of
-    /// their commit. New entries go to the local disk last, in the same system call, because replication takes longer.
-    fn flush_turn(&mut self, context: &mut Context<'_>) -> Result<(), Fatal> {
+    /// their commit.
+    fn send_output(&mut self, context: &mut Context<'_>) -> Result<(), Fatal> {
         let now = context.now;
         self.partitions.iter_mut().try_for_each(|partition| partition.submit(context.io, now))?;
         self.release(context.clock.monotonic_ns());
@@ -395,7 +395,12 @@ impl BrokerShard {
         if let Some(remote) = self.outbound.remote() {
             remote.hub.submit(context.io, now.monotonic_ns);
         }
-        self.partitions.iter_mut().try_for_each(|partition| partition.write(context.io, now))
+        Ok(())
+    }
+
+    /// New entries go to the local disk after the output, in the same system call, because replication takes longer.
+    fn write_entries(&mut self, context: &mut Context<'_>) -> Result<(), Fatal> {
+        self.partitions.iter_mut().try_for_each(|partition| partition.write(context.io, context.now))
     }
 
     /// Submits large batches early, while the remaining frames of the turn are processed.
@@ -492,7 +497,8 @@ impl ShardApp for BrokerShard {
             self.partitions.iter_mut().for_each(Partition::prepare_stop);
         }
         let has_handed_over = !context.stopping || self.hand_over(now);
-        self.flush_turn(context)?;
+        self.send_output(context)?;
+        self.write_entries(context)?;
         if context.stopping
             && !busy
             && !self.waits_for_rings
@@ -520,7 +526,9 @@ impl ShardApp for BrokerShard {
         Ok(())
     }
 
-    fn after_completions(&mut self, context: &mut Context<'_>) -> Result<(), Fatal> {
-        self.flush_turn(context)
+    fn after_completions(&mut self, context: &mut Context<'_>, has_frames: bool) -> Result<(), Fatal> {
+        self.send_output(context)?;
+        // The commands in the rings can still join the batch.
+        if has_frames { Ok(()) } else { self.write_entries(context) }
     }
 }

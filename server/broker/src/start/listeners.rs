@@ -156,7 +156,7 @@ pub(super) fn open(
     setup.masks = config.masks.clone();
     setup.secrets = config.secrets.clone();
     let files = config.host.files;
-    setup.client_count_max = config.host.clients(map.partitions().count());
+    setup.client_count_max = config.host.clients(map.held_count());
     let per_thread = files / 2 / gateways.len();
     setup.connection_count_max = setup.connection_count_max.min(per_thread).max(1);
     setup.http_connection_count_max = setup.http_connection_count_max.min(files / 4 * 3).max(1);

@@ -7,6 +7,7 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use super::checksum;
+use crate::calls::JobVariables;
 
 /// The message to publish after a job.
 #[derive(Debug)]
@@ -55,9 +56,16 @@ impl<'a> Input<'a> {
 ///
 /// # Errors
 /// A variable that the task needs is missing or invalid.
-pub(crate) fn perform(element_id: &str, variables: &str) -> Result<(String, Option<Payment>), String> {
-    let input =
-        Input(serde_json::from_str(variables).map_err(|error| format!("invalid variables: {error}"))?);
+pub(crate) fn perform(
+    element_id: &str,
+    variables: JobVariables<'_>,
+) -> Result<(String, Option<Payment>), String> {
+    let input = Input(match variables {
+        JobVariables::Text(text) => {
+            serde_json::from_str(text).map_err(|error| format!("invalid variables: {error}"))?
+        }
+        JobVariables::Parsed(variables) => variables,
+    });
     let (text, number) = (|name| input.get::<&str>(name), |name| input.get::<i32>(name).map(i64::from));
     let mut payment = None;
     let output = match element_id {

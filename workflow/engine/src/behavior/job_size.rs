@@ -9,26 +9,30 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::limits::JOB_FIELDS_BYTES;
 
-/// The size of a batch of jobs. It is measured only when an estimate comes near the limit.
+/// The size of a batch of jobs. Jobs are measured only until an upper bound for the others fits.
 #[derive(Debug, Default)]
 pub struct BatchSize {
-    measured: Option<usize>,
+    measured_count: usize,
+    /// The size of the measured jobs in the list.
+    list_bytes: usize,
+    /// Their size in a message.
+    message_bytes: usize,
 }
 
 impl BatchSize {
-    /// Whether the batch is larger than a message may be now that `last` is the last one in it.
-    pub fn is_over(&mut self, jobs: &ListBuffer, last: &JobValue<'_>, bytes_max: usize) -> bool {
-        assert!(!jobs.is_empty(), "the last job is in the batch");
-        let bytes_at_most = jobs.byte_count() * JSON_BYTES_PER_BYTE_MAX + jobs.len() * JOB_FIELDS_BYTES;
-        if self.measured.is_none() && bytes_at_most <= bytes_max {
-            return false;
+    /// Whether the batch is larger than a message may be. It may only grow between calls.
+    pub fn is_over(&mut self, jobs: &ListBuffer, bytes_max: usize) -> bool {
+        loop {
+            let others = (jobs.byte_count() - self.list_bytes) * JSON_BYTES_PER_BYTE_MAX
+                + (jobs.len() - self.measured_count) * JOB_FIELDS_BYTES;
+            if self.message_bytes + others <= bytes_max {
+                return jobs.byte_count() > bytes_max;
+            }
+            let Some((job, bytes)) = jobs.item_at(self.list_bytes) else { return true };
+            self.measured_count += 1;
+            self.list_bytes += bytes;
+            self.message_bytes += message_bytes(&job);
         }
-        let bytes = match self.measured {
-            Some(before) => before + message_bytes(last),
-            None => jobs.as_list::<JobValue<'_>>().iter().map(|job| message_bytes(&job)).sum(),
-        };
-        self.measured = Some(bytes);
-        bytes > bytes_max || jobs.byte_count() > bytes_max
     }
 }
 
@@ -91,7 +95,7 @@ mod tests {
         let (mut jobs, mut size) = (ListBuffer::default(), BatchSize::default());
         let fits = |_: &usize| {
             jobs.push(&job);
-            !size.is_over(&jobs, &job, bytes_max)
+            !size.is_over(&jobs, bytes_max)
         };
         assert_eq!(((0..1000).take_while(fits).count(), is_too_large(&job, bytes_max)), expected);
     }

@@ -220,7 +220,7 @@ fn collect(
         };
         let root_process_instance_key = context.state.callers(instance_key).last().unwrap_or(-1);
         jobs.push(&JobValue { root_process_instance_key, ..activated });
-        if size.is_over(jobs, &activated, bytes_max) {
+        if size.is_over(jobs, bytes_max) {
             jobs.truncate(count, byte_count);
             collected.too_large = Some(key);
             break;

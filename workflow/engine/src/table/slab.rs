@@ -91,7 +91,6 @@ pub(super) struct Slab {
     used_bytes: usize,
     /// Memory of all blocks that were ever used, except for released ones.
     touched_bytes: usize,
-
     large_free_bytes: usize,
 }
 
@@ -104,7 +103,6 @@ impl Slab {
             classes: Box::new(std::array::from_fn(|_| Class::default())),
             used_bytes: 0,
             touched_bytes: 0,
-
             large_free_bytes: 0,
         }
     }
