@@ -4,6 +4,9 @@
     bench/history_cost.py [--other BINARY] [--bytes 11000]
 
 A lasting instance waits three seconds between its tasks, and a brief one does not wait. With `--other`, the two binaries take turns.
+
+With `--orders`, it instead counts the bytes that the history writes for an order that lasts ten seconds, without searches and with ten
+per second.
 """
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ from bench import lasting, variables  # noqa: E402
 
 loaded_broker: Any = importlib.import_module("loaded_broker")
 
-# The history writes its buffer after one second.
+# An idle history takes a checkpoint after one second.
 SETTLE_SECONDS = 1.5
 
 
@@ -49,6 +52,28 @@ def measure(binary: pathlib.Path, pause_seconds: int, options: argparse.Namespac
             system.end()
 
 
+def history_bytes(broker: Any) -> int:
+    """Like `history_seconds`, for the bytes of write calls. The log is written with io_uring or by threads that stay."""
+    process = pathlib.Path(f"/proc/{broker.process.pid}")
+    others = [thread for thread in (process / "task").iterdir() if not (thread / "comm").read_text().startswith("history")]
+    total, *parts = (int((path / "io").read_text().split()[3]) for path in [process, *others])
+    return total - sum(parts)
+
+
+def measure_orders(binary: pathlib.Path, searches: bool, options: argparse.Namespace) -> float:
+    """Kilobytes for each order."""
+    with tempfile.TemporaryDirectory(dir=options.directory) as name:
+        system = loaded_broker.LoadedBroker("history", binary, pathlib.Path(name))
+        try:
+            before = history_bytes(system.broker)
+            load = ["--workload", "order", "--payment-ms", 10_000, "--mode", "open", "--rate", 25, "--concurrency", 1_000]
+            report = system.under_load(options.tidemill, *load, "--warmup", 0, "--duration", 120, *["--search", system.http] * searches)
+            time.sleep(2 * SETTLE_SECONDS)
+            return float((history_bytes(system.broker) - before) / report["started"] / 1e3)
+        finally:
+            system.end()
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--tidemill", type=pathlib.Path, default=ROOT / "target/release/tidemill", help="the binary to measure")
@@ -58,8 +83,13 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=3, help="the time for which a round starts instances")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--directory", type=pathlib.Path, help="directory for temporary data")
+    parser.add_argument("--orders", action="store_true", help="count the bytes written per order")
     options = parser.parse_args()
     binaries = [options.tidemill, *filter(None, [options.other])]
+    if options.orders:
+        for name, searches in (("without searches", False), ("with searches", True)):
+            print(f"{name}: {', '.join(f'{measure_orders(binary, searches, options):.1f} KB' for binary in binaries)}", flush=True)
+        return
     for kind, pause_seconds in (("brief", 0), ("lasting", lasting.PAUSE_SECONDS)):
         columns: list[list[float]] = [[] for _ in binaries]
         for number in range(options.rounds):

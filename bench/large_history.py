@@ -1,173 +1,158 @@
 #!/usr/bin/env python3
-"""Compares a broker that has a large history with one that has none, and times the console's lists over HTTP.
+"""Times the console's queries on an aged history, and counts the bytes that they read.
 
     bench/large_history.py --folder /var/tmp/large
 
-The first broker completes --ended instances, which takes about ten minutes. Then both get running instances and incidents.
-With --folder, the data directory with the history is kept, and the next run continues with it.
+One broker completes --ended orders, spread over four weeks of its clock, and then gets --running waiting instances and some
+incidents. Another one gets a tenth of each. With --folder, the data directories are kept, and the next run continues with them.
 """
 from __future__ import annotations
 
 import argparse
-import concurrent.futures
-import contextlib
+import datetime
 import json
 import pathlib
 import statistics
 import sys
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Iterator
 from typing import Any
 
 import in_turn
-from in_turn import Failed, Result
+from in_turn import Failed
 from loaded_broker import ROOT
 from waiting import PROCESS, Waiting
 
+from tests.harness.processes import read_proc
+
 # The type of its job cannot be evaluated.
 FAILING = PROCESS.replace('id="waiting"', 'id="failing"').replace('type="waiting"', 'type="=missing"')
-LISTS = ROOT / "server" / "query" / "history" / "tests" / "console_lists.json"
-LIST_REPEATS = 5
-LOOK_SECONDS = 0.1
-# A search has the history written at once. This is just before it would be anyway, so that the write is as large.
-SEARCH_SECONDS = 0.9
+LISTS = ROOT / "server/query/history/tests/console_lists.json"
+DAY_COUNT, DAY_MS = 28, 86_400_000
 CATCH_UP_SECONDS_MAX = 1_800
+# The sortable columns of the console's largest lists.
+SORTS = {
+    "instances": ["processInstanceKey", "businessId", "processDefinitionName", "state", "startDate", "-endDate"],
+    "open jobs": ["processInstanceKey", "type", "state", "retries", "worker"],
+}
+Query = tuple[str, str, Any]
 
 
-def sink(broker: Waiting) -> dict[str, Any]:
-    """How its history stands."""
-    return next(status for status in broker.broker.get("/sinks")["sinks"] if status["sink"] == "history")
+def first(broker: Waiting, entity: str, **criteria: object) -> dict[str, Any]:
+    return dict(broker.broker.post(f"{entity}/search", {"filter": criteria, "page": {"limit": 1}})["items"][0])
 
 
-def count(broker: Waiting, field: str) -> int:
-    """Sums a field of the statistics of all processes."""
-    return sum(item[field] for item in broker.broker.post("process-definitions/statistics/process-instances", {})["items"])
+def wait_for_history(broker: Waiting) -> None:
+    def has_caught_up() -> bool:
+        return all(status["lagRecords"] == 0 for status in broker.broker.get("/sinks")["sinks"])
+
+    in_turn.until(has_caught_up, "the history", broker.servers[0], CATCH_UP_SECONDS_MAX)
 
 
-def completed_count(broker: Waiting) -> int:
-    definitions = broker.broker.post("process-definitions/search", {})["items"]
-    paths = (f"process-definitions/{it['processDefinitionKey']}/statistics/element-instances" for it in definitions)
-    elements = (broker.broker.post(path, {}) for path in paths)
-    return sum(max((item["completed"] for item in it["items"]), default=0) for it in elements)
+def fill(broker: Waiting, ended: int, running: int, folder: pathlib.Path) -> None:
+    for day in range(DAY_COUNT):
+        broker.broker.post("/actuator/clock/add", {"offsetMilli": DAY_MS if day else -DAY_COUNT * DAY_MS})
+        broker.under_load(broker.tool, "--workload", "order", "--count", -(-ended // DAY_COUNT), "--duration", 86_400, "--warmup", 0)
+        print(f"{broker.name}: day {day + 1} of {DAY_COUNT}", file=sys.stderr)
+    broker.broker.call("DELETE", "/actuator/clock")
+    (folder / "failing.bpmn").write_text(FAILING, encoding="utf-8")
+    broker.begin_instances("--bpmn", folder / "failing.bpmn", "--count", max(running // 500, 1), "--duration", 86_400)
+    if broker.begin_instances(*broker.fill_flags, "--count", running, "--duration", 86_400) < running:
+        raise Failed(f"{broker.name} has refused waiting instances")
 
 
-def complete_instances(broker: Waiting, wanted: int, folder: pathlib.Path) -> None:
-    """Some runs give their instances a value that they share."""
-    variables = folder / "customer.json"
-    variables.write_text('{"customer": "C-7"}', encoding="utf-8")
-    broker.under_load(broker.tool, "--duration", 2, "--warmup", 0, "--variables", variables)
-    while (completed := completed_count(broker)) < wanted:
-        print(f"{broker.name}: {completed:,} instances have completed", file=sys.stderr)
-        broker.under_load(broker.tool, "--duration", min(60, 1 + (wanted - completed) // 20_000), "--warmup", 0)
-
-
-def time_lists(broker: Waiting) -> str:
-    def first(entity: str, criteria: object, order: str = "ASC") -> dict[str, Any]:
-        sort = [{"field": "startDate", "order": order}] if entity == "process-instances" else []
-        return broker.broker.post(f"{entity}/search", {"filter": criteria, "sort": sort, "page": {"limit": 1}})["items"][0]
-
-    failed, oldest = first("process-instances", {"hasIncident": True}), first("process-instances", {"state": "COMPLETED"})
-    variable = first("variables", {"processInstanceKey": oldest["processInstanceKey"], "name": "bench_id"})
+def queries(broker: Waiting) -> Iterator[Query]:
+    order = first(broker, "process-instances", state="COMPLETED", processDefinitionId="load_order")
+    key, definition, now = order["processInstanceKey"], order["processDefinitionKey"], datetime.datetime.now(datetime.UTC)
     values = {
-        "@instance": oldest["processInstanceKey"], "@definition": failed["processDefinitionKey"],
-        "@today": first("process-instances", {}, "DESC")["startDate"][:10] + "T00:00:00Z",
-        "@process": oldest["processDefinitionId"], "@rare_process": "failing", "@element": "task", "@error": "*missing*",
-        "@variable": "bench_id", "@value": json.loads(variable["value"]),
+        "@instance": key, "@definition": definition, "@today": f"{now.date()}T00:00:00Z", "@process": "load_order",
+        "@rare_process": "failing", "@element": "task", "@error": "*missing*", "@variable": "bench_id", "customer": "tier", "C-7": "gold",
+        "@value": json.loads(first(broker, "variables", processInstanceKey=key, name="bench_id")["value"]),
     }
     text = LISTS.read_text(encoding="utf-8")
     for name, value in values.items():
         text = text.replace(name, value)
-    lines = ["| list | items | first, ms | median, ms |", "|---|---|---|---|"]
     for name, path, body in json.loads(text):
-        times = []
-        for _ in range(LIST_REPEATS):
-            began = time.monotonic()
-            items = broker.broker.post(path, body)["items"]
-            times.append((time.monotonic() - began) * 1000)
-        lines.append(f"| {name} | {len(items)} | {times[0]:.1f} | {statistics.median(times):.1f} |")
-    return "\n".join(lines)
+        yield name, path, body
+        for field in SORTS.get(name, []):
+            sort = [{"field": field.lstrip("-"), "order": "DESC" if field.startswith("-") else "ASC"}]
+            yield f"{name}, sorted by {field}", path, body | {"sort": sort, "page": {"limit": 50}}
+    filters: dict[str, object] = {
+        "a business ID": {"businessId": "A-17"}, "part of a business ID": {"businessId": {"$like": "*A-17*"}},
+        "duration": {"processDefinitionId": "load_order", "duration": {"$gte": 60_000}}, "being overdue": {"isOverdue": True},
+        "being stuck": {"state": "ACTIVE", "isStuck": True}, "being canceled": {"state": "TERMINATED"},
+    }
+    for name, criteria in filters.items():
+        body = {"filter": criteria, "sort": [{"field": "startDate", "order": "DESC"}], "page": {"limit": 50}}
+        yield f"instances by {name}", "process-instances/search", body
+    for job_type in ("bench-order", "waiting"):
+        criteria = {"type": job_type, "$or": [{"worker": {"$neq": ""}}, {"deadline": {"$exists": True}}]}
+        body = {"filter": criteria, "sort": [{"field": "lastUpdateTime", "order": "DESC"}], "page": {"limit": 1}}
+        yield f"last worker of {job_type}", "jobs/search", body
+    for part in ("", "/statistics/element-instances", "/sequence-flows", "/call-hierarchy"):
+        yield f"an instance{part}", f"process-instances/{key}{part}", None
+    yield "variable names", f"process-definitions/{definition}/variable-names/search", {}
+    yield "durations", f"process-definitions/{definition}/statistics/durations", {}
+    week = {"from": (now - datetime.timedelta(days=7)).isoformat()}
+    for name, more in (("", {}), (" by tier", {"groupBy": "tier"}), (" of a week", week), (" of waiting", {"processDefinitionId": "waiting"})):
+        yield f"report{name}", "process-definitions/statistics/analytics", {"processDefinitionId": "load_order", **more}
 
 
-def raise_incidents(broker: Waiting, wanted: int, folder: pathlib.Path) -> None:
-    process = folder / "failing.bpmn"
-    process.write_text(FAILING, encoding="utf-8")
-    made = broker.begin_instances("--bpmn", process, "--mode", "open", "--rate", wanted, "--duration", 1)
-    print(f"{broker.name}: {made:,} instances with an incident", file=sys.stderr)
+def bytes_read(broker: Waiting) -> int:
+    """This includes reads from the page cache."""
+    return int(read_proc(broker.servers[0].pid, "io").split()[1])
 
 
+def measure(broker: Waiting, query: Query, repeats: int) -> str:
+    """The median and the maximal time, and the most bytes that one request has read."""
+    (_, path, body), times, sizes = query, [], []
+    for _ in range(repeats):
+        read_bytes, began = bytes_read(broker), time.monotonic()
+        status, response = broker.broker.request("GET" if body is None else "POST", f"/v2/{path}", body)
+        times.append((time.monotonic() - began) * 1000)
+        sizes.append(bytes_read(broker) - read_bytes)
+        if status != 200 or "incompletePartitions" in json.dumps(response):
+            return f"failed ({status}) | {sizes[-1] / 1e3:,.0f}"
+    return f"{statistics.median(times):.0f}, {max(times):.0f} | {max(sizes) / 1e3:,.0f}"
 
 
-def seconds_until_found(broker: Waiting) -> float:
-    """From the answer that an instance has begun to the answer of a search that has it."""
-    key = broker.broker.post("process-instances", {"processDefinitionId": "waiting"})["processInstanceKey"]
-    began = time.monotonic()
-    while not broker.broker.post("process-instances/search", {"filter": {"processInstanceKey": key}})["items"]:
-        if time.monotonic() - began > CATCH_UP_SECONDS_MAX:
-            raise Failed(f"instance {key} is not found")
-    return time.monotonic() - began
-
-
-def lag_under_load(broker: Waiting, rate: int, seconds: float) -> str:
-    """As the broker tells it, and as searches find it."""
-    with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        load = pool.submit(broker.under_load, broker.tool, "--mode", "open", "--rate", rate, "--duration", seconds, "--warmup", 0)
-
-        def watch(look: Callable[[], float], pause: float) -> str:
-            looks = []
-            while not concurrent.futures.wait([load], pause).done or not looks:
-                looks.append(look())
-            return f"{in_turn.spread(looks)} in {len(looks)} looks"
-
-        found = pool.submit(watch, lambda: seconds_until_found(broker), SEARCH_SECONDS)
-        told = watch(lambda: sink(broker)["lagSeconds"], LOOK_SECONDS)
-    return (f"{load.result()['completed_per_s']:,.0f} instances/s for {seconds:.0f} s, {sink(broker)['skippedRecords']} records skipped\n"
-            f"lag, s: {told}\nuntil a new instance is found, s: {found.result()}")
-
-
-def compare(brokers: list[Waiting], arguments: argparse.Namespace) -> str:
-    points = {"full load": [], f"{arguments.rate:,}/s": ["--mode", "open", "--rate", arguments.rate]}
-    results: list[Result] = []
-    for point, flags in points.items():
-        for number, _, broker in in_turn.rounds(brokers, [point], arguments.rounds):
-            assert isinstance(broker, Waiting)
-            result = broker.under_load(broker.tool, *flags, "--duration", arguments.duration, "--warmup", 1)
-            results.append({**result, "point": point, "system": broker.name, "round": number})
-    return in_turn.table(results, list(points), [broker.name for broker in brokers], in_turn.figures("instances"))
+def run(folder: pathlib.Path, ended: int, running: int, arguments: argparse.Namespace) -> dict[str, str]:
+    options = argparse.Namespace(tidemill=arguments.tidemill, partitions=2, retention=1 << 28,
+                                 settings="--controlled-clock --history-days 3650 --history-bytes 100G")
+    name = f"{ended}-{running}"
+    broker, marker = Waiting(name, folder, options), folder / f"{name}.filled"
+    try:
+        if not marker.exists():
+            fill(broker, ended, running, folder)
+            marker.touch()
+        wait_for_history(broker)
+        time.sleep(arguments.settle)
+        archive_bytes = sum(path.stat().st_size for path in broker.data_dir.glob("history/*/ended/*"))
+        count = broker.broker.post("process-definitions/statistics/analytics", {"processDefinitionId": "load_order"})["completed"]
+        print(f"{count:,} orders: {archive_bytes / count:,.0f} bytes each in the archive", flush=True)
+        return {query[0]: measure(broker, query, arguments.repeats) for query in queries(broker)}
+    finally:
+        broker.end()
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--ended", type=int, default=10_000_000)
     parser.add_argument("--tidemill", default=str(ROOT / "target/release/tidemill"), help="the binary")
+    parser.add_argument("--ended", type=int, default=1_000_000)
     parser.add_argument("--running", type=int, default=1_000_000)
-    parser.add_argument("--incidents", type=int, default=2_000)
-    parser.add_argument("--rate", type=int, default=5_000, help="instances a second while the lag is watched")
-    parser.add_argument("--watch", type=float, default=60, help="for so many seconds")
-    parser.add_argument("--rounds", type=int, default=12)
-    parser.add_argument("--duration", type=float, default=4, help="seconds of each round")
-    parser.add_argument("--folder", help="an existing directory in which to keep the broker with the history")
+    parser.add_argument("--repeats", type=int, default=20, help="requests for each query")
+    parser.add_argument("--settle", type=float, default=150, help="seconds to wait until the running instances have left memory")
+    parser.add_argument("--folder", help="an existing directory in which to keep the data")
     arguments = parser.parse_args()
     if not pathlib.Path(arguments.tidemill).exists():
         raise Failed(f"no binary at {arguments.tidemill}: build it (./build) or give --tidemill")
-    with tempfile.TemporaryDirectory(prefix="tidemill-history-", dir=arguments.folder) as name, contextlib.ExitStack() as stack:
-        folder, brokers = pathlib.Path(name), []
-        for mode, parent in (("full", pathlib.Path(arguments.folder or name)), ("off", folder)):
-            options = argparse.Namespace(tidemill=arguments.tidemill, partitions=1, retention=1 << 30, settings=f"--history {mode}")
-            brokers.append(Waiting(mode, parent, options))
-            stack.callback(brokers[-1].end)
-        history, without = brokers
-        complete_instances(history, arguments.ended, folder)
-        history.count = count(history, "activeInstancesWithoutIncidentCount")
-        for broker in brokers:
-            if not broker.count:
-                raise_incidents(broker, arguments.incidents, folder)
-            broker.fill(arguments.running)
-        without.pause()
-        in_turn.until(lambda: sink(history)["lagRecords"] == 0, "the history", history.servers[0], CATCH_UP_SECONDS_MAX)
-        print(f"{completed_count(history):,} completed instances\n{time_lists(history)}", flush=True)
-        print(lag_under_load(history, arguments.rate, arguments.watch), flush=True)
-        print(compare(brokers, arguments))
+    with tempfile.TemporaryDirectory(prefix="tidemill-history-") as temporary:
+        folder = pathlib.Path(arguments.folder or temporary)
+        small, large = (run(folder, arguments.ended // divisor, arguments.running // divisor, arguments) for divisor in (10, 1))
+    print("| Query | A tenth: median, maximum (ms) | KB read | All: median, maximum (ms) | KB read |\n|---|---|---|---|---|")
+    for name, cells in small.items():
+        print(f"| {name} | {cells} | {large[name]} |")
 
 
 if __name__ == "__main__":

@@ -10,39 +10,12 @@ import argparse
 import contextlib
 import pathlib
 import random
-import subprocess
 import sys
-import tempfile
 import time
 
+from tests.broker.forgetful_disk import ForgetfulDisk
 from tests.cluster.load import read_ledger
-from tests.harness import TARGET, Broker, Events, Suite, check_history, default_seed, eventually, expect
-
-
-class ForgetfulDisk:
-    """A mount that forgets on demand."""
-
-    def __init__(self):
-        self.folder = tempfile.TemporaryDirectory(prefix="tidemill-forgetful-")
-        program = TARGET / "debug" / "forgetful"
-        self.process = subprocess.Popen([str(program), self.folder.name, "4096"], stdin=subprocess.PIPE,
-                                        stdout=subprocess.PIPE, text=True)
-        answer = self.process.stdout.readline().strip()
-        if answer != "mounted":
-            raise SystemExit(f"crash: the forgetful filesystem does not mount: {answer}")
-
-    def forget(self):
-        self.process.stdin.write("forget\n")
-        self.process.stdin.flush()
-        answer = self.process.stdout.readline().strip()
-        if not answer.startswith("forgot"):
-            raise AssertionError(f"the forgetful filesystem did not forget: {answer}")
-        return answer
-
-    def close(self):
-        self.process.stdin.write("quit\n")
-        self.process.stdin.flush()
-        self.process.wait(timeout=30)
+from tests.harness import Broker, Events, Suite, check_history, default_seed, eventually, expect
 
 
 def start_load(broker, ledger, seconds, concurrency, rate=1000):

@@ -12,6 +12,7 @@ from tests.broker.rest_connector import Mock
 from tests.broker.webhooks import encode
 from tests.harness import PASSWORD, Api, Broker, Cluster, Suite, eventually, partition_of, same, temporary_directory
 from tests.harness.certificates import openssl
+from tests.history.sqlite_copy import expired_segment_count
 from tests.sinks.exports import add, wait_until_exported
 from tests.sinks.postgres_server import Database, Server
 
@@ -119,10 +120,9 @@ def postgres():
         approve(ann, bob, task)
         broker.post(f"jobs/{broker.wait_for_jobs('pay-expense')[0]['jobKey']}/completion", {})
         wait_until_exported(broker, "postgres", 1)
-        (day,) = eventually("the archive", lambda: list(broker.data_dir.glob("history/1/ended/*.db")))
         broker.post("/actuator/clock/add", {"offsetMilli": 10 * DAY_MS})
         broker.post(f"process-instances/{broker.create('expense')}/cancellation", {})
-        eventually("the expiry", lambda: broker.search("user-tasks") and not day.exists())
+        eventually("the expiry", lambda: broker.search("user-tasks") and expired_segment_count(broker))
         for sort in ([], [{"field": "creationDate"}]):
             pages = [clerk.search_page("user-tasks", {"sort": sort, "page": {"limit": 1}}) for clerk in (ann, bob)]
             same([(len(page["items"]), page["page"]["totalItems"]) for page in pages], [(1, 2), (0, 0)])

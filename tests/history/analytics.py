@@ -10,13 +10,12 @@ import argparse
 import datetime
 import json
 import random
-import shutil
-import sqlite3
 import sys
 import time
 
 from tests.harness import PASSWORD, Broker, Cluster, Suite, contains, eventually, expect, same
 from tests.harness.models import definitions
+from tests.history.files import files_with
 from tests.history.model import milliseconds
 from tests.sinks.exports import add
 from tests.sinks.postgres_server import Database, Server
@@ -196,18 +195,6 @@ def check_metrics(brokers, figures):
     eventually("the oldest task", lambda: oldest <= max(it.metric(*age) for it in brokers for age in ages) <= 1.011 * oldest)
 
 
-def rollups(broker):
-    """The runs that have a rollup in the oldest segment; -1 is the whole segment."""
-    copy = broker.directory / "copy"
-    shutil.rmtree(copy, ignore_errors=True)
-    try:
-        shutil.copytree(broker.data_dir / "history/1/ended", copy)
-        return {run for (run,) in sqlite3.connect(min(copy.glob("*.db"))).execute("SELECT run FROM rollup")}
-    except (shutil.Error, sqlite3.DatabaseError):
-        # The broker has changed the files during the copy.
-        return set()
-
-
 def check_workload(brokers, workload, disturb):
     broker = workload.broker
     for _ in range(10):
@@ -239,18 +226,18 @@ def single():
             workload = Workload(broker, seed)
             secret = broker.create("claim", {"country": "Erewhon"})
             broker.post(f"process-instances/{secret}/cancellation")
-            # Each of these instances fills a block, so the first day has two runs.
+            # A few of these instances fill a block, so the first day has several runs of blocks.
             for _ in range(11):
                 workload.step(10, 2 * HOUR, padding=270_000)
 
             def disturb(broker=broker, secret=secret):
-                eventually("the rollups", lambda: {-1, 0, 1} <= rollups(broker))
+                eventually("sealed segments", lambda: len(list(broker.data_dir.glob("history/1/ended/*.seg"))) > 1)
                 contains(json.dumps(report(broker, groupBy="country")), "Erewhon")
                 broker.post(f"process-instances/{secret}/deletion")
                 eventually("the deletion", lambda: "Erewhon" not in json.dumps(report(broker, groupBy="country")))
                 broker.kill()
                 broker.start()
-                eventually("the new rollups", lambda: {-1, 0, 1} <= rollups(broker))
+                eventually("the erasure", lambda: not files_with(broker.data_dir, "Erewhon"))
 
             check_workload([broker], workload, disturb)
 

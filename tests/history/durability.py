@@ -7,7 +7,7 @@ import shutil
 import sys
 
 from tests.harness import PROCESSES, TIMEOUT_SECONDS, Cluster, Suite, add_user, eventually, expect, same
-from tests.history.lifecycle import files_with
+from tests.history.files import files_with
 
 suite = Suite("history durability")
 ENTITIES = ["process-definitions", "process-instances", "element-instances", "variables", "jobs"]

@@ -6,11 +6,10 @@
 import json
 import pathlib
 import sys
-import zlib
 
 from tests.broker.small_disk import SmallDisk
 from tests.harness import PROCESSES, Broker, Suite, eventually, expect
-from tests.history.sqlite_copy import query_copy
+from tests.history.files import files_with
 
 suite = Suite("history lifecycle")
 ONE_TASK = PROCESSES / "one_task.bpmn"
@@ -21,20 +20,6 @@ def create(broker, variables=None, cancel=False, **more):
     if cancel:
         broker.post(f"process-instances/{key}/cancellation", {}, 204)
     return key
-
-
-def files_with(data_dir, secret):
-    """The files of the history that have a text, in plain or in compressed form."""
-    found = []
-    for path in (data_dir / "history").rglob("*.db*"):
-        try:
-            parts = [path.read_bytes()]
-        except FileNotFoundError:
-            continue
-        if path.parent.name == "ended" and path.suffix == ".db":
-            parts += [zlib.decompress(data) for (data,) in query_copy(path, "SELECT data FROM chunk")]
-        found += [path.name] * any(secret.encode() in part for part in parts)
-    return found
 
 
 @suite.check("a new data directory has the full history, and a directory keeps its mode")
@@ -144,7 +129,7 @@ def deletion():
         expect(broker.request("POST", path, {}).status == 409, "a running instance stays")
         broker.run("cancel", running)
         broker.search_page("variables", {})
-        expect(files_with(broker.data_dir, "Erika"), "the test finds the value before the deletion")
+        eventually("the value in the files", lambda: files_with(broker.data_dir, "Erika"))
         expect([broker.request("POST", path, {}).status for _ in range(2)] == [204, 404], "it is deleted once")
         expect(not files_with(broker.data_dir, "Erika"), files_with(broker.data_dir, "Erika"))
 

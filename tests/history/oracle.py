@@ -1,6 +1,6 @@
 """Compares the search API of real brokers with a naive model of the committed records.
 
-  python -m tests.history.oracle [--seeds FIRST..END] [--per-cluster N] [--postgres]
+  python -m tests.history.oracle [--seeds FIRST..END] [--per-cluster N] [--postgres] [--tiny] [--power-loss]
 
 Each seed deploys random processes, runs random operations, and checks random filters, sort orders and page walks. The
 operations include restarts, leader changes, deletions, and a clock that moves by days in both directions. Seeds share a
@@ -9,16 +9,22 @@ which is generated from the OpenAPI description.
 
 With --postgres, the brokers also export to PostgreSQL, and its tables are compared with the model. The embedded
 history then keeps only one day, and the clock moves ahead by days, so most finished instances are found only in PostgreSQL.
+
+With --tiny, a few instances fill a block, a segment or a buffer, so kills interrupt every kind of background work.
+With --power-loss, all brokers are killed at once, and lose what they have not flushed.
 """
 
 import argparse
 import collections
 import contextlib
 import json
+import pathlib
 import random
+import time
 
 from camunda_orchestration_sdk import models as sdk
 
+from tests.broker.forgetful_disk import ForgetfulDisk
 from tests.harness import Cluster, eventually, same
 from tests.history import processes
 from tests.history.model import ENTITIES, Model
@@ -108,7 +114,7 @@ class Run:
         rng = self.rng
         body = {"processDefinitionId": rng.choice(self.process_ids[-3:]), "variables": self.variables()}
         named = {"businessId": f"order-{rng.randint(1, 5)}", "tags": rng.sample(["red", "urgent"], rng.randint(0, 2))}
-        self.command("process-instances", body | (named if rng.random() < 0.4 else {}))
+        return self.command("process-instances", body | (named if rng.random() < 0.4 else {}))
 
     def variables(self):
         return processes.variables(self.rng) | {"n": self.rng.randint(0, 4)}
@@ -219,6 +225,9 @@ class Run:
         self.process_ids += callable_ids
         for step in range(40):
             self.operate()
+            # More finished instances keep the background work busy.
+            if self.cluster.brokers[0].environment.get("TEST_TINY_HISTORY") and (created := self.create()):
+                self.command(f"process-instances/{created.get('processInstanceKey', 1 << 51)}/cancellation")
             if step % 4 == 3:
                 self.read_records()
         self.before_checks()
@@ -343,6 +352,27 @@ class Run:
         assert found == counts, f"{found} instead of {counts}"
 
 
+class PowerLossRun(Run):
+    def __init__(self, cluster, disk):
+        super().__init__(cluster)
+        self.disk = disk
+
+    def operate(self):
+        super().operate()
+        if self.rng.random() < 0.08:
+            self.disturb()
+
+    def disturb(self):
+        time.sleep(self.rng.expovariate(20))
+        for broker in self.cluster.brokers:
+            broker.kill()
+        self.disk.forget()
+        self.counts["power losses"] += 1
+        self.cluster.start()
+        self.leaders = self.cluster.wait_for_leaders()
+        self.cluster.wait_until_healthy()
+
+
 class ExportingRun(Run):
     """A run whose brokers export to PostgreSQL."""
 
@@ -370,16 +400,11 @@ class ExportingRun(Run):
                 self.create()
         self.read_records()
 
-    def archived(self):
-        """The keys of the finished instances that the leaders' own files still have."""
-        for partition, leader in self.leaders.items():
-            for path in self.cluster.brokers[leader].data_dir.glob(f"history/{partition}/ended/*.db"):
-                yield from (key for (key,) in query_copy(path, "SELECT key FROM instance"))
-
     def seed(self, seed):
         super().seed(seed)
         self.settled(self.check_tables, 0)
-        self.counts["expired instances"] += len(set(self.database.keys()) - set(self.archived()))
+        sql = "SELECT 1 FROM mark WHERE name = 'expired_until' AND number > 0"
+        self.counts["seeds after an expiry"] += len(query_copy(self.cluster.brokers[0].data_dir / "history/1/open.db", sql))
 
     def check_tables(self, _):
         wait_until_exported(self.cluster.brokers[0], self.database.name, PARTITIONS)
@@ -390,25 +415,34 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seeds", default="0..20")
     parser.add_argument("--per-cluster", type=int, default=20)
-    parser.add_argument("--postgres", action="store_true")
+    for flag in ("--postgres", "--tiny", "--power-loss"):
+        parser.add_argument(flag, action="store_true")
     arguments = parser.parse_args()
     (first, end), step, counts = map(int, arguments.seeds.split("..")), arguments.per_cluster, collections.Counter()
     for start in range(first, end, step):
         size = 1 if start // step % 2 == 0 else 3
         with contextlib.ExitStack() as stack:
             server = stack.enter_context(Server(settings=["fsync=off"])) if arguments.postgres else None
+            disk = stack.enter_context(contextlib.closing(ForgetfulDisk())) if arguments.power_loss else None
             # The model has no retention, so instances may expire only if PostgreSQL has them.
-            with Cluster(size, partitions=PARTITIONS, flags=[*FLAGS, "--history-days", 1 if server else 36500]) as cluster:
-                run = ExportingRun(cluster, Database(server)) if server else Run(cluster)
+            flags = [*FLAGS, "--history-days", 1 if server else 36500]
+            cluster = Cluster(size, partitions=PARTITIONS, flags=flags, environment={"TEST_TINY_HISTORY": "1"} if arguments.tiny else {})
+            for broker in cluster.brokers if disk else ():
+                broker.data_dir = pathlib.Path(disk.folder.name, broker.data_dir.name)
+            with cluster:
+                run = ExportingRun(cluster, Database(server)) if server else PowerLossRun(cluster, disk) if disk else Run(cluster)
                 for seed in range(start, min(start + step, end)):
                     try:
                         run.seed(seed)
+                        counts["seeds with merged indexes"] += any(cluster.brokers[0].data_dir.glob("history/*/ended/*.group"))
                     except Exception:
-                        flags = f"--seeds {start}..{seed + 1} --per-cluster {step}" + " --postgres" * arguments.postgres
-                        print(f"FAIL seed {seed}: python -m tests.history.oracle {flags}")
+                        print(f"FAIL seed {seed}: repeat it with --seeds {start}..{seed + 1}")
                         raise
+                for broker in cluster.brokers:
+                    same(broker.log_lines("corrupt") + broker.log_lines("rebuilding the history"), [])
                 counts += run.counts + collections.Counter({entity: len(rows) for entity, rows in run.items.items()})
-    assert counts["expired instances"] or not arguments.postgres, "the embedded history has expired nothing"
+    assert counts["seeds after an expiry"] or not arguments.postgres, "the embedded history has expired nothing"
+    assert counts["seeds with merged indexes"] or not arguments.tiny, "the limits were not reached"
     print(", ".join(f"{count} {name}" for name, count in counts.items()))
     print(f"history oracle: {end - first} passed, 0 failed, 0 skipped")
 

@@ -10,7 +10,7 @@ from tests.harness import eventually
 
 def read_files(path):
     files = {}
-    for name in (path.name, f"{path.name}-wal"):
+    for name in (path.name, f"{path.name}-wal", f"{path.name}-journal"):
         with contextlib.suppress(FileNotFoundError):
             files[name] = path.with_name(name).read_bytes()
     return files
@@ -30,4 +30,10 @@ def query_copy(path, sql):
         for name, data in files.items():
             pathlib.Path(directory, name).write_bytes(data)
         with contextlib.closing(sqlite3.connect(pathlib.Path(directory, path.name))) as database:
-            return database.execute(sql).fetchall() if database.execute("PRAGMA user_version").fetchone()[0] else []
+            return database.execute(sql).fetchall() if database.execute("PRAGMA schema_version").fetchone()[0] else []
+
+
+def expired_segment_count(broker):
+    """The number of segments that retention has removed from all partitions, as of their last checkpoints."""
+    sql = "SELECT number FROM mark WHERE name = 'first_segment'"
+    return sum(number for path in broker.data_dir.glob("history/*/open.db") for (number,) in query_copy(path, sql))

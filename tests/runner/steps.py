@@ -181,6 +181,9 @@ def broker_suites() -> Iterator[Step]:
     yield suite("history/lifecycle", "history.lifecycle")
     yield suite("history/durability", "history.durability")
     yield history_oracle("history/oracle", "--seeds", "0..16", "--per-cluster", "8")
+    yield history_oracle("history/oracle-tiny", "--tiny", "--seeds", "16..32", "--per-cluster", "8")
+    step = suite("history/analytics-tiny", "history.analytics")
+    yield replace(step, command=["env", "TEST_TINY_HISTORY=1", *step.command])
     yield suite("cores", "broker.cores", needs=["openssl"])
     yield suite("sizes/small", "broker.sizes", "--sizes", "10,1000")
     yield slow(suite("sizes/large", "broker.sizes", "--sizes", "10000,100000", cores=2))
@@ -237,6 +240,8 @@ def broker_suites() -> Iterator[Step]:
         step = suite(f"crash/{name}", "broker.crash", "--forget", "--rounds", "3", *more, after=["build-forgetful"])
         # Otherwise, a mount namespace that another step creates would copy the mount and keep it from being released.
         yield replace(step, command=["unshare", "--mount", *step.command], needs=["unshare"])
+    step = history_oracle("history/oracle-power-loss", "--tiny", "--power-loss", "--seeds", "0..13", "--per-cluster", "13")
+    yield replace(step, command=["unshare", "--mount", *step.command], needs=["unshare"], after=[*step.after, "build-forgetful"])
     browser: list[str | Path] = ["npm", "--prefix", CONSOLE, "run", "--silent", "browser", "--", BINARY]
     yield Step("browser", ALL, browser, ["build", "install/console"], ["chromium"])
 
@@ -257,6 +262,7 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/policies", "released.policies", cores=0.3)
     yield suite("compat/schedules", "released.schedules", cores=0.3)
     yield suite("compat/polls", "released.polls", cores=0.3)
+    yield suite("compat/segments", "released.segments", cores=0.3)
     yield suite("compat/redo", "released.redo", cores=0.3)
     yield shared("compat/data", "compat/check.py")
     yield shared("compat/stores", "compat/stores.py")

@@ -13,6 +13,7 @@ import tempfile
 
 from tests.harness import PROCESSES, Broker, Suite, eventually, expect
 from tests.harness.certificates import server_certificate
+from tests.history.sqlite_copy import expired_segment_count
 from tests.sinks.exports import (
     add,
     create,
@@ -198,7 +199,7 @@ def retention():
         broker.post("/sinks/kept/resume")
         expect_keys(broker, database, keys)
         keys.append(create(broker))
-        eventually("the expiry", lambda: len(list(broker.data_dir.glob("history/1/ended/*.db"))) == 1)
+        eventually("the expiry", lambda: expired_segment_count(broker) == 2)
         # This sink sees the expired instances in the log, but cannot read them any more.
         expect_keys(broker, export(broker, "late", **{"from": "oldest"}), keys[2:])
         expect([it["record"]["instances"] for it in dead_letters(broker, "late")] == [2], dead_letters(broker, "late"))
@@ -248,7 +249,7 @@ def searches():
         expect_keys(broker, database, keys)
         move_clock(broker, 10)
         keys.append(create(broker))
-        eventually("the expiry", lambda: search() and len(list(broker.data_dir.glob("history/1/ended/*.db"))) == 1)
+        eventually("the expiry", lambda: search() and expired_segment_count(broker) == 1)
         expect(found() == keys and complete()["page"]["completeSince"] is None, search())
         expect(found(filter={"variables": [{"name": "nul\0", "value": '"a\\u0000b"'}]}) == keys[:1], "a filter with NUL")
         variables = complete(entity="variables", filter={"processInstanceKey": str(keys[0])})["items"]

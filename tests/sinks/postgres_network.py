@@ -11,6 +11,7 @@ import time
 
 from tests.harness import PROCESSES, Authority, Broker, Suite, eventually, expect, free_address, is_listening, same
 from tests.harness.certificates import P256
+from tests.history.sqlite_copy import expired_segment_count
 from tests.sinks.exports import Link, add, create, wait_for_failure, wait_until_exported
 from tests.sinks.postgres_server import Database, Server
 
@@ -67,8 +68,7 @@ def fill(broker, name, day_count, partition_count):
     broker.stop()
     broker.start()
     keys += [create(broker, number=-1) for _ in range(partition_count)]
-    segments = lambda: len(list(broker.data_dir.glob("history/*/ended/*.db")))  # noqa: E731
-    eventually("the expiry", lambda: segments() <= 4 * partition_count)
+    eventually("the expiry", lambda: expired_segment_count(broker) >= (day_count - 3) * partition_count)
     return keys
 
 

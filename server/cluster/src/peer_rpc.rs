@@ -86,7 +86,7 @@ impl ServiceId {
 pub trait PeerRequest: Serialize + DeserializeOwned {
     /// The service that handles it.
     const SERVICE: ServiceId;
-    /// The response, which is sent as JSON.
+    /// The response, which is sent as JSON by default.
     type Response: Serialize + DeserializeOwned;
 
     /// Appends the request.
@@ -97,6 +97,19 @@ pub trait PeerRequest: Serialize + DeserializeOwned {
     /// Returns `None` for an invalid request.
     fn decode(bytes: &[u8]) -> Option<Self> {
         serde_json::from_slice(bytes).ok()
+    }
+
+    /// The bytes of a response, which must not be empty.
+    fn encode_response(response: Self::Response) -> Vec<u8> {
+        serde_json::to_vec(&response).expect("responses are plain data")
+    }
+
+    /// Reverses [`Self::encode_response`].
+    ///
+    /// # Errors
+    /// The response is invalid.
+    fn decode_response(bytes: Vec<u8>) -> serde_json::Result<Self::Response> {
+        serde_json::from_slice(&bytes)
     }
 }
 
@@ -198,7 +211,7 @@ impl PeerRpc {
             background::spawn(&format!("rpc-{:?}", R::SERVICE).to_lowercase(), move || {
                 while let Some((broker, id, request)) = next() {
                     let response = R::decode(&request).and_then(&handler);
-                    let bytes = response.map(|it| serde_json::to_vec(&it).expect("responses are plain data"));
+                    let bytes = response.map(R::encode_response);
                     // If the queue is full, the caller times out.
                     rpc.send(broker, PeerFrameKind::Reply, id, &bytes.unwrap_or_default());
                 }
@@ -235,7 +248,7 @@ impl<R: PeerRequest> Call<'_, R> {
         let response = waited.unwrap_or_else(PoisonError::into_inner).0.remove(&self.id).flatten();
         match response.ok_or(CallError::TimedOut)? {
             bytes if bytes.is_empty() => Err(CallError::Refused),
-            bytes => serde_json::from_slice(&bytes).map_err(|error| CallError::Unreadable(error.to_string())),
+            bytes => R::decode_response(bytes).map_err(|error| CallError::Unreadable(error.to_string())),
         }
     }
 }

@@ -132,6 +132,8 @@ pub struct Partition {
     pub(crate) forced_at: u64,
     /// The earliest time at which that entry may be appended, monotonic ns; 0 until this replica is the leader.
     pub(crate) recovery_due_ns: u64,
+    /// See [`Partition::defer_write`]: the last index at that call, and the deadline in monotonic ns.
+    pub(crate) deferred_write: Option<(u64, u64)>,
     /// Retained for reopening the replica within the process.
     pub(crate) settings: Box<PartitionSettings>,
     pub(crate) restart_count: u64,
@@ -530,7 +532,22 @@ impl Partition {
         if self.consensus.has_failed() || self.membership.is_superseded() {
             return Ok(());
         }
+        let (last, is_awaited) = (self.log.journal().last_index().get(), self.state.is_awaited());
+        self.deferred_write
+            .take_if(|(index, due_ns)| *index != last || is_awaited || *due_ns <= now.monotonic_ns);
+        if self.deferred_write.is_some() {
+            return Ok(());
+        }
         self.log.journal_mut().submit(io, now.monotonic_ns).map_err(|error| fatal(&error))
+    }
+
+    /// Lets the buffered entries wait briefly for the flush of the next one, as long as no effect and no query waits for them.
+    /// That suits the acknowledgements of other partitions. Followers would flush them anyway.
+    pub fn defer_write(&mut self, now_ns: u64) {
+        const DELAY_NS: u64 = 10_000_000;
+        let due_ns = self.deferred_write.map_or(now_ns + DELAY_NS, |(_, due_ns)| due_ns);
+        self.deferred_write =
+            self.consensus.is_alone().then_some((self.log.journal().last_index().get(), due_ns));
     }
 
     /// Starts a write before the end of the turn if a large batch has accumulated.
@@ -700,7 +717,7 @@ impl Partition {
         let due = self.next_due_ns(context.clock).filter(|_| can_work);
         let throttled = self.state.next_throttled_ns(context.now.monotonic_ns).filter(|_| can_work);
         let spill = self.spill.next_deadline_ns(&self.state.engine);
-        let flush = self.log.journal().next_flush_ns();
+        let flush = self.deferred_write.map(|(_, due_ns)| due_ns).or(self.log.journal().next_flush_ns());
         let snapshots = self.snapshots.snapshots.next_deadline_ns();
         let deferred = self.consensus.next_deferred_ns(self.state.oldest_uncommitted_ns());
         let (tick, pause) = (self.next_tick_ns(), self.fairness.next_deadline_ns());

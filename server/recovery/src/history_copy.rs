@@ -1,8 +1,9 @@
 //! Copies the history of a partition from another broker, over the peer RPC.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Write};
+use std::os::unix::fs::FileExt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -23,6 +24,9 @@ use tidemill_sinks::{OpenSink, Sinks};
 
 /// The size of one response's data. Raft's messages share the connection.
 const CHUNK_BYTES: u64 = 256 << 10;
+/// The most chunks that are requested at once. There are fewer if they take this much longer than the fastest one.
+const WINDOW_MAX: usize = 12;
+const QUEUE_TIME_NS: u64 = 50_000_000;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The first chunk of a file waits until the whole file has been copied.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
@@ -36,10 +40,25 @@ const CLEANUP_INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum Request {
-    Status { partition: PartitionId },
-    Open { partition: PartitionId },
-    Read { session: u64, name: String, offset: u64 },
-    Close { session: u64 },
+    Status {
+        partition: PartitionId,
+    },
+    Open {
+        partition: PartitionId,
+    },
+    Read {
+        session: u64,
+        name: String,
+        offset: u64,
+    },
+    /// A further chunk of the file of the last `Read`, from feature level 0.5 on. These can be concurrent.
+    Continue {
+        session: u64,
+        offset: u64,
+    },
+    Close {
+        session: u64,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -52,6 +71,9 @@ enum Response {
     },
     /// Base64; empty at the end of the file.
     Chunk(String),
+    /// It is sent as it is, followed by a zero byte, which no JSON ends with.
+    #[serde(skip)]
+    Bytes(Vec<u8>),
     Closed,
     Failed(String),
 }
@@ -59,6 +81,21 @@ enum Response {
 impl PeerRequest for Request {
     const SERVICE: ServiceId = ServiceId::HistoryCopy;
     type Response = Response;
+
+    fn encode_response(response: Response) -> Vec<u8> {
+        match response {
+            Response::Bytes(bytes) => [bytes, vec![0]].concat(),
+            other => serde_json::to_vec(&other).expect("responses are plain data"),
+        }
+    }
+
+    fn decode_response(mut bytes: Vec<u8>) -> serde_json::Result<Response> {
+        if bytes.pop_if(|last| *last == 0).is_some() {
+            Ok(Response::Bytes(bytes))
+        } else {
+            serde_json::from_slice(&bytes)
+        }
+    }
 }
 
 /// The cluster, as the history sees it.
@@ -78,6 +115,7 @@ impl HistoryPeers {
             broker,
             partition,
             session: None,
+            window: (self.level() >= Level::RELEASE_0_5).then_some(1),
         })
     }
 }
@@ -108,9 +146,45 @@ struct PeerReplica {
     broker: BrokerId,
     partition: PartitionId,
     session: Option<u64>,
+    /// The number of concurrent requests; `None` if the peer may not support them.
+    window: Option<usize>,
 }
 
 impl PeerReplica {
+    /// Reads the rest of the current file, and returns the new window.
+    fn stream(
+        &self,
+        session: u64,
+        mut offset: u64,
+        mut window: usize,
+        out: &mut dyn Write,
+    ) -> io::Result<usize> {
+        let (clock, mut calls, mut fastest_ns) = (Clock::system(), VecDeque::new(), u64::MAX);
+        loop {
+            while calls.len() < window {
+                calls.push_back((
+                    self.rpc.call(self.broker, &Request::Continue { session, offset }),
+                    clock.monotonic_ns(),
+                ));
+                offset += CHUNK_BYTES;
+            }
+            let (call, sent_ns) = calls.pop_front().expect("the window is not empty");
+            let bytes = match call.wait(4 * STATUS_TIMEOUT).map_err(io::Error::other)? {
+                Response::Bytes(bytes) => bytes,
+                Response::Failed(reason) => return Err(io::Error::other(reason)),
+                _ => return Err(unexpected()),
+            };
+            let took_ns = clock.monotonic_ns() - sent_ns;
+            fastest_ns = fastest_ns.min(took_ns);
+            window = if took_ns > fastest_ns + QUEUE_TIME_NS { window - 1 } else { window + 1 }
+                .clamp(1, WINDOW_MAX);
+            out.write_all(&bytes)?;
+            if (bytes.len() as u64) < CHUNK_BYTES {
+                return Ok(window);
+            }
+        }
+    }
+
     fn call(&self, request: &Request, timeout: Duration) -> io::Result<Response> {
         match self.rpc.call(self.broker, request).wait(timeout).map_err(io::Error::other)? {
             Response::Failed(reason) => Err(io::Error::other(reason)),
@@ -156,11 +230,14 @@ impl Replica for PeerReplica {
             let response = self.call(&Request::Read { session, name: name.to_owned(), offset }, timeout)?;
             let Response::Chunk(chunk) = response else { return Err(unexpected()) };
             let bytes = STANDARD.decode(chunk).map_err(io::Error::other)?;
-            if bytes.is_empty() {
+            out.write_all(&bytes)?;
+            offset += CHUNK_BYTES;
+            if (bytes.len() as u64) < CHUNK_BYTES {
                 return Ok(());
             }
-            out.write_all(&bytes)?;
-            offset += bytes.len() as u64;
+            if let Some(window) = self.window {
+                return self.stream(session, offset, window, out).map(|window| self.window = Some(window));
+            }
         }
     }
 }
@@ -173,10 +250,16 @@ impl Drop for PeerReplica {
     }
 }
 
+/// Only the last chunk of a file is short.
+fn read_chunk(file: &File, offset: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; file.metadata()?.len().saturating_sub(offset).min(CHUNK_BYTES) as usize];
+    file.read_exact_at(&mut bytes, offset).map(|()| bytes)
+}
+
 /// A copy that a peer reads.
 struct Session {
     export: Export,
-    file: Option<File>,
+    file: Option<Arc<File>>,
     used_ns: u64,
 }
 
@@ -230,17 +313,23 @@ impl Server {
                 let mut session = locked(&self.sessions)
                     .remove(&id)
                     .ok_or_else(|| io::Error::other("the copy has expired"))?;
-                let mut file = session
+                let file = session
                     .file
                     .take()
                     .filter(|_| offset > 0)
-                    .map_or_else(|| session.export.read(&name), Ok)?;
-                let mut bytes = Vec::new();
-                file.seek(SeekFrom::Start(offset))?;
-                (&file).take(CHUNK_BYTES).read_to_end(&mut bytes)?;
+                    .map_or_else(|| session.export.read(&name).map(Arc::new), Ok)?;
+                let bytes = read_chunk(&file, offset)?;
                 locked(&self.sessions)
                     .insert(id, Session { file: Some(file), used_ns: self.clock.monotonic_ns(), ..session });
                 Ok(Response::Chunk(STANDARD.encode(bytes)))
+            }
+            Request::Continue { session, offset } => {
+                let file = locked(&self.sessions).get_mut(&session).and_then(|session| {
+                    session.used_ns = self.clock.monotonic_ns();
+                    session.file.clone()
+                });
+                read_chunk(&*file.ok_or_else(|| io::Error::other("the copy has expired"))?, offset)
+                    .map(Response::Bytes)
             }
             Request::Close { session } => {
                 locked(&self.sessions).remove(&session);

@@ -158,6 +158,10 @@ impl Sink for NotedSink {
         self.sink.publish()
     }
 
+    fn maintain(&mut self) -> Result<bool, Failure> {
+        self.sink.maintain()
+    }
+
     fn persisted(&self) -> SinkPosition {
         self.sink.persisted()
     }
@@ -197,7 +201,9 @@ impl Sink for NotedSink {
 }
 
 fn history_settings(folder: &TempDir) -> Settings {
-    Settings::new(folder.path(), Mode::Full, HISTORY_BYTES, 30, Masks::default())
+    let mut settings = Settings::new(folder.path(), Mode::Full, HISTORY_BYTES, 30, Masks::default());
+    settings.is_inline = true;
+    settings
 }
 
 /// What the sinks of a machine keep.
@@ -319,7 +325,7 @@ impl World {
             for SinkRun { partition, follower, .. } in host.process.iter().flat_map(|process| &process.sinks)
             {
                 let (has, known) = (follower.acknowledged().index, self.oracle.known(*partition));
-                if has < known {
+                if has < known || !follower.is_persisted() {
                     let reason = follower.failure();
                     return Some(format!(
                         "the sink of partition {partition} on machine {number} has {has} of {known} entries ({reason})"

@@ -86,10 +86,16 @@ impl LocalHistory for BrokerHistory {
     }
 
     fn lookup(&self, lookup: &Lookup, scope: &Scope) -> Result<Response, SearchError> {
-        let (history, _) = self.catch_up(scope);
-        match lookup {
+        let (history, lagging) = self.catch_up(scope);
+        let result = match lookup {
             Lookup::Records(query) => self.records(&history, query, scope),
             _ => history.lookup(lookup),
+        };
+        match result {
+            Err(SearchError::NotFound(reason)) if !lagging.is_empty() => Err(SearchError::NotFound(format!(
+                "{reason}, but the history has not caught up with the log; try again"
+            ))),
+            result => result,
         }
     }
 }

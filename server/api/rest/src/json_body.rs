@@ -62,6 +62,11 @@ async fn read(request: Request) -> ApiResult<Option<Bytes>> {
 }
 
 fn check_media_type(headers: &HeaderMap) -> ApiResult<()> {
+    if headers.get(CONTENT_TYPE).is_some_and(|it| it == "application/json")
+        && !headers.contains_key(CONTENT_ENCODING)
+    {
+        return Ok(());
+    }
     let unsupported = |name: &str, value: &str| {
         let detail = format!("{name} '{value}' is not supported.");
         Err(Problem::new(415, "Unsupported Media Type", detail))
@@ -93,6 +98,10 @@ fn check_encoding(bytes: &[u8]) -> ApiResult<()> {
 pub(crate) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> ApiResult<T> {
     if let Some(b'[' | b'"' | b'-' | b'0'..=b'9' | b't' | b'f' | b'n') = bytes.trim_ascii_start().first() {
         return Err(Problem::bad_request("Failed to read request: expected a JSON object"));
+    }
+    // Tracking the path of each field costs allocations, and only an error needs it.
+    if let Ok(value) = serde_json::from_slice(bytes) {
+        return Ok(value);
     }
     let mut reader = serde_json::Deserializer::from_slice(bytes);
     let value = serde_path_to_error::deserialize(&mut reader)

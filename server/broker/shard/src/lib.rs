@@ -357,6 +357,12 @@ impl BrokerShard {
         }
         let now = not_before(context.now, record.header.timestamp);
         partition.process(&Command::from_record(&record), now, -1, &mut self.scratch);
+        if matches!(
+            record.header.value_type,
+            ValueType::MessageSubscription | ValueType::ProcessMessageSubscription
+        ) {
+            partition.defer_write(now.monotonic_ns);
+        }
     }
 
     fn release(&mut self, now_ns: u64) {

@@ -30,7 +30,7 @@ use tidemill_sinks::{OnLag, Setup, Sinks};
 use super::errors::no_thread;
 use crate::config::{Config, HISTORY_BYTES_MIN, HistoryChoice};
 
-/// The flush interval of the history while there are no searches. Instances that finish sooner cost little.
+/// How often the history publishes its changes while there are no searches.
 const HISTORY_FLUSH_AFTER: Duration = Duration::from_secs(1);
 /// The log that is retained for a lagging sink may use the disk's size divided by this.
 const LOG_DISK_DIVISOR: u64 = 10;
@@ -100,6 +100,10 @@ impl LogConsumers {
             let mut settings =
                 Settings::new(&path, mode, bytes, options.history_days(), config.masks.clone());
             settings.memory_bytes = config.memory_bytes;
+            settings.is_tiny = std::env::var_os("TEST_TINY_HISTORY").is_some();
+            if settings.is_tiny {
+                tracing::warn!("TEST_TINY_HISTORY is set, so the history is very slow");
+            }
             settings.set_partition_count(held_count as u64);
             History::new(settings, clock.clone()).with_cluster(Arc::new(peers.clone()))
         });

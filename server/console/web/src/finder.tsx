@@ -61,11 +61,13 @@ async function find(wanted: string): Promise<Results & { hasFailed: boolean }> {
   const values = [wanted, ...spellings(wanted).map((spelling) => JSON.stringify(spelling))];
   const searches = [
     ...(/^\d{1,19}$/.test(wanted) && BigInt(wanted) <= KEY_MAX ? byKey(wanted) : []),
-    matches<Instance>("process-instances", { $or: containsAnywhere(["businessId"], wanted) }, (item) => ({
-      kind: finder.businessId,
-      name: `${item.businessId} · ${item.processDefinitionName ?? item.processDefinitionId}`,
-      to: href(["instances", item.processInstanceKey]),
-    }), "-startDate"),
+    // The exact ID has an index, so it is found even if the scan for a part of it times out.
+    ...[{ businessId: wanted }, { $or: containsAnywhere(["businessId"], wanted) }].map((filter) =>
+      matches<Instance>("process-instances", filter, (item) => ({
+        kind: finder.businessId,
+        name: `${item.businessId} · ${item.processDefinitionName ?? item.processDefinitionId}`,
+        to: href(["instances", item.processInstanceKey]),
+      }), "-startDate")),
     definitions<Definition>("process-definitions", wanted, ({ processDefinitionId: id, name }) => ({
       id, kind: finder.process, name: name ?? id, to: href(["processes", id]),
     })),

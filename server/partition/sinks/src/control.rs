@@ -26,8 +26,6 @@ pub struct State {
     pub wanted_index: u64,
     /// The entry of the reader that has waited longest. Later readers must not delay it.
     pub first_wanted_index: u64,
-    /// When a reader last asked for an entry, monotonic ns.
-    pub wanted_at_ns: Option<u64>,
     /// When a reader last waited for the sink, or its lag was large, monotonic ns.
     pub urgent_at_ns: Option<u64>,
     pub acknowledged: SinkPosition,
@@ -57,7 +55,6 @@ impl Control {
             skips: false,
             wanted_index: 0,
             first_wanted_index: 0,
-            wanted_at_ns: None,
             urgent_at_ns: None,
             acknowledged: SinkPosition::START,
             caught_up_ns,
@@ -97,7 +94,7 @@ impl Control {
                 state.first_wanted_index = index;
             }
             state.wanted_index = state.wanted_index.max(index);
-            (state.wanted_at_ns, state.urgent_at_ns) = (Some(now_ns), Some(now_ns));
+            state.urgent_at_ns = Some(now_ns);
         });
     }
 

@@ -30,11 +30,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// A sink keeps its normal priority for this long after a reader has waited for it, or it has fallen behind, ns.
 const URGENT_NS: u64 = 30_000_000_000;
-/// Further readers are expected for this long after one, ns.
-const READERS_EXPECTED_NS: u64 = 2_000_000_000;
-/// While readers are expected, a sink that has caught up publishes this many records without being asked. The next
-/// reader then waits only for the few that follow.
-const PUBLISH_AHEAD_RECORDS: i64 = 1_000;
 /// The minimum amount of log from which the average record size is estimated.
 const MEASURED_BYTES_MIN: u64 = 8 << 20;
 
@@ -77,7 +72,7 @@ struct Session {
     /// The position that the sink had acknowledged when it was opened.
     opened_at: SinkPosition,
     batch: Batch,
-    /// When the oldest record that is not flushed was delivered, monotonic ns.
+    /// When the oldest record that is not acknowledged was delivered, monotonic ns.
     unflushed_since_ns: Option<u64>,
     empty_poll_count: u32,
     unreadable_since_ns: Option<u64>,
@@ -87,6 +82,19 @@ struct Session {
     excess_lag: i64,
     /// Whether the sink was copied from a replica, whose log may be longer than the local one.
     may_be_ahead: bool,
+}
+
+impl Session {
+    fn has_progress(&self) -> bool {
+        self.sink.acknowledged() != self.opened_at && self.is_working()
+    }
+
+    /// Whether an earlier failure is over. Records that are only published do not show that.
+    fn is_working(&self) -> bool {
+        self.sink.persisted() != self.opened_at
+            || !self.sink.needs_flush()
+            || self.sink.acknowledged() == self.opened_at
+    }
 }
 
 impl SinkRunner {
@@ -111,6 +119,11 @@ impl SinkRunner {
     /// Makes the sink publish everything that is committed now, as for a waiting reader.
     pub fn want_committed(&self) {
         self.control.want(self.journal.readable_index(), self.clock.monotonic_ns());
+    }
+
+    /// Whether the sink is open, and everything that it has acknowledged is durable.
+    pub fn is_persisted(&self) -> bool {
+        self.session.as_ref().is_some_and(|session| session.sink.persisted() == session.sink.acknowledged())
     }
 
     /// Why the sink is failing; empty if it is not.
@@ -154,7 +167,7 @@ impl SinkRunner {
     /// Runs one step and returns how long to sleep after it; `None` once the sink is stopped.
     pub fn turn(&mut self) -> Option<Delay> {
         let is_last = self.control.lock().is_stopped;
-        let opened_at = self.session.as_ref().map(|session| session.opened_at);
+        let had_progress = self.session.as_ref().is_some_and(Session::has_progress);
         let failure = match catch_unwind(AssertUnwindSafe(|| self.try_turn())) {
             Ok(Ok(delay)) => return delay,
             Ok(Err(failure)) => failure.0,
@@ -166,12 +179,11 @@ impl SinkRunner {
         let (sink, partition) = (&*self.setup.name, self.partition);
         tracing::warn!(sink, partition = partition.get(), "sink failed: {failure}; retrying");
         let reason = failure.chars().take(SINK_REASON_LENGTH_MAX).collect();
-        let acknowledged = self.control.update(|state| {
+        self.control.update(|state| {
             state.failure = reason;
             state.error_count += 1;
-            state.acknowledged
         });
-        if opened_at.is_some_and(|opened_at| opened_at != acknowledged) {
+        if had_progress {
             self.backoff.reset();
         }
         (!is_last).then_some(Delay::of(self.backoff.next_delay()))
@@ -253,7 +265,14 @@ impl SinkRunner {
             return Ok(Some((session, Delay::of(IDLE_POLL_INTERVAL))));
         }
         self.limit_lag(&mut session);
-        let delay = self.step(&mut session)?;
+        let mut delay = self.step(&mut session)?;
+        if session.sink.maintain()? {
+            delay.time = delay.time.min(POLL_INTERVAL);
+        }
+        // The sink may have published by itself.
+        if session.unflushed_since_ns.take_if(|_| session.sink.acknowledged() == session.position).is_some() {
+            self.acknowledge(&mut session);
+        }
         Ok(Some((session, delay)))
     }
 
@@ -309,9 +328,9 @@ impl SinkRunner {
             self.control.lock().unreported_skip = None;
         }
         let session = Session {
+            opened_at: position,
             sink,
             position,
-            opened_at: position,
             batch: Batch::default(),
             unflushed_since_ns: None,
             empty_poll_count: 0,
@@ -425,18 +444,14 @@ impl SinkRunner {
         (session.empty_poll_count, session.unreadable_since_ns) = (0, None);
         let now_ns = self.clock.monotonic_ns();
         session.unflushed_since_ns.get_or_insert(now_ns);
-        self.flush_when_due(session)
+        self.publish_when_due(session)
     }
 
-    /// Flushes when it is time, and publishes the records that a reader is waiting for.
-    fn flush_when_due(&self, session: &mut Session) -> Result<(), Failure> {
-        let now_ns = self.clock.monotonic_ns();
-        // After corrupt entries were skipped, the sink's position catches up only with the next record.
-        let needs_flush = || session.sink.acknowledged() == session.position && session.sink.needs_flush();
-        if session.unflushed_since_ns.is_none() && !needs_flush() {
-            return Ok(());
-        }
-        let waited_ns = now_ns.saturating_sub(*session.unflushed_since_ns.get_or_insert(now_ns));
+    /// Publishes when it is time, or when a reader is waiting for the records.
+    fn publish_when_due(&self, session: &mut Session) -> Result<(), Failure> {
+        let Some(since_ns) = session.unflushed_since_ns else { return Ok(()) };
+        let is_due = u128::from(self.clock.monotonic_ns().saturating_sub(since_ns))
+            >= self.setup.flush_after.as_nanos();
         let acknowledged = session.sink.acknowledged().index;
         let wanted = {
             let mut state = self.control.lock();
@@ -445,27 +460,13 @@ impl SinkRunner {
             }
             state.first_wanted_index
         };
-        if acknowledged < wanted && wanted <= session.position.index {
-            self.publish(session)?;
-        }
-        if u128::from(waited_ns) >= self.setup.flush_after.as_nanos() {
-            self.flush(session)?;
+        if is_due || acknowledged < wanted && wanted <= session.position.index {
+            session.sink.publish()?;
+            assert_eq!(session.sink.acknowledged(), session.position, "all delivered records are published");
+            session.unflushed_since_ns = None;
+            self.acknowledge(session);
         }
         Ok(())
-    }
-
-    fn publish(&self, session: &mut Session) -> Result<(), Failure> {
-        session.sink.publish()?;
-        assert_eq!(session.sink.acknowledged(), session.position, "all delivered records are published");
-        session.unflushed_since_ns.take_if(|_| !session.sink.needs_flush());
-        self.acknowledge(session);
-        Ok(())
-    }
-
-    fn should_publish_ahead(&self, session: &Session) -> bool {
-        let unpublished = session.position.next_position - session.sink.acknowledged().next_position;
-        let is_recent = |at_ns: u64| self.clock.monotonic_ns() < at_ns + READERS_EXPECTED_NS;
-        unpublished >= PUBLISH_AHEAD_RECORDS && self.control.lock().wanted_at_ns.is_some_and(is_recent)
     }
 
     fn flush(&self, session: &mut Session) -> Result<(), Failure> {
@@ -476,6 +477,8 @@ impl SinkRunner {
                 session.position,
                 "a flush acknowledges all that was delivered"
             );
+        } else if session.sink.needs_flush() {
+            session.sink.flush()?;
         }
         self.acknowledge(session);
         Ok(())
@@ -484,9 +487,11 @@ impl SinkRunner {
     fn acknowledge(&self, session: &mut Session) {
         let position = session.sink.acknowledged();
         self.hold_log(session);
-        let dead_letter_count = session.sink.take_dead_letter_count();
+        let (dead_letter_count, is_working) = (session.sink.take_dead_letter_count(), session.is_working());
         self.control.update(|state| {
-            state.failure.clear();
+            if is_working {
+                state.failure.clear();
+            }
             state.acknowledged = position;
             state.dead_letter_count += dead_letter_count;
         });
@@ -503,11 +508,8 @@ impl SinkRunner {
 
     /// Returns how long to wait for more records.
     fn wait_for_records(&self, session: &mut Session) -> Result<Delay, Failure> {
-        self.flush_when_due(session)?;
-        if self.should_publish_ahead(session) {
-            self.publish(session)?;
-        }
-        if session.unflushed_since_ns.is_none() {
+        self.publish_when_due(session)?;
+        if session.unflushed_since_ns.is_none() && session.is_working() {
             self.control.lock().failure.clear();
         }
         self.hold_log(session);

@@ -50,13 +50,21 @@ pub trait Sink: Send {
     /// The target is unavailable.
     fn flush(&mut self) -> Result<(), Failure>;
 
-    /// Acknowledges the delivered records for a reader that is waiting. They need not be durable before
-    /// [`Sink::flush`], if [`Sink::persisted`] and [`Sink::needs_flush`] say so.
+    /// Acknowledges the delivered records. If they are not durable yet, [`Sink::persisted`] and [`Sink::needs_flush`] must
+    /// say so, and [`Sink::maintain`] must make them durable.
     ///
     /// # Errors
     /// The target is unavailable.
     fn publish(&mut self) -> Result<(), Failure> {
         self.flush()
+    }
+
+    /// Does a short slice of other work, between batches and while the log is idle. Returns whether more is due.
+    ///
+    /// # Errors
+    /// The target is unavailable.
+    fn maintain(&mut self) -> Result<bool, Failure> {
+        Ok(false)
     }
 
     /// Whether [`Sink::flush`] has work to do although all delivered records are acknowledged.
@@ -257,6 +265,6 @@ pub struct Setup {
     pub log_bytes: u64,
     /// What happens when the lag exceeds `log_bytes`.
     pub on_lag: OnLag,
-    /// Delivered records become durable after this time at the latest.
+    /// Delivered records are published after this time at the latest.
     pub flush_after: Duration,
 }

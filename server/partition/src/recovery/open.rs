@@ -150,6 +150,7 @@ impl Partition {
             leaving_since_ns: None,
             forced_at: 0,
             recovery_due_ns: 0,
+            deferred_write: None,
             settings: saved_settings,
             restart_count: 0,
             has_lost_streams: false,

@@ -249,6 +249,11 @@ impl StateMachine {
         self.stage_times.oldest_reached_ns()
     }
 
+    /// Whether an effect or a query waits for a commit.
+    pub(crate) fn is_awaited(&self) -> bool {
+        !self.pending.is_empty() || !self.queries.is_empty()
+    }
+
     /// Passes the effects of committed entries to `take` until it returns `false`. Returns whether any remain.
     pub(crate) fn release(
         &mut self,

@@ -55,6 +55,10 @@ pub(super) struct Queries {
 }
 
 impl Queries {
+    pub(super) fn is_empty(&self) -> bool {
+        self.pending.is_empty()
+    }
+
     pub(super) fn new(metrics: QueryMetrics) -> Self {
         Self { pending: VecDeque::new(), blocked: Vec::new(), count: 0, metrics }
     }

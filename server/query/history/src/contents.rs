@@ -5,16 +5,17 @@ use std::collections::BTreeMap;
 use rusqlite::Connection;
 use rusqlite::types::{Value, ValueRef};
 use tidemill_core::ids::PartitionId;
+use tidemill_pages::{Mount, Snapshot};
 
-use crate::archive::Segment;
-use crate::store::redo::{REDO_TABLES, RecentLog};
+use crate::archive::{Chunk, Segment, Summary, manifest};
+use crate::store::saved::{SAVED_TABLES, Saved, read_finished};
 use crate::tables::{TABLES, Table, table_number};
-use crate::{History, database, list_items};
+use crate::{History, list_items};
 
 /// A row: the process instance that it belongs to, or 0, and its values.
 pub type ContentRow = (i64, String);
 
-/// Sorted rows, by file and table. All segments count as the file `ended`, and recent instances as rows of `open.db`.
+/// Sorted rows, by file and table. The archive counts as the file `ended`, and recent instances as rows of `open.db`.
 pub type Contents = BTreeMap<String, Vec<ContentRow>>;
 
 impl History {
@@ -25,20 +26,21 @@ impl History {
     pub fn contents(&self, partition: PartitionId) -> Result<Contents, Box<dyn std::error::Error>> {
         let (files, mut contents) = (self.settings.files(partition), Contents::new());
         for (file, path) in [("open.db", files.running()), ("definitions.db", files.definitions())] {
-            let connection = database::open_existing(&path)?;
+            let connection = Mount::new(Snapshot::open(&path)?).connect()?;
             list_items::register(&connection)?;
             let mut names = connection
                 .prepare("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%'")?;
             for name in names.query_map([], |row| row.get::<_, String>(0))? {
                 let name = name?;
-                if !["list_item", "task_party"].contains(&name.as_str())
-                    && !REDO_TABLES.contains(&name.as_str())
+                if !["list_item", "task_party", manifest::TABLE].contains(&name.as_str())
+                    && !SAVED_TABLES.contains(&name.as_str())
                 {
                     contents.insert(format!("{file}/{name}"), rows_of(&connection, &name)?);
                 }
             }
         }
-        let (_, recent) = RecentLog::read(&database::open_existing(&files.running())?, 0)?;
+        let running = Mount::new(Snapshot::open(&files.running())?).connect()?;
+        let (_, recent) = Saved::read(&running, 0)?;
         for (table, Table { name, columns, .. }) in TABLES.iter().enumerate() {
             let rows = contents.entry(format!("open.db/{name}")).or_default();
             for (key, document) in recent.documents() {
@@ -49,19 +51,20 @@ impl History {
                 );
             }
         }
-        for number in files.segments()? {
-            let connection = database::open_existing(&files.segment(number))?;
-            contents.entry("ended/index".to_owned()).or_default().extend(rows_of(&connection, "instance")?);
-            for block in 0..=Segment(&connection).last_block()? {
-                for chunk in Segment(&connection).block(block).into_chunks()? {
-                    let rows = chunk
-                        .owners()
-                        .iter()
-                        .enumerate()
-                        .map(|(row, owner)| (*owner, text_of(chunk.cells(row))));
-                    contents.entry(format!("ended/{}", TABLES[chunk.table].name)).or_default().extend(rows);
-                }
+        let mut chunks = Chunk::of_all_tables();
+        read_finished(&running)?
+            .iter()
+            .for_each(|(position, document)| document.append_to(*position, &mut chunks));
+        for (number, is_legacy) in files.segments()? {
+            let segment = Segment::open(&files, &Summary::read(&files, number, is_legacy)?, &[])?;
+            for block in 0..segment.block_count {
+                chunks.extend(segment.block(block)?.into_chunks()?);
             }
+        }
+        for chunk in chunks {
+            let rows =
+                chunk.owners().iter().enumerate().map(|(row, owner)| (*owner, text_of(chunk.cells(row))));
+            contents.entry(format!("ended/{}", TABLES[chunk.table].name)).or_default().extend(rows);
         }
         contents.values_mut().for_each(|rows| rows.sort_unstable());
         Ok(contents)

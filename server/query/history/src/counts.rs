@@ -156,7 +156,7 @@ impl Counts {
     /// Recomputes the open incidents and the counters of running instances from the rows, after a gap in the log.
     pub fn recount_running(connection: &Connection) -> rusqlite::Result<()> {
         connection.execute_batch(&format!(
-            "SAVEPOINT recount;
+            "
              CREATE TEMP TABLE affected AS WITH RECURSIVE chain (instance, element) AS (
                SELECT instance, element FROM main.incident WHERE state = 0 UNION ALL
                SELECT parent, parent_element FROM chain JOIN main.instance i ON i.key = chain.instance WHERE parent > 0
@@ -171,8 +171,7 @@ impl Counts {
              INSERT INTO main.now SELECT definition, element_id, count(*), sum(incidents > 0) FROM main.element
                WHERE state = 0 AND (element_type <> {BODY} OR incidents > 0) GROUP BY definition, element_id;
              INSERT INTO main.now SELECT definition, '', count(*), sum(incidents > 0) FROM main.instance
-               WHERE state IN (0, 3) GROUP BY definition;
-             RELEASE recount"
+               WHERE state IN (0, 3) GROUP BY definition"
         ))
     }
 

@@ -1,18 +1,15 @@
 //! Opens and removes SQLite files, and classifies their errors.
 
-use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use rusqlite::{Connection, ErrorCode, OpenFlags, ffi};
+use rusqlite::{Connection, ErrorCode, OpenFlags};
+pub use tidemill_pages::{corruption, io_error};
 
 /// The page cache of a file that is written, in KiB.
 const CACHE_KIB: u32 = 8 << 10;
-/// The default of rusqlite.
-const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The suffixes of the files that SQLite keeps next to a database. Only release 0.2 leaves a `-shm` file.
-const COMPANIONS: [&str; 2] = ["-wal", "-shm"];
+const COMPANIONS: [&str; 3] = ["-wal", "-shm", "-journal"];
 /// This VFS locks a database against other processes, and keeps its WAL index on the heap. The default one maps a `-shm`
 /// file, and a write to that mapping raises SIGBUS if the file system has no space for it.
 const VFS: &str = "unix-excl";
@@ -33,18 +30,6 @@ pub fn open(path: &Path) -> rusqlite::Result<Connection> {
     Ok(connection)
 }
 
-/// Makes the commits of a connection durable only with [`sync`]. A power failure can lose the last ones, but never corrupts
-/// the file.
-pub fn defer_syncs(connection: &Connection) -> rusqlite::Result<()> {
-    connection.execute_batch("PRAGMA synchronous = NORMAL")
-}
-
-/// Makes all commits to a database durable. SQLite flushes the header of the write-ahead log and its checkpoints itself.
-pub fn sync(path: &Path) -> rusqlite::Result<()> {
-    // Closing a file releases the locks of the process on it, but SQLite has none on this one.
-    File::open(with_suffix(path, COMPANIONS[0])).and_then(|log| log.sync_data()).map_err(io_error)
-}
-
 /// Sets the size of a connection's page cache.
 pub fn limit_cache(connection: &Connection, bytes: usize) -> rusqlite::Result<()> {
     connection.execute_batch(&format!("PRAGMA cache_size = -{}", bytes >> 10))
@@ -56,24 +41,10 @@ pub fn open_existing(path: &Path) -> rusqlite::Result<Connection> {
     Connection::open_with_flags_and_vfs(path, flags, VFS)
 }
 
-/// Empties the write-ahead log, which has old versions of pages. Returns `false` at once if a reader prevents that.
-pub fn empty_log(connection: &Connection) -> rusqlite::Result<bool> {
-    connection.busy_timeout(Duration::ZERO)?;
-    let is_busy = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get::<_, bool>(0));
-    connection.busy_timeout(BUSY_TIMEOUT)?;
-    is_busy.map(|is_busy| !is_busy)
-}
-
-/// Returns free pages to the file system, if there are more than `kept_bytes` of them.
-pub fn shrink(connection: &Connection, kept_bytes: i64) -> rusqlite::Result<()> {
+/// The size of a database's free pages.
+pub fn free_bytes(connection: &Connection) -> rusqlite::Result<u64> {
     let sql = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size";
-    if connection.prepare_cached(sql)?.query_row([], |row| row.get::<_, i64>(0))? > kept_bytes {
-        // It frees one page in each step.
-        let mut statement = connection.prepare("PRAGMA incremental_vacuum")?;
-        let mut steps = statement.query([])?;
-        while steps.next()?.is_some() {}
-    }
-    Ok(())
+    connection.prepare_cached(sql)?.query_row([], |row| row.get(0)).map(i64::unsigned_abs)
 }
 
 /// The size of a database without its free pages.
@@ -129,14 +100,4 @@ pub fn unless_corrupt(result: rusqlite::Result<bool>) -> rusqlite::Result<bool> 
 /// Whether an error reports corruption.
 pub fn is_corruption(error: &rusqlite::Error) -> bool {
     matches!(error.sqlite_error_code(), Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase))
-}
-
-/// Reports corruption that SQLite cannot detect.
-pub fn corruption(what: impl ToString) -> rusqlite::Error {
-    rusqlite::Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_CORRUPT), Some(what.to_string()))
-}
-
-/// Reports a failure of the file system.
-pub fn io_error(error: impl ToString) -> rusqlite::Error {
-    rusqlite::Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_IOERR), Some(error.to_string()))
 }

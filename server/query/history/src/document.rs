@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use rusqlite::Connection;
+use rusqlite::types::ValueRef;
 
-use crate::archive::{Chunk, POSITION};
+use crate::archive::{Chunk, DAY_MS, POSITION, value_column};
 use crate::draft::{KeyMap, insert_rows};
 use crate::row::{Cells, Row};
 use crate::tables::*;
@@ -81,13 +82,16 @@ macro_rules! document {
                 None
             }
 
-            /// Appends the rows to the chunks of a block.
-            pub fn append_to(&self, position: i64, chunks: &mut [Chunk]) {
+            /// The number of rows.
+            pub fn row_count(&self) -> usize {
+                0 $(+ self.$rows.len())+
+            }
+
+            fn append_without_variables(&self, position: i64, chunks: &mut [Chunk]) {
                 let mut chunks = chunks.iter_mut();
-                $(
-                    let chunk = chunks.next().expect("one for each table");
+                $(if let Some(chunk) = chunks.next().filter(|chunk| chunk.table != VARIABLE_TABLE) {
                     self.$rows.iter().for_each(|row| chunk.push(position, row.cells()));
-                )+
+                })+
             }
 
             /// Reverses [`Self::append_to`]. Returns the documents by their position.
@@ -107,6 +111,43 @@ macro_rules! document {
 with_instance_rows!(document);
 
 impl Document {
+    /// Appends the rows to the chunks of a block.
+    pub fn append_to(&self, position: i64, chunks: &mut [Chunk]) {
+        self.append_with(position, chunks, |_| None);
+    }
+
+    /// Like [`Self::append_to`], but `replace` can substitute the value of each variable.
+    pub fn append_with(
+        &self,
+        position: i64,
+        chunks: &mut [Chunk],
+        mut replace: impl FnMut(&[u8]) -> Option<Vec<u8>>,
+    ) {
+        self.append_without_variables(position, chunks);
+        let value_column = value_column();
+        for variable in &self.variables {
+            let replacement = replace(variable.value.as_bytes());
+            let cell = |(column, cell)| {
+                replacement.as_deref().filter(|_| column == value_column).map_or(cell, ValueRef::Text)
+            };
+            chunks[VARIABLE_TABLE].push(position, (1..).zip(variable.cells()).map(cell));
+        }
+    }
+
+    /// When the instance has finished, or the decision was evaluated on its own.
+    pub fn ended_ms(&self) -> i64 {
+        self.instances
+            .first()
+            .map(|it| it.ended)
+            .or(self.decisions.first().map(|it| it.evaluated))
+            .unwrap_or(0)
+    }
+
+    /// The day of that time.
+    pub fn day(&self) -> i64 {
+        self.ended_ms().div_euclid(DAY_MS)
+    }
+
     /// The rows of one of the [`TABLES`].
     pub fn rows(&self, table: usize) -> impl Iterator<Item = &dyn Cells> {
         (0..).map_while(move |at| self.row(table, at))

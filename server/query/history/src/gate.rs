@@ -3,39 +3,49 @@
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use crate::archive::Summary;
+use tidemill_pages::Snapshot;
+
+use crate::archive::{Erasure, Group, Summary};
+use crate::document::Document;
 use crate::draft::KeyMap;
 use crate::process_metrics::Activity;
 use crate::query::Connections;
-use crate::recent::Recent;
+use crate::recent::{Page, Recent};
+use crate::store::marks::Marks;
 
-/// The state of a partition's files as of the last write.
+/// `open.db` and `definitions.db`.
+#[derive(Clone, Debug)]
+pub struct Databases {
+    pub running: Snapshot,
+    pub definitions: Snapshot,
+}
+
+/// The published state of a partition's history.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
-    /// Whether the store has been opened, so that the files can be read.
-    pub is_open: bool,
-    /// The segments, oldest first.
-    pub segments: Vec<Arc<Summary>>,
-    /// Instances that started at this time or later are complete; 0 if all are.
-    pub complete_since_ms: i64,
-    /// Whether running instances are missing because of a gap in the log.
-    pub is_incomplete: bool,
-    /// Like `complete_since_ms`, but it accounts only for gaps and sampling, and not for retention.
-    pub recorded_since_ms: i64,
-    /// Retention has removed the instances that finished before this position.
-    pub expired_position: i64,
+    /// `None` until the store has been opened.
+    pub databases: Option<Databases>,
+    pub marks: Marks,
+    /// See [`crate::archive::Archive`].
+    pub segments: Arc<Vec<Arc<Summary>>>,
+    pub groups: Arc<Vec<Arc<Group>>>,
+    pub tail: Vec<Arc<Page>>,
+    /// The rows that the segments may still have although they were deleted.
+    pub erasures: Vec<Arc<Erasure>>,
     /// Whether any instance is running.
     pub has_running: bool,
-    /// The time at which the engine's clock is pinned.
-    pub pinned_ms: Option<i64>,
-    /// How far the engine's clock is ahead of the machine's.
-    pub offset_ms: i64,
 }
 
 impl Catalog {
     /// The position of the oldest archived row.
     pub fn first_position(&self) -> Option<i64> {
-        self.segments.iter().find_map(|segment| segment.first_position())
+        let of_tail = || self.finished().next().map(|(position, _)| position);
+        self.segments.iter().find_map(|segment| segment.first_position()).or_else(of_tail)
+    }
+
+    /// The instances of the tail, with their positions.
+    pub fn finished(&self) -> impl Iterator<Item = (i64, &Document)> {
+        self.tail.iter().flat_map(|page| page.documents())
     }
 }
 
@@ -48,8 +58,6 @@ pub struct Gate {
     is_suspect: AtomicBool,
     /// Whether the store is about to copy the history of another replica, or is doing so.
     pub is_copying: AtomicBool,
-    /// Whether the log was complete at the last repair, so that it can replace corrupt segments.
-    pub has_complete_log: AtomicBool,
     /// No deletion or purge that the store has executed comes after this position.
     pub erasure_position: AtomicI64,
     /// The time from which the external store was last seen to be complete, after the boundary that applied then.
@@ -61,12 +69,12 @@ pub struct Gate {
 }
 
 impl Gate {
-    /// A search holds this until it has started its read transactions.
+    /// A search holds this while it clones the catalog and the pages of the recent instances.
     pub fn read(&self) -> RwLockReadGuard<'_, Catalog> {
         self.catalog.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The store holds this while it commits to several files, or replaces files.
+    /// The store holds this while it publishes, or replaces files.
     pub fn write(&self) -> RwLockWriteGuard<'_, Catalog> {
         self.catalog.write().unwrap_or_else(PoisonError::into_inner)
     }

@@ -124,7 +124,7 @@ impl History {
     pub fn incomplete(&self) -> Vec<PartitionId> {
         self.partitions_where(|gate| {
             let catalog = gate.read();
-            catalog.is_incomplete || !catalog.is_open
+            catalog.marks.unsure_key.is_some() || catalog.databases.is_none()
         })
     }
 
@@ -135,7 +135,8 @@ impl History {
 
     /// The completeness of the selected partitions.
     pub fn completeness(&self) -> Completeness {
-        let since_ms = self.gates().iter().map(|(_, gate)| gate.read().complete_since_ms).max().unwrap_or(0);
+        let since_ms =
+            self.gates().iter().map(|(_, gate)| gate.read().marks.complete_since_ms()).max().unwrap_or(0);
         Completeness { since_ms, is_sampled: self.settings.mode != Mode::Full }
     }
 
@@ -198,14 +199,15 @@ impl History {
         let mut since_ms = 0;
         for (partition, gate) in self.gates() {
             let extended = sources.extended_since_ms(partition).unwrap_or(i64::MAX);
-            since_ms = extended.min(gate.read().complete_since_ms).max(since_ms);
+            since_ms = extended.min(gate.read().marks.complete_since_ms()).max(since_ms);
         }
         Ok((part, sources.incomplete(), Completeness { since_ms, ..self.completeness() }))
     }
 
     /// Makes the stores verify their files if a search has found corruption.
     pub(crate) fn check_corruption<T>(&self, result: Result<T, SearchError>) -> Result<T, SearchError> {
-        if matches!(result, Err(SearchError::Corrupt(_))) {
+        let is_in_archive = || self.partitions().into_iter().any(|it| self.settings.files(it).has_suspects());
+        if matches!(result, Err(SearchError::Corrupt(_))) && !is_in_archive() {
             self.gates().iter().for_each(|(_, gate)| gate.suspect());
         }
         result
@@ -221,7 +223,14 @@ impl History {
     /// # Errors
     /// The disk failed.
     pub fn export(&self, partition: PartitionId) -> io::Result<Option<Export>> {
-        Export::begin(self.settings.files(partition))
+        let (files, gate) = (self.settings.files(partition), self.lock().get(&partition).cloned());
+        // Release 0.3 would ignore the tail, which no checkpoint has at that level.
+        let gate =
+            gate.filter(|_| self.cluster().is_none_or(|cluster| cluster.level() >= Level::RELEASE_0_4));
+        match gate.and_then(|gate| Export::of_published(&files, &gate)) {
+            None if files.running().exists() => Export::of_checkpoint(files).map_err(io::Error::other),
+            export => Ok(export),
+        }
     }
 
     /// The partitions that have files, including those that have moved to other brokers.

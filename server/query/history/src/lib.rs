@@ -16,7 +16,7 @@
 //! 1. Rows become durable together with their log position, so a crash neither loses nor duplicates data. The same log
 //!    always produces the same rows.
 //! 2. Whenever data is skipped or removed, the time from which searches report the history as complete moves forward.
-//! 3. Retention removes entire segments, oldest first.
+//! 3. Retention removes entire segments, oldest first. Any other missing segment is corruption.
 //! 4. The [`audit`] log cannot be derived from the partition logs, so it has its own file and is never rebuilt.
 //! 5. Values from clients are passed to SQL only as bound parameters.
 

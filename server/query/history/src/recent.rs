@@ -2,7 +2,7 @@
 //!
 //! An indexed row in `open.db` costs several times as much as an archived one, and most instances do most of their work
 //! soon after they start. A new instance therefore stays here, with all of its rows, until it ends or is *evicted* to
-//! `open.db`. Its changes are made durable in the redo log (`store/redo.rs`).
+//! `open.db`. A checkpoint saves it if it has changed (`store/saved.rs`).
 //!
 //! Searches read *pages* of instances like blocks of the archive. A search shares the pages, and the writer copies a page or
 //! an instance only if it changes one during a search.
@@ -46,6 +46,12 @@ impl Page {
         bounds
     }
 
+    /// Gives access to the instances, which must stay sorted.
+    pub fn change(&mut self) -> &mut Vec<(i64, Arc<Document>)> {
+        self.bounds = Default::default();
+        &mut self.documents
+    }
+
     fn position(&self, key: i64) -> Result<usize, usize> {
         self.documents.binary_search_by_key(&key, |(key, _)| *key)
     }
@@ -56,8 +62,6 @@ impl Page {
 pub struct Residence {
     /// The time of its first write, monotonic ns.
     pub since_ns: u64,
-    /// The first entry of the redo log that has its rows.
-    pub first_entry: i64,
     /// The size of all rows that were written for it, including replaced ones.
     pub written_bytes: usize,
     /// Its size in memory.
@@ -71,8 +75,6 @@ pub struct Update {
     pub changed: Documents,
     /// The instances that have ended or were evicted.
     pub removed: Vec<i64>,
-    /// If all rows were written to the redo log again, the first of those entries.
-    pub restarted_log: Option<i64>,
 }
 
 /// The recent instances of a partition.
@@ -129,12 +131,9 @@ impl Recent {
         rows.binary_search_by_key(&key, Row::key).ok().map(|at| &rows[at])
     }
 
-    /// Applies the changes of an entry of the redo log.
-    pub fn apply(&mut self, update: Update, entry: i64, now_ns: u64) {
+    /// Applies the changes of a write.
+    pub fn apply(&mut self, update: Update, now_ns: u64) {
         update.removed.into_iter().for_each(|key| self.remove(key));
-        if let Some(entry) = update.restarted_log {
-            self.residences.values_mut().for_each(|residence| residence.first_entry = entry);
-        }
         let mut changed: Vec<(i64, Box<Document>)> = update.changed.into_iter().collect();
         changed.sort_unstable_by_key(|(key, _)| *key);
         for (key, rows) in changed {
@@ -148,12 +147,7 @@ impl Recent {
             let replaced_bytes = self.document_mut(key).merge(*rows);
             let residence = self.residences.entry(key).or_insert_with(|| {
                 self.bytes += INSTANCE_OVERHEAD_BYTES;
-                Residence {
-                    since_ns: now_ns,
-                    first_entry: entry,
-                    written_bytes: 0,
-                    bytes: INSTANCE_OVERHEAD_BYTES,
-                }
+                Residence { since_ns: now_ns, written_bytes: 0, bytes: INSTANCE_OVERHEAD_BYTES }
             });
             residence.written_bytes += added_bytes;
             residence.bytes = residence.bytes + added_bytes - replaced_bytes;
@@ -189,7 +183,7 @@ impl Recent {
     }
 
     fn remove(&mut self, key: i64) {
-        // The redo log can name an instance whose rows were in an entry that has been deleted.
+        // Release 0.4 can name an instance whose rows were in an entry that has been deleted.
         let Some(residence) = self.residences.remove(&key) else { return };
         self.bytes -= residence.bytes;
         let mut pages = self.pages.range_mut(..=key).rev();

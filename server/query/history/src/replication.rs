@@ -3,29 +3,34 @@
 //! The files need not be from the same moment. `open.db` and `definitions.db` are read as of the start of the copy, and the
 //! former determines the position in the log. What the segments have beyond it is removed when the copy is opened.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use rusqlite::Connection;
 use rusqlite::backup::{Backup, StepResult};
 use serde::{Deserialize, Serialize};
 use tidemill_core::ids::PartitionId;
+use tidemill_pages::{Database, Mount, Snapshot};
 use tidemill_sinks::SinkPosition;
 
-use crate::archive::{self, Summary};
+use crate::archive::{Segment, Summary, manifest};
 use crate::database::{self, unless_missing};
 use crate::files::{DEFINITIONS, Files, RUNNING};
-use crate::gate::Gate;
-use crate::store::marks::{Marks, VERSION};
+use crate::gate::{Catalog, Gate};
+use crate::recent::Page;
+use crate::store::marks::{LEGACY_VERSION, Marks, UNKNOWN, VERSION};
+use crate::store::saved::{self, Saved};
 
 /// Lists the files of a complete copy in `incoming/`.
 const MANIFEST: &str = "complete.json";
 /// The files that are copied as of the start of the copy.
 const PINNED: [&str; 2] = [RUNNING, DEFINITIONS];
-const TEMPORARY: &str = ".tmp";
+
+/// The memory for the pages that a copy changes.
+const FORK_BYTES: usize = 4 << 20;
 
 /// The extent of a replica's history. It is sent between brokers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,27 +46,31 @@ pub struct Status {
 }
 
 impl Status {
-    pub(crate) fn of(marks: &Marks, oldest: Option<&Summary>) -> Self {
+    /// `first_ms` is when the oldest archived instance finished.
+    pub(crate) fn of(marks: &Marks, first_ms: Option<i64>) -> Self {
         let complete_since_ms =
             if marks.known_since == Some(0) { i64::MAX } else { marks.complete_since_ms() };
-        let first_ms = oldest.and_then(Summary::times).map_or(i64::MAX, |(first_ms, _)| first_ms);
-        let starts_ms = if marks.gap_end == 0 || marks.expired_until > 0 { 0 } else { first_ms };
+        let starts_ms =
+            if marks.gap_end == 0 || marks.expired_until > 0 { 0 } else { first_ms.unwrap_or(i64::MAX) };
         Self { place: marks.place(), gap_end: marks.gap_end, complete_since_ms, starts_ms }
     }
 }
 
 /// A file of a history. It is sent between brokers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HistoryFile {
     /// Its path in the partition's directory.
     pub name: String,
-    /// Files with the same name and fingerprint have the same content. Only segments have one.
+    /// Files with the same name and fingerprint have the same rows. Only segments have one.
     pub fingerprint: Option<u64>,
 }
 
 impl HistoryFile {
     fn of(segment: &Summary) -> Self {
-        Self { name: Files::segment_name(segment.number), fingerprint: Some(segment.fingerprint()) }
+        Self {
+            name: Files::segment_name(segment.number, segment.is_legacy()),
+            fingerprint: Some(segment.fingerprint()),
+        }
     }
 }
 
@@ -89,39 +98,100 @@ pub trait Replica: std::fmt::Display {
 /// A copy of a history that is being read.
 pub struct Export {
     files: Files,
-    /// Read transactions on [`PINNED`], until each file has been read. Their write-ahead logs grow meanwhile.
-    pinned: [Option<Connection>; 2],
+    /// The snapshots of [`PINNED`], until each has been read. They keep the pages that checkpoints replace meanwhile.
+    pinned: [Option<Snapshot>; 2],
+    /// By name; `None` without a manifest.
+    listed: Option<BTreeMap<String, Arc<Summary>>>,
+    /// The parts of `open.db` that only a checkpoint would add to it.
+    unsaved: Option<Unsaved>,
     /// The extent of the copy.
     pub status: Status,
 }
 
+struct Unsaved {
+    marks: Marks,
+    segments: Arc<Vec<Arc<Summary>>>,
+    recent: Vec<Arc<Page>>,
+    tail: Vec<Arc<Page>>,
+}
+
+impl Unsaved {
+    fn add_to(self, snapshot: Snapshot) -> rusqlite::Result<Snapshot> {
+        let (running, mut saved, is_current) =
+            (Database::fork(snapshot, FORK_BYTES)?, Saved::default(), self.marks.version == VERSION);
+        running.execute_batch("DELETE FROM main.redo_recent")?;
+        self.recent
+            .iter()
+            .flat_map(|page| page.documents())
+            .try_for_each(|(key, it)| saved.save(&running, key, it, is_current))?;
+        saved.save_tail(&running, &self.tail, is_current)?;
+        if is_current {
+            manifest::reset(&running)?;
+            self.segments
+                .iter()
+                .try_for_each(|summary| manifest::write(&running, summary.number, Some(summary)))?;
+        }
+        self.marks.write(&running).and_then(|()| running.commit())
+    }
+}
+
+fn by_name(segments: impl Iterator<Item = Arc<Summary>>) -> BTreeMap<String, Arc<Summary>> {
+    segments.map(|it| (Files::segment_name(it.number, it.is_legacy()), it)).collect()
+}
+
 impl Export {
-    /// Returns `None` if there is no history of the current version. This is fast, and does not need an open store.
-    pub(crate) fn begin(files: Files) -> io::Result<Option<Self>> {
-        if !files.running().exists() {
-            return Ok(None);
-        }
-        let pin = |path: &Path| {
-            let connection = database::open_existing(path)?;
-            connection.execute_batch("BEGIN")?;
-            // A transaction gets its snapshot with its first read.
-            connection.query_row("SELECT count(*) FROM sqlite_schema", [], |_| Ok(())).map(|()| connection)
-        };
-        let running = pin(&files.running()).map_err(io::Error::other)?;
+    /// The state that searches see; `None` unless the store has been opened. This does no I/O.
+    pub(crate) fn of_published(files: &Files, gate: &Gate) -> Option<Self> {
+        let published = gate.read();
+        let (catalog, recent) = (published.clone(), gate.recent().pages().cloned().collect());
+        drop(published);
+        let first_ms = catalog.segments.first().and_then(|it| it.times()).map(|(first_ms, _)| first_ms);
+        let status =
+            Status::of(&catalog.marks, first_ms.or(catalog.finished().next().map(|(_, it)| it.ended_ms())));
+        let Catalog { databases, marks, segments, tail, .. } = catalog;
+        let (pinned, listed) = (
+            databases.map(|it| [Some(it.running), Some(it.definitions)])?,
+            Some(by_name(segments.iter().cloned())),
+        );
+        Some(Self {
+            files: files.clone(),
+            pinned,
+            listed,
+            unsaved: Some(Unsaved { marks, segments, recent, tail }),
+            status,
+        })
+    }
+
+    /// The state of the files; `None` if other brokers cannot open them.
+    pub(crate) fn of_checkpoint(files: Files) -> rusqlite::Result<Option<Self>> {
+        let snapshot = Snapshot::open(&files.running())?;
+        let running = Mount::new(snapshot.clone()).connect()?;
         // The file may have just been created.
-        if !running.table_exists(None, "mark").map_err(io::Error::other)? {
+        let marks =
+            if running.table_exists(None, "mark")? { Marks::read(&running)? } else { Marks::default() };
+        if !(LEGACY_VERSION..=VERSION).contains(&marks.version) {
             return Ok(None);
         }
-        let marks = Marks::read(&running).map_err(io::Error::other)?;
-        if marks.version != VERSION {
-            return Ok(None);
-        }
-        let definitions = pin(&files.definitions()).map_err(io::Error::other)?;
+        let pinned = [Some(snapshot), Some(Snapshot::open(&files.definitions())?)];
+        let listed = (marks.version == VERSION && marks.archive_from != UNKNOWN)
+            .then(|| manifest::read(&running))
+            .transpose()?;
         // If retention has just removed it, the status does not depend on it.
-        let oldest =
-            files.segments()?.first().and_then(|number| Summary::read(*number, &files.segment(*number)).ok());
-        let status = Status::of(&marks, oldest.as_ref());
-        Ok(Some(Self { files, pinned: [Some(running), Some(definitions)], status }))
+        let unlisted = || {
+            files
+                .segments()
+                .ok()?
+                .first()
+                .and_then(|(number, is_legacy)| Summary::read(&files, *number, *is_legacy).ok())
+        };
+        let oldest = listed.as_ref().map_or_else(unlisted, |listed| listed.first().cloned());
+        let of_tail = || Some(saved::read_finished(&running).ok()?.values().next()?.ended_ms());
+        let status = Status::of(
+            &marks,
+            oldest.and_then(|it| it.times()).map(|(first_ms, _)| first_ms).or_else(of_tail),
+        );
+        let listed = listed.map(|listed| by_name(listed.into_iter().map(Arc::new)));
+        Ok(Some(Self { files, pinned, listed, unsaved: None, status }))
     }
 
     /// Whether a listed file still exists. Retention may have removed it.
@@ -134,28 +204,62 @@ impl Export {
     /// # Errors
     /// A segment cannot be read.
     pub fn files(&self) -> io::Result<Vec<HistoryFile>> {
-        let segments = archive::summaries(&self.files).map_err(io::Error::other)?;
+        let segments: Vec<HistoryFile> = match &self.listed {
+            Some(listed) => listed.values().map(|it| HistoryFile::of(it)).collect(),
+            None => present(&self.files)?.collect::<rusqlite::Result<_>>().map_err(io::Error::other)?,
+        };
         let first = PINNED.map(|name| HistoryFile { name: name.to_owned(), fingerprint: None });
-        Ok(first.into_iter().chain(segments.iter().map(HistoryFile::of)).collect())
+        Ok(first.into_iter().chain(segments).collect())
     }
 
-    /// A consistent copy of one file. It takes disk space until it is closed.
+    /// A verified segment, or a copy of a database that takes disk space until it is closed.
     ///
     /// # Errors
     /// The file is unknown, retention has removed it, or the disk failed.
     pub fn read(&mut self, name: &str) -> io::Result<File> {
-        static NEXT: AtomicU64 = AtomicU64::new(0);
         let path = self.files.path_of(name).ok_or_else(|| unknown(name))?;
-        let source = match PINNED.iter().position(|pinned| *pinned == name) {
-            Some(at) => self.pinned[at]
+        if let Some(at) = PINNED.iter().position(|pinned| *pinned == name) {
+            let snapshot = self.pinned[at]
                 .take()
-                .ok_or_else(|| io::Error::other(format!("{name} can be read only once")))?,
-            None => database::open_existing(&path).map_err(io::Error::other)?,
+                .ok_or_else(|| io::Error::other(format!("{name} can be read only once")))?;
+            return match self.unsaved.take_if(|_| name == RUNNING) {
+                Some(unsaved) => unsaved.add_to(snapshot).map_err(io::Error::other)?.to_file(),
+                None => snapshot.to_file(),
+            };
+        }
+        if is_database(&path) {
+            return temporary_copy(
+                &database::open_existing(&path).map_err(io::Error::other)?,
+                &self.files.temporary(),
+            );
+        }
+        let Some(listed) = self.listed.as_ref().and_then(|listed| listed.get(name)) else {
+            return File::open(path);
         };
-        let temporary =
-            self.files.folder().join(format!("export-{}{TEMPORARY}", NEXT.fetch_add(1, Ordering::Relaxed)));
-        temporary_copy(&source, &temporary)
+        // A store that fails removes the blocks after its checkpoint, so a growing segment is copied before it is verified.
+        let file = listed
+            .layout
+            .as_ref()
+            .map_or_else(|| File::open(&path), |layout| layout.copy_to(&self.files.temporary()))?;
+        let summary =
+            if listed.layout.is_some() { Ok(Summary::clone(listed)) } else { listed.checked(&self.files) };
+        self.files
+            .watch(&path, summary.and_then(|it| Segment::verify(&self.files, &it)))
+            .map(|()| file)
+            .map_err(io::Error::other)
     }
+}
+
+fn is_database(path: &Path) -> bool {
+    path.extension().is_some_and(|suffix| suffix == "db")
+}
+
+/// The segments in a directory, described by their content.
+fn present(files: &Files) -> io::Result<impl Iterator<Item = rusqlite::Result<HistoryFile>>> {
+    Ok(files
+        .segments()?
+        .into_iter()
+        .map(|(number, is_legacy)| Summary::read(files, number, is_legacy).map(|it| HistoryFile::of(&it))))
 }
 
 /// Copies a database to a path, opens the copy and unlinks it.
@@ -176,46 +280,53 @@ fn unknown(name: &str) -> io::Error {
     io::Error::other(format!("'{name:.100}' is not a file of the history"))
 }
 
-/// Fetches a replica's files into `incoming/`, except for the segments that are already here.
+/// Fetches a replica's files into `incoming/`, except for the segments that this broker or an earlier attempt already has.
 pub(crate) fn download(files: &Files, replica: &mut dyn Replica, own: &[Arc<Summary>]) -> io::Result<()> {
-    let incoming = files.incoming();
-    let own: Vec<HistoryFile> = own.iter().map(|segment| HistoryFile::of(segment)).collect();
-    let mut fetch = || {
-        incoming.create()?;
-        let listed = replica.open()?;
-        let mut fetched = Vec::new();
-        for HistoryFile { name, .. } in listed.iter().filter(|file| !own.contains(file)) {
-            let path = incoming.path_of(name).ok_or_else(|| unknown(name))?;
-            replica.read(name, &mut File::create(&path)?)?;
-            fetched.push(path);
+    let (incoming, own) =
+        (files.incoming(), BTreeSet::from_iter(own.iter().map(|segment| HistoryFile::of(segment))));
+    incoming.create()?;
+    unless_missing(fs::remove_file(incoming.folder().join(MANIFEST)))?;
+    let (fetched, listed) = (BTreeSet::from_iter(present(&incoming)?.flatten()), replica.open()?);
+    for file in listed.iter().filter(|file| !fetched.contains(file)) {
+        let (path, temporary) =
+            (incoming.path_of(&file.name).ok_or_else(|| unknown(&file.name))?, files.temporary());
+        database::remove(&path)?;
+        if !own.contains(file) {
+            let mut out = File::create(&*temporary)?;
+            replica
+                .read(&file.name, &mut out)
+                .and_then(|()| out.sync_all())
+                .and_then(|()| fs::rename(&*temporary, path))?;
         }
-        // This is slow for large files, and the replica drops a copy that is idle.
-        for path in fetched {
-            File::open(&path)?.sync_all()?;
-            if !database::is_intact(&path).map_err(io::Error::other)? {
-                return Err(io::Error::other(format!("{} is corrupt", path.display())));
-            }
+    }
+    // This is slow for large files, and the replica drops a copy that is idle.
+    for path in listed
+        .iter()
+        .filter_map(|file| incoming.path_of(&file.name))
+        .filter(|path| is_database(path) && path.exists())
+    {
+        if !database::is_intact(&path).map_err(io::Error::other)? {
+            return database::remove(&path)
+                .and(Err(io::Error::other(format!("{} is corrupt", path.display()))));
         }
-        incoming.sync()?;
-        let mut manifest = File::create(incoming.folder().join(MANIFEST))?;
-        manifest.write_all(&serde_json::to_vec(&listed)?)?;
-        manifest.sync_all()?;
-        incoming.sync().and_then(|()| files.sync())
-    };
-    fetch().or_else(|error| unless_missing(fs::remove_dir_all(incoming.folder())).and(Err(error)))
+    }
+    incoming.sync()?;
+    let mut manifest = File::create(incoming.folder().join(MANIFEST))?;
+    manifest.write_all(&serde_json::to_vec(&listed)?)?;
+    manifest.sync_all()?;
+    incoming.sync().and_then(|()| files.sync())
 }
 
-/// Replaces the history by a complete copy in `incoming/`, and removes an incomplete one. It can be repeated after a crash.
+/// Replaces the history by a complete copy in `incoming/`, if there is one. It can be repeated after a crash.
 pub(crate) fn finish_copy(files: &Files, gate: &Gate) -> io::Result<()> {
     let incoming = files.incoming();
     let manifest = fs::read(incoming.folder().join(MANIFEST)).ok();
     if let Some(listed) = manifest.and_then(|bytes| serde_json::from_slice::<Vec<HistoryFile>>(&bytes).ok()) {
-        let mut catalog = gate.write();
-        gate.connections.close();
-        catalog.is_open = false;
-        for number in files.segments()? {
-            if listed.iter().all(|file| file.name != Files::segment_name(number)) {
-                database::remove(&files.segment(number))?;
+        gate.write().databases = None;
+        let names = BTreeSet::from_iter(listed.iter().map(|file| &file.name));
+        for (number, is_legacy) in files.segments()? {
+            if !names.contains(&Files::segment_name(number, is_legacy)) {
+                database::remove(&files.segment(number, is_legacy))?;
             }
         }
         for HistoryFile { name, .. } in &listed {
@@ -227,9 +338,9 @@ pub(crate) fn finish_copy(files: &Files, gate: &Gate) -> io::Result<()> {
             }
         }
         files.sync()?;
+        fs::remove_dir_all(incoming.folder()).and_then(|()| files.sync())?;
     }
-    unless_missing(fs::remove_dir_all(incoming.folder()))?;
-    files.matching(|name| name.ends_with(TEMPORARY))?.iter().try_for_each(|path| database::remove(path))
+    files.remove_temporary()
 }
 
 /// Writes the history of a restored partition.
@@ -238,7 +349,7 @@ pub struct Import(Files);
 impl Import {
     /// `folder` is the directory of the whole history.
     pub fn new(folder: &Path, partition: PartitionId) -> Self {
-        Self(Files::new(folder.join(partition.to_string())))
+        Self(Files::new(folder.join(partition.to_string()), Default::default()))
     }
 
     /// Creates a file. The caller flushes it.
@@ -259,13 +370,18 @@ impl Import {
             return Ok(());
         }
         let detach = || {
-            let mut running = database::open(&self.0.running())?;
-            let transaction = running.transaction()?;
-            let mut marks = Marks::read(&transaction)?;
+            let running = Database::open(&self.0.running(), FORK_BYTES)?;
+            let mut marks = Marks::read(&running)?;
             marks.set_place(SinkPosition { chain: None, ..marks.place() });
-            marks.write(&transaction).and_then(|()| transaction.commit())
+            // Retention may have removed the oldest segments during the backup.
+            let listed = if marks.version == VERSION { manifest::read(&running)? } else { Vec::new() };
+            for expired in listed.iter().take_while(|summary| !summary.path(&self.0).exists()) {
+                marks.expire(expired);
+                manifest::write(&running, expired.number, None)?;
+            }
+            marks.write(&running).and_then(|()| running.start_checkpoint())
         };
-        detach().map_err(io::Error::other)?;
+        detach().map_err(io::Error::other)?.write()?;
         self.0.sync()
     }
 }

@@ -11,7 +11,7 @@ use crate::rows;
 rows! {
     /// A process instance.
     Instance "instance" of key [
-        "definition, state", "parent", "started", "ended", "started WHERE incidents > 0", "started WHERE state = 2"
+        "definition, state", "parent", "started", "ended", "started WHERE incidents > 0", "started WHERE state = 2", "business_id"
     ] {
         key: i64,
         definition: i64,
@@ -390,6 +390,10 @@ pub struct Table {
     /// The column with the key of the process instance.
     pub owner: &'static str,
 }
+
+/// The positions of two of the [`TABLES`].
+pub const INSTANCE_TABLE: usize = 0;
+pub const VARIABLE_TABLE: usize = 2;
 
 /// The position of a table in [`TABLES`].
 pub fn table_number(name: &str) -> Option<usize> {

@@ -25,19 +25,25 @@ impl History {
     pub fn usage(&self) -> std::io::Result<Usage> {
         let mut days = std::collections::BTreeSet::new();
         for (_, gate) in self.gates() {
+            let catalog = gate.read().clone();
             days.extend(
-                gate.read()
+                catalog
                     .segments
                     .iter()
                     .filter_map(|segment| segment.times())
                     .map(|(_, last_ms)| last_ms / DAY_MS),
             );
+            days.extend(catalog.finished().map(|(_, document)| document.day()));
         }
         let (mut bytes, days) = (0, days.len());
         let partitions = self.partitions();
         for partition in &partitions {
             let files = self.settings.files(*partition);
-            let segments = files.segments()?.into_iter().map(|number| files.segment(number));
+            let segments = files
+                .segments()?
+                .into_iter()
+                .map(|(number, is_legacy)| files.segment(number, is_legacy))
+                .chain(files.groups()?);
             let paths = segments.chain(files.day_files()?).chain([files.definitions(), files.running()]);
             bytes += paths.map(|path| file_bytes(&path)).sum::<u64>();
         }

@@ -64,11 +64,11 @@ fn existing_files_gain_appended_columns() {
 }
 
 #[test]
-fn a_corrupt_segment_is_found_by_a_search_and_written_again() {
+fn a_corrupt_legacy_segment_is_found_by_a_search_and_written_again() {
     let (damaged, whole) = (Folder::new("damaged-day"), Folder::new("sound-day"));
     let log = log();
     log.feed(&mut history(&whole.0).open(PartitionId::FIRST).unwrap());
-    let history = history(&damaged.0);
+    let history = crate::recent::rows_only(&damaged);
     log.feed(&mut history.open(PartitionId::FIRST).unwrap());
     let segment = damaged.0.join("1/ended/000000.db");
     let mut store = history.open(PartitionId::FIRST).unwrap();
@@ -81,7 +81,7 @@ fn a_corrupt_segment_is_found_by_a_search_and_written_again() {
     assert!(matches!(answer, Err(SearchError::Corrupt(_))), "{answer:?}");
     assert!(store.needs_repair() && store.repair(1));
     drop(store);
-    let mut store = history.open(PartitionId::FIRST).unwrap();
+    let mut store = crate::files::repaired(&history, 1);
     assert_eq!(store.acknowledged().index, 0);
     log.feed(&mut store);
     drop(store);
@@ -93,11 +93,12 @@ fn a_corrupt_segment_is_found_by_a_search_and_written_again() {
 #[test]
 fn victim() {
     let Some(folder) = std::env::var_os(VICTIM) else { return };
-    let (log, history) = (log(), history(Path::new(&folder)));
+    let (log, history) = (log(), crate::streams::tiny(Path::new(&folder)));
     let mut store = history.open(PartitionId::FIRST).expect("the store opens after any crash");
     for (at, batch) in log.batches(store.acknowledged(), 40).enumerate() {
         store.deliver(&batch).unwrap();
-        if at % 5 == 4 {
+        store.maintain().unwrap();
+        if at % 25 == 4 {
             store.flush().unwrap();
         } else if at % 2 == 0 {
             store.publish().unwrap();
@@ -186,9 +187,10 @@ fn rows_do_not_depend_on_when_they_are_written() {
 #[test]
 fn what_runs_is_not_counted_anew_when_a_day_begins() {
     let folder = Folder::new("days");
-    let mut store = history(&folder.0).open(PartitionId::FIRST).unwrap();
+    drop(history(&folder.0).open(PartitionId::FIRST).unwrap());
     let running = Connection::open(folder.0.join("1").join("open.db")).unwrap();
     running.execute("INSERT INTO now VALUES (-1, 'of no instance', 1, 0)", []).unwrap();
+    let mut store = history(&folder.0).open(PartitionId::FIRST).unwrap();
     let (size, mut write_count) =
         (Size { ended: 3_000, span_ms: 3 * 24 * 3600 * 1000, running: 5, incidents: 0 }, 0);
     Crowd::write(size, START_MS, &mut |batch| {

@@ -64,7 +64,7 @@ impl Crowd<'_> {
     pub fn fill(history: &History, size: Size, start_ms: i64) {
         let mut store = history.open(PartitionId::FIRST).expect("an empty folder");
         Self::write(size, start_ms, &mut |batch| store.deliver(&batch).expect("the disk is there"));
-        store.flush().expect("the disk is there");
+        crate::streams::settle(&mut store);
     }
 
     /// Writes the events of all instances, in batches.

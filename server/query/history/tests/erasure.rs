@@ -1,20 +1,15 @@
-//! Deletions that race with other work. `tests/history/lifecycle.py` tests the ordinary ones on a broker.
+//! Deletions. `tests/history/lifecycle.py` tests them on a broker.
 
 use std::path::Path;
 
 use serde_json::json;
 use tidemill_core::ids::PartitionId;
-use tidemill_core::time::{Clock, Timestamp};
-use tidemill_history::History;
 use tidemill_sinks::OpenSink;
 
-use crate::streams::{Folder, Log, START_MS, history, search, settings};
+use crate::recent::Events;
+use crate::streams::{Folder, Log, history, search, tiny};
 
 const STREAM: &str = "one_task";
-
-fn count(history: &History, entity: &str) -> usize {
-    search(history, entity, json!({}))["items"].as_array().unwrap().len()
-}
 
 fn key(log: &Log, entity: &str, field: &str) -> i64 {
     let folder = Folder::new(&format!("key-of-{entity}"));
@@ -46,24 +41,54 @@ fn an_instance_that_ends_after_the_deletion_of_its_definition_is_erased_too() {
     );
 }
 
+/// The bytes of all files, and the content of every Zstandard frame in them.
+fn readable_bytes(folder: &Path) -> Vec<u8> {
+    let mut all = Vec::new();
+    for path in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+        let bytes = if path.is_dir() { readable_bytes(&path) } else { std::fs::read(&path).unwrap() };
+        for start in (0..bytes.len()).filter(|at| bytes[*at..].starts_with(&[0x28, 0xb5, 0x2f, 0xfd])) {
+            std::io::copy(&mut zstd::Decoder::new(&bytes[start..]).unwrap().single_frame(), &mut all).ok();
+        }
+        all.extend(bytes);
+    }
+    all
+}
+
 #[test]
-fn an_erasure_that_a_copy_delays_is_completed_without_another_write() {
-    let (folder, mut log) = (Folder::new("erased-twice"), Log::new(PartitionId::FIRST));
-    log.append(STREAM);
-    let (clock, time) = Clock::simulated(Timestamp(START_MS));
-    let history = History::new(settings(&folder.0), clock);
+fn a_shared_value_is_stored_once_and_erased_with_its_last_instance() {
+    let (folder, mut events) =
+        (Folder::new("erased-values"), Events { log: Log::new(PartitionId::FIRST), key: 0 });
+    let (history, mut keys) = (tiny(&folder.0), Vec::new());
+    // Neighbors share a value, also across blocks and segments. Short values are in rollups too.
+    let marker = |number: usize| format!("secret {} end", number / 3);
+    let value = |number: usize| {
+        json!(marker(number).repeat(if (number / 3).is_multiple_of(2) { 100 } else { 1 })).to_string()
+    };
+    for number in 0..90 {
+        events.start(1 + number as u64, &value(number));
+        events.element("ELEMENT_COMPLETED");
+        keys.push((events.key, number));
+    }
     let mut store = history.open(PartitionId::FIRST).unwrap();
-    log.feed(&mut store);
-    std::fs::write(folder.0.join("1/open.db.damaged"), "old variables").unwrap();
-    let copy = history.export(PartitionId::FIRST).unwrap();
-    log.append_deletion("PROCESS_INSTANCE", key(&log, "process-instances", "processInstanceKey"));
-    log.feed(&mut store);
-    let log_bytes = |folder: &Path| folder.join("1/open.db-wal").metadata().unwrap().len();
-    assert!(count(&history, "process-instances") == 0 && !folder.0.join("1/open.db.damaged").exists());
-    let before = log_bytes(&folder.0);
-    drop(copy);
-    time.advance_ns(1_000_000_000);
-    assert!(store.needs_repair() && !store.repair(1));
-    time.advance_ns(1_000_000_000);
-    assert!(!store.needs_repair() && log_bytes(&folder.0) < before);
+    events.log.feed(&mut store);
+    let text = String::from_utf8_lossy(&readable_bytes(&folder.0.join("1/ended"))).into_owned();
+    assert_eq!(text.matches(&value(0)).count(), 1);
+    std::fs::write(folder.0.join("1/open.db.damaged"), marker(0)).unwrap();
+    for round in 0..3 {
+        for (key, _) in keys.extract_if(.., |(_, number)| *number % 3 == round && *number % 15 < 9) {
+            events.log.append_deletion("PROCESS_INSTANCE", key);
+        }
+        events.log.feed(&mut store);
+        let found = search(&history, "variables", json!({}))["items"].take();
+        assert!(
+            found
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|it| it["value"].as_str().unwrap())
+                .eq(keys.iter().map(|it| value(it.1)))
+        );
+    }
+    let text = String::from_utf8_lossy(&readable_bytes(&folder.0)).into_owned();
+    (0..90).for_each(|number| assert_eq!(text.contains(&marker(number)), number % 15 >= 9, "{number}"));
 }

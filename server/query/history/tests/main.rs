@@ -3,9 +3,11 @@
 mod audit;
 mod crowd;
 mod erasure;
+mod sizes;
 mod streams;
 
 mod crashes;
+mod files;
 mod filters;
 mod parts;
 mod recent;

@@ -1,6 +1,5 @@
 //! A history that keeps running instances in memory must behave like one that stores all of them as rows.
 
-use std::path::Path;
 use std::sync::Arc;
 
 use serde_json::{Value as Json, json};
@@ -10,11 +9,14 @@ use tidemill_core::time::{Clock, Timestamp};
 use tidemill_history::limits::RECENT_TIME_MAX;
 use tidemill_history::{Cluster, History, Replica};
 use tidemill_record::compose_key;
+use tidemill_search::rfc3339;
 use tidemill_sinks::{OpenSink, Sink};
 
 use crate::crashes::assert_same;
 use crate::crowd::{Crowd, Size};
-use crate::streams::{Folder, Log, START_MS, all_streams, history, json_of, respond, search, settings};
+use crate::streams::{
+    Folder, Log, START_MS, all_streams, history, json_of, respond, search, settings, settle,
+};
 
 const ENTITIES: [&str; 9] = [
     "process-instances",
@@ -28,10 +30,10 @@ const ENTITIES: [&str; 9] = [
     "correlated-message-subscriptions",
 ];
 
-/// A cluster whose upgrade from release 0.3 is not finished. Its history has neither recent instances nor a redo log.
-struct Unfinished;
+/// A cluster that has agreed on a feature level.
+pub struct AtLevel(pub Level);
 
-impl Cluster for Unfinished {
+impl Cluster for AtLevel {
     fn tenant(&self, _: PartitionId) -> Option<String> {
         None
     }
@@ -41,16 +43,20 @@ impl Cluster for Unfinished {
     }
 
     fn level(&self) -> Level {
-        Level::RELEASE_0_3
+        self.0
     }
 }
 
+/// A history that has no recent instances, and legacy segments.
 pub fn rows_only(folder: &Folder) -> History {
-    history(&folder.0).with_cluster(Arc::new(Unfinished))
+    history(&folder.0).with_cluster(Arc::new(AtLevel(Level::RELEASE_0_3)))
 }
 
 fn row_count(folder: &Folder, table: &str) -> i64 {
-    let file = rusqlite::Connection::open(folder.0.join("1/open.db")).unwrap();
+    let file =
+        tidemill_pages::Mount::new(tidemill_pages::Snapshot::open(&folder.0.join("1/open.db")).unwrap())
+            .connect()
+            .unwrap();
     file.query_row(&format!("SELECT count(*) FROM {table}"), [], |row| row.get(0)).unwrap()
 }
 
@@ -79,6 +85,7 @@ fn requests(history: &History, number: usize) -> Vec<(&'static str, String, Json
                 json!({"$neq": value}),
                 json!({"$lt": value}),
                 json!({"$gt": value}),
+                json!({"$like": "*a*"}),
                 json!(true),
             ] {
                 bodies.push(json!({"filter": {field: test}, "page": {"limit": 3}}));
@@ -88,6 +95,35 @@ fn requests(history: &History, number: usize) -> Vec<(&'static str, String, Json
         let instance = item["processInstanceKey"].as_str().unwrap_or("1");
         for path in ["sequence-flows", "statistics/element-instances", "call-hierarchy"] {
             requests.push(("GET", format!("process-instances/{instance}/{path}"), json!({})));
+        }
+        if entity == "process-instances" {
+            let path = format!(
+                "process-definitions/{}/variable-names/search",
+                item["processDefinitionKey"].as_str().unwrap()
+            );
+            requests.push(("POST", path, json!({})));
+            for duration in [json!({"$gte": 20}), json!({"$lt": 20})] {
+                requests.push((
+                    "POST",
+                    format!("{entity}/search"),
+                    json!({"filter": {"state": "COMPLETED", "duration": duration}}),
+                ));
+            }
+        }
+        if entity == "jobs" {
+            for (statistic, filter) in [
+                ("by-types", json!({"from": rfc3339(START_MS + 500_000), "to": item["creationTime"]})),
+                (
+                    "errors",
+                    json!({"from": rfc3339(START_MS), "to": item["creationTime"], "jobType": item["type"]}),
+                ),
+                (
+                    "time-series",
+                    json!({"from": rfc3339(START_MS), "to": item["creationTime"], "jobType": item["type"], "resolution": "PT7M"}),
+                ),
+            ] {
+                requests.push(("POST", format!("jobs/statistics/{statistic}"), json!({"filter": filter})));
+            }
         }
         if entity == "variables" {
             let variables = json!([{"name": item["name"], "value": item["value"]}]);
@@ -106,7 +142,7 @@ fn requests(history: &History, number: usize) -> Vec<(&'static str, String, Json
     requests
 }
 
-fn assert_same_responses(one: &History, other: &History, number: usize) -> usize {
+pub fn assert_same_responses(one: &History, other: &History, number: usize) -> usize {
     let compare = |(method, path, body): &(&str, String, Json)| {
         let [one, other] = [one, other].map(|history| {
             respond(history, method, path, &body.to_string()).map(json_of).map_err(|error| error.to_string())
@@ -131,6 +167,7 @@ fn searches_do_not_depend_on_where_an_instance_is() {
             store.deliver(&batch).unwrap();
         }
         if number % 5 == 0 { stores[0].flush() } else { stores[0].publish() }.unwrap();
+        stores[0].maintain().unwrap();
         time.advance_ns(RECENT_TIME_MAX.as_nanos() as u64 / 40);
         if number % (batch_count / 6) == 3 {
             stores[1].flush().unwrap();
@@ -144,7 +181,8 @@ fn searches_do_not_depend_on_where_an_instance_is() {
     assert_same(&folders[0].0, &folders[1].0);
 
     time.advance_ns(RECENT_TIME_MAX.as_nanos() as u64);
-    assert!(stores[0].needs_flush(), "an idle partition evicts its instances too");
+    assert!(stores[0].maintain().unwrap(), "an idle partition evicts its instances too");
+    settle(&mut stores[0]);
     stores[0].flush().unwrap();
     assert!(!stores[0].needs_flush());
     assert_eq!(
@@ -168,6 +206,8 @@ fn many_instances_are_evicted_oldest_first_and_restored_after_a_restart() {
             stores.iter_mut().for_each(|store| store.deliver(&batch).and_then(|()| store.publish()).unwrap());
         },
     );
+    stores.iter_mut().for_each(|store| settle(store));
+    stores.iter_mut().for_each(|store| store.flush().unwrap());
     let stored = row_count(&folders[0], "instance");
     assert!((1_000..3_500).contains(&stored), "{stored} instances are rows");
     drop(stores);
@@ -176,51 +216,14 @@ fn many_instances_are_evicted_oldest_first_and_restored_after_a_restart() {
     assert!(assert_same_responses(&histories[0], &histories[1], 1) > 100);
 }
 
-fn copy_folder(from: &Path, to: &Path) {
-    let _ = std::fs::remove_dir_all(to);
-    std::fs::create_dir_all(to).unwrap();
-    for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
-        std::fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
-    }
-}
-
-/// After a power failure, `open.db` can have commits that the archive has lost.
-#[test]
-fn the_archive_is_restored_from_the_redo_log() {
-    let (crashed, whole, log) = (Folder::new("power"), Folder::new("no-failure"), crate::crashes::log());
-    log.feed(&mut history(&whole.0).open(PartitionId::FIRST).unwrap());
-    let (archive, synced, mut restored_count) = (crashed.0.join("1/ended"), crashed.0.join("synced"), 0);
-    // The archive keeps none, half or all of the commits.
-    for kept_count in [0, 10, 20].into_iter().cycle() {
-        let mut store = history(&crashed.0).open(PartitionId::FIRST).unwrap();
-        if store.acknowledged().index == log.entries.len() as u64 {
-            break;
-        }
-        copy_folder(&archive, &synced);
-        let persisted = store.persisted();
-        for (number, batch) in (1..=20).zip(log.batches(store.acknowledged(), 97)) {
-            store.deliver(&batch).and_then(|()| store.publish()).unwrap();
-            if number == kept_count {
-                copy_folder(&archive, &synced);
-            }
-        }
-        assert!(store.persisted() == persisted && store.needs_flush(), "nothing was synced");
-        drop(store);
-        restored_count += row_count(&crashed, "redo_archive");
-        copy_folder(&synced, &archive);
-    }
-    assert!(restored_count > 10, "{restored_count}");
-    assert_same(&crashed.0, &whole.0);
-}
-
 /// The events of an instance with one variable.
-struct Events {
-    log: Log,
-    key: i64,
+pub struct Events {
+    pub log: Log,
+    pub key: i64,
 }
 
 impl Events {
-    fn element(&mut self, intent: &str) {
+    pub fn element(&mut self, intent: &str) {
         let value = json!({
             "processInstanceKey": self.key, "processDefinitionKey": 1, "bpmnElementType": "PROCESS", "elementId": "p",
         });
@@ -237,33 +240,11 @@ impl Events {
         self.log.append_event(value_type, intent, self.key + 1, value);
     }
 
-    fn start(&mut self, number: u64, json: &str) {
+    pub fn start(&mut self, number: u64, json: &str) {
         self.key = compose_key(1, 10 * number);
         self.variable("VARIABLE", "CREATED", 0, json);
         self.element("ELEMENT_ACTIVATING");
     }
-}
-
-#[test]
-fn ending_many_large_instances_does_not_fill_the_redo_log() {
-    let (folder, mut events) =
-        (Folder::new("large-ends"), Events { log: Log::new(PartitionId::FIRST), key: 0 });
-    let mut small = settings(&folder.0);
-    small.memory_bytes = 64 << 20;
-    let history = History::new(small, Clock::system());
-    let (mut store, text) =
-        (history.open(PartitionId::FIRST).unwrap(), json!("x".repeat(300_000)).to_string());
-    (1..=40).for_each(|number| events.start(number, &text));
-    events.log.feed(&mut store);
-    for number in 1..=40 {
-        events.key = compose_key(1, 10 * number);
-        events.element("ELEMENT_TERMINATED");
-    }
-    events.log.batches(store.acknowledged(), 100).for_each(|batch| store.deliver(&batch).unwrap());
-    store.publish().unwrap();
-    assert_eq!((store.persisted(), row_count(&folder, "redo_archive")), (store.acknowledged(), 0));
-    let ended = search(&history, "process-instances", json!({"filter": {"state": "TERMINATED"}}));
-    assert_eq!(ended["page"]["totalItems"], 40);
 }
 
 #[test]
@@ -306,11 +287,11 @@ fn changed_items_are_visible_in_every_tier() {
 }
 
 #[test]
-fn a_deletion_overwrites_the_redo_log_and_keeps_the_other_instances() {
+fn a_deletion_overwrites_the_saved_copy_and_keeps_the_other_instances() {
     let (folder, mut events) =
         (Folder::new("redo-erased"), Events { log: Log::new(PartitionId::FIRST), key: 0 });
     let has = |text: &str| {
-        let files = ["open.db", "open.db-wal"]
+        let files = ["open.db", "ended/000000.seg"]
             .map(|name| std::fs::read(folder.0.join("1").join(name)).unwrap_or_default());
         files.concat().windows(text.len()).any(|bytes| bytes == text.as_bytes())
     };

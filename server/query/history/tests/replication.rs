@@ -111,7 +111,7 @@ fn a_failed_or_useless_copy_changes_nothing() {
         assert_eq!(store.is_recovering(), is_retried);
         drop(store);
         assert_eq!(copy.open(PartitionId::FIRST).unwrap().acknowledged(), next);
-        assert!(copy.incomplete() == [PartitionId::FIRST] && !target.0.join("1/incoming").exists());
+        assert!(copy.incomplete() == [PartitionId::FIRST]);
     }
 }
 
@@ -156,7 +156,7 @@ fn a_corrupt_segment_that_the_log_cannot_restore_is_reported_and_then_copied() {
     log.feed(&mut peer.open(PartitionId::FIRST).unwrap());
     let damaged = history(&target.0).with_cluster(Arc::new(peer_of(&peer, |_| Ok(()))));
     log.feed(&mut damaged.open(PartitionId::FIRST).unwrap());
-    std::fs::write(target.0.join("1/ended/000000.db"), [0x5a; 8192]).unwrap();
+    std::fs::write(target.0.join("1/ended/000000.seg"), [0x5a; 8192]).unwrap();
     let (mut store, end) = (damaged.open(PartitionId::FIRST).unwrap(), log.entries.last().unwrap().1);
     assert_eq!(store.acknowledged(), end, "running instances and counters stay");
     assert!(damaged.completeness().since_ms > 0 && store.repair(end.index));
@@ -173,4 +173,46 @@ fn a_history_that_is_being_created_has_nothing_to_copy() {
     std::fs::create_dir(folder.0.join("1")).unwrap();
     std::fs::write(folder.0.join("1/open.db"), "").unwrap();
     assert!(history(&folder.0).export(PartitionId::FIRST).unwrap().is_none());
+}
+
+#[test]
+fn a_copy_has_the_published_state_and_no_segment_is_sent_twice() {
+    let (source, target, log) = (Folder::new("resumed-source"), Folder::new("resumed-target"), log());
+    let (peer, sent) = (crate::streams::tiny(&source.0), Arc::new(Mutex::new(Vec::<String>::new())));
+    let mut writer = peer.open(PartitionId::FIRST).unwrap();
+    log.batches(writer.acknowledged(), 50)
+        .for_each(|batch| writer.deliver(&batch).and_then(|()| writer.publish()).unwrap());
+    let (names, mut count) = (sent.clone(), 0);
+    let hook = move |name: &str| {
+        count += 1;
+        if count % 6 == 0 {
+            return Err(io::Error::other("lost"));
+        }
+        names.lock().unwrap().extend(name.starts_with("ended").then(|| name.to_owned()));
+        Ok(())
+    };
+    // This replica has the first half already, in other blocks.
+    let copy = crate::streams::tiny(&target.0).with_cluster(Arc::new(peer_of(&peer, hook)));
+    let (mut store, next) = (copy.open(PartitionId::FIRST).unwrap(), log.entries[log.entries.len() / 2].1);
+    (100..next.index).step_by(333).for_each(|index| feed_up_to(&log, &mut store, index));
+    store
+        .skip(
+            Gap { first_position: store.acknowledged().next_position, last_position: next.next_position - 1 },
+            next,
+        )
+        .unwrap();
+    drop(store);
+    let failure_count =
+        (0..100).take_while(|_| !copy.open(PartitionId::FIRST).unwrap().repair(next.index + 1)).count();
+    let sent = sent.lock().unwrap();
+    assert!(
+        failure_count > 1 && sent.is_sorted_by(|one, next| one < next) && sent[0].as_str() > "ended/000005",
+        "{sent:?}"
+    );
+    assert!(
+        copy.open(PartitionId::FIRST).unwrap().acknowledged() == writer.acknowledged()
+            && writer.needs_flush()
+    );
+    writer.flush().unwrap();
+    assert_same(&target.0, &source.0);
 }

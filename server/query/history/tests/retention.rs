@@ -51,7 +51,7 @@ fn old_days_expire_only_when_the_records_and_the_system_clock_agree() {
 #[test]
 fn the_size_limit_removes_the_oldest_segments() {
     let folder = Folder::new("too-large");
-    let (history, kept) = filled(&folder, (Mode::Full, 2 << 20, 100), 30 * DAY_MS, START_MS);
+    let (history, kept) = filled(&folder, (Mode::Full, 1 << 20, 100), 30 * DAY_MS, START_MS);
     assert!((1_000..COUNT - 1_000).contains(&kept), "{kept}");
     assert_eq!(total(&history, &json!({})), kept);
     let reopened = crate::streams::history(&folder.0);
@@ -72,8 +72,22 @@ fn only_sampling_leaves_instances_out_and_it_says_so() {
 fn a_missing_segment_is_reported() {
     let folder = Folder::new("missing");
     drop(filled(&folder, (Mode::Full, 1 << 30, 30), 4 * DAY_MS, START_MS));
-    std::fs::remove_file(folder.0.join("1/ended/000002.db")).unwrap();
+    std::fs::remove_file(folder.0.join("1/ended/000002.seg")).unwrap();
     let history = crate::streams::history(&folder.0);
     drop(history.open(PartitionId::FIRST).unwrap());
     assert!(history.completeness().since_ms > START_MS + 2 * DAY_MS);
+}
+
+#[test]
+fn an_idle_history_expires_across_restarts() {
+    let (folder, (clock, time)) = (Folder::new("idle"), Clock::simulated(Timestamp(START_MS + DAY_MS)));
+    let history = History::new(Settings::new(&folder.0, Mode::Full, 1 << 30, 2, Masks::default()), clock);
+    Crowd::fill(&history, Size { ended: 10, span_ms: 1_000, running: 1, incidents: 0 }, START_MS);
+    for expected in [11, 11, 1] {
+        let mut store = history.open(PartitionId::FIRST).unwrap();
+        time.advance_ns(DAY_MS as u64 * 900_000);
+        crate::streams::settle(&mut store);
+        assert_eq!(total(&history, &json!({})), expected);
+    }
+    assert!(history.completeness().since_ms > START_MS && !folder.0.join("1/ended/000000.seg").exists());
 }

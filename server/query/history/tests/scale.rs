@@ -109,9 +109,8 @@ fn lists_cost_no_more_where_there_is_more() {
     for item_steps in [100, 0] {
         assert_lists_are_cheap(&history, item_steps);
         time.advance_ns(RECENT_TIME_MAX.as_nanos() as u64);
-        while store.needs_flush() {
-            store.flush().unwrap();
-        }
+        crate::streams::settle(&mut store);
+        store.flush().unwrap();
     }
 
     // The matches are too many to be sorted at once, and all but one are older than all other instances.
@@ -120,7 +119,9 @@ fn lists_cost_no_more_where_there_is_more() {
     let moved = format!(
         "UPDATE instance SET definition = 7 WHERE key IN ({oldest}) OR key = (SELECT max(key) FROM instance)"
     );
+    drop(store);
     open.execute(&moved, []).unwrap();
+    drop(history.open(PartitionId::FIRST).unwrap());
     let sql = "SELECT key FROM instance WHERE definition = 7 ORDER BY started DESC, key LIMIT 50";
     let mut statement = open.prepare(sql).unwrap();
     let expected: Vec<String> = statement

@@ -161,8 +161,23 @@ impl Log {
         for batch in self.batches(store.acknowledged(), 50) {
             store.deliver(&batch).expect("the disk is there");
         }
-        store.flush().expect("the disk is there");
+        settle(store);
     }
+}
+
+/// Flushes a store, and finishes its background work.
+pub fn settle(store: &mut Box<dyn Sink>) {
+    store.flush().unwrap();
+    while store.maintain().unwrap() {
+        std::thread::sleep(std::time::Duration::from_micros(200));
+    }
+}
+
+/// A history with tiny blocks, segments and buffers.
+pub fn tiny(folder: &Path) -> History {
+    let mut settings = settings(folder);
+    settings.is_tiny = true;
+    History::new(settings, Clock::system())
 }
 
 pub fn settings(folder: &Path) -> Settings {

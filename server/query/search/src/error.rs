@@ -15,7 +15,10 @@ pub enum SearchError {
     #[error("{0}")]
     NotFound(String),
     /// The search took too long.
-    #[error("The search timed out after 2 s; use a narrower filter")]
+    #[error(
+        "The search timed out after 2 s; use a narrower filter, such as a range of dates, a process, \
+         or an exact value instead of a pattern"
+    )]
     TimedOut,
     /// No broker that has the data can be reached.
     #[error("{0}")]

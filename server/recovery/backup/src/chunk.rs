@@ -24,6 +24,8 @@ pub struct Progress {
     pub sent_bytes: AtomicU64,
     /// Set this to cancel the operation.
     pub is_cancelled: AtomicBool,
+    /// The hashes of the names of the chunks that the store had when this backup first needed them.
+    pub(crate) stored_chunks: std::sync::OnceLock<std::collections::HashSet<u64>>,
 }
 
 impl Progress {

@@ -33,7 +33,7 @@ impl PartitionManifest {
         let fingerprint = Some(fingerprint);
         let mut known = earlier.into_iter().flat_map(|manifest| &manifest.documents);
         if let Some(known) = known.find(|group| group.fingerprint == fingerprint && group.name == name)
-            && has_all(store, &known.chunks)?
+            && has_all(store, &known.chunks, progress)?
         {
             self.documents.push(known.clone());
             return Ok(());

@@ -35,7 +35,7 @@ impl PartitionManifest {
             earlier.filter(|it| it.cluster_id == self.cluster_id).into_iter().flat_map(|it| &it.files);
         if let Some(known) =
             known.find(|it| fingerprint.is_some() && (&it.name, it.fingerprint) == (&name, fingerprint))
-            && has_all(store, &known.chunks)?
+            && has_all(store, &known.chunks, progress)?
         {
             self.files.push(known.clone());
             return Ok(());

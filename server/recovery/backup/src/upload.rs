@@ -145,7 +145,7 @@ fn send_snapshot(
     let known = earlier.filter(|it| it.cluster_id == source.cluster_id).and_then(|it| it.snapshot.as_ref());
     let known = known.filter(|it| it.index == index && it.head == head && it.format == SNAPSHOT_FORMAT);
     if let Some(known) = known
-        && has_all(store, &known.rows)?
+        && has_all(store, &known.rows, progress)?
     {
         return Ok(known.clone());
     }
@@ -165,13 +165,18 @@ fn send_snapshot(
     Ok(StoredSnapshot { index, head, format: SNAPSHOT_FORMAT, rows: rows? })
 }
 
-pub(crate) fn has_all(store: &Store, chunks: &[Chunk]) -> Result<bool, BackupError> {
-    for chunk in chunks {
-        if store.find(&chunk.object())?.is_none() {
-            return Ok(false);
-        }
+/// Whether the chunks of an earlier backup still exist. One listing serves the whole backup.
+pub(crate) fn has_all(store: &Store, chunks: &[Chunk], progress: &Progress) -> Result<bool, BackupError> {
+    if progress.stored_chunks.get().is_none() {
+        drop(
+            progress
+                .stored_chunks
+                .set(store.list("chunks")?.iter().map(|object| checksum(object.name.as_bytes())).collect()),
+        );
     }
-    Ok(true)
+    Ok(progress.stored_chunks.get().is_some_and(|stored| {
+        chunks.iter().all(|chunk| stored.contains(&checksum(chunk.object().as_bytes())))
+    }))
 }
 
 fn send_rows(slice: &[u8], sender: &mut Sender<'_>) -> Result<(), BackupError> {

@@ -21,7 +21,7 @@ use tidemill_history::{Export, History, HistoryFile, Import};
 
 /// The partition whose manifest also has the audit log.
 const AUDIT_PARTITION: PartitionId = PartitionId::FIRST;
-/// A cut takes less time. Afterwards an unused copy is dropped, because it makes a write-ahead log grow.
+/// A cut takes less time. Afterwards an unused copy is dropped, because it keeps memory and disk space.
 const PREPARED_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// The copies that were started for a cut, by partition.
@@ -38,7 +38,7 @@ pub struct HistoryBackup {
 /// The copy of one partition's history.
 pub(super) struct HistoryCopy {
     export: Export,
-    /// The files that have no fingerprint are read at once, to end their transactions.
+    /// The files that have no fingerprint are read at once, to release their snapshots.
     files: Vec<(HistoryFile, Option<File>)>,
 }
 

@@ -9,8 +9,9 @@ use tidemill_record::BpmnElementType;
 use tidemill_search::analytics::{Figures, Groups, OTHER_VALUES, Tally, entry};
 
 use super::Models;
-use crate::archive::{Block, Chunk, column_number};
+use crate::archive::{Block, Chunk, Columns, column_number, reference_of};
 use crate::database::corruption;
+use crate::document::Document;
 use crate::draft::KeyMap;
 use crate::limits::{GROUP_VALUE_BYTES_MAX, ROLLUP_VARIABLES_MAX};
 use crate::row::{Row, Text};
@@ -95,8 +96,24 @@ pub struct Collector<'a> {
     pub collected: KeyMap<Collected>,
 }
 
+/// The columns that the figures depend on, in any table.
+const COLUMNS: [&str; 11] = [
+    "key",
+    "instance",
+    "definition",
+    "state",
+    "started",
+    "ended",
+    "element_id",
+    "element_type",
+    "scope",
+    "name",
+    "value",
+];
+
 fn rows<'b, R: Row>(block: &'b mut Block<'_>) -> rusqlite::Result<&'b Chunk> {
-    block.chunk(table_number(R::TABLE).expect("a table of instances"))
+    let table = table_number(R::TABLE).expect("a table of instances");
+    block.chunk(table, Columns::named(table, COLUMNS))
 }
 
 impl<'a> Collector<'a> {
@@ -139,9 +156,20 @@ impl<'a> Collector<'a> {
         for (row, scope) in chunk.integers(scope).iter().enumerate() {
             let text = |column: usize| chunk.columns[column].get(row).as_str().map_err(corruption);
             if self.current.contains_key(scope) {
-                self.add_variable(*scope, text(name)?, text(value)?);
+                // A large value gets no group of its own, like a list.
+                let json =
+                    if reference_of(chunk.columns[value].get(row)).is_some() { "[]" } else { text(value)? };
+                self.add_variable(*scope, text(name)?, json);
             }
         }
+        Ok(())
+    }
+
+    /// Adds a finished instance in memory.
+    pub fn add_document(&mut self, document: &Document) -> rusqlite::Result<()> {
+        document.instances.iter().try_for_each(|instance| self.add_instance(instance))?;
+        document.elements.iter().try_for_each(|element| self.add_element(element))?;
+        document.variables.iter().for_each(|it| self.add_variable(it.scope, &it.name, &it.value));
         Ok(())
     }
 

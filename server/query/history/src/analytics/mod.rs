@@ -1,6 +1,7 @@
 //! The parts of process analytics that the writer and the searches share. The query is in `query/analytics.rs`.
 
 mod collector;
+pub mod digest;
 mod models;
 pub mod rollup;
 

@@ -1,33 +1,28 @@
-//! Rollups: the precomputed figures of a *run* of blocks, and of a closed segment as a whole.
+//! Rollups: the precomputed statistics of a *run* of blocks, of a whole segment, or of a group of segments.
 //!
-//! They are rows of a segment's table `rollup`, with zlib-compressed JSON:
+//! Each entry is JSON:
 //!
-//! | `subject` | `definition` | `data` |
+//! | Subject | Definition | Content |
 //! |---|---|---|
-//! | `complete` | 0 | `null`. The row shows that the run has a rollup. |
 //! | `figures` | its key | A [`Rollup`] |
 //! | `=` and the name of a variable | its key | Its [`Groups`] |
+//! | the name of a table | 0 | Its [`Digest`], unless that would be too large |
 //!
-//! A rollup is derived data. The transaction that changes a block deletes the rollups that cover it, and searches read the
-//! blocks until they are built again.
+//! Rollups are derived data. Searches read the blocks that none covers.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use rusqlite::{Connection, OptionalExtension, params};
+use rusqlite::{Connection, Result};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tidemill_search::analytics::{Figures, Groups};
 
+use super::digest::{Digest, SHAPES, Shape};
 use super::{Collected, Collector, Grouping};
-use crate::archive::{RUN_BITS, Segment, compress, decompress};
+use crate::archive::Segment;
 use crate::database::corruption;
 use crate::limits::ROLLUP_VARIABLES_MAX;
-
-/// The run that stands for the whole segment.
-pub const WHOLE: i64 = -1;
-const COMPLETE: &str = "complete";
-const FIGURES: &str = "figures";
 
 /// The figures of one definition.
 #[derive(Default, Serialize, Deserialize)]
@@ -46,107 +41,79 @@ impl Rollup {
     }
 }
 
-/// The blocks of a run.
-pub fn blocks_of(run: i64) -> Range<i64> {
-    run << RUN_BITS..(run + 1) << RUN_BITS
+/// Stores an entry.
+pub type Put<'a> = dyn FnMut(&str, i64, &[u8]) -> Result<()> + 'a;
+type Read<'a> = dyn Fn(&str, i64) -> Result<Option<Vec<u8>>> + 'a;
+
+/// The entries that cover the same blocks.
+pub struct Rollups<'a> {
+    /// The definitions that have figures.
+    pub definitions: Vec<i64>,
+    pub read: Box<Read<'a>>,
 }
 
-/// The rollups of a segment.
-#[derive(Clone, Copy)]
-pub struct Rollups<'c>(pub &'c Connection);
+fn json(value: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(value).expect("figures are plain data")
+}
 
 impl Rollups<'_> {
-    /// Creates the table, unless it exists. Segments of release 0.3 do not have it.
-    pub fn create(self) -> rusqlite::Result<()> {
-        self.0.execute_batch(
-            "CREATE TABLE IF NOT EXISTS main.rollup (run INTEGER NOT NULL, subject TEXT NOT NULL,
-               definition INTEGER NOT NULL, data BLOB NOT NULL, PRIMARY KEY (run, subject, definition)) STRICT",
-        )
+    pub const FIGURES: &'static str = "figures";
+
+    pub fn figures(&self, definition: i64) -> Result<Rollup> {
+        self.get(Self::FIGURES, definition).map(Option::unwrap_or_default)
     }
 
-    /// Deletes the rollups that cover a block.
-    pub fn invalidate(self, block: i64) -> rusqlite::Result<()> {
-        let mut statement = self.0.prepare_cached("DELETE FROM main.rollup WHERE run IN (?, ?)")?;
-        statement.execute([WHOLE, block >> RUN_BITS]).map(drop)
+    pub fn groups(&self, definition: i64, variable: &str) -> Result<Groups> {
+        self.get(&format!("={variable}"), definition).map(Option::unwrap_or_default)
     }
 
-    /// The definitions that have instances in a run; `None` if the run has no rollup.
-    pub fn definitions(self, run: i64) -> rusqlite::Result<Option<Vec<i64>>> {
-        let sql = "SELECT 1 FROM main.sqlite_schema WHERE name = 'rollup'";
-        if !self.0.prepare_cached(sql)?.exists([])? {
-            return Ok(None);
-        }
-        let mut statement =
-            self.0.prepare_cached("SELECT definition FROM main.rollup WHERE run = ? AND subject = ?")?;
-        if !statement.exists(params![run, COMPLETE])? {
-            return Ok(None);
-        }
-        statement.query_map(params![run, FIGURES], |row| row.get(0).map(Some))?.collect()
+    pub fn digest(&self, shape: &Shape) -> Result<Option<Digest>> {
+        self.get(shape.table, 0)
     }
 
-    pub fn figures(self, run: i64, definition: i64) -> rusqlite::Result<Rollup> {
-        self.get(run, FIGURES, definition)
+    fn get<T: DeserializeOwned>(&self, subject: &str, definition: i64) -> Result<Option<T>> {
+        (self.read)(subject, definition)?
+            .map(|json| serde_json::from_slice(&json).map_err(corruption))
+            .transpose()
     }
 
-    pub fn groups(self, run: i64, definition: i64, variable: &str) -> rusqlite::Result<Groups> {
-        self.get(run, &format!("={variable}"), definition)
-    }
-
-    fn get<T: DeserializeOwned + Default>(
-        self,
-        run: i64,
-        subject: &str,
-        definition: i64,
-    ) -> rusqlite::Result<T> {
-        let sql = "SELECT data FROM main.rollup WHERE run = ? AND subject = ? AND definition = ?";
-        let value = self.0.prepare_cached(sql)?.query_row(params![run, subject, definition], decode);
-        value.optional().map(Option::unwrap_or_default)
-    }
-
-    fn put(self, run: i64, subject: &str, definition: i64, value: &impl Serialize) -> rusqlite::Result<()> {
-        let data = compress(&serde_json::to_vec(value).expect("figures are plain data"));
-        let mut statement = self.0.prepare_cached("INSERT INTO main.rollup VALUES (?, ?, ?, ?)")?;
-        statement.execute(params![run, subject, definition, data]).map(drop)
-    }
-
-    /// Builds the first missing rollup, and returns whether there was one. The last run of an open segment gets none.
-    pub fn build_next(self, is_closed: bool, definitions: &Connection) -> rusqlite::Result<bool> {
-        let runs = 0..(Segment(self.0).last_block()? >> RUN_BITS) + i64::from(is_closed);
-        for run in runs.clone().chain((is_closed && runs.end > 1).then_some(WHOLE)) {
-            if self.definitions(run)?.is_none() {
-                let transaction = self.0.unchecked_transaction()?;
-                self.create()?;
-                if run == WHOLE { self.merge_runs(runs) } else { self.build_run(run, definitions) }?;
-                self.put(run, COMPLETE, 0, &())?;
-                return transaction.commit().map(|()| true);
-            }
-        }
-        Ok(false)
-    }
-
-    fn build_run(self, run: i64, definitions: &Connection) -> rusqlite::Result<()> {
+    /// Computes the entries of some blocks. It reads no large values.
+    pub fn build(
+        segment: &Segment,
+        blocks: Range<u32>,
+        definitions: &Connection,
+        put: &mut Put<'_>,
+    ) -> Result<()> {
         let mut collector = Collector::new(definitions, i64::MIN..i64::MAX, Grouping::All);
-        blocks_of(run).try_for_each(|number| collector.add_block(Segment(self.0).block(number), |_| true))?;
+        let mut digests = SHAPES.map(|shape| (shape, Some(Digest::default())));
+        for number in blocks {
+            let mut block = segment.block(number)?;
+            for (shape, sum) in digests.iter_mut().filter(|(_, sum)| sum.is_some()) {
+                *sum = Digest::sum(sum.take(), Some(shape.digest(&mut block)?));
+            }
+            collector.add_block(block, |_| true)?;
+        }
         for (definition, Collected { figures, groups, has_more_variables }) in collector.collected {
             groups
                 .iter()
-                .try_for_each(|(name, groups)| self.put(run, &format!("={name}"), definition, groups))?;
-            let variables = groups.into_keys().collect();
-            self.put(run, FIGURES, definition, &Rollup { figures, variables, has_more_variables })?;
+                .try_for_each(|(name, groups)| put(&format!("={name}"), definition, &json(groups)))?;
+            put(
+                Self::FIGURES,
+                definition,
+                &json(&Rollup { figures, variables: groups.into_keys().collect(), has_more_variables }),
+            )?;
         }
-        Ok(())
+        digests
+            .iter()
+            .try_for_each(|(shape, sum)| sum.as_ref().map_or(Ok(()), |sum| put(shape.table, 0, &json(sum))))
     }
 
-    /// Only one definition and one variable are in memory at a time.
-    fn merge_runs(self, runs: Range<i64>) -> rusqlite::Result<()> {
-        let mut definitions = BTreeSet::new();
-        for run in runs.clone() {
-            definitions.extend(self.definitions(run)?.expect("the runs are built first"));
-        }
-        for definition in definitions {
+    /// Adds rollups up. Only one definition and one variable are in memory at a time.
+    pub fn merge(parts: &[Self], put: &mut Put<'_>) -> Result<()> {
+        for definition in BTreeSet::from_iter(parts.iter().flat_map(|part| &part.definitions).copied()) {
             let mut whole = Rollup::default();
-            for run in runs.clone() {
-                let part = self.figures(run, definition)?;
+            for part in parts {
+                let part = part.figures(definition)?;
                 whole.figures.add(&part.figures);
                 let names = whole.variables.union(&part.variables);
                 let mut covered = names.filter(|name| whole.covers(name) && part.covers(name)).cloned();
@@ -156,29 +123,21 @@ impl Rollups<'_> {
             }
             for name in &whole.variables {
                 let mut groups = Groups::default();
-                for run in runs.clone() {
+                for part in parts {
                     if !groups.has_overflowed {
-                        groups.add(&self.groups(run, definition, name)?);
+                        groups.add(&part.groups(definition, name)?);
                     }
                 }
-                self.put(WHOLE, &format!("={name}"), definition, &groups)?;
+                put(&format!("={name}"), definition, &json(&groups))?;
             }
-            self.put(WHOLE, FIGURES, definition, &whole)?;
+            put(Self::FIGURES, definition, &json(&whole))?;
+        }
+        for shape in SHAPES {
+            let sum = parts.iter().try_fold(Some(Digest::default()), |sum, part| {
+                part.digest(shape).map(|it| Digest::sum(sum, it))
+            })?;
+            sum.map_or(Ok(()), |sum| put(shape.table, 0, &json(&sum)))?;
         }
         Ok(())
     }
-
-    /// Deletes all rollups if one is corrupt. SQLite's own check does not cover their content.
-    pub fn discard_corrupt(self) -> rusqlite::Result<()> {
-        self.create()?;
-        let mut statement = self.0.prepare("SELECT data FROM main.rollup")?;
-        if statement.query_map([], decode::<serde::de::IgnoredAny>)?.any(|row| row.is_err()) {
-            self.0.execute_batch("DELETE FROM main.rollup")?;
-        }
-        Ok(())
-    }
-}
-
-fn decode<T: DeserializeOwned>(row: &rusqlite::Row<'_>) -> rusqlite::Result<T> {
-    serde_json::from_slice(&decompress(row.get_ref(0)?.as_blob().map_err(corruption)?)?).map_err(corruption)
 }

@@ -1,7 +1,7 @@
 //! The rows of one table in one block, stored by column.
 //!
 //! ```text
-//! chunk     zlib(row count, column count, column...)
+//! chunk     row count, column count, column...
 //! integers  for each row, the difference to the previous one
 //! texts     the length of each, then their bytes
 //! bounds    row count, then the lowest and the highest value of each column
@@ -10,11 +10,8 @@
 //! All numbers are zigzag varints. Column 0 is the position in the log at which the row was archived. The table's own
 //! columns follow; those that were added later are missing and read as 0 or empty.
 
-use std::io::Read;
-
-use flate2::bufread::ZlibDecoder;
-use libdeflater::{CompressionLvl, Compressor};
 use rusqlite::types::ValueRef;
+use serde::{Deserialize, Serialize};
 
 use crate::database::corruption;
 use crate::row::Cells;
@@ -22,27 +19,58 @@ use crate::tables::TABLES;
 
 /// The column with the position in the log.
 pub const POSITION: usize = 0;
+/// A column that only bounds have: the duration of an instance or an element, ms.
+pub const DURATION: usize = usize::MAX;
 
 /// The number of a table's column in its chunks.
 pub fn column_number(table: usize, name: &str) -> Option<usize> {
     TABLES[table].columns.iter().position(|(column, _)| *column == name).map(|at| at + 1)
 }
 
-/// Compresses bytes in the zlib format, which includes a checksum.
-pub fn compress(plain: &[u8]) -> Vec<u8> {
-    // For a whole buffer, libdeflate's first level is faster than that of flate2, and its output is a quarter smaller.
-    let mut compressor = Compressor::new(CompressionLvl::new(1).expect("the level is valid"));
-    let mut stored = vec![0; compressor.zlib_compress_bound(plain.len())];
-    let length = compressor.zlib_compress(plain, &mut stored).expect("the buffer has the maximal size");
-    stored.truncate(length);
-    stored
+/// A set of a table's columns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Columns(u64);
+
+impl Columns {
+    pub const NONE: Self = Self(0);
+    pub const ALL: Self = Self(!0);
+
+    /// The columns with these names. Other names are ignored.
+    pub fn named<'a>(table: usize, names: impl IntoIterator<Item = &'a str>) -> Self {
+        names.into_iter().filter_map(|name| column_number(table, name)).collect()
+    }
+
+    /// The column with the key of the process instance.
+    pub fn owner(table: usize) -> Self {
+        Self::named(table, [TABLES[table].owner])
+    }
+
+    pub fn has(self, column: usize) -> bool {
+        self.0 >> column & 1 == 1
+    }
+
+    pub fn without(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
 }
 
-/// Reverses [`compress`].
-pub fn decompress(stored: &[u8]) -> rusqlite::Result<Vec<u8>> {
-    let mut plain = Vec::with_capacity(8 * stored.len());
-    let read = ZlibDecoder::new(stored).read_to_end(&mut plain);
-    read.map(|_| plain).map_err(|error| corruption(format!("cannot decompress an archived block: {error}")))
+impl FromIterator<usize> for Columns {
+    fn from_iter<I: IntoIterator<Item = usize>>(columns: I) -> Self {
+        Self(
+            columns
+                .into_iter()
+                .filter(|column| *column != DURATION)
+                .fold(0, |bits, column| bits | 1 << column),
+        )
+    }
+}
+
+impl std::ops::BitOr for Columns {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
 }
 
 /// The values of a column.
@@ -65,7 +93,66 @@ impl Column {
         }
     }
 
-    fn push(&mut self, value: ValueRef<'_>) {
+    pub(crate) fn texts() -> Self {
+        Self::Texts(Vec::new(), Vec::new())
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            Self::Integers(values) => values.len(),
+            Self::Texts(_, ends) => ends.len(),
+        }
+    }
+
+    pub(crate) fn text_bytes(&self) -> usize {
+        if let Self::Texts(bytes, _) = self { bytes.len() } else { 0 }
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = ValueRef<'_>> {
+        (0..self.len()).map(|row| self.get(row))
+    }
+
+    /// Makes all rows have this integer, or empty text.
+    pub(crate) fn fill(&mut self, row_count: usize, integer: i64) {
+        match self {
+            Self::Integers(values) => {
+                values.clear();
+                values.resize(row_count, integer);
+            }
+            Self::Texts(bytes, ends) => {
+                bytes.clear();
+                ends.clear();
+                ends.resize(row_count, 0);
+            }
+        }
+    }
+
+    pub(crate) fn put_plain(&self, plain: &mut Vec<u8>) {
+        match self {
+            Self::Integers(values) => put_differences(values.iter().copied(), plain),
+            Self::Texts(bytes, ends) => {
+                put_differences(ends.iter().map(|end| *end as i64), plain);
+                plain.extend_from_slice(bytes);
+            }
+        }
+    }
+
+    /// Replaces the values. Returns `None` if the input is malformed.
+    pub(crate) fn take_plain(&mut self, row_count: usize, input: &mut &[u8]) -> Option<()> {
+        let numbers = take_differences(Some(row_count).filter(|count| *count <= input.len())?, input)?;
+        match self {
+            Self::Integers(values) => *values = numbers,
+            Self::Texts(bytes, ends) => {
+                *ends = numbers.into_iter().map(|end| end as usize).collect();
+                ends.is_sorted().then_some(())?;
+                *bytes = input.split_off(..ends.last().copied().unwrap_or(0))?.to_vec();
+            }
+        }
+        Some(())
+    }
+
+    #[inline]
+    pub(crate) fn push(&mut self, value: ValueRef<'_>) {
         match (self, value) {
             (Self::Integers(values), ValueRef::Integer(value)) => values.push(value),
             (Self::Texts(bytes, ends), ValueRef::Text(text)) => {
@@ -82,8 +169,9 @@ impl Column {
 pub struct Chunk {
     /// The table's position in [`TABLES`].
     pub table: usize,
-    /// See the module's description.
+    /// See the module's description. Those that were not read are empty.
     pub columns: Vec<Column>,
+    pub(crate) row_count: usize,
 }
 
 impl Chunk {
@@ -93,7 +181,7 @@ impl Chunk {
         let empty = |kind| {
             if kind == "TEXT" { Column::Texts(Vec::new(), Vec::new()) } else { Column::Integers(Vec::new()) }
         };
-        Self { table, columns: types.map(empty).collect() }
+        Self { table, columns: types.map(empty).collect(), row_count: 0 }
     }
 
     /// An empty chunk for each table.
@@ -103,20 +191,18 @@ impl Chunk {
 
     /// The number of rows.
     pub fn row_count(&self) -> usize {
-        self.integers(POSITION).len()
+        self.row_count
     }
 
     /// The size of all texts.
     pub fn text_bytes(&self) -> usize {
-        self.columns
-            .iter()
-            .map(|column| if let Column::Texts(bytes, _) = column { bytes.len() } else { 0 })
-            .sum()
+        self.columns.iter().map(Column::text_bytes).sum()
     }
 
     /// The values of an integer column.
     pub fn integers(&self, column: usize) -> &[i64] {
         let Column::Integers(values) = &self.columns[column] else { panic!("column {column} has texts") };
+        assert_eq!(values.len(), self.row_count, "column {column} was read");
         values
     }
 
@@ -127,24 +213,49 @@ impl Chunk {
         )
     }
 
-    /// The values of a row, without its position.
+    /// The values of a row, without its position. Columns that were not read have 0 or empty text.
     pub fn cells(&self, row: usize) -> impl Iterator<Item = ValueRef<'_>> {
-        self.columns[1..].iter().map(move |column| column.get(row))
+        self.columns[1..].iter().map(move |column| match column {
+            Column::Integers(values) if values.is_empty() => ValueRef::Integer(0),
+            Column::Texts(_, ends) if ends.is_empty() => ValueRef::Text(b""),
+            column => column.get(row),
+        })
     }
 
     /// Appends a row.
     pub fn push<'a>(&mut self, position: i64, cells: impl Iterator<Item = ValueRef<'a>>) {
+        self.row_count += 1;
         self.columns[POSITION].push(ValueRef::Integer(position));
         self.columns[1..].iter_mut().zip(cells).for_each(|(column, cell)| column.push(cell));
     }
 
     /// A chunk with only some of the rows.
     pub fn filtered(&self, keep: impl Fn(usize) -> bool) -> Self {
-        let mut kept = Self::new(self.table);
-        for row in (0..self.row_count()).filter(|row| keep(*row)) {
-            kept.push(self.integers(POSITION)[row], self.cells(row));
+        let rows = Vec::from_iter((0..self.row_count).filter(|row| keep(*row)));
+        let mut kept = Self { row_count: rows.len(), ..Self::new(self.table) };
+        for (kept, column) in
+            kept.columns.iter_mut().zip(&self.columns).filter(|(_, column)| column.len() > 0)
+        {
+            rows.iter().for_each(|row| kept.push(column.get(*row)));
         }
         kept
+    }
+
+    /// Removes all rows, and keeps their memory.
+    pub(crate) fn clear(&mut self) {
+        if std::mem::take(&mut self.row_count) > 0 {
+            self.columns.iter_mut().for_each(|column| column.fill(0, 0));
+        }
+    }
+
+    fn longest_ms(&self) -> Option<i64> {
+        let [started, ended] =
+            ["started", "ended"].map(|name| Some(self.integers(column_number(self.table, name)?)));
+        started?
+            .iter()
+            .zip(ended?)
+            .map(|(start, end)| if *end == 0 { i64::MAX } else { end.saturating_sub(*start).max(0) })
+            .max()
     }
 
     /// The range of each integer column.
@@ -155,7 +266,11 @@ impl Chunk {
             }
             Column::Texts(..) => (0, 0),
         };
-        Bounds { row_count: self.row_count() as i64, ranges: self.columns.iter().map(range).collect() }
+        Bounds {
+            row_count: self.row_count() as i64,
+            ranges: self.columns.iter().map(range).collect(),
+            longest_ms: self.longest_ms(),
+        }
     }
 
     /// Appends the uncompressed form.
@@ -163,68 +278,37 @@ impl Chunk {
         plain.reserve(self.text_bytes() + 2 * self.row_count() * self.columns.len());
         put_number(self.row_count() as i64, plain);
         put_number(self.columns.len() as i64, plain);
-        for column in &self.columns {
-            match column {
-                Column::Integers(values) => put_differences(values.iter().copied(), plain),
-                Column::Texts(bytes, ends) => {
-                    put_differences(ends.iter().map(|end| *end as i64), plain);
-                    plain.extend_from_slice(bytes);
-                }
-            }
-        }
-    }
-
-    /// The stored form.
-    pub fn encode(&self) -> Vec<u8> {
-        let mut plain = Vec::new();
-        self.put_plain(&mut plain);
-        compress(&plain)
-    }
-
-    /// Reads the stored form.
-    pub fn decode(table: usize, stored: &[u8]) -> rusqlite::Result<Self> {
-        let plain = decompress(stored)?;
-        let mut input = &plain[..];
-        let chunk = Self::take_plain(table, &mut input).filter(|_| input.is_empty());
-        chunk.ok_or_else(|| corruption("an archived block is malformed"))
+        self.columns.iter().filter(|_| self.row_count > 0).for_each(|column| column.put_plain(plain));
     }
 
     /// Reads the uncompressed form; `None` if it is malformed.
     pub fn take_plain(table: usize, input: &mut &[u8]) -> Option<Self> {
         let row_count = usize::try_from(take_number(input)?).ok().filter(|count| *count <= input.len())?;
-        let mut chunk = Self::new(table);
+        let mut chunk = Self { row_count, ..Self::new(table) };
         let column_count =
             usize::try_from(take_number(input)?).ok().filter(|it| (1..=chunk.columns.len()).contains(it))?;
         for (at, column) in chunk.columns.iter_mut().enumerate() {
-            let numbers =
-                if at < column_count { take_differences(row_count, input)? } else { vec![0; row_count] };
-            match column {
-                Column::Integers(values) => *values = numbers,
-                Column::Texts(bytes, ends) => {
-                    *ends =
-                        numbers.into_iter().map(|end| usize::try_from(end).ok()).collect::<Option<_>>()?;
-                    ends.is_sorted().then_some(())?;
-                    *bytes = input.split_off(..ends.last().copied().unwrap_or(0))?.to_vec();
-                }
-            }
+            if at < column_count { column.take_plain(row_count, input)? } else { column.fill(row_count, 0) }
         }
         Some(chunk)
     }
 }
 
 /// The number of rows in a chunk, or in all chunks of a table in a segment, and the ranges of their values.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bounds {
     /// The number of rows.
     pub row_count: i64,
     ranges: Vec<(i64, i64)>,
+    /// The highest [`DURATION`], if it is known. [`Self::encode`] omits it.
+    longest_ms: Option<i64>,
 }
 
 impl Bounds {
     /// The bounds of rows that are not archived. Their position counts as 0.
     pub fn of_rows<'a>(table: usize, rows: impl Iterator<Item = &'a dyn Cells>) -> Self {
         let columns = TABLES[table].columns;
-        let mut bounds = Self { row_count: 0, ranges: vec![(0, 0); 1 + columns.len()] };
+        let mut bounds = Self { row_count: 0, ranges: vec![(0, 0); 1 + columns.len()], longest_ms: None };
         for row in rows {
             for (column, (low, high)) in bounds.ranges[1..].iter_mut().enumerate() {
                 if let ValueRef::Integer(value) = row.cell(column) {
@@ -242,7 +326,8 @@ impl Bounds {
 
     /// The lowest and the highest value of an integer column; `None` without rows.
     pub fn range(&self, column: usize) -> Option<(i64, i64)> {
-        (self.row_count > 0).then(|| self.ranges.get(column).copied().unwrap_or_default())
+        let missing = if column == DURATION { (0, self.longest_ms.unwrap_or(i64::MAX)) } else { (0, 0) };
+        (self.row_count > 0).then(|| self.ranges.get(column).copied().unwrap_or(missing))
     }
 
     /// Widens the bounds so that they include other rows.
@@ -251,7 +336,9 @@ impl Bounds {
             (Some(own), Some(other)) => (own.0.min(other.0), own.1.max(other.1)),
             (own, other) => own.or(other).unwrap_or_default(),
         };
-        self.ranges = (0..self.ranges.len().max(other.ranges.len())).map(union).collect();
+        let longest_ms = Some(union(DURATION).1).filter(|it| *it < i64::MAX);
+        (self.ranges, self.longest_ms) =
+            ((0..self.ranges.len().max(other.ranges.len())).map(union).collect(), longest_ms);
         self.row_count += other.row_count;
     }
 
@@ -270,7 +357,7 @@ impl Bounds {
         let mut next = || (!stored.is_empty()).then(|| take_number(&mut stored)).flatten();
         let row_count = next().ok_or_else(|| corruption("the bounds of an archived block are empty"))?;
         let ranges = std::iter::from_fn(|| next().and_then(|low| Some((low, low.wrapping_add(next()?)))));
-        Ok(Self { row_count, ranges: ranges.collect() })
+        Ok(Self { row_count, ranges: ranges.collect(), longest_ms: None })
     }
 }
 
@@ -328,7 +415,7 @@ mod tests {
     #[test]
     fn rows_and_bounds_round_trip() {
         let chunk = flows();
-        assert_eq!(Chunk::decode(chunk.table, &chunk.encode()).unwrap(), chunk);
+        assert_eq!(round_trip(&chunk), chunk);
         let bounds = Bounds::decode(&chunk.bounds().encode()).unwrap();
         assert_eq!([0, 1, 3].map(|it| bounds.range(it).unwrap()), [(3, 3), (i64::MIN, i64::MAX), (-1, -1)]);
     }
@@ -337,20 +424,13 @@ mod tests {
     fn a_later_column_reads_as_empty() {
         let mut earlier = flows();
         earlier.columns.pop();
-        let read = Chunk::decode(earlier.table, &earlier.encode()).unwrap();
+        let read = round_trip(&earlier);
         assert_eq!((&read.columns[..4], read.columns[4].get(2)), (&earlier.columns[..], ValueRef::Text(b"")));
     }
 
-    #[test]
-    fn a_changed_byte_never_gives_other_rows() {
-        let chunk = flows();
-        let stored = chunk.encode();
-        for at in 0..stored.len() {
-            let mut changed = stored.clone();
-            changed[at] ^= 0x10;
-            for corrupt in [&changed[..], &stored[..at]] {
-                assert!(!Chunk::decode(chunk.table, corrupt).is_ok_and(|read| read != chunk), "byte {at}");
-            }
-        }
+    fn round_trip(chunk: &Chunk) -> Chunk {
+        let mut plain = Vec::new();
+        chunk.put_plain(&mut plain);
+        Chunk::take_plain(chunk.table, &mut &plain[..]).unwrap()
     }
 }

@@ -3,19 +3,22 @@
 //! A selection is applied in three steps: to the bounds of a segment, to its index of terms and the bounds of its blocks,
 //! and to the rows of a block. Only the last step is exact.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
+use std::ops::{BitAnd, BitOr, Bound, RangeBounds};
 
+use roaring::RoaringBitmap;
+use rusqlite::Result;
 use rusqlite::types::ValueRef;
 
-use super::chunk::{Bounds, Chunk, column_number};
-use super::segment::{Block, Segment};
-use super::terms::Indexing;
+use super::Block;
+use super::chunk::{Bounds, Chunk, Columns, DURATION, column_number};
+use super::terms::{self, Indexing};
 use crate::document::Document;
 use crate::row::Cells;
-use crate::tables::table_number;
+use crate::tables::{VARIABLE_TABLE, table_number};
 
-/// Reading this many blocks costs less than looking up more terms.
-const FEW_BLOCKS: usize = 2;
+/// A longer text passes every pattern, because only SQL can interrupt a slow match.
+const MATCHED_BYTES_MAX: usize = 256;
 
 /// A condition on an instance.
 #[derive(Clone, Debug)]
@@ -39,6 +42,10 @@ pub enum Values {
     Texts(BTreeSet<Vec<u8>>),
     /// A text that contains one of these.
     Substrings(Vec<String>),
+    /// A text that may match this pattern.
+    Pattern(String),
+    /// A text between these, in the order of bytes.
+    TextRange(Bound<Vec<u8>>, Bound<Vec<u8>>),
 }
 
 impl Values {
@@ -56,7 +63,8 @@ impl Values {
         match self {
             Self::Range(first, last) => *first <= high && low <= *last,
             Self::Integers(values) => values.range(low..).next().is_some_and(|value| *value <= high),
-            Self::Texts(_) | Self::Substrings(_) => true,
+            Self::Texts(texts) => !texts.is_empty(),
+            _ => true,
         }
     }
 
@@ -65,7 +73,7 @@ impl Values {
         match self {
             Self::Range(first, last) => *first <= low && high <= *last,
             Self::Integers(values) => low == high && values.contains(&low),
-            Self::Texts(_) | Self::Substrings(_) => false,
+            _ => false,
         }
     }
 
@@ -76,24 +84,28 @@ impl Values {
             (Self::Substrings(parts), ValueRef::Text(text)) => {
                 str::from_utf8(text).is_ok_and(|text| parts.iter().any(|part| text.contains(part)))
             }
+            (Self::Pattern(pattern), ValueRef::Text(text)) if text.len() <= MATCHED_BYTES_MAX => {
+                str::from_utf8(text).is_ok_and(|text| tidemill_record::pattern::matches(pattern, text))
+            }
+            (Self::TextRange(from, to), ValueRef::Text(text)) => RangeBounds::<[u8]>::contains(
+                &(from.as_ref().map(Vec::as_slice), to.as_ref().map(Vec::as_slice)),
+                text,
+            ),
             (_, ValueRef::Integer(value)) => self.overlaps((value, value)),
             _ => true,
         }
     }
 
-    fn terms(&self, indexing: Indexing) -> Option<BTreeSet<u32>> {
+    fn terms(&self, indexing: Indexing, (low, high): (i64, i64)) -> Option<BTreeSet<u32>> {
         match self {
-            Self::Range(..) | Self::Substrings(_) => None,
-            Self::Integers(values) => {
-                Some(values.iter().map(|it| indexing.term(ValueRef::Integer(*it))).collect())
-            }
+            Self::Range(..) | Self::Substrings(_) | Self::Pattern(_) | Self::TextRange(..) => None,
+            Self::Integers(values) => Some(
+                values.range(low..=high.max(low)).map(|it| indexing.term(ValueRef::Integer(*it))).collect(),
+            ),
             Self::Texts(texts) => Some(texts.iter().map(|it| indexing.term(ValueRef::Text(it))).collect()),
         }
     }
 }
-
-/// A set of blocks or instances; `None` for all.
-pub type Subset = Option<HashSet<i64>>;
 
 impl Selection {
     /// Every instance.
@@ -131,29 +143,71 @@ impl Selection {
         })
     }
 
-    /// The blocks of a segment that have the necessary terms.
-    pub fn blocks(&self, segment: &Segment<'_>) -> rusqlite::Result<Subset> {
-        self.subset(FEW_BLOCKS, &mut |table, tests| {
-            intersection(
-                FEW_BLOCKS,
-                tests.iter().map(|(column, values)| {
-                    let terms = Indexing::of(table, *column).and_then(|indexing| values.terms(indexing));
-                    terms.map(|terms| segment.blocks_with(&terms)).transpose()
-                }),
-            )
+    /// The columns of a table that it tests.
+    pub(crate) fn columns_of(&self, own_table: usize) -> Columns {
+        match self {
+            Self::All(parts) | Self::Any(parts) => {
+                parts.iter().fold(Columns::NONE, |all, part| all | part.columns_of(own_table))
+            }
+            Self::Row(table, tests) => {
+                tests.iter().filter(|_| *table == own_table).map(|(column, _)| *column).collect()
+            }
+        }
+    }
+
+    /// Whether an index can exclude anything.
+    pub(crate) fn has_terms(&self) -> bool {
+        !self.evaluate(&|table, tests| {
+            !tests.iter().any(|(column, it)| {
+                matches!(it, Values::Integers(_) | Values::Texts(_)) && Indexing::of(table, *column).is_some()
+            })
         })
     }
 
-    /// The selected instances of a block. Decisions that were evaluated without an instance count as instance 0.
-    pub fn instances(&self, block: &mut Block<'_>) -> rusqlite::Result<Subset> {
-        self.subset(0, &mut |table, tests| {
-            let chunk = block.chunk(table)?;
-            let owners = chunk
-                .owners()
-                .iter()
-                .enumerate()
-                .filter(|(row, _)| passes(tests, |column| chunk.columns[column].get(*row)));
-            Ok(Some(owners.map(|(_, owner)| *owner).collect()))
+    /// Combines what an index has for the necessary terms; `None` if no term is necessary. `bounds` are those of the index.
+    pub(crate) fn look_up(
+        &self,
+        bounds: &[Bounds],
+        has_pairs: bool,
+        find: &dyn Fn(&BTreeSet<u32>) -> Result<RoaringBitmap>,
+    ) -> Result<Option<RoaringBitmap>> {
+        self.subset(&mut |table, tests| {
+            let values = |column| tests.iter().find(|test| test.0 == column).map(|test| &test.1);
+            if table == VARIABLE_TABLE
+                && has_pairs
+                && let [Some(Values::Texts(names)), Some(Values::Integers(hashes))] =
+                    terms::pair_columns().map(values)
+            {
+                return find(
+                    &names
+                        .iter()
+                        .flat_map(|name| hashes.iter().map(|hash| terms::pair(name, *hash)))
+                        .collect(),
+                )
+                .map(Some);
+            }
+            intersection(tests.iter().map(|(column, values)| {
+                let Some(range) = bounds[table].range(*column) else { return Ok(Some(RoaringBitmap::new())) };
+                Indexing::of(table, *column)
+                    .and_then(|indexing| values.terms(indexing, range))
+                    .map(|terms| find(&terms))
+                    .transpose()
+            }))
+        })
+    }
+
+    /// The selected instances of a block; `None` for all. Decisions that were evaluated without an instance count as instance 0.
+    pub(crate) fn instances(&self, block: &mut Block<'_>) -> Result<Option<BTreeSet<i64>>> {
+        self.subset(&mut |table, tests| {
+            let chunk = block.chunk(table, tests.iter().map(|(column, _)| *column).collect())?;
+            let rows = Vec::from_iter(
+                (0..chunk.row_count()).filter(|row| passes(tests, |column| chunk.columns[column].get(*row))),
+            );
+            let owners =
+                if rows.is_empty() { &[] } else { block.chunk(table, Columns::owner(table))?.owners() };
+            let mut owners = Vec::from_iter(rows.into_iter().map(|row| owners[row]));
+            owners.dedup();
+            Ok(Some(owners.into_iter().collect()))
         })
     }
 
@@ -195,19 +249,21 @@ impl Selection {
         }
     }
 
-    fn subset(
+    fn subset<S: Default + PartialEq>(
         &self,
-        enough: usize,
-        of_row: &mut impl FnMut(usize, &[(usize, Values)]) -> rusqlite::Result<Subset>,
-    ) -> rusqlite::Result<Subset> {
+        of_row: &mut impl FnMut(usize, &[(usize, Values)]) -> Result<Option<S>>,
+    ) -> Result<Option<S>>
+    where
+        for<'s> &'s S: BitAnd<Output = S> + BitOr<Output = S>,
+    {
         match self {
             Self::Row(table, tests) => of_row(*table, tests),
-            Self::All(all) => intersection(enough, all.iter().map(|part| part.subset(enough, of_row))),
+            Self::All(all) => intersection::<S>(all.iter().map(|part| part.subset::<S>(of_row))),
             Self::Any(any) => {
-                let mut union = HashSet::new();
+                let mut union = S::default();
                 for part in any {
-                    let Some(subset) = part.subset(enough, of_row)? else { return Ok(None) };
-                    union.extend(subset);
+                    let Some(subset) = part.subset::<S>(of_row)? else { return Ok(None) };
+                    union = &union | &subset;
                 }
                 Ok(Some(union))
             }
@@ -216,22 +272,18 @@ impl Selection {
 }
 
 fn passes<'a>(tests: &[(usize, Values)], cell: impl Fn(usize) -> ValueRef<'a>) -> bool {
-    tests.iter().all(|(column, values)| values.contains(cell(*column)))
+    tests.iter().all(|(column, values)| *column == DURATION || values.contains(cell(*column)))
 }
 
-/// Stops evaluating the subsets as soon as no more than `enough` members are left.
-fn intersection(
-    enough: usize,
-    subsets: impl Iterator<Item = rusqlite::Result<Subset>>,
-) -> rusqlite::Result<Subset> {
-    let mut common: Subset = None;
+/// `None` stands for everything. It stops evaluating the subsets as soon as nothing is left.
+fn intersection<S: Default + PartialEq>(subsets: impl Iterator<Item = Result<Option<S>>>) -> Result<Option<S>>
+where
+    for<'s> &'s S: BitAnd<Output = S>,
+{
+    let mut common = None;
     for subset in subsets {
-        match (&mut common, subset?) {
-            (Some(common), Some(subset)) => common.retain(|it| subset.contains(it)),
-            (None, subset) => common = subset,
-            (_, None) => {}
-        }
-        if common.as_ref().is_some_and(|common| common.len() <= enough) {
+        common = common.into_iter().chain(subset?).reduce(|common: S, subset| &common & &subset);
+        if common == Some(S::default()) {
             break;
         }
     }

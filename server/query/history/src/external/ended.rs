@@ -6,16 +6,20 @@ use std::sync::atomic::Ordering;
 
 use rusqlite::{Connection, OptionalExtension};
 use tidemill_core::ids::PartitionId;
+use tidemill_pages::Mount;
 use tidemill_sinks::Failure;
 
 use crate::History;
-use crate::archive::{Chunk, POSITION, Segment, Summary};
+use crate::archive::{Chunk, POSITION, Segment};
 use crate::files::Files;
-use crate::gate::Gate;
-use crate::limits::{BLOCK_ROWS, BLOCK_TEXT_BYTES};
+use crate::gate::{Catalog, Databases, Gate};
 use crate::settings::Mode;
 use crate::tables::{TABLES, Table};
 use crate::{database, list_items};
+
+/// The rows and the text of one chunk of a large instance.
+const CHUNK_ROWS: usize = 2048;
+const CHUNK_TEXT_BYTES: usize = 256 << 10;
 
 /// Describes which finished instances a history still has.
 #[derive(Clone, Copy, Debug, Default)]
@@ -47,9 +51,13 @@ pub struct EndedReader {
     pub retained: Retained,
     gate: Arc<Gate>,
     files: Files,
-    segments: Vec<Arc<Summary>>,
-    /// `open.db`, with the definitions attached as `d`.
-    running: Connection,
+    /// Without its databases, because an old snapshot of `open.db` keeps disk space.
+    catalog: Catalog,
+    definitions: Connection,
+}
+
+fn not_ready() -> Failure {
+    Failure("waiting for the history of the partition to become available".to_owned())
 }
 
 fn failure(error: rusqlite::Error) -> Failure {
@@ -67,32 +75,40 @@ impl History {
     /// # Errors
     /// The history is not open, it is being copied from another replica, or the disk failed.
     pub fn ended(&self, partition: PartitionId) -> Result<EndedReader, Failure> {
-        let not_ready = || Failure("waiting for the history of the partition to become available".to_owned());
         let (_, gate) = self.only(&[partition]).gates().pop().ok_or_else(not_ready)?;
-        let (files, catalog) = (self.settings.files(partition), gate.read().clone());
-        if !catalog.is_open || gate.is_copying.load(Ordering::Acquire) {
-            return Err(not_ready());
-        }
-        let running = database::open_existing(&files.running()).map_err(failure)?;
-        running.execute("ATTACH ? AS d", [files.definitions().to_string_lossy()]).map_err(failure)?;
-        list_items::register(&running).map_err(failure)?;
+        let (files, mut catalog) = (self.settings.files(partition), gate.read().clone());
+        let databases = catalog
+            .databases
+            .take()
+            .filter(|_| !gate.is_copying.load(Ordering::Acquire))
+            .ok_or_else(not_ready)?;
+        let definitions = Mount::new(databases.definitions).connect().map_err(failure)?;
         let retained = Retained {
             first_position: catalog.first_position(),
-            expired_position: catalog.expired_position,
-            complete_since_ms: catalog.complete_since_ms,
-            recorded_since_ms: catalog.recorded_since_ms,
+            expired_position: catalog.marks.expired_position,
+            complete_since_ms: catalog.marks.complete_since_ms(),
+            recorded_since_ms: catalog.marks.recorded_since_ms(),
         };
-        Ok(EndedReader { retained, gate, files, segments: catalog.segments, running })
+        Ok(EndedReader { retained, gate, files, catalog, definitions })
     }
 }
 
 impl EndedReader {
     /// Makes the store verify its files if the error reports corruption.
     fn failed(&self, error: rusqlite::Error) -> Failure {
-        if database::is_corruption(&error) {
+        if database::is_corruption(&error) && !self.files.has_suspects() {
             self.gate.suspect();
         }
         failure(error)
+    }
+
+    /// The current `open.db`. A store that has failed goes back to its last checkpoint.
+    fn running(&self) -> Result<Connection, Failure> {
+        let Catalog { databases, marks, .. } = self.gate.read().clone();
+        let Databases { running, .. } = databases
+            .filter(|_| marks.place().next_position >= self.catalog.marks.place().next_position)
+            .ok_or_else(not_ready)?;
+        Mount::new(running).connect().and_then(|it| list_items::register(&it).map(|()| it)).map_err(failure)
     }
 
     /// Whether the history may have executed a deletion or a purge whose record follows this position.
@@ -109,19 +125,26 @@ impl EndedReader {
         positions: Range<i64>,
         take: &mut dyn FnMut(Vec<Chunk>) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
-        let failed = |error| self.failed(error);
-        for summary in &self.segments {
+        if self.catalog.marks.place().next_position < positions.end {
+            return Err(not_ready());
+        }
+        for summary in self.catalog.segments.iter() {
             let range = summary.first_position().zip(summary.last_position());
             if range.is_none_or(|(first, last)| last < positions.start || first >= positions.end) {
                 continue;
             }
-            let connection = database::open_existing(&self.files.segment(summary.number)).map_err(failed)?;
-            let segment = Segment(&connection);
-            for number in segment.blocks_from(positions.start).map_err(failed)? {
-                // The transaction ends before `take` runs, so a slow target does not delay an erasure.
-                let transaction = connection.unchecked_transaction().map_err(failed)?;
-                let chunks = segment.block(number).into_chunks().map_err(failed)?;
-                drop(transaction);
+            let (path, open) =
+                (summary.path(&self.files), || Segment::open(&self.files, summary, &self.catalog.erasures));
+            for number in self
+                .files
+                .watch(&path, open().and_then(|it| it.blocks_from(positions.start)))
+                .map_err(failure)?
+            {
+                // The file is closed before `take` runs, so a slow target does not delay an erasure.
+                let chunks = self
+                    .files
+                    .watch(&path, open().and_then(|it| it.block(number)?.into_chunks()))
+                    .map_err(failure)?;
                 let first = chunks.iter().filter_map(|chunk| chunk.integers(POSITION).first()).min();
                 if first.is_some_and(|first| *first >= positions.end) {
                     break;
@@ -133,6 +156,14 @@ impl EndedReader {
                 take(chunks.into_iter().map(selected).collect())?;
             }
         }
+        for page in &self.catalog.tail {
+            let (mut chunks, selected) = (
+                Chunk::of_all_tables(),
+                page.documents().filter(|(position, _)| positions.contains(position)),
+            );
+            selected.for_each(|(position, document)| document.append_to(position, &mut chunks));
+            take(chunks)?;
+        }
         Ok(())
     }
 
@@ -143,11 +174,9 @@ impl EndedReader {
     pub fn large_instances(&self) -> Result<Vec<[i64; 3]>, Failure> {
         let sql = "SELECT key, definition, ended FROM main.instance
                    WHERE ended > 0 AND definition NOT IN (SELECT key FROM main.erased_resource)";
+        let running = self.running()?;
         let read = || -> rusqlite::Result<Vec<[i64; 3]>> {
-            self.running
-                .prepare(sql)?
-                .query_map([], |row| Ok([row.get(0)?, row.get(1)?, row.get(2)?]))?
-                .collect()
+            running.prepare(sql)?.query_map([], |row| Ok([row.get(0)?, row.get(1)?, row.get(2)?]))?.collect()
         };
         read().map_err(|error| self.failed(error))
     }
@@ -162,14 +191,14 @@ impl EndedReader {
         take: &mut dyn FnMut(Chunk) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let failed = |error| self.failed(error);
-        let _snapshot = self.running.unchecked_transaction().map_err(failed)?;
+        let running = self.running()?;
         for (table, schema @ Table { owner, columns, .. }) in TABLES.iter().enumerate() {
             let sql = format!("{} WHERE t.{owner} = ?", list_items::selection(schema));
-            let mut statement = self.running.prepare(&sql).map_err(failed)?;
+            let mut statement = running.prepare(&sql).map_err(failed)?;
             let (mut rows, mut chunk) = (statement.query([key]).map_err(failed)?, Chunk::new(table));
             while let Some(row) = rows.next().map_err(failed)? {
                 chunk.push(0, (0..columns.len()).map(|column| row.get_ref_unwrap(column)));
-                if chunk.row_count() >= BLOCK_ROWS || chunk.text_bytes() >= BLOCK_TEXT_BYTES {
+                if chunk.row_count() >= CHUNK_ROWS || chunk.text_bytes() >= CHUNK_TEXT_BYTES {
                     take(std::mem::replace(&mut chunk, Chunk::new(table)))?;
                 }
             }
@@ -183,11 +212,11 @@ impl EndedReader {
     /// # Errors
     /// The disk failed.
     pub fn process(&self, key: i64) -> Result<ProcessInfo, Failure> {
-        let sql = "SELECT process_id, version, name FROM d.process WHERE key = ?";
+        let sql = "SELECT process_id, version, name FROM process WHERE key = ?";
         let read = |row: &rusqlite::Row<'_>| {
             Ok(ProcessInfo { id: row.get(0)?, version: row.get(1)?, name: row.get(2)? })
         };
-        let found = self.running.query_row(sql, [key], read).optional();
+        let found = self.definitions.query_row(sql, [key], read).optional();
         found.map(Option::unwrap_or_default).map_err(|error| self.failed(error))
     }
 
@@ -196,8 +225,8 @@ impl EndedReader {
     /// # Errors
     /// The disk failed.
     pub fn requirements_of(&self, decision: i64) -> Result<i64, Failure> {
-        let sql = "SELECT requirements FROM d.decision WHERE key = ?";
-        let found = self.running.query_row(sql, [decision], |row| row.get(0)).optional();
+        let sql = "SELECT requirements FROM decision WHERE key = ?";
+        let found = self.definitions.query_row(sql, [decision], |row| row.get(0)).optional();
         found.map(Option::unwrap_or_default).map_err(|error| self.failed(error))
     }
 }

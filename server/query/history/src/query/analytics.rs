@@ -8,12 +8,13 @@ use rusqlite::{Connection, OptionalExtension, Params, params};
 use tidemill_search::SearchError;
 use tidemill_search::analytics::{Analytics, Figures, Label, Tally};
 
+use super::archived::{Node, Walk};
 use super::reader::search_error;
-use super::sources::{STEPS_PER_BLOCK, Sources, View};
+use super::sources::{Sources, View};
 use super::sql::Sql;
-use crate::analytics::rollup::{Rollups, WHOLE, blocks_of};
+use crate::analytics::rollup::Rollups;
 use crate::analytics::{Collector, Grouping, Models, elapsed_ms, group_name};
-use crate::archive::{RUN_BITS, Segment, Selection, Values};
+use crate::archive::{Selection, Values};
 use crate::document::Document;
 use crate::limits::{GROUP_VALUE_BYTES_MAX, GROUPED_RUNNING_MAX};
 use crate::row::Row;
@@ -86,10 +87,20 @@ impl Scan<'_> {
             ["started", "ended"].map(|name| column(name, Values::Range(period.start, period.end - 1)));
         let own = column("definition", Values::of(self.versions.keys().copied()));
         let selection = Selection::All(vec![own, Selection::Any(in_period.into())]);
-        for summary in view.segments.iter().filter(|summary| selection.overlaps(&summary.bounds)) {
-            if let Some(segment) = view.segment(summary)? {
-                self.add_segment(segment.connection(), &selection)?;
+        let definitions = self.versions.keys().copied().collect();
+        let visit = &mut |node: Node<'_>, definitions: &BTreeSet<i64>| match node {
+            Node::Rollups(rollups) => self.add_rollups(&rollups, definitions),
+            Node::Block(segment, number) => {
+                let added = segment
+                    .block(number)
+                    .and_then(|block| self.collector.add_block(block, |it| definitions.contains(&it)));
+                added.map(|()| BTreeSet::new()).map_err(search_error)
             }
+        };
+        Walk { view, selection: &selection, reads_figures: true, visit }.run(&definitions)?;
+        for (_, document) in view.catalog.finished().filter(|(_, document)| selection.has_document(document))
+        {
+            self.collector.add_document(document).map_err(search_error)?;
         }
         self.add_unarchived().map_err(search_error)?;
         for collected in self.collector.collected.values() {
@@ -107,42 +118,16 @@ impl Scan<'_> {
         Ok(())
     }
 
-    fn add_segment(&mut self, connection: &Connection, selection: &Selection) -> Result<(), SearchError> {
-        let (segment, rollups) = (Segment(connection), Rollups(connection));
-        let definitions = self.add_rollup(rollups, WHOLE, &self.versions.keys().copied().collect())?;
-        if definitions.is_empty() {
-            return Ok(());
-        }
-        for run in 0..=segment.last_block().map_err(search_error)? >> RUN_BITS {
-            let unread = self.add_rollup(rollups, run, &definitions)?;
-            for number in blocks_of(run).filter(|_| !unread.is_empty()) {
-                let bounds =
-                    segment.bounds_of(number, selection.tables().into_iter()).map_err(search_error)?;
-                if selection.overlaps(&bounds) {
-                    self.view.limits.charge(STEPS_PER_BLOCK)?;
-                    self.collector
-                        .add_block(segment.block(number), |it| unread.contains(&it))
-                        .map_err(search_error)?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns the definitions for which the rollup is missing, or cannot be used because the period starts or ends in it.
-    fn add_rollup(
+    /// Returns the definitions whose rollup cannot be used, because the period starts or ends in it.
+    fn add_rollups(
         &mut self,
-        rollups: Rollups<'_>,
-        run: i64,
+        rollups: &Rollups<'_>,
         definitions: &BTreeSet<i64>,
     ) -> Result<BTreeSet<i64>, SearchError> {
-        let Some(present) = rollups.definitions(run).map_err(search_error)? else {
-            return Ok(definitions.clone());
-        };
         let (mut unread, Analytics { period, group_by, .. }) = (BTreeSet::new(), self.request);
-        for definition in present.into_iter().filter(|it| definitions.contains(it)) {
+        for definition in rollups.definitions.iter().copied().filter(|it| definitions.contains(it)) {
             self.view.limits.charge(STEPS_PER_ROLLUP)?;
-            let rollup = rollups.figures(run, definition).map_err(search_error)?;
+            let rollup = rollups.figures(definition).map_err(search_error)?;
             let Figures { instances, volume, .. } = &rollup.figures;
             let finished: i64 = volume.range(period.clone()).map(|(_, it)| it.completed + it.canceled).sum();
             if finished == 0 {
@@ -154,7 +139,7 @@ impl Scan<'_> {
             {
                 self.figures.add(&rollup.figures);
                 if let Some(name) = group_by {
-                    self.figures.groups.add(&rollups.groups(run, definition, name).map_err(search_error)?);
+                    self.figures.groups.add(&rollups.groups(definition, name).map_err(search_error)?);
                 }
             } else {
                 unread.insert(definition);

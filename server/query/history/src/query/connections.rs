@@ -1,17 +1,18 @@
 //! A pool of connections for searches. Opening a file and reading its schema costs more than most queries.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{LazyLock, Mutex, MutexGuard};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard};
 
 use rusqlite::Connection;
 use tidemill_core::background::locked;
-use tidemill_core::descriptors;
+use tidemill_pages::Mount;
 use tidemill_search::Visibility;
 
 use super::functions::Session;
 use super::visibility;
 use crate::database;
+use crate::gate::Databases;
 use crate::limits::SEARCH_CONNECTIONS_KEPT_MAX;
 use crate::row::{Row, default_of, existing_columns};
 use crate::tables::{Stuck, TABLES, Table};
@@ -19,18 +20,23 @@ use crate::tables::{Stuck, TABLES, Table};
 /// Prepared statements that a connection keeps.
 const STATEMENTS_KEPT: usize = 32;
 
-/// The connections of all partitions, idle or in use.
-static OPEN_COUNT: AtomicUsize = AtomicUsize::new(0);
-/// Beyond this number, no pool grows. With four file descriptors each, they take a sixteenth of the limit of the process.
-static OPEN_COUNT_MAX: LazyLock<u64> = LazyLock::new(|| descriptors::raise_limit() / 64);
+/// The main database of a connection.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Main {
+    /// An ordinary file, without definitions.
+    File(PathBuf),
+    Running,
+    /// Empty tables of instances in memory.
+    #[default]
+    Scratch,
+}
 
 /// The databases that a connection opens.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Target {
-    /// The file; `None` for empty tables of instances in memory.
-    pub path: Option<PathBuf>,
-    /// The file that is attached as `d`.
-    pub definitions: Option<PathBuf>,
+    pub main: Main,
+    /// The lineage of the snapshots that it reads.
+    pub lineage: u64,
     /// The result of the SQL function `tenant()`.
     pub tenant: String,
     /// The caller's limits.
@@ -42,14 +48,10 @@ pub struct Target {
 pub struct Lent {
     pub connection: Connection,
     pub session: Session,
+    /// `open.db`, and the definitions, which are attached as `d`.
+    mounts: Option<[Mount; 2]>,
     target: Target,
     generation: u64,
-}
-
-impl Drop for Lent {
-    fn drop(&mut self) {
-        OPEN_COUNT.fetch_sub(1, Ordering::Relaxed);
-    }
 }
 
 /// The idle connections of a partition.
@@ -60,11 +62,15 @@ pub struct Connections {
     generation: AtomicU64,
 }
 
-fn connect(target: &Target, session: &Session) -> rusqlite::Result<Connection> {
-    let connection = target.path.as_deref().map_or_else(in_memory, database::open_existing)?;
+fn connect(target: &Target, mounts: Option<&[Mount; 2]>, session: &Session) -> rusqlite::Result<Connection> {
+    let connection = match (&target.main, mounts) {
+        (Main::File(path), _) => database::open_existing(path),
+        (Main::Running, Some([running, _])) => running.connect(),
+        _ => in_memory(),
+    }?;
     connection.set_prepared_statement_cache_capacity(STATEMENTS_KEPT);
-    if let Some(definitions) = &target.definitions {
-        connection.execute("ATTACH ? AS d", [definitions.to_string_lossy()])?;
+    if let Some([_, definitions]) = mounts {
+        definitions.attach(&connection, "d")?;
     }
     // Only the file of running instances has this table, but the same statements run on ended ones.
     if existing_columns(&connection, Stuck::TABLE)?.is_empty() {
@@ -77,13 +83,13 @@ fn connect(target: &Target, session: &Session) -> rusqlite::Result<Connection> {
         connection.execute_batch(&visibility::views(visibility))?;
     }
     session.register(&connection, target.tenant.clone())?;
-    connection.pragma_update(None, "query_only", target.path.is_some())?;
+    connection.pragma_update(None, "query_only", target.main != Main::Scratch)?;
     Ok(connection)
 }
 
 /// Rows are inserted for a single query, so only the index of their instances pays off.
 fn in_memory() -> rusqlite::Result<Connection> {
-    let connection = database::connect(":memory:")?;
+    let connection = tidemill_pages::in_memory()?;
     for Table { name, columns, owner } in TABLES {
         let others: String = columns[1..].iter().map(|(column, kind)| format!(", {column} {kind}")).collect();
         connection.execute_batch(&format!("CREATE TABLE {name} (key INTEGER PRIMARY KEY{others})"))?;
@@ -100,30 +106,41 @@ impl Connections {
     }
 
     /// An idle or a new connection.
-    pub fn take(&self, target: Target) -> rusqlite::Result<Lent> {
+    pub fn take(&self, target: Target, databases: Option<&Databases>) -> rusqlite::Result<Lent> {
+        let snapshots = databases.map(|it| [it.running.clone(), it.definitions.clone()]);
         let mut kept = self.lock();
         if let Some(at) = kept.iter().rposition(|it| it.target == target) {
+            kept[at]
+                .mounts
+                .iter()
+                .flatten()
+                .zip(snapshots.into_iter().flatten())
+                .for_each(|(mount, it)| mount.set(Some(it)));
             return Ok(kept.remove(at));
         }
         let generation = self.generation.load(Ordering::Acquire);
         drop(kept);
         let session = Session::default();
-        let connection = connect(&target, &session)?;
-        OPEN_COUNT.fetch_add(1, Ordering::Relaxed);
-        Ok(Lent { connection, session, target, generation })
+        let mounts = snapshots.map(|snapshots| snapshots.map(Mount::new));
+        Ok(Lent {
+            connection: connect(&target, mounts.as_ref(), &session)?,
+            session,
+            mounts,
+            target,
+            generation,
+        })
     }
 
     /// Keeps a connection for the next search, without its cached pages.
     pub fn give_back(&self, lent: Lent) {
         lent.session.reset(None, 0);
         let is_ready = lent.connection.execute_batch("ROLLBACK; PRAGMA shrink_memory").is_ok();
+        lent.mounts.iter().flatten().for_each(|mount| mount.set(None));
         let mut kept = self.lock();
         let is_current = lent.generation == self.generation.load(Ordering::Acquire);
         if is_ready && is_current {
             kept.push(lent);
-            if kept.len() > SEARCH_CONNECTIONS_KEPT_MAX
-                || OPEN_COUNT.load(Ordering::Relaxed) as u64 > *OPEN_COUNT_MAX
-            {
+            if kept.len() > SEARCH_CONNECTIONS_KEPT_MAX {
                 kept.remove(0);
             }
         }

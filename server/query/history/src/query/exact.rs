@@ -9,7 +9,7 @@ use super::parts::Part;
 use super::pruning::{definition_keys, table_of};
 use super::sources::View;
 use super::sql::{self, Link, Sql};
-use crate::archive::{Bounds, Segment, Selection, Values, column_number};
+use crate::archive::{Bounds, Columns, Selection, Values, column_number};
 use crate::row::Row;
 use crate::tables::{Element, Instance, TABLES};
 
@@ -75,8 +75,12 @@ impl ExactFilter {
         let instances = self.instances.as_ref().unwrap_or(const { &Selection::EVERYTHING });
         let count = match part {
             Part::Block(segment, number) => {
-                let mut block = Segment(segment.connection()).block(number);
-                let (instances, chunk) = (instances.instances(&mut block)?, block.chunk(self.table)?);
+                let (mut block, tested) =
+                    (segment.block(number)?, self.tests.iter().map(|(column, ..)| *column).collect());
+                let (instances, chunk) = (
+                    instances.instances(&mut block)?,
+                    block.chunk(self.table, Columns::owner(self.table) | tested)?,
+                );
                 let rows = chunk
                     .owners()
                     .iter()

@@ -48,7 +48,7 @@ pub type External = (String, Arc<dyn ExternalStore>, PartitionId);
 
 /// Retention moves its mark before it removes the segments, so both must be considered.
 fn boundary(catalog: &Catalog) -> i64 {
-    catalog.expired_position.min(catalog.first_position().unwrap_or(i64::MAX))
+    catalog.marks.expired_position.min(catalog.first_position().unwrap_or(i64::MAX))
 }
 
 impl Expired {
@@ -329,6 +329,6 @@ impl Sources {
         let view =
             self.0.iter().find(|view| view.expired.as_ref().is_some_and(|it| it.partition == partition))?;
         let since_ms = self.external_since_ms(view)?;
-        Some(since_ms.max(view.gate.read().recorded_since_ms))
+        Some(since_ms.max(view.gate.read().marks.recorded_since_ms()))
     }
 }

@@ -3,16 +3,18 @@
 //! Segments, blocks and pages are read in the order of the best item that their bounds allow. Once the page is full, those that
 //! cannot improve it are only counted, within a budget.
 
+use std::cell::LazyCell;
 use std::cmp::Ordering;
 use std::collections::HashSet;
 
 use rusqlite::types::ValueRef;
 use tidemill_search::entity::DRAINING;
 use tidemill_search::limits::{SEARCH_COUNT_MAX, SEARCH_PAGE_BYTES_MAX};
-use tidemill_search::{Found, Item, Kind, Page, Query, SearchError, Start, Value};
+use tidemill_search::{Found, Item, Page, Query, SearchError, Start, Value};
 
 use super::exact::ExactFilter;
 use super::expired::{DAYS_PER_QUERY, Remote, Request, groups, numbers};
+use super::order::Order;
 use super::parts::Part;
 use super::pruning::Tier;
 use super::reader::Reader;
@@ -81,7 +83,7 @@ impl Merged {
 impl Sources {
     /// The first matches of all partitions, from the start of the page on.
     pub fn find(&self, query: &Query) -> Result<Found, SearchError> {
-        let (mut finder, mut segments) = (Finder::new(query), Vec::new());
+        let (mut finder, mut segments) = (Finder::new(query, Order::new(query, &self.0)?), Vec::new());
         let scope = |view| Scope::new(query, view, Tier::Ended);
         let scopes = self.0.iter().map(scope).collect::<Result<Vec<_>, _>>()?;
         for scope @ Scope { view, selection, .. } in &scopes {
@@ -89,12 +91,16 @@ impl Sources {
             if let Some(slices) = tasks::slices(query, &view.running)? {
                 finder.read_slices(&view.running, &slices)?;
             } else if !is_for_ended_instances(query) || has_ended_instances(&view.running)? {
-                finder.read_file(&view.running, true)?;
+                finder.read_file(&view.running)?;
             }
             let recent = Scope::new(query, view, Tier::Recent)?;
-            finder.read_parts(&recent, view.pages(&recent.selection))?;
-            let selected = view.segments.iter().filter(|summary| selection.overlaps(&summary.bounds));
-            segments.extend(selected.map(|summary| (finder.extremes(&summary.bounds, true), scope, summary)));
+            finder.read_parts(&recent, view.pages(Tier::Recent, &recent.selection), true)?;
+            finder.read_parts(scope, view.pages(Tier::Ended, selection), true)?;
+            segments.extend(
+                view.segments(selection)?
+                    .into_iter()
+                    .map(|summary| (finder.order.best(&summary.bounds), scope, summary)),
+            );
         }
         segments.sort_by(|one, other| query.compare(&one.0, &other.0));
         for (_, scope, summary) in segments {
@@ -117,9 +123,13 @@ impl Sources {
 
 /// The first matches in one file.
 pub fn find_in_file(query: &Query, reader: &Reader) -> Result<Found, SearchError> {
-    let mut finder = Finder::new(query);
-    finder.read_file(reader, true)?;
+    let mut finder = Finder::new(query, Order::default());
+    finder.read_file(reader)?;
     finder.finish()
+}
+
+fn cursor(query: &Query) -> Option<&[Value]> {
+    if let Start::After(cursor) | Start::Before(cursor) = &query.page.start { Some(cursor) } else { None }
 }
 
 fn is_for_ended_instances(query: &Query) -> bool {
@@ -160,8 +170,9 @@ struct Finder<'q> {
     of_block: [Sql; 2],
     /// The tables that they read.
     tables: Vec<usize>,
-    /// The columns of the first values of the sort key, each with whether it ascends.
-    columns: Vec<(usize, bool)>,
+    order: Order,
+    /// The rows that can still be on the page, and the last match when they were determined.
+    improving: (Selection, Option<Vec<Value>>),
     total: u64,
     /// The keys of deployed resources, which several partitions have.
     keys: HashSet<i64>,
@@ -171,46 +182,20 @@ struct Finder<'q> {
 }
 
 impl<'q> Finder<'q> {
-    fn new(query: &'q Query) -> Self {
+    fn new(query: &'q Query, order: Order) -> Self {
         let wanted = query.page.offset() + query.page.limit;
         let of_block = [sql::items(query, &Plan::ByFilter, &[], wanted), sql::matching(query, &[])];
-        let fields = query.sort.iter().map(|(field, _)| *field).chain([query.entity.key]);
-        let columns = fields.zip(query.scan_directions()).map_while(|(field, ascends)| {
-            let is_number = !matches!(field.kind, Kind::Text(_)) && field.kind.ranks().is_none();
-            Some((
-                pruning::column_of(pruning::table_of(query.entity)?, field.source).filter(|_| is_number)?,
-                ascends,
-            ))
-        });
         Self {
             query,
             merged: Merged { found: Vec::new(), wanted, bytes: 0, is_truncated: false },
             tables: of_block[0].tables(),
             of_block,
-            columns: columns.collect(),
+            improving: (order.beyond(cursor(query), true), None),
+            order,
             total: 0,
             keys: HashSet::new(),
             count_steps_left: COUNT_STEPS_MAX,
             has_more: false,
-        }
-    }
-
-    /// The start of the best or the worst sort key that bounds allow.
-    fn extremes(&self, bounds: &[Bounds], best: bool) -> Vec<Value> {
-        let Some(table) = pruning::table_of(self.query.entity) else { return Vec::new() };
-        let extreme = |(column, ascends): &(usize, bool)| {
-            bounds[table]
-                .range(*column)
-                .map(|(low, high)| Value::Integer(if *ascends == best { low } else { high }))
-        };
-        self.columns.iter().map_while(extreme).collect()
-    }
-
-    fn cursor(&self) -> Option<&'q [Value]> {
-        if let Start::After(cursor) | Start::Before(cursor) = &self.query.page.start {
-            Some(cursor)
-        } else {
-            None
         }
     }
 
@@ -220,22 +205,28 @@ impl<'q> Finder<'q> {
     }
 
     /// Whether rows within these bounds can be on the page.
-    fn may_improve(&self, bounds: &[Bounds]) -> bool {
-        let is_after =
-            self.last().is_some_and(|last| self.query.compare(&self.extremes(bounds, true), last).is_gt());
-        let is_before =
-            self.cursor().is_some_and(|it| self.query.compare(&self.extremes(bounds, false), it).is_lt());
-        !is_after && !is_before
+    fn may_improve(&mut self, bounds: &[Bounds]) -> bool {
+        if self.improving.1.as_deref() != self.last() {
+            let both =
+                vec![self.order.beyond(self.last(), false), self.order.beyond(cursor(self.query), true)];
+            self.improving = (Selection::All(both), self.last().map(<[Value]>::to_vec));
+        }
+        self.improving.0.overlaps(bounds)
     }
 
-    /// The rows whose first sort value is between the cursor and the last match.
-    fn improving(&self) -> Selection {
-        let (Some(table), Some((column, ascends))) =
-            (pruning::table_of(self.query.entity), self.columns.first())
+    /// The selected rows that could be on the page at the last call of [`Self::may_improve`].
+    fn narrowed(&self, scope: &Scope<'_>) -> Selection {
+        Selection::All(vec![self.improving.0.clone(), scope.selection.clone()])
+    }
+
+    /// The rows whose first sort value is between the cursor and the last match. An external store can use an index for this.
+    fn improving_range(&self) -> Selection {
+        let integers = self.order.integers();
+        let (Some(table), Some((column, ascends))) = (pruning::table_of(self.query.entity), integers.first())
         else {
             return Selection::EVERYTHING;
         };
-        let [from, to] = [self.cursor(), self.last()].map(|sort_key| sort_key?[0].as_integer());
+        let [from, to] = [cursor(self.query), self.last()].map(|sort_key| sort_key?[0].as_integer());
         let (low, high) = if *ascends { (from, to) } else { (to, from) };
         Selection::Row(
             table,
@@ -264,56 +255,71 @@ impl<'q> Finder<'q> {
 
     fn read_segment(&mut self, scope: &Scope<'_>, summary: &Summary) -> Result<(), SearchError> {
         let may_improve = self.may_improve(&summary.bounds);
-        if !may_improve {
-            if let Some(count) = scope.exact.as_ref().and_then(|exact| exact.count_of(&summary.bounds)) {
-                self.add_count(count);
-                return Ok(());
-            }
-            // Opening thousands of small segments takes few steps, but a long time.
-            self.has_more |= scope.view.limits.is_half_over();
-        }
-        let is_needed = self.counts() || may_improve;
-        let Some(segment) = is_needed.then(|| scope.view.segment(summary)).transpose()?.flatten() else {
+        let exact = scope.exact.as_ref().filter(|_| !scope.view.may_hide(&summary.bounds));
+        let count = exact.and_then(|exact| exact.count_of(&summary.bounds));
+        count.into_iter().for_each(|count| self.add_count(count));
+        // Opening thousands of small segments takes few steps, but a long time.
+        self.has_more |= count.is_none() && !may_improve && scope.view.limits.is_half_over();
+        let counts = count.is_none() && self.counts();
+        if !counts && !may_improve {
             return Ok(());
-        };
-        if self.tables.iter().all(|table| TABLES[*table].name == Instance::TABLE)
-            && !pruning::needs_terms(&self.query.filter)
-        {
-            return self.read_file(&segment, may_improve);
         }
-        self.read_parts(scope, blocks(&segment, &scope.selection)?.into_iter())
+        scope.view.with_segment(summary, |segment| {
+            let parts = if counts {
+                blocks(segment, &scope.selection)
+            } else {
+                blocks(segment, &self.narrowed(scope))
+            }?;
+            self.read_parts(scope, parts.into_iter(), counts)
+        })
     }
 
     fn read_parts<'p>(
         &mut self,
         scope: &Scope<'_>,
         parts: impl Iterator<Item = (Part<'p>, Vec<Bounds>)>,
+        may_count: bool,
     ) -> Result<(), SearchError> {
         let mut order: Vec<_> =
-            parts.map(|(part, bounds)| (self.extremes(&bounds, true), part, bounds)).collect();
+            parts.map(|(part, bounds)| (self.order.best(&bounds), part, bounds)).collect();
         order.sort_by(|one, other| self.query.compare(&one.0, &other.0));
-        let all_needed = pruning::needed_rows(self.query, &self.of_block[0], &scope.selection);
+        let needed = LazyCell::new({
+            let (query, statements) = (self.query, self.of_block.clone());
+            move || statements.map(|sql| pruning::needed_rows(query, &sql, &scope.selection))
+        });
         for (_, part, bounds) in order {
-            let (mut counts, may_improve) = (self.counts(), self.may_improve(&bounds));
+            let (mut counts, may_improve) = (may_count && self.counts(), self.may_improve(&bounds));
             if let Some(exact) = scope.exact.as_ref().filter(|_| counts) {
                 let count = || scope.view.count(part, exact, &mut self.count_steps_left);
-                let count = exact.count_of(&bounds).map_or_else(count, Ok)?;
+                let count = exact
+                    .count_of(&bounds)
+                    .filter(|_| scope.view.catalog.erasures.is_empty())
+                    .map_or_else(count, Ok)?;
                 self.add_count(count);
                 counts = false;
             }
-            let narrowed = match (counts, may_improve) {
-                (false, false) => continue,
-                (false, true) => Some(Selection::All(vec![self.improving(), scope.selection.clone()])),
-                (true, _) => None,
+            let reader = match (counts, may_improve) {
+                (false, false) => None,
+                (true, _) => scope.view.load(
+                    part,
+                    &scope.selection,
+                    &needed[usize::from(!may_improve)],
+                    &mut self.count_steps_left,
+                )?,
+                (false, true) => {
+                    let (selection, mut needed) = (self.narrowed(scope), needed[0].clone());
+                    let is_own = |table| {
+                        Some(table) == pruning::table_of(self.query.entity)
+                            && self.of_block[0].read_count(table) == 1
+                    };
+                    needed
+                        .iter_mut()
+                        .filter(|it| is_own(it.0))
+                        .for_each(|(table, _, tests)| *tests = selection.of_table(*table));
+                    scope.view.load(part, &selection, &needed, &mut self.count_steps_left)?
+                }
             };
-            let needed = narrowed
-                .as_ref()
-                .map(|selection| pruning::needed_rows(self.query, &self.of_block[0], selection));
-            let (selection, needed) =
-                (narrowed.as_ref().unwrap_or(&scope.selection), needed.as_ref().unwrap_or(&all_needed));
-            let Some(reader) = scope.view.load(part, selection, needed, &mut self.count_steps_left)? else {
-                continue;
-            };
+            let Some(reader) = reader else { continue };
             if may_improve {
                 merge(self.query, &self.of_block[0], reader, &mut self.merged)?;
             }
@@ -327,8 +333,8 @@ impl<'q> Finder<'q> {
     /// Searches an external store with few requests. A sample of all days counts the matches, and usually has all of them. If
     /// it does not, the store sorts the days that can still improve the page, in the order of their best item.
     fn read_expired(&mut self, remote: &Remote<'_>) -> Result<(), SearchError> {
-        let (tables, order) = (self.tables.clone(), self.columns.clone());
-        let mut days: Vec<_> = remote.days().map(|day| (self.extremes(&day.bounds, true), day)).collect();
+        let (tables, order) = (self.tables.clone(), self.order.integers());
+        let mut days: Vec<_> = remote.days().map(|day| (self.order.best(&day.bounds), day)).collect();
         days.sort_by(|one, other| self.query.compare(&one.0, &other.0));
         let days: Vec<&Day> = days.into_iter().map(|(_, day)| day).collect();
         let request = |selection, order, first_page_rows| Request {
@@ -356,10 +362,13 @@ impl<'q> Finder<'q> {
             };
             self.has_more |= !unread.is_empty();
             for group in groups(&unread) {
-                let is_needed = |day: &&Day| group.contains(&day.number) && self.may_improve(&day.bounds);
+                let is_needed = |day: &&Day| {
+                    group.contains(&day.number) && (order.is_empty() || self.may_improve(&day.bounds))
+                };
+                let needed = Vec::from_iter(days.iter().copied().filter(is_needed));
                 remote.scan(
-                    &request(self.improving(), &order, self.merged.wanted + 1),
-                    &Vec::from_iter(days.iter().copied().filter(is_needed)),
+                    &request(self.improving_range(), &order, self.merged.wanted + 1),
+                    &needed,
                     self,
                     |finder, reader| merge(finder.query, &finder.of_block[0], reader, &mut finder.merged),
                     |finder, sort_key| {
@@ -401,7 +410,7 @@ impl<'q> Finder<'q> {
     }
 
     /// Searches a database that may be large, by its indexes.
-    fn read_file(&mut self, reader: &Reader, may_improve: bool) -> Result<(), SearchError> {
+    fn read_file(&mut self, reader: &Reader) -> Result<(), SearchError> {
         let query = self.query;
         if query.entity.is_deployed {
             merge(query, &self.of_block[0], reader, &mut self.merged)?;
@@ -416,22 +425,19 @@ impl<'q> Finder<'q> {
         let are_many = probes.map(|probe| Ok(has_many(&probe.sql, probe.many)? == probe.many as u64));
         let are_many = are_many.collect::<Result<Vec<bool>, SearchError>>()?;
         let matching = sql::matching(query, &are_many);
-        if may_improve {
-            // A few matches are found by the filter and then sorted. Many are met soon in any order.
-            let index =
-                query.sort.first().map(|(field, _)| index_of(query.entity.from, &field.sort_source()));
-            let count = (index != Some(None)).then(|| has_many(&matching, MANY)).transpose()?;
-            let items = |plan| sql::items(query, &plan, &are_many, self.merged.wanted);
-            let (by_filter, in_order) = (items(Plan::ByFilter), items(Plan::InOrder(index.flatten())));
-            if count == Some(MANY as u64) {
-                self.merge_many(reader, &in_order, &by_filter, &matching)?;
-            } else {
-                merge(query, &by_filter, reader, &mut self.merged)?;
-            }
-            if let Some(count) = count.filter(|count| *count < MANY as u64) {
-                self.total += count;
-                return Ok(());
-            }
+        // A few matches are found by the filter and then sorted. Many are met soon in any order.
+        let index = query.sort.first().map(|(field, _)| index_of(query.entity.from, &field.sort_source()));
+        let count = (index != Some(None)).then(|| has_many(&matching, MANY)).transpose()?;
+        let items = |plan| sql::items(query, &plan, &are_many, self.merged.wanted);
+        let (by_filter, in_order) = (items(Plan::ByFilter), items(Plan::InOrder(index.flatten())));
+        if count == Some(MANY as u64) {
+            self.merge_many(reader, &in_order, &by_filter, &matching)?;
+        } else {
+            merge(query, &by_filter, reader, &mut self.merged)?;
+        }
+        if let Some(count) = count.filter(|count| *count < MANY as u64) {
+            self.total += count;
+            return Ok(());
         }
         if self.counts() { self.count(reader, Some(&matching)) } else { Ok(()) }
     }

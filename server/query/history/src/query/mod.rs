@@ -2,16 +2,16 @@
 //!
 //! ```text
 //! Query ─▶ SQL ───────▶ open.db
-//!       │           ├─▶ a segment's table of instances, if the query needs no other table
-//!       │           └─▶ an in-memory database with selected rows of a block, of a page of recent instances,
+//!       │           └─▶ an in-memory database with selected rows of a block, of a page of instances in memory,
 //!       │               or of an external store
 //!       └▶ Selection ─▶ which segments, blocks and instances are read
 //! ```
 //!
-//! All three run the same SQL, and their results are merged. A selection only saves work: it may select too much, but never
+//! Both run the same SQL, and their results are merged. A selection only saves work: it may select too much, but never
 //! too little.
 
 mod analytics;
+mod archived;
 mod backlog;
 mod connections;
 mod elements;
@@ -20,6 +20,7 @@ mod expired;
 mod find;
 mod functions;
 mod lookup;
+mod order;
 mod overdue;
 mod parts;
 mod pruning;

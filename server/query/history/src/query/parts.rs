@@ -1,12 +1,12 @@
 //! Copies rows that are not in SQL tables into an in-memory database, where a search can run its statements on them.
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, params_from_iter};
 
-use super::reader::Reader;
-use crate::archive::{Chunk, Segment, Selection};
+use super::sql::Sql;
+use crate::archive::{Chunk, Columns, Segment, Selection};
 use crate::recent::Page;
 use crate::tables::{TABLES, Table};
 
@@ -14,17 +14,37 @@ use crate::tables::{TABLES, Table};
 #[derive(Clone, Copy)]
 pub enum Part<'a> {
     /// A block of a segment.
-    Block(&'a Reader, i64),
-    /// A page of recent instances.
+    Block(&'a Segment, u32),
+    /// A page of recent instances, or of the archive's tail.
     Page(&'a Page),
 }
 
-/// The tables that a statement reads, each with the tests that its rows must pass to affect the result.
-pub type Needed = Vec<(usize, Selection)>;
+/// The columns that the views of a limited caller and the indexes of the scratch tables read.
+const IMPLIED_COLUMNS: [&str; 10] = [
+    "key",
+    "instance",
+    "definition",
+    "scope",
+    "element",
+    "ended",
+    "assignee",
+    "candidate_users",
+    "candidate_groups",
+    "decision_id",
+];
 
-/// All rows of these tables.
-pub fn all_rows(tables: Vec<usize>) -> Needed {
-    tables.into_iter().map(|table| (table, Selection::EVERYTHING)).collect()
+/// The tables that a statement reads, each with its columns and with the tests that its rows must pass to affect the result.
+pub type Needed = Vec<(usize, Columns, Selection)>;
+
+/// The rows that pass `tests`, with the columns that the statement names anywhere.
+pub fn needed_by(sql: &Sql, tests: impl Fn(usize) -> Selection) -> Needed {
+    let words = BTreeSet::from_iter(
+        sql.text.split(|it: char| !it.is_ascii_alphanumeric() && it != '_').chain(IMPLIED_COLUMNS),
+    );
+    sql.tables()
+        .into_iter()
+        .map(|table| (table, Columns::named(table, words.iter().copied()), tests(table)))
+        .collect()
 }
 
 impl Part<'_> {
@@ -39,19 +59,19 @@ impl Part<'_> {
         let mut count = 0;
         match self {
             Self::Block(segment, number) => {
-                let mut block = Segment(segment.connection()).block(number);
+                let mut block = segment.block(number)?;
                 let instances = selection.instances(&mut block)?;
-                if instances.as_ref().is_some_and(HashSet::is_empty) {
+                if instances.as_ref().is_some_and(BTreeSet::is_empty) {
                     return Ok(None);
                 }
-                for (table, tests) in needed {
-                    let chunk = block.chunk(*table)?;
+                for (table, columns, tests) in needed {
+                    let chunk = block.chunk(*table, *columns | tests.columns_of(*table))?;
                     let owners = chunk.owners();
                     let is_needed = |row: usize| {
                         instances.as_ref().is_none_or(|it| it.contains(&owners[row]))
                             && tests.has_row(chunk, row)
                     };
-                    count += copy_chunk(chunk, is_needed, scratch)?;
+                    count += copy_chunk(&segment.resolve(chunk.filtered(is_needed))?, scratch)?;
                 }
             }
             Self::Page(page) => {
@@ -60,11 +80,14 @@ impl Part<'_> {
                 if documents.is_empty() {
                     return Ok(None);
                 }
-                for (table, tests) in needed {
+                for (table, columns, tests) in needed {
                     let rows = documents.iter().flat_map(|(_, document)| document.rows(*table));
                     let rows = rows.filter(|row| tests.has_cells(*table, *row));
-                    let cells =
-                        rows.map(|row| (0..TABLES[*table].columns.len()).map(|column| row.cell(column)));
+                    let cells = rows.map(|row| {
+                        (0..TABLES[*table].columns.len()).map(|column| {
+                            if columns.has(column + 1) { row.cell(column) } else { ValueRef::Null }
+                        })
+                    });
                     count += replace_rows(*table, cells, scratch)?;
                 }
             }
@@ -73,17 +96,9 @@ impl Part<'_> {
     }
 }
 
-/// Replaces a table of `scratch` by some rows of a chunk. Returns their number.
-pub fn copy_chunk(
-    chunk: &Chunk,
-    is_needed: impl Fn(usize) -> bool,
-    scratch: &Connection,
-) -> rusqlite::Result<u64> {
-    replace_rows(
-        chunk.table,
-        (0..chunk.row_count()).filter(|row| is_needed(*row)).map(|row| chunk.cells(row)),
-        scratch,
-    )
+/// Replaces a table of `scratch` by the rows of a chunk. Returns their number.
+pub fn copy_chunk(chunk: &Chunk, scratch: &Connection) -> rusqlite::Result<u64> {
+    replace_rows(chunk.table, (0..chunk.row_count()).map(|row| chunk.cells(row)), scratch)
 }
 
 fn replace_rows<'a>(

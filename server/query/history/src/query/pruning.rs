@@ -6,17 +6,14 @@ use tidemill_search::Operator::{Eq, Ge, Gt, Le, Lt};
 use tidemill_search::schema::Comparison;
 use tidemill_search::{Condition, Entity, Field, Query, SearchError, Test, Value, Visibility};
 
-use super::parts::Needed;
+use super::parts::{Needed, needed_by};
 use super::sources::View;
 use super::sql::{self, Link, Sql};
 use super::tasks;
-use crate::archive::{Selection, Values, column_number};
+use crate::archive::{DURATION, Selection, Values, column_number};
 use crate::row::Row;
 use crate::tables::{DecisionInstance, TABLES, UserTask, Variable, state, table_number};
 use crate::values;
-
-/// Columns of instances that have terms, but no index in SQL.
-const ONLY_TERMS: [&str; 3] = ["t.business_id", "t.root", "t.parent_element"];
 
 /// The instances to which a selection is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,14 +32,6 @@ pub fn table_of(entity: &Entity) -> Option<usize> {
 /// The column that an expression such as `t.started` names.
 pub fn column_of(table: usize, source: &str) -> Option<usize> {
     column_number(table, source.split_once('.')?.1)
-}
-
-/// Whether a filter on instances needs the archive's terms to be fast.
-pub fn needs_terms(filter: &Condition) -> bool {
-    filter.conjuncts().iter().any(|condition| match condition {
-        Condition::Is(field, test) => operands(test).is_some() && ONLY_TERMS.contains(&field.filter_source),
-        _ => false,
-    })
 }
 
 /// The instances whose rows can match a query.
@@ -122,6 +111,9 @@ fn of_condition(
                 Selection::column(DecisionInstance::TABLE, "evaluation", keys)
             }));
         }
+        Comparison::Plain if ["duration", "elementDuration"].contains(&field.name) => {
+            values_of(field, test).filter(|_| tier == Tier::Ended).map(|values| (DURATION, values))
+        }
         Comparison::Plain => column_of(table, field.filter_source).zip(values_of(field, test)),
         Comparison::Json => column_number(table, "hash").zip(hashes(test)),
         Comparison::Phrase => None,
@@ -166,6 +158,7 @@ fn values_of(field: &Field, test: &Test) -> Option<Values> {
             Some(Values::Texts(values.iter().filter_map(Value::as_text).map(Into::into).collect()))
         }
         (_, Some(values)) => Some(Values::of(values.iter().filter_map(Value::as_integer))),
+        (Test::Like(pattern), _) if is_text => Some(Values::Pattern(pattern.clone())),
         (Test::Compare(Gt | Ge, Value::Integer(first)), _) => Some(Values::Range(*first, i64::MAX)),
         (Test::Compare(Lt | Le, Value::Integer(last)), _) => Some(Values::Range(i64::MIN, *last)),
         (Test::Exists(exists), _) if field.kind.null() == Some(Value::Integer(0)) => {
@@ -218,5 +211,5 @@ pub fn needed_rows(query: &Query, items: &Sql, selection: &Selection) -> Needed 
         variable_names(&query.filter, &mut names);
         Selection::column(Variable::TABLE, "name", Values::Texts(names))
     };
-    items.tables().into_iter().map(|table| (table, tests(table))).collect()
+    needed_by(items, tests)
 }

@@ -9,11 +9,11 @@ use tidemill_core::time::Clock;
 use tidemill_search::limits::SEARCH_TIME_MAX;
 use tidemill_search::{SearchError, Visibility};
 
-use super::connections::{Lent, Target};
+use super::connections::{Lent, Main, Target};
 use super::sql::Sql;
 use super::visibility;
 use crate::database::is_corruption;
-use crate::gate::Gate;
+use crate::gate::{Databases, Gate};
 use crate::list_items;
 
 /// Steps of SQLite between two checks of the limits.
@@ -76,12 +76,17 @@ impl Reader {
         limits: &Arc<Limits>,
     ) -> Result<Self, SearchError> {
         let _catalog = gate.read();
-        Self::open(Target { path: Some(path.to_owned()), ..Target::default() }, gate, limits)
+        Self::open(Target { main: Main::File(path.to_owned()), ..Target::default() }, None, gate, limits)
             .map_err(search_error)
     }
 
-    pub(super) fn open(target: Target, gate: &Arc<Gate>, limits: &Arc<Limits>) -> rusqlite::Result<Self> {
-        let (mut lent, own) = (gate.connections.take(target)?, Arc::clone(limits));
+    pub(super) fn open(
+        target: Target,
+        databases: Option<&Databases>,
+        gate: &Arc<Gate>,
+        limits: &Arc<Limits>,
+    ) -> rusqlite::Result<Self> {
+        let (mut lent, own) = (gate.connections.take(target, databases)?, Arc::clone(limits));
         let is_exceeded =
             move || own.steps_left.fetch_sub(STEPS_PER_CHECK, Relaxed) <= 0 || own.charge(0).is_err();
         lent.connection.progress_handler(STEPS_PER_CHECK as i32, Some(is_exceeded))?;

@@ -1,32 +1,31 @@
 //! The databases on which a search runs its SQL.
 
 use std::cell::OnceCell;
-use std::path::PathBuf;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use tidemill_search::{Aggregates, SearchError, Visibility, add_to};
 
-use super::connections::Target;
+use super::archived::Digested;
+use super::connections::{Main, Target};
 use super::exact::ExactFilter;
 use super::expired::{Expired, External, Request, groups, numbers};
-use super::parts::{Needed, Part, all_rows, copy_chunk};
+use super::parts::{Needed, Part, copy_chunk, needed_by};
 use super::pruning::Tier;
 use super::reader::{Limits, Reader, search_error};
 use super::sql::Sql;
-use crate::archive::{Bounds, Chunk, Segment, Selection, Summary};
+use crate::archive::{Bounds, Chunk, Segment, Selection};
 use crate::document::Document;
 use crate::files::Files;
-use crate::gate::Gate;
+use crate::gate::{Catalog, Gate};
 use crate::list_items;
 use crate::recent::Page;
 use crate::row::Row;
 use crate::tables::{Instance, table_number};
 
-/// The cost of reading a block or a page and of copying a row, in steps of SQLite that take the same time.
-pub(super) const STEPS_PER_BLOCK: u64 = 500;
-const STEPS_PER_PAGE: u64 = 50;
+/// The cost of a part, of copying a row and of decoding, in steps of SQLite that take the same time.
+const STEPS_PER_PART: u64 = 50;
 const STEPS_PER_ROW: u64 = 8;
+const BYTES_PER_STEP: usize = 64;
 /// The number of rows in the first page from an external store.
 const FIRST_PAGE_ROWS: usize = 64;
 
@@ -35,7 +34,7 @@ pub struct Sources(pub Vec<View>);
 
 /// A partition as of one write.
 pub struct View {
-    files: Files,
+    pub(super) files: Files,
     pub(super) gate: Arc<Gate>,
     pub(super) tenant: String,
     pub(super) limits: Arc<Limits>,
@@ -43,9 +42,7 @@ pub struct View {
     pub(super) expired: Option<Expired>,
     pub(super) running: Reader,
     pages: Vec<Arc<Page>>,
-    pub(super) segments: Vec<Arc<Summary>>,
-    /// The last segment grows, so its transaction starts together with that of `running`.
-    last: Option<Rc<Reader>>,
+    pub(super) catalog: Catalog,
     scratch: OnceCell<Reader>,
 }
 
@@ -58,37 +55,31 @@ impl View {
         limits: &Arc<Limits>,
         external: Option<External>,
     ) -> Result<Option<Self>, SearchError> {
-        let catalog = gate.read();
-        if !catalog.is_open {
+        let published = gate.read();
+        let (catalog, pages) = (published.clone(), gate.recent().pages().cloned().collect());
+        drop(published);
+        if catalog.databases.is_none() {
             return Ok(None);
         }
-        let mut running = Reader::open(target(&files, Some(files.running()), &tenant, limits), &gate, limits)
-            .map_err(search_error)?;
+        let mut running = open(Main::Running, &catalog, &tenant, &gate, limits)?;
         running.has_list_items = list_items::exist(running.connection()).map_err(search_error)?;
-        running.now_ms =
-            catalog.pinned_ms.unwrap_or(limits.clock.wall().ms().saturating_add(catalog.offset_ms));
-        let (segments, limits) = (catalog.segments.clone(), Arc::clone(limits));
-        let mut view = Self {
+        running.now_ms = catalog
+            .marks
+            .clock_pinned
+            .unwrap_or(limits.clock.wall().ms().saturating_add(catalog.marks.clock_offset.unwrap_or(0)));
+        let (expired, limits) =
+            (external.map(|external| Expired::new(external, &gate, &catalog)), Arc::clone(limits));
+        Ok(Some(Self {
             files,
-            gate: Arc::clone(&gate),
+            gate,
             tenant,
             limits,
-            expired: external.map(|external| Expired::new(external, &gate, &catalog)),
+            expired,
             running,
-            pages: gate.recent().pages().cloned().collect(),
-            segments,
-            last: None,
+            pages,
+            catalog,
             scratch: OnceCell::new(),
-        };
-        view.last = catalog.segments.last().map(|last| view.segment(last)).transpose()?.flatten();
-        Ok(Some(view))
-    }
-
-    fn reader(&self, path: Option<PathBuf>) -> rusqlite::Result<Reader> {
-        let mut reader =
-            Reader::open(target(&self.files, path, &self.tenant, &self.limits), &self.gate, &self.limits)?;
-        reader.now_ms = self.running.now_ms;
-        Ok(reader)
+        }))
     }
 
     /// The running instances that are in memory.
@@ -100,30 +91,28 @@ impl View {
         self.limits.visibility.as_ref()
     }
 
-    /// Opens a segment; `None` if retention has just removed it.
-    pub(super) fn segment(&self, summary: &Summary) -> Result<Option<Rc<Reader>>, SearchError> {
-        self.limits.charge(0)?;
-        if self.last.is_some() && self.segments.last().is_some_and(|last| last.number == summary.number) {
-            return Ok(self.last.clone());
-        }
-        let path = self.files.segment(summary.number);
-        match self.reader(Some(path.clone())) {
-            Err(_) if !path.exists() => Ok(None),
-            reader => reader.map(|reader| Some(Rc::new(reader))).map_err(search_error),
-        }
-    }
-
     /// The pages that may have selected instances, with the bounds of the tables that the selection tests.
-    pub(super) fn pages(&self, selection: &Selection) -> impl Iterator<Item = (Part<'_>, Vec<Bounds>)> {
+    pub(super) fn pages(
+        &self,
+        tier: Tier,
+        selection: &Selection,
+    ) -> impl Iterator<Item = (Part<'_>, Vec<Bounds>)> {
         let tables = selection.tables();
-        let pages =
-            self.pages.iter().map(move |page| (Part::Page(page), page.bounds(tables.iter().copied())));
+        let pages = if tier == Tier::Recent { &self.pages } else { &self.catalog.tail }
+            .iter()
+            .map(move |page| (Part::Page(page), page.bounds(tables.iter().copied())));
         pages.filter(|(_, bounds)| selection.overlaps(bounds))
     }
 
     /// Accounts for reading a part, and subtracts the cost from `budget`.
-    fn charge(&self, part: Part<'_>, steps: u64, budget: &mut i64) -> Result<(), SearchError> {
-        let steps = steps + if matches!(part, Part::Block(..)) { STEPS_PER_BLOCK } else { STEPS_PER_PAGE };
+    pub(super) fn charge(&self, part: Part<'_>, steps: u64, budget: &mut i64) -> Result<(), SearchError> {
+        let steps = steps
+            + STEPS_PER_PART
+            + if let Part::Block(segment, _) = part {
+                (segment.take_cost() / BYTES_PER_STEP) as u64
+            } else {
+                0
+            };
         *budget -= steps as i64;
         self.limits.charge(steps)
     }
@@ -157,34 +146,44 @@ impl View {
     pub(super) fn load_chunks(&self, chunks: &[Chunk]) -> Result<&Reader, SearchError> {
         let scratch = self.scratch()?;
         for chunk in chunks {
-            copy_chunk(chunk, |_| true, scratch.connection()).map_err(search_error)?;
+            copy_chunk(chunk, scratch.connection()).map_err(search_error)?;
         }
         Ok(scratch)
     }
 
     fn scratch(&self) -> Result<&Reader, SearchError> {
         if self.scratch.get().is_none() {
-            drop(self.scratch.set(self.reader(None).map_err(search_error)?));
+            let mut reader = open(Main::Scratch, &self.catalog, &self.tenant, &self.gate, &self.limits)?;
+            reader.now_ms = self.running.now_ms;
+            drop(self.scratch.set(reader));
         }
         Ok(self.scratch.get().expect("it was just set"))
     }
 }
 
-fn target(files: &Files, path: Option<PathBuf>, tenant: &str, limits: &Limits) -> Target {
-    Target {
-        path,
-        definitions: Some(files.definitions()),
+fn open(
+    main: Main,
+    catalog: &Catalog,
+    tenant: &str,
+    gate: &Arc<Gate>,
+    limits: &Arc<Limits>,
+) -> Result<Reader, SearchError> {
+    let (databases, visibility) = (catalog.databases.as_ref(), limits.visibility.clone());
+    let target = Target {
+        main,
+        lineage: databases.map_or(0, |it| it.running.lineage()),
         tenant: tenant.to_owned(),
-        visibility: limits.visibility.clone(),
-    }
+        visibility,
+    };
+    Reader::open(target, databases, gate, limits).map_err(search_error)
 }
 
 /// The blocks of a segment that may have selected instances, with the bounds of the tables that the selection tests.
 pub(super) fn blocks<'a>(
-    segment: &'a Reader,
+    segment: &'a Segment,
     selection: &Selection,
 ) -> Result<Vec<(Part<'a>, Vec<Bounds>)>, SearchError> {
-    let blocks = Segment(segment.connection()).candidates(selection).map_err(search_error)?;
+    let blocks = segment.candidates(selection).map_err(search_error)?;
     Ok(blocks.into_iter().map(|(number, bounds)| (Part::Block(segment, number), bounds)).collect())
 }
 
@@ -194,36 +193,56 @@ impl Sources {
         &self,
         select: impl Fn(&View, Tier) -> Result<Selection, SearchError>,
         sql: &Sql,
+        take: impl FnMut(&rusqlite::Row<'_>) -> rusqlite::Result<bool>,
+    ) -> Result<(), SearchError> {
+        self.rows_with(select, (sql, None), take)
+    }
+
+    fn rows_with(
+        &self,
+        select: impl Fn(&View, Tier) -> Result<Selection, SearchError>,
+        (sql, digested): (&Sql, Option<&Digested<'_>>),
         mut take: impl FnMut(&rusqlite::Row<'_>) -> rusqlite::Result<bool>,
     ) -> Result<(), SearchError> {
-        let (tables, needed) = (sql.tables(), all_rows(sql.tables()));
-        let mut run = |reader: &Reader| {
+        let (tables, needed) = (sql.tables(), needed_by(sql, |_| Selection::EVERYTHING));
+        let mut run = |reader: &Reader, sql: &Sql| {
             let mut goes_on = true;
             reader.rows(sql, |row| take(row).inspect(|more| goes_on = *more)).map(|_| goes_on)
         };
         let mut ended = Vec::new();
         for view in &self.0 {
-            if !run(&view.running)? {
-                return Ok(());
-            }
-            let selection = select(view, Tier::Recent)?;
-            for (page, _) in view.pages(&selection) {
-                if let Some(reader) = view.load(page, &selection, &needed, &mut 0)?
-                    && !run(reader)?
-                {
-                    return Ok(());
-                }
-            }
-            let selection = select(view, Tier::Ended)?;
-            for summary in view.segments.iter().rev().filter(|summary| selection.overlaps(&summary.bounds)) {
-                let Some(segment) = view.segment(summary)? else { continue };
-                for (block, _) in blocks(&segment, &selection)? {
-                    if let Some(reader) = view.load(block, &selection, &needed, &mut 0)?
-                        && !run(reader)?
-                    {
-                        return Ok(());
+            let (recent, selection) = (select(view, Tier::Recent)?, select(view, Tier::Ended)?);
+            let mut continues = run(&view.running, sql)?;
+            for (tier, selection) in [(Tier::Recent, &recent), (Tier::Ended, &selection)] {
+                for (page, _) in view.pages(tier, selection) {
+                    if continues && let Some(reader) = view.load(page, selection, &needed, &mut 0)? {
+                        continues = run(reader, sql)?;
                     }
                 }
+            }
+            if let Some(digested) = digested {
+                view.read_digests(&selection, digested, &needed, &mut |reader, is_digest| {
+                    run(reader, if is_digest { &digested.sql } else { sql }).map(drop)
+                })?;
+            } else if continues {
+                for summary in view.segments(&selection)?.into_iter().rev() {
+                    if !continues {
+                        break;
+                    }
+                    view.with_segment(summary, |segment| {
+                        for (block, _) in blocks(segment, &selection)? {
+                            if continues
+                                && let Some(reader) = view.load(block, &selection, &needed, &mut 0)?
+                            {
+                                continues = run(reader, sql)?;
+                            }
+                        }
+                        Ok(())
+                    })?;
+                }
+            }
+            if !continues {
+                return Ok(());
             }
             // A selection of one table tests the rows that the statement reads. Otherwise, whole instances are selected.
             let table = match Vec::from_iter(selection.tables())[..] {
@@ -245,7 +264,7 @@ impl Sources {
                 let days: Vec<_> = remote.days().filter(|day| group.contains(&day.number)).collect();
                 let mut continues = true;
                 let take = |continues: &mut bool, reader: &Reader| {
-                    *continues = *continues && run(reader)?;
+                    *continues = *continues && run(reader, sql)?;
                     Ok(())
                 };
                 remote.scan(&request, &days, &mut continues, take, |continues, _| *continues)?;
@@ -280,9 +299,19 @@ impl Sources {
         name_count: usize,
         statements: &[Sql],
     ) -> Result<Aggregates, SearchError> {
+        self.sum_with(select, name_count, statements.iter().map(|sql| (sql, None)))
+    }
+
+    /// Like [`Self::sum`], for statements that may have a variant for digests.
+    pub(super) fn sum_with<'s>(
+        &self,
+        select: impl Fn(&View, Tier) -> Result<Selection, SearchError>,
+        name_count: usize,
+        statements: impl IntoIterator<Item = (&'s Sql, Option<&'s Digested<'s>>)>,
+    ) -> Result<Aggregates, SearchError> {
         let mut sums = Aggregates::new();
-        for sql in statements {
-            self.rows(&select, sql, |row| {
+        for statement in statements {
+            self.rows_with(&select, statement, |row| {
                 let names =
                     (0..name_count).map(|at| row.get(at)).collect::<rusqlite::Result<Vec<String>>>()?;
                 // A sum over no rows is NULL.

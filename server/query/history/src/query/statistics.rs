@@ -6,12 +6,14 @@ use tidemill_search::analytics::Figures;
 use tidemill_search::entity::{JOBS, MESSAGE_SUBSCRIPTIONS, PROCESS_INSTANCES, VARIABLES};
 use tidemill_search::{
     Aggregates, Condition, Coverage, HOUR_MS, JobStatistic, Query, Response, SearchError, Statistic,
-    TimeSpan, Usage, add_to, rows_of,
+    TimeSpan, Usage, Visibility, add_to, rows_of,
 };
 
+use super::archived::Digested;
 use super::pruning::{Tier, of_filter, of_query};
 use super::sources::{Sources, View};
 use super::sql::{Sql, condition};
+use crate::analytics::digest::{self, Shape};
 use crate::archive::{Selection, Values};
 use crate::tables::BODY;
 use crate::tables::subscription_kind::REPEATING;
@@ -26,10 +28,12 @@ const DURATIONS: &str =
     "sum(c.activated), sum(c.completed), sum(c.terminated), sum(c.incidents), sum(c.total_ms)
                          FROM count c WHERE c.definition = ?1 AND c.hour >= ?2";
 
+/// In the statement for [`Sources::sum_digested`]: the number of rows that a row stands for.
+const COUNT: &str = "@count";
 /// Created, completed and failed jobs in a time span, which is bound three times.
-const JOB_COUNTS: &str = "sum(t.created >= ? AND t.created < ?),
-                          sum(t.state = 2 AND t.ended >= ? AND t.ended < ?),
-                          sum(t.state IN (4, 6, 12) AND t.updated >= ? AND t.updated < ?)";
+const JOB_COUNTS: &str = "sum(@count * (t.created >= ? AND t.created < ?)),
+    sum(@count * (t.state = 2 AND t.ended >= ? AND t.ended < ?)),
+    sum(@count * (t.state IN (4, 6, 12) AND t.updated >= ? AND t.updated < ?))";
 
 /// `start`, then a filter, then `end`.
 fn filtered(mut start: Sql, filter: &Condition, end: &str) -> Sql {
@@ -103,14 +107,13 @@ impl Sources {
                 )
             }
             Statistic::VariableNames(key) => {
-                let sql =
-                    format!("SELECT t.name, count(*) FROM {} WHERE t.definition = ? AND ", VARIABLES.from);
+                let sql = format!(
+                    "SELECT t.name, sum({COUNT}) FROM {} WHERE t.definition = ? AND ",
+                    VARIABLES.from
+                );
                 let own = Selection::column("variable", "definition", Values::of([key]));
-                self.sum(
-                    |_, _| Ok(own.clone()),
-                    1,
-                    &[filtered(Sql::new(sql, [key.into()]), &query.filter, " GROUP BY t.name")],
-                )
+                let sql = filtered(Sql::new(sql, [key.into()]), &query.filter, " GROUP BY t.name");
+                self.sum_digested(|_, _| Ok(own.clone()), 1, &sql, &digest::VARIABLES, &|_| true)
             }
             Statistic::Subscriptions => {
                 let sql = format!(
@@ -131,26 +134,49 @@ impl Sources {
         }
     }
 
+    /// Like [`Self::sum`], for a statement that reads only the columns of a digest. See [`Digested`].
+    fn sum_digested(
+        &self,
+        select: impl Fn(&View, Tier) -> Result<Selection, SearchError>,
+        name_count: usize,
+        sql: &Sql,
+        shape: &Shape,
+        is_uniform: &dyn Fn((i64, i64)) -> bool,
+    ) -> Result<Aggregates, SearchError> {
+        let [plain, sql] =
+            ["1", shape.count].map(|count| Sql::new(sql.text.replace(COUNT, count), sql.parameters.clone()));
+        // The view of a caller's tasks needs further columns.
+        let is_possible = self.0.iter().all(|view| !matches!(view.visibility(), Some(Visibility::Tasks(_))));
+        self.sum_with(
+            select,
+            name_count,
+            [(&plain, is_possible.then_some(&Digested { shape, sql, is_uniform }))],
+        )
+    }
+
     /// An assignee counts if the task was open at some time in the period.
     fn usage(&self, &Usage { start_ms, end_ms, .. }: &Usage) -> Result<Aggregates, SearchError> {
         let statements = [
-            ("instance", "started", "'', count(*), 0", "parent = 0 AND started BETWEEN ? AND ?"),
-            ("decision_instance", "evaluated", "'', 0, count(*)", "evaluated BETWEEN ? AND ?"),
+            (&digest::INSTANCES, "started", "'', sum(@count), 0", "parent = 0 AND started BETWEEN ? AND ?"),
+            (&digest::DECISIONS, "evaluated", "'', 0, sum(@count)", "evaluated BETWEEN ? AND ?"),
             (
-                "user_task",
+                &digest::TASKS,
                 "ended",
                 "assignee, 0, 0",
                 "assignee <> '' AND (ended = 0 OR ended >= ?) AND created <= ?",
             ),
         ];
         let mut total = Aggregates::new();
-        for (table, time, columns, condition) in statements {
+        for (shape @ &Shape { table, .. }, time, columns, condition) in statements {
             let sql = format!("SELECT tenant(), {columns} FROM {table} WHERE {condition} GROUP BY 1, 2");
             let last_ms = if table == "user_task" { i64::MAX } else { end_ms };
             let first_ms = |tier| if tier == Tier::Recent && table == "user_task" { 0 } else { start_ms };
             let archived =
                 |_: &View, tier| Ok(Selection::column(table, time, Values::Range(first_ms(tier), last_ms)));
-            for (names, sums) in self.sum(archived, 2, &[Sql::new(sql, [start_ms.into(), end_ms.into()])])? {
+            let (sql, is_uniform) = (Sql::new(sql, [start_ms.into(), end_ms.into()]), |(first, last)| {
+                start_ms <= first && last <= end_ms
+            });
+            for (names, sums) in self.sum_digested(archived, 2, &sql, shape, &is_uniform)? {
                 add_to(&mut total, names, &sums);
             }
         }
@@ -189,10 +215,13 @@ impl Sources {
         let in_span = [("updated", Values::Range(from, i64::MAX)), ("created", Values::Range(i64::MIN, to))];
         let in_span =
             Selection::All(in_span.map(|(column, values)| Selection::column("job", column, values)).into());
-        self.sum(
+        let step_of = |time_ms: i64| (statistic == JobStatistic::Series).then(|| (time_ms - from) / step_ms);
+        self.sum_digested(
             |view, tier| Ok(Selection::All(vec![in_span.clone(), of_filter(&JOBS, filter, view, tier)?])),
             groups.split(',').count(),
-            &[filtered(sql, filter, &format!(" GROUP BY {groups}"))],
+            &filtered(sql, filter, &format!(" GROUP BY {groups}")),
+            &digest::JOBS,
+            &|(first, last)| from <= first && last < to && step_of(first) == step_of(last),
         )
     }
 

@@ -29,7 +29,10 @@ impl Store {
 
     /// Returns whether a copy has arrived. Then the store must be opened again. The local log starts at `first_index`.
     pub(super) fn copy(&mut self, first_index: u64) -> bool {
-        let own = Status::of(&self.marks, self.archive.segments().first().map(AsRef::as_ref));
+        let own = Status::of(
+            &self.marks,
+            self.archive.segments.first().and_then(|it| it.times()).map(|(first_ms, _)| first_ms),
+        );
         let is_full = self.history.settings.mode == Mode::Full;
         let replicas =
             self.history.cluster().map(|cluster| cluster.replicas(self.partition)).unwrap_or_default();
@@ -55,7 +58,7 @@ impl Store {
         for (_, mut replica) in better {
             self.gate.is_copying.store(true, Ordering::Release);
             tracing::info!(partition = self.partition.get(), "copying the history from {replica}");
-            match replication::download(&self.files, &mut *replica, self.archive.segments()) {
+            match replication::download(&self.files, &mut *replica, &self.archive.segments) {
                 Ok(()) => return true,
                 Err(error) => tracing::warn!(
                     partition = self.partition.get(),

@@ -22,8 +22,12 @@ pub fn create(connection: &Connection) -> rusqlite::Result<()> {
         "CREATE TABLE IF NOT EXISTS main.element_name (definition INTEGER NOT NULL, element_id TEXT NOT NULL,
            name TEXT NOT NULL, PRIMARY KEY (definition, element_id)) STRICT, WITHOUT ROWID",
     )?;
+    // The archive is erased later, and needs the decisions of a deleted resource.
+    connection.execute_batch(
+        "CREATE TABLE IF NOT EXISTS main.erased_decision
+           (key INTEGER PRIMARY KEY, requirements INTEGER NOT NULL) STRICT",
+    )?;
     // The target of the process itself has an empty element ID.
-    let transaction = connection.unchecked_transaction()?;
     connection.execute_batch(
         "CREATE TABLE IF NOT EXISTS main.duration_target (definition INTEGER NOT NULL, element_id TEXT NOT NULL,
            target_ms INTEGER NOT NULL, PRIMARY KEY (definition, element_id)) STRICT, WITHOUT ROWID",
@@ -37,7 +41,7 @@ pub fn create(connection: &Connection) -> rusqlite::Result<()> {
         let Process { key, process_id, resource_name, resource, .. } = process?;
         put_elements(connection, key, &ParsedModel::read(&process_id, &resource_name, &resource))?;
     }
-    transaction.commit()
+    Ok(())
 }
 
 fn put_elements(connection: &Connection, definition: i64, model: &ParsedModel) -> rusqlite::Result<()> {
@@ -55,26 +59,25 @@ fn put_elements(connection: &Connection, definition: i64, model: &ParsedModel) -
 }
 
 /// Writes changes. Writing them a second time, after a crash, has no effect.
-pub fn write(connection: &mut Connection, new: &Definitions) -> rusqlite::Result<()> {
-    let transaction = connection.transaction()?;
+pub fn write(connection: &Connection, new: &Definitions) -> rusqlite::Result<()> {
     for (process, model) in &new.processes {
-        put_all(&transaction, std::slice::from_ref(process))?;
-        put_elements(&transaction, process.key, model)?;
+        put_all(connection, std::slice::from_ref(process))?;
+        put_elements(connection, process.key, model)?;
     }
-    put_all(&transaction, &new.decisions)?;
-    put_all(&transaction, &new.requirements)?;
-    put_all(&transaction, &new.forms)?;
-    put_all(&transaction, &new.resources)?;
+    put_all(connection, &new.decisions)?;
+    put_all(connection, &new.requirements)?;
+    put_all(connection, &new.forms)?;
+    put_all(connection, &new.resources)?;
     for key in &new.draining {
-        transaction.execute("UPDATE main.process SET state = 2 WHERE key = ? AND state = 0", [key])?;
+        connection.execute("UPDATE main.process SET state = 2 WHERE key = ? AND state = 0", [key])?;
     }
     for key in &new.deleted {
         for table in TABLES {
             // Ended instances still refer to it.
-            transaction.execute(&format!("UPDATE main.{table} SET state = 1 WHERE key = ?"), [key])?;
+            connection.execute(&format!("UPDATE main.{table} SET state = 1 WHERE key = ?"), [key])?;
         }
     }
-    transaction.commit()
+    Ok(())
 }
 
 fn put_all<T: Row>(connection: &Connection, rows: &[T]) -> rusqlite::Result<()> {
@@ -83,8 +86,9 @@ fn put_all<T: Row>(connection: &Connection, rows: &[T]) -> rusqlite::Result<()> 
 }
 
 /// Deletes resources, with their elements and decisions.
-pub fn erase(connection: &mut Connection, keys: &[i64]) -> rusqlite::Result<()> {
-    let transaction = connection.transaction()?;
+pub fn erase(connection: &Connection, keys: &[i64]) -> rusqlite::Result<()> {
+    let sql = "INSERT OR IGNORE INTO main.erased_decision SELECT key, requirements FROM main.decision WHERE requirements = ?";
+    keys.iter().try_for_each(|key| connection.prepare_cached(sql)?.execute([key]).map(drop))?;
     for (table, column) in [Process::TABLE, Requirements::TABLE, Form::TABLE, Resource::TABLE]
         .map(|table| (table, "key"))
         .into_iter()
@@ -94,17 +98,16 @@ pub fn erase(connection: &mut Connection, keys: &[i64]) -> rusqlite::Result<()> 
             ("duration_target", "definition"),
         ])
     {
-        let mut statement = transaction.prepare(&format!("DELETE FROM main.{table} WHERE {column} = ?"))?;
+        let mut statement = connection.prepare(&format!("DELETE FROM main.{table} WHERE {column} = ?"))?;
         keys.iter().try_for_each(|key| statement.execute([key]).map(drop))?;
     }
-    transaction.commit()
+    Ok(())
 }
 
 /// Deletes all resources.
-pub fn clear(connection: &mut Connection) -> rusqlite::Result<()> {
-    let transaction = connection.transaction()?;
-    for table in TABLES.into_iter().chain(["element_name", "duration_target"]) {
-        transaction.execute(&format!("DELETE FROM main.{table}"), [])?;
+pub fn clear(connection: &Connection) -> rusqlite::Result<()> {
+    for table in TABLES.into_iter().chain(["element_name", "duration_target", "erased_decision"]) {
+        connection.execute(&format!("DELETE FROM main.{table}"), [])?;
     }
-    transaction.commit()
+    Ok(())
 }

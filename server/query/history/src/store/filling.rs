@@ -12,7 +12,7 @@ use std::collections::HashSet;
 use tidemill_record::{RecordView, ValueType};
 use tidemill_sinks::{BackfillSource, Failure};
 
-use super::{Durability, Store, definitions};
+use super::{Store, definitions};
 use crate::counts::Counts;
 use crate::recent::Recent;
 use crate::row::Row;
@@ -21,7 +21,7 @@ use crate::tables::*;
 impl Store {
     /// Takes the state as of the last delivered entry.
     pub(super) fn fill(&mut self, state: &mut dyn BackfillSource) -> Result<(), Failure> {
-        self.write(Durability::Synced).map_err(|error| self.failed(&error))?;
+        self.write().map_err(|error| self.failed(&error))?;
         let Some(unsure) = self.marks.unsure_key else { return Ok(()) };
         let known = self.forget_unsure(unsure).map_err(|error| self.failed(&error))?;
         let mut deployed = Vec::new();
@@ -38,9 +38,7 @@ impl Store {
                 return Err(self.failed(&error));
             }
             count += 1;
-            if self.projector.is_full(self.history.settings.buffer_bytes()) {
-                self.write(Durability::Synced).map_err(|error| self.failed(&error))?;
-            }
+            self.limit_memory().map_err(|error| self.failed(&error))?;
         }
         self.end_gap(&deployed).map_err(|error| self.failed(&error))?;
         tracing::info!(
@@ -71,23 +69,21 @@ impl Store {
     /// Removes the instances that may have changed in the gap, and returns the others.
     fn forget_unsure(&self, unsure: i64) -> rusqlite::Result<HashSet<i64>> {
         const IS_KNOWN: &str = "(state IN (1, 2) OR (started > 0 AND key > ?))";
-        let transaction = self.running.unchecked_transaction()?;
         for Table { name, owner, .. } in TABLES.iter().filter(|table| table.name != Instance::TABLE) {
             // This includes the subscriptions of start events, which the snapshot has as well.
             let sql = format!(
                 "DELETE FROM main.{name} WHERE {owner} NOT IN (SELECT key FROM main.instance WHERE {IS_KNOWN})"
             );
-            transaction.execute(&sql, [unsure])?;
+            self.running.execute(&sql, [unsure])?;
         }
-        transaction.execute(&format!("DELETE FROM main.instance WHERE NOT {IS_KNOWN}"), [unsure])?;
-        transaction.execute("DELETE FROM main.stuck WHERE key NOT IN (SELECT key FROM main.instance)", [])?;
-        transaction.execute(
+        self.running.execute(&format!("DELETE FROM main.instance WHERE NOT {IS_KNOWN}"), [unsure])?;
+        self.running
+            .execute("DELETE FROM main.stuck WHERE key NOT IN (SELECT key FROM main.instance)", [])?;
+        self.running.execute(
             "DELETE FROM main.list_item WHERE instance NOT IN (SELECT key FROM main.instance)",
             [],
         )?;
-        let known =
-            transaction.prepare("SELECT key FROM main.instance")?.query_map([], |row| row.get(0))?.collect();
-        transaction.commit().and(known)
+        self.running.prepare("SELECT key FROM main.instance")?.query_map([], |row| row.get(0))?.collect()
     }
 
     /// Writes what was filled in, and marks the resources that were deleted in the gap.
@@ -103,14 +99,13 @@ impl Store {
                 .deleted
                 .extend(keys.into_iter().filter(|key| !deployed.contains(key)));
         }
-        self.write(Durability::Synced)?;
-        self.running.execute_batch("BEGIN")?;
+        self.write()?;
         Counts::recount_running(&self.running)?;
         self.marks.unsure_key = None;
         // No record has come since the gap.
         if self.marks.known_since == Some(0) {
             self.marks.known_since = Some(self.history.clock.wall().ms());
         }
-        self.commit()
+        self.persist()
     }
 }

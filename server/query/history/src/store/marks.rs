@@ -1,14 +1,17 @@
-//! The state of a store besides its rows. It is in the table `mark` of `open.db`, and is committed with the rows.
+//! The state of a store besides its rows. It is in the table `mark` of `open.db`, as of each checkpoint.
 
 use rusqlite::{Connection, params};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use tidemill_sinks::SinkPosition;
 
+use crate::archive::Summary;
 use crate::database::corruption;
 
 /// The version of the files. Release 0.2 has 4.
-pub const VERSION: i64 = 5;
+pub const VERSION: i64 = 6;
+/// The version of releases 0.3 and 0.4, which has legacy segments and no manifest.
+pub const LEGACY_VERSION: i64 = 5;
 
 /// The value of [`Marks::archive_from`] while the position is not known.
 pub const UNKNOWN: i64 = i64::MAX;
@@ -52,6 +55,12 @@ pub struct Marks {
     pub clock_pinned: Option<i64>,
     /// How far the engine's clock is ahead of the machine's.
     pub clock_offset: Option<i64>,
+    /// How long the broker has been running since the last record.
+    pub idle_ms: i64,
+    /// The value of `sampled_until` before segments were lost. It applies again if the log restores them.
+    pub sampled_before_loss: Option<i64>,
+    /// The `user_version` that `definitions.db` must have at least.
+    pub definitions_version: i64,
 }
 
 impl Marks {
@@ -96,6 +105,13 @@ impl Marks {
     pub fn set_place(&mut self, place: SinkPosition) {
         (self.index, self.next_position, self.chain) =
             (place.index as i64, place.next_position, place.chain.map(|it| it as i64));
+    }
+
+    /// Notes that retention has removed the oldest segment.
+    pub fn expire(&mut self, segment: &Summary) {
+        self.expired_until = self.expired_until.max(segment.times().map_or(0, |(_, last_ms)| last_ms + 1));
+        self.expired_position = self.expired_position.max(segment.last_position().map_or(0, |last| last + 1));
+        self.first_segment = segment.number + 1;
     }
 
     /// Instances that started at this time or later are complete; 0 if all are.

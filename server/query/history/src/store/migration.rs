@@ -43,7 +43,7 @@ fn selection(connection: &Connection, table: &Table) -> rusqlite::Result<String>
 impl Store {
     /// Copies the day files into the archive.
     pub(super) fn migrate_archive(&mut self) -> rusqlite::Result<()> {
-        let is_repeated = !self.archive.segments().is_empty();
+        let is_repeated = !self.archive.segments.is_empty();
         for path in self.files.day_files().map_err(io_error)? {
             tracing::info!(partition = self.partition.get(), file = %path.display(), "migrating the history of release 0.2");
             if database::is_intact(&path)? {
@@ -80,11 +80,13 @@ impl Store {
                 let mut existing = HashSet::new();
                 if is_repeated {
                     let keys = Values::of(batch.iter().map(|(key, _)| *key));
-                    existing.extend(
-                        self.archive.existing(table_number(table).expect("a table of instances"), keys)?,
-                    );
+                    existing.extend(self.archive.existing(
+                        &self.files,
+                        table_number(table).expect("a table of instances"),
+                        keys,
+                    )?);
                 }
-                for (key, time_ms) in batch.into_iter().filter(|(key, _)| !existing.contains(key)) {
+                for (key, _) in batch.into_iter().filter(|(key, _)| !existing.contains(key)) {
                     let mut document = Document::default();
                     if table == Instance::TABLE {
                         document.load(&day, &statements, key)?;
@@ -99,10 +101,9 @@ impl Store {
                         .iter_mut()
                         .for_each(|variable| variable.hash = values::hash(&variable.value));
                     document.instances.iter_mut().for_each(|instance| instance.incidents = 0);
-                    self.archive.append(&document, 0, time_ms, self.segment_bytes())?;
+                    self.archive_instance(0, document)?;
                 }
-                self.archive.commit()?;
-                self.archive.sync()?;
+                self.write_tail()?;
             }
         }
         Ok(())
@@ -112,7 +113,7 @@ impl Store {
     /// when the log is read again.
     pub(super) fn migrated(&self, ended: &[Ended]) -> rusqlite::Result<HashSet<i64>> {
         let is_migrated = |segment: &&Arc<Summary>| segment.first_position() == Some(0);
-        let times = self.archive.segments().iter().filter(is_migrated).filter_map(|segment| segment.times());
+        let times = self.archive.segments.iter().filter(is_migrated).filter_map(|segment| segment.times());
         let Some(until_ms) = times.map(|(_, last_ms)| last_ms).max() else { return Ok(HashSet::new()) };
         let old = || ended.iter().filter(|ended| ended.time_ms <= until_ms);
         let instances: Vec<i64> = old().map(|ended| ended.instance).collect();
@@ -121,13 +122,13 @@ impl Store {
         for (table, keys) in [(Instance::TABLE, instances), (DecisionInstance::TABLE, decisions)] {
             if !keys.is_empty() {
                 let table = table_number(table).expect("a table of instances");
-                found.extend(self.archive.existing(table, Values::of(keys))?);
+                found.extend(self.archive.existing(&self.files, table, Values::of(keys))?);
             }
         }
         Ok(found)
     }
 
-    /// Upgrades the tables of running instances. It must be called in a transaction.
+    /// Upgrades the tables of running instances.
     pub(super) fn migrate_running(&mut self) -> rusqlite::Result<()> {
         let running = &self.running;
         running.execute_batch("DROP INDEX IF EXISTS main.variable_by_1")?;

@@ -1,55 +1,54 @@
 //! Writes the history of one partition.
 //!
-//! A write commits three files, in this order:
-//!
-//! ```text
-//! 1  definitions.db   deployed resources       writing them again has no effect
-//! 2  the archive      ended instances          rows beyond the position of step 3 are removed at the next start
-//! 3  open.db          running instances, counters, and the position in the log
-//! ```
-//!
-//! A search that started between 2 and 3 would find an instance twice, so the [`Gate`] is closed for that time.
-//!
-//! A write for a waiting search does not sync the last two files. After a power failure, `open.db` can then be ahead of the
-//! archive, so such a write also puts the ended instances into the [`redo`] log.
+//! A *write* applies the projector's draft in memory, and publishes the result through the [`Gate`]. It does not touch the
+//! files. The [`maintenance`] appends blocks and takes [checkpoints](checkpoint) in the background. After a crash, the store
+//! continues from its last checkpoint and reads the log again.
 
+mod checkpoint;
 mod copying;
-mod corruption;
 mod definitions;
 mod erasure;
 mod filling;
+mod job;
+mod maintenance;
 pub(crate) mod marks;
 mod migration;
 mod placement;
 mod purge;
-pub(crate) mod redo;
+mod recovery;
 mod retention;
+pub(crate) mod saved;
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 
-use rusqlite::Connection;
 use tidemill_core::background::Backoff;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
+use tidemill_pages::Database;
 use tidemill_record::value::{ClockValue, Value};
 use tidemill_record::{ClockIntent, HistoryDeletionIntent, RecordView, ValueType};
 use tidemill_sinks::{BackfillSource, Batch, Failure, Gap, Sink, SinkPosition};
 
-use crate::archive::Archive;
+use crate::archive::{Archive, Group, KnownValues};
 use crate::counts::Counts;
-use crate::database::{self, io_error};
+use crate::database::{self, corruption, io_error, is_corruption};
 use crate::draft::Stored;
 use crate::files::Files;
-use crate::gate::{Catalog, Gate};
-use crate::limits::{ARCHIVE_SEGMENT_BYTES, SEGMENTS_PER_SHARE};
+use crate::gate::{Catalog, Databases, Gate};
 use crate::projector::Projector;
 use crate::recent::{Recent, Update};
-use crate::tables::{TABLES, Table, create_tables};
-use crate::{History, list_items, replication};
+use crate::tables::{TABLES, Table};
+use crate::{History, replication};
+use checkpoint::Checkpoints;
 use copying::COPY_BACKOFF;
+use erasure::{Deletions, Erasures};
+use job::Job;
+use maintenance::{Completion, Schedule};
 use marks::{Marks, UNKNOWN, VERSION};
-use redo::{REDO_TABLES, RecentLog};
+use saved::{SAVED_TABLES, Saved};
+
+const SECOND_NS: u64 = 1_000_000_000;
 
 /// For each table, the statements that read and delete the rows of an instance.
 static SELECTIONS: LazyLock<Vec<String>> = LazyLock::new(|| of_instance("SELECT *"));
@@ -64,34 +63,28 @@ fn of_instance(verb: &str) -> Vec<String> {
         .collect()
 }
 
-/// The rollups that a flush builds while the log is idle. Otherwise it builds one.
-const ROLLUPS_PER_IDLE_FLUSH: usize = 8;
-
-/// When a write becomes durable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Durability {
-    /// Before it returns.
-    Synced,
-    /// With the next synced write.
-    Deferred,
-}
-
 /// The writer of a partition's history. After an error it must be dropped and opened again.
 pub struct Store {
     partition: PartitionId,
     history: History,
     files: Files,
     gate: Arc<Gate>,
-    running: Connection,
-    definitions: Connection,
+    running: Database,
+    definitions: Database,
     archive: Archive,
     projector: Projector,
     /// The marks as of the last delivered batch.
     marks: Marks,
-    recent_log: RecentLog,
+    saved: Saved,
+    known_values: KnownValues,
+    erasures: Erasures,
+    checkpoints: Checkpoints,
+    schedule: Schedule,
+    job: Option<Job<Completion>>,
+    grouping: Option<Job<Group>>,
     /// The position of the last write.
     visible: SinkPosition,
-    /// The position of the last synced write.
+    /// The position of the last checkpoint.
     durable: SinkPosition,
     /// The counters from this time on are replaced, because the log is read again.
     recount_from_ms: Option<i64>,
@@ -102,8 +95,8 @@ pub struct Store {
     copy_due_ns: u64,
     /// Whether the operator prefers a gap to waiting for a copy.
     accepts_gaps: bool,
-    /// When an incomplete erasure is repeated, monotonic ns.
-    erasure_due_ns: Option<u64>,
+    /// Whether segments were lost, and it has not been checked yet whether the log can restore them.
+    may_rebuild: bool,
     /// The time at which it was opened. Metrics do not count older records, which are being read again.
     opened_ms: i64,
 }
@@ -113,12 +106,13 @@ impl Store {
     pub(crate) fn open(partition: PartitionId, history: History, gate: Arc<Gate>) -> Result<Self, Failure> {
         let files = history.settings.files(partition);
         files.create().and_then(|()| replication::finish_copy(&files, &gate)).map_err(Failure::of)?;
-        let checked =
-            if gate.take_suspicion() { corruption::quarantine(&files, &gate, false) } else { Ok(()) };
+        let checked = if gate.take_suspicion() { recovery::quarantine(&files, &gate, false) } else { Ok(()) };
         match checked.and_then(|()| Self::try_open(partition, &history, &gate)) {
-            Err(error) if database::is_corruption(&error) => {
+            Err(error) if is_corruption(&error) => {
                 tracing::error!(partition = partition.get(), "the history is corrupt: {error}");
-                corruption::quarantine(&files, &gate, true).map_err(Failure::of)?;
+                if !files.has_suspects() {
+                    recovery::quarantine(&files, &gate, true).map_err(Failure::of)?;
+                }
                 Self::try_open(partition, &history, &gate)
             }
             opened => opened,
@@ -128,25 +122,39 @@ impl Store {
 
     fn try_open(partition: PartitionId, history: &History, gate: &Arc<Gate>) -> rusqlite::Result<Self> {
         let files = history.settings.files(partition);
-        let running = database::open(&files.running())?;
+        let open = |path: std::path::PathBuf| {
+            let database = Database::open(&path, history.settings.sizes().page_bytes)?;
+            database.set_prepared_statement_cache_capacity(128);
+            database::limit_cache(&database, history.settings.buffer_bytes() / 2).map(|()| database)
+        };
+        let running = open(files.running())?;
         Marks::create(&running)?;
         let marks = Marks::read(&running)?;
         if marks.version > VERSION {
             return Err(io_error(format!("it has version {}, from a later release", marks.version)));
         }
-        let definitions = database::open(&files.definitions())?;
+        let definitions = open(files.definitions())?;
+        let definitions_version: i64 =
+            definitions.pragma_query_value(None, "user_version", |row| row.get(0))?;
+        if definitions_version < marks.definitions_version
+            || marks.version > 0 && !definitions.table_exists(None, "process")?
+        {
+            return Err(corruption("definitions.db is missing or outdated"));
+        }
         definitions::create(&definitions)?;
-        let cache_bytes = history.settings.buffer_bytes() / 2;
-        database::limit_cache(&running, cache_bytes)?;
-        database::defer_syncs(&running)?;
-        database::limit_cache(&definitions, cache_bytes)?;
         let mut store = Self {
             partition,
             history: history.clone(),
             gate: Arc::clone(gate),
-            archive: Archive::open(&files, marks.first_segment, cache_bytes)?,
+            archive: Archive::default(),
             projector: Projector::new(partition, &history.settings),
-            recent_log: RecentLog::default(),
+            saved: Saved::default(),
+            known_values: KnownValues::default(),
+            erasures: Erasures::default(),
+            checkpoints: Checkpoints::default(),
+            schedule: Schedule::default(),
+            job: None,
+            grouping: None,
             visible: marks.place(),
             durable: marks.place(),
             files,
@@ -158,184 +166,102 @@ impl Store {
             copy_backoff: COPY_BACKOFF,
             copy_due_ns: 0,
             accepts_gaps: false,
-            erasure_due_ns: None,
+            may_rebuild: false,
             opened_ms: history.clock.wall().ms(),
         };
         gate.erasure_position.store(store.durable.next_position - 1, Ordering::Release);
+        store.schedule.idle_ns = store.now_ns();
         store.recover()?;
         Ok(store)
     }
 
-    /// Makes the files agree with each other.
-    fn recover(&mut self) -> rusqlite::Result<()> {
-        redo::create(&self.running)?;
-        list_items::create(&self.running)?;
-        let (recent_log, recent) = RecentLog::read(&self.running, self.history.clock.monotonic_ns())?;
-        *self.gate.recent_mut(&mut self.gate.write()) = recent;
-        self.recent_log = recent_log;
-        let is_current = self.marks.version == VERSION;
-        if is_current {
-            self.recover_archive()?;
-        } else {
-            self.marks.archive_from = self.archive.last_position().map_or(0, |position| position + 1);
-            self.migrate_archive()?;
-        }
-        self.running.execute_batch("BEGIN")?;
-        Counts::create(&self.running)?;
-        erasure::create(&self.running)?;
-        if is_current || self.marks.version == 0 {
-            create_tables(&self.running)
-        } else {
-            self.migrate_running()
-        }?;
-        self.marks.version = VERSION;
-        self.note_missing_segments();
-        let Marks { key_max, budget_left, budget_pace, budget_as_of, .. } = self.marks;
-        self.projector.key_max = key_max;
-        if let Some(left) = budget_left {
-            self.projector.budget.restore(left, budget_pace, budget_as_of);
-        }
-        self.commit()?;
-        self.files.sync().map_err(io_error)?;
-        self.expect_copy();
-        self.erase()
+    fn now_ns(&self) -> u64 {
+        self.history.clock.monotonic_ns()
     }
 
-    /// Removes the rows that `open.db` does not know yet, and restores those that a power failure has lost. Searches may be
-    /// running, so acknowledged rows are never removed.
-    fn recover_archive(&mut self) -> rusqlite::Result<()> {
-        let unsynced = redo::read_archived(&self.running)?;
-        self.archive.truncate(self.durable.next_position.max(self.marks.archive_from))?;
-        self.gate.connections.close();
-        if !unsynced.is_empty() {
-            self.archive.request_sync()?;
-        }
-        let last = self.archive.last_position();
-        for (position, document) in unsynced.into_iter().filter(|(position, _)| Some(*position) > last) {
-            let segment_count = self.archive.segments().len();
-            let evaluated_ms = document.decisions.first().map_or(0, |decision| decision.evaluated);
-            let time_ms = document.instances.first().map_or(evaluated_ms, |instance| instance.ended);
-            self.archive.append(&document, position, time_ms, self.segment_bytes())?;
-            // Segments must become durable in order, because the next recovery continues after the last row.
-            if self.archive.segments().len() > segment_count {
-                self.archive.commit()?;
-            }
-        }
-        Ok(())
+    fn level(&self) -> Level {
+        self.history.cluster().map_or(Level::LATEST, |cluster| cluster.level())
     }
 
-    /// Whether no broker can return to release 0.3, which would ignore the redo log and the items of lists.
-    fn has_current_formats(&self) -> bool {
-        self.history.cluster().is_none_or(|cluster| cluster.level() >= Level::RELEASE_0_4)
+    /// Whether release 0.4 must be able to read the files.
+    fn is_legacy(&self) -> bool {
+        self.marks.version < VERSION
     }
 
-    /// Writes the draft. Returns the durability that it got, which can be more than was requested.
-    fn write(&mut self, requested: Durability) -> rusqlite::Result<Durability> {
+    /// Whether no broker can return to release 0.3, which would ignore saved instances and the items of lists.
+    fn has_formats_of_0_4(&self) -> bool {
+        !self.is_legacy() || self.level() >= Level::RELEASE_0_4
+    }
+
+    /// Converts an error. After corruption, the store checks its files when it is opened again.
+    fn failed(&self, error: &rusqlite::Error) -> Failure {
+        if is_corruption(error) && !self.files.has_suspects() {
+            self.gate.suspect();
+        }
+        Failure(format!("cannot write the history: {error}"))
+    }
+
+    /// Applies the draft, and publishes everything.
+    fn write(&mut self) -> rusqlite::Result<()> {
+        self.write_with(Deletions::new())
+    }
+
+    fn write_with(&mut self, mut deletions: Deletions) -> rusqlite::Result<()> {
         let mut draft = self.projector.take_draft();
         if !draft.definitions.is_empty() {
-            definitions::write(&mut self.definitions, &draft.definitions)?;
+            definitions::write(&self.definitions, &draft.definitions)?;
         }
-        self.running.execute_batch("BEGIN")?;
-        let has_deletions = erasure::note(&self.running, &draft)?;
-        let mut durability =
-            if has_deletions || !self.has_current_formats() { Durability::Synced } else { requested };
-        let update = self.write_rows(&mut draft, &Arc::clone(&self.gate).recent(), &mut durability)?;
+        let erased = self.note_deletions(&draft, &mut deletions)?;
+        let update = self.write_rows(&mut draft, &Arc::clone(&self.gate).recent(), erased.as_ref())?;
         if let Some(time_ms) = self.recount_from_ms.take() {
             Counts::forget_from(&self.running, time_ms)?;
         }
         draft.counts.write(&self.running)?;
-        self.commit_with(durability, update)?;
+        if !deletions.is_empty() {
+            self.delete(deletions)?;
+        }
         if self.marks.last_ms >= self.opened_ms || self.marks.clock_pinned.is_some() {
             self.gate.add_activity(&draft.activity);
         }
-        if durability == Durability::Synced {
-            self.erase()?;
-        }
-        Ok(durability)
+        self.publish_with(update)
     }
 
-    /// Durably commits the archive, and the open transaction of the running instances with the marks.
-    fn commit(&mut self) -> rusqlite::Result<()> {
-        self.commit_with(Durability::Synced, Update::default())
-    }
-
-    fn commit_with(&mut self, durability: Durability, update: Update) -> rusqlite::Result<()> {
+    /// The draft must be empty.
+    fn publish_with(&mut self, update: Update) -> rusqlite::Result<()> {
         let (marks, budget) = (&mut self.marks, &self.projector.budget);
         (marks.budget_left, marks.budget_pace, marks.budget_as_of) =
             (Some(budget.left), budget.pace_left, budget.as_of_ms);
-        marks.key_max = self.projector.key_max;
-        marks.write(&self.running)?;
-        let is_synced = durability == Durability::Synced;
-        if is_synced {
-            redo::clear_archived(&self.running)?;
-        }
-        self.archive.prepare()?;
-        let has_running = self.running.prepare_cached("SELECT 1 FROM main.now")?.exists([])?;
-        let mut catalog = self.gate.write();
-        self.archive.commit()?;
-        if is_synced {
-            self.archive.sync()?;
-        }
-        self.running.execute_batch("COMMIT")?;
-        self.gate.recent_mut(&mut catalog).apply(
-            update,
-            self.recent_log.last_number,
-            self.history.clock.monotonic_ns(),
-        );
-        *catalog = Catalog {
-            is_open: true,
-            segments: self.archive.segments().to_vec(),
-            complete_since_ms: marks.complete_since_ms(),
-            is_incomplete: marks.unsure_key.is_some(),
-            recorded_since_ms: marks.recorded_since_ms(),
-            expired_position: marks.expired_position,
-            has_running,
-            pinned_ms: marks.clock_pinned,
-            offset_ms: marks.clock_offset.unwrap_or(0),
+        (marks.key_max, self.visible) = (self.projector.key_max, marks.place());
+        self.saved.note(&update);
+        let mut catalog = Catalog {
+            has_running: self.running.prepare_cached("SELECT 1 FROM main.now")?.exists([])?,
+            databases: Some(Databases {
+                running: self.running.commit()?,
+                definitions: self.definitions.commit()?,
+            }),
+            marks: marks.clone(),
+            segments: Arc::clone(&self.archive.segments),
+            groups: Arc::clone(&self.archive.groups),
+            tail: self.archive.tail.pages.clone(),
+            erasures: self.erasures.pending(),
         };
-        drop(catalog);
-        self.visible = marks.place();
-        if is_synced {
-            database::sync(&self.files.running())?;
-            self.durable = self.visible;
-        }
+        let mut published = self.gate.write();
+        self.gate.recent_mut(&mut published).apply(update, self.now_ns());
+        // The previous catalog is freed after the lock is released.
+        std::mem::swap(&mut *published, &mut catalog);
         Ok(())
     }
 
-    /// Deletes all running instances and the rows of `other_tables`, and commits the open transaction.
+    /// Deletes all running instances and the rows of `other_tables`. The draft and the tail must be empty.
     fn clear_running(&mut self, other_tables: &[&str]) -> rusqlite::Result<()> {
         let tables =
-            TABLES.iter().map(|table| table.name).chain(["now", "stuck", "list_item"]).chain(REDO_TABLES);
+            TABLES.iter().map(|table| table.name).chain(["now", "stuck", "list_item"]).chain(SAVED_TABLES);
         for table in tables.chain(other_tables.iter().copied()) {
             self.running.execute(&format!("DELETE FROM main.{table}"), [])?;
         }
-        self.recent_log = RecentLog::default();
+        (self.saved, self.checkpoints.is_wanted) = (Saved::default(), true);
         let removed = self.gate.recent().documents().map(|(key, _)| key).collect();
-        self.commit_with(Durability::Synced, Update { removed, ..Update::default() })
-    }
-
-    /// Release 0.3 would not delete a rollup together with an instance, and after a gap the targets may be missing.
-    fn needs_rollups(&self) -> bool {
-        self.archive.needs_rollups() && self.has_current_formats() && self.marks.unsure_key.is_none()
-    }
-
-    /// Searches work without rollups, so a failure does not stop the history. A search reports corrupt blocks itself.
-    fn build_rollups(&mut self, count: usize) {
-        for _ in 0..count {
-            if self.needs_rollups()
-                && let Err(error) = self.archive.build_rollup(&self.definitions)
-            {
-                tracing::warn!(
-                    partition = self.partition.get(),
-                    "cannot build a rollup, so analytics will be slower: {error}"
-                );
-            }
-        }
-    }
-
-    fn segment_bytes(&self) -> u64 {
-        (self.history.settings.share() / SEGMENTS_PER_SHARE)
-            .clamp(ARCHIVE_SEGMENT_BYTES.0, ARCHIVE_SEGMENT_BYTES.1)
+        self.publish_with(Update { removed, ..Update::default() })
     }
 
     /// Deletes an instance from the tables of the running ones.
@@ -345,19 +271,20 @@ impl Store {
 
     fn project(&mut self, batch: &Batch) -> rusqlite::Result<()> {
         let (gate, mut recent) = (Arc::clone(&self.gate), None);
+        self.checkpoints.delivered_ns = self.now_ns();
         for record in batch.records_where(Projector::wants) {
             let record = record.map_err(io_error)?;
             let time_ms = record.header.timestamp;
             if self.marks.archive_from == UNKNOWN {
-                self.archive.truncate(record.header.position)?;
-                self.gate.write().segments = self.archive.segments().to_vec();
-                self.gate.connections.close();
+                self.truncate_archive(record.header.position)?;
                 (self.marks.archive_from, self.recount_from_ms) = (0, Some(time_ms));
             }
             if self.marks.known_since == Some(0) {
                 self.marks.known_since = Some(time_ms);
             }
-            self.marks.last_ms = time_ms;
+            (self.marks.last_ms, self.marks.idle_ms, self.schedule.idle_ns) =
+                (time_ms, 0, self.checkpoints.delivered_ns);
+            self.checkpoints.event_bytes += record.body.len();
             let is_deletion = record.header.value_type == ValueType::HistoryDeletion
                 && record.header.intent == HistoryDeletionIntent::Deleted.into();
             if is_deletion || record.header.value_type == ValueType::Purge {
@@ -386,14 +313,25 @@ impl Store {
 
     /// Forgets the running instances. What the log still has replaces the archive from its first record on.
     fn reset(&mut self) -> rusqlite::Result<()> {
-        self.running.execute_batch("BEGIN")?;
+        self.write_tail()?;
         let mut marks = Marks::default();
-        (marks.version, marks.archive_from) = (VERSION, UNKNOWN);
+        (marks.version, marks.archive_from) = (self.marks.version, UNKNOWN);
+        marks.definitions_version = self.marks.definitions_version;
         (marks.sampled_until, marks.expired_until) = (self.marks.sampled_until, self.marks.expired_until);
         (marks.first_segment, marks.expired_position) =
             (self.marks.first_segment, self.marks.expired_position);
         (self.marks, self.projector) = (marks, Projector::new(self.partition, &self.history.settings));
-        self.clear_running(&[])
+        self.clear_running(&[])?;
+        self.persist()
+    }
+
+    /// Writes all blocks, applies retention and takes a checkpoint.
+    fn write_everything(&mut self) -> rusqlite::Result<()> {
+        self.write()?;
+        self.write_tail()?;
+        self.expire()?;
+        (self.schedule.periodic_ns, self.erasures.due_ns) = (0, 0);
+        self.persist()
     }
 }
 
@@ -407,27 +345,23 @@ impl Sink for Store {
     }
 
     fn deliver(&mut self, batch: &Batch) -> Result<(), Failure> {
-        self.project(batch).map_err(|error| self.failed(&error))?;
-        if self.projector.is_full(self.history.settings.buffer_bytes()) { self.flush() } else { Ok(()) }
+        self.project(batch).and_then(|()| self.limit_memory()).map_err(|error| self.failed(&error))
     }
 
     fn flush(&mut self) -> Result<(), Failure> {
-        let is_idle = self.marks.place() == self.durable;
-        self.write(Durability::Synced).and_then(|_| self.expire()).map_err(|error| self.failed(&error))?;
-        self.build_rollups(if is_idle { ROLLUPS_PER_IDLE_FLUSH } else { 1 });
-        Ok(())
+        self.write_everything().map_err(|error| self.failed(&error))
     }
 
     fn publish(&mut self) -> Result<(), Failure> {
-        let written = self.write(Durability::Deferred).and_then(|durability| match durability {
-            Durability::Synced => self.expire(),
-            Durability::Deferred => Ok(()),
-        });
-        written.map_err(|error| self.failed(&error))
+        self.write().map_err(|error| self.failed(&error))
+    }
+
+    fn maintain(&mut self) -> Result<bool, Failure> {
+        self.step().map_err(|error| self.failed(&error))
     }
 
     fn needs_flush(&self) -> bool {
-        self.visible != self.durable || self.is_eviction_due() || self.needs_rollups()
+        self.job.is_some() || !self.archive.tail.pages.is_empty() || self.has_undurable_changes()
     }
 
     fn skip(&mut self, gap: Gap, next: SinkPosition) -> Result<(), Failure> {
@@ -446,7 +380,7 @@ impl Sink for Store {
     }
 
     fn needs_repair(&self) -> bool {
-        self.gate.is_suspect() || self.is_copy_due() || self.is_erasure_due()
+        self.has_suspects() || self.may_rebuild || self.is_copy_due()
     }
 
     fn is_recovering(&self) -> bool {
@@ -454,15 +388,19 @@ impl Sink for Store {
     }
 
     fn repair(&mut self, first_index: u64) -> bool {
-        self.gate.has_complete_log.store(first_index <= 1, Ordering::Release);
-        if self.is_erasure_due()
-            && let Err(error) = self.erase()
+        if std::mem::take(&mut self.may_rebuild)
+            && first_index <= 1
+            && let Some(sampled_until) = self.marks.sampled_before_loss
         {
-            tracing::warn!(partition = self.partition.get(), "{}", self.failed(&error));
+            tracing::warn!(partition = self.partition.get(), "rebuilding the history from the log");
+            self.marks.sampled_until = sampled_until;
+            if let Err(error) = self.reset() {
+                tracing::warn!(partition = self.partition.get(), "{}", self.failed(&error));
+            }
             return true;
         }
         // Opening checks the files.
-        self.gate.is_suspect() || (self.is_copy_due() && self.copy(first_index))
+        self.has_suspects() || (self.is_copy_due() && self.copy(first_index))
     }
 
     fn accept_gaps(&mut self, accepts: bool) {

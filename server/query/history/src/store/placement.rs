@@ -2,22 +2,20 @@
 //!
 //! All rows of an instance are in one of the three. An instance that leaves memory never returns to it.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
 
 use tidemill_record::JobIntent;
 
-use super::{Durability, SELECTIONS, Store, redo};
-use crate::archive::{Chunk, Selection};
+use super::{SELECTIONS, Store};
+use crate::archive::Selection;
 use crate::document::{Document, Documents};
 use crate::draft::{Draft, Stored};
-use crate::limits::{RECENT_INSTANCE_BYTES_MAX, RECENT_TIME_MAX};
+use crate::limits::RECENT_INSTANCE_BYTES_MAX;
 use crate::list_items;
-use crate::recent::{Recent, Residence, Update};
+use crate::recent::{Recent, Update};
 use crate::sampling::Level;
 use crate::tables::Instance;
-
-/// The number of instances that one write evicts because of their age, so that searches do not wait long for it.
-const AGED_PER_WRITE_MAX: usize = 4096;
 
 /// Whether these changes move an instance to `open.db`. Searches for incidents, failed jobs and stuck instances read only
 /// that file, where they have indexes.
@@ -42,28 +40,34 @@ fn take_document(key: i64, update: &mut Update, recent: &Recent) -> Document {
 }
 
 impl Store {
-    /// Writes the rows of a draft in the open transaction. Returns the changes to the recent instances, which must be
-    /// applied with the commit. A write that archives too much for the redo log becomes a synced one.
+    /// Writes the rows of a draft. Returns the changes to the recent instances, which must be published with them. The
+    /// instances that `erased` selects are evicted.
     pub(super) fn write_rows(
         &mut self,
         draft: &mut Draft,
         recent: &Recent,
-        durability: &mut Durability,
+        erased: Option<&Selection>,
     ) -> rusqlite::Result<Update> {
         let key_max = self.marks.key_max;
-        draft.write_items(
-            &Stored { connection: &self.running, recent, key_max },
-            self.has_current_formats(),
-        )?;
+        draft
+            .write_items(&Stored { connection: &self.running, recent, key_max }, self.has_formats_of_0_4())?;
         let new = draft.instances.0.keys().copied().filter(|key| *key > key_max);
         let ended = draft.ended.iter().map(|ended| ended.instance).filter(|key| *key > 0);
         let mut changed: Documents = new.chain(ended).map(|key| (key, Box::default())).collect();
         draft.move_rows(&mut changed, recent);
         let mut update = Update { changed, ..Update::default() };
-        self.archive_ended(draft, &mut update, recent, durability)?;
+        self.archive_ended(draft, &mut update, recent)?;
         draft.write_rows(&Stored { connection: &self.running, recent, key_max })?;
-        let evicted = self.choose_evicted(draft, &update, recent);
-        self.log_update(evicted, update, recent)
+        let mut evicted = self.choose_evicted(draft, &update, recent);
+        if let Some(erased) = erased {
+            let all =
+                recent.documents().chain(update.changed.iter().map(|(key, changes)| (*key, &**changes)));
+            evicted.extend(
+                all.filter(|(key, it)| erased.has_document(it) && !update.removed.contains(key))
+                    .map(|(key, _)| key),
+            );
+        }
+        self.evict(&Vec::from_iter(evicted), &mut update, recent).map(|()| update)
     }
 
     fn archive_ended(
@@ -71,10 +75,8 @@ impl Store {
         draft: &mut Draft,
         update: &mut Update,
         recent: &Recent,
-        durability: &mut Durability,
     ) -> rusqlite::Result<()> {
-        let (migrated, mut unsynced) = (self.migrated(&draft.ended)?, Chunk::of_all_tables());
-        let mut unsynced_bytes = 0;
+        let migrated = self.migrated(&draft.ended)?;
         for ended in draft.ended.drain(..) {
             let mut document = take_document(ended.instance, update, recent);
             let is_archived = ended.position < self.marks.archive_from
@@ -92,47 +94,58 @@ impl Store {
                 document = Document { instances: document.instances, ..Document::default() };
             }
             if ended.level != Level::Counts && !is_archived {
-                self.archive.append(&document, ended.position, ended.time_ms, self.segment_bytes())?;
-                if *durability == Durability::Deferred {
-                    unsynced_bytes += document.memory_bytes();
-                    if unsynced_bytes <= self.history.settings.buffer_bytes() {
-                        document.append_to(ended.position, &mut unsynced);
-                    } else {
-                        (*durability, unsynced) = (Durability::Synced, Chunk::of_all_tables());
-                    }
-                }
+                self.archive_instance(ended.position, document)?;
             }
         }
-        redo::append_archived(&self.running, &unsynced)
+        Ok(())
     }
 
     /// The memory for recent instances. After a gap in the log, SQL statements repair the running instances.
     fn recent_bytes_max(&self) -> usize {
-        if self.has_current_formats() && self.marks.unsure_key.is_none() {
-            self.history.settings.recent_bytes()
+        if self.has_formats_of_0_4() && self.marks.unsure_key.is_none() {
+            self.history.settings.sizes().recent_bytes
         } else {
             0
         }
     }
 
-    fn is_aged(&self, residence: &Residence) -> bool {
-        u128::from(self.history.clock.monotonic_ns().saturating_sub(residence.since_ns))
-            >= RECENT_TIME_MAX.as_nanos()
-    }
-
-    /// Whether the next write will evict an instance even if the log is idle.
-    pub(super) fn is_eviction_due(&self) -> bool {
-        let recent = self.gate.recent();
-        let oldest = recent.documents().next().and_then(|(key, _)| recent.residence(key));
-        oldest.is_some_and(|oldest| self.is_aged(oldest) || recent.bytes() > self.recent_bytes_max())
+    /// Evicts a slice of the instances that are too old or exceed the memory. Returns whether there were any.
+    pub(super) fn evict_oldest(&mut self) -> rusqlite::Result<bool> {
+        let (sizes, gate, now_ns, bytes_max) =
+            (self.history.settings.sizes(), Arc::clone(&self.gate), self.now_ns(), self.recent_bytes_max());
+        let time_ns = sizes.recent_time.as_nanos() as u64;
+        let slice = |recent: &Recent, age_ns: u64| {
+            let mut bytes = 0;
+            let is_due = |key: &i64| {
+                let residence = recent.residence(*key).expect("the instance is recent");
+                let is_due = bytes < sizes.slice.1
+                    && (now_ns >= residence.since_ns + age_ns || recent.bytes() - bytes > bytes_max);
+                bytes += residence.bytes;
+                is_due
+            };
+            Vec::from_iter(recent.documents().map(|(key, _)| key).take(sizes.slice.0).take_while(is_due))
+        };
+        if slice(&gate.recent(), time_ns).is_empty() {
+            return Ok(false);
+        }
+        self.write()?;
+        let (mut update, recent) = (Update::default(), gate.recent());
+        // Instances that are nearly due fill the slice.
+        self.evict(&slice(&recent, time_ns - time_ns / 100), &mut update, &recent)?;
+        drop(recent);
+        self.publish_with(update).map(|()| true)
     }
 
     /// The instances that cannot stay in memory: unusual and large ones, and then the oldest ones.
-    fn choose_evicted(&self, draft: &Draft, update: &Update, recent: &Recent) -> HashSet<i64> {
+    fn choose_evicted(&self, draft: &Draft, update: &Update, recent: &Recent) -> BTreeSet<i64> {
         let size = |key: i64| recent.residence(key).map_or(0, |residence| residence.bytes);
-        let bytes_max = self.recent_bytes_max();
+        // If the limit has shrunk, the excess is evicted in slices.
+        let bytes_max = match self.recent_bytes_max() {
+            0 => 0,
+            limit => limit.max(recent.bytes().saturating_sub(self.history.settings.buffer_bytes() / 4)),
+        };
         let mut bytes = recent.bytes() - update.removed.iter().map(|key| size(*key)).sum::<usize>();
-        let (mut evicted, mut new) = (HashSet::new(), Vec::new());
+        let (mut evicted, mut new) = (BTreeSet::new(), Vec::new());
         for (key, changes) in &update.changed {
             let (residence, changed_bytes) = (recent.residence(*key), changes.memory_bytes());
             let written_bytes = residence.map_or(0, |residence| residence.written_bytes) + changed_bytes;
@@ -144,17 +157,13 @@ impl Store {
                 bytes += changed_bytes;
             }
         }
-        let (ended, mut aged_count): (HashSet<i64>, usize) = (update.removed.iter().copied().collect(), 0);
+        let ended: HashSet<i64> = update.removed.iter().copied().collect();
         for (key, _) in recent.documents().filter(|(key, _)| !ended.contains(key)) {
-            let residence = recent.residence(key).expect("the instance is recent");
-            if bytes.max(self.recent_log.bytes_from(residence.first_entry)) <= bytes_max {
-                aged_count += 1;
-                if aged_count > AGED_PER_WRITE_MAX || !self.is_aged(residence) {
-                    break;
-                }
+            if bytes <= bytes_max {
+                break;
             }
             if evicted.insert(key) {
-                bytes -= residence.bytes;
+                bytes -= size(key);
             }
         }
         new.sort_unstable();
@@ -167,55 +176,13 @@ impl Store {
         evicted
     }
 
-    /// Moves the evicted instances to the tables, and writes the remaining changes to the redo log.
-    fn log_update(
-        &mut self,
-        evicted: HashSet<i64>,
-        mut update: Update,
-        recent: &Recent,
-    ) -> rusqlite::Result<Update> {
-        let mut evicted = Vec::from_iter(evicted);
-        evicted.sort_unstable();
-        for keys in evicted.chunks(AGED_PER_WRITE_MAX) {
-            let documents: Vec<Document> =
-                keys.iter().map(|key| take_document(*key, &mut update, recent)).collect();
-            Document::store(&documents, &self.running)?;
-        }
-        let mut changed: Vec<(i64, &Document)> =
-            update.changed.iter().map(|(key, changes)| (*key, &**changes)).collect();
-        changed.sort_unstable_by_key(|(key, _)| *key);
-        update.removed.sort_unstable();
-        // Keys and entries increase together, so the oldest remaining instance has the oldest entry that is needed.
-        let oldest = recent.documents().find(|(key, _)| update.removed.binary_search(key).is_err());
-        let first_entry =
-            oldest.and_then(|(key, _)| recent.residence(key)).map(|residence| residence.first_entry);
-        self.recent_log.truncate(&self.running, first_entry.unwrap_or(i64::MAX))?;
-        self.recent_log.append(
-            &self.running,
-            &changed,
-            if first_entry.is_some() { &update.removed } else { &[] },
-        )?;
-        Ok(update)
-    }
-
-    /// Moves the selected recent instances to the tables, and rewrites the redo log so that it has only the remaining ones.
-    /// It must be called in a transaction, and the result must be applied with the commit.
-    pub(super) fn rewrite_recent(
-        &mut self,
-        evicted: &Selection,
-        recent: &Recent,
-    ) -> rusqlite::Result<Update> {
-        let (mut update, first_entry) = (Update::default(), self.recent_log.last_number + 1);
-        self.recent_log.truncate(&self.running, first_entry)?;
-        for page in recent.pages() {
-            let (selected, kept): (Vec<_>, Vec<_>) =
-                page.documents().partition(|(_, document)| evicted.has_document(document));
-            let documents: Vec<Document> =
-                selected.iter().map(|(key, _)| take_document(*key, &mut update, recent)).collect();
-            Document::store(&documents, &self.running)?;
-            self.recent_log.append(&self.running, &kept, &[])?;
-        }
-        update.restarted_log = Some(first_entry);
-        Ok(update)
+    /// Moves instances to the tables.
+    fn evict(&self, keys: &[i64], update: &mut Update, recent: &Recent) -> rusqlite::Result<()> {
+        keys.chunks(self.history.settings.sizes().slice.0).try_for_each(|keys| {
+            Document::store(
+                &Vec::from_iter(keys.iter().map(|key| take_document(*key, update, recent))),
+                &self.running,
+            )
+        })
     }
 }

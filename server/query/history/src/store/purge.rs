@@ -1,6 +1,6 @@
 //! Deletes the whole history of a partition when the partition is purged.
 //!
-//! The stored position stays before the purge's record until the next write. After a crash, the record is therefore read
+//! The stored position stays before the purge's record until the next checkpoint. After a crash, the record is therefore read
 //! again, and the purge is repeated.
 
 use super::{Store, definitions};
@@ -10,25 +10,21 @@ impl Store {
     /// Deletes all instances, definitions and counters, including those that are not written yet.
     pub(super) fn purge(&mut self) -> rusqlite::Result<()> {
         drop(self.projector.take_draft());
-        self.running.execute_batch("BEGIN")?;
+        self.finish_job()?;
+        self.grouping = None;
         let marks = &mut self.marks;
         // Whatever was missing has been deleted, so the history is complete again.
         (marks.sampled_until, marks.expired_until, marks.gap_end) = (0, 0, 0);
         (marks.known_since, marks.unsure_key, marks.expired_position) = (None, None, 0);
         (marks.clock_pinned, marks.clock_offset) = (None, None);
-        marks.first_segment =
-            self.archive.segments().last().map_or(marks.first_segment, |last| last.number + 1);
-        self.erasure_due_ns = None;
+        (marks.first_segment, marks.sampled_before_loss) = (self.archive.next_number, None);
+        (self.erasures, self.archive.tail, self.known_values) = Default::default();
+        while let Some(last) = self.archive.segments.len().checked_sub(1) {
+            self.discard_segment(last);
+        }
+        definitions::clear(&self.definitions)?;
         self.clear_running(&["count", "deletion", "erased_resource"])?;
         self.expect_copy();
-        let mut catalog = self.gate.write();
-        catalog.segments.clear();
-        while !self.archive.segments().is_empty() {
-            self.archive.remove_oldest()?;
-        }
-        definitions::clear(&mut self.definitions)?;
-        drop(catalog);
-        self.gate.connections.close();
         self.remove_day_files(i64::MIN).map_err(io_error)
     }
 }

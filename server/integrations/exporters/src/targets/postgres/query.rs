@@ -148,7 +148,9 @@ impl Query {
                 false,
             ),
             (Format::Text | Format::Json | Format::ExactJson | Format::Name(_), _)
-            | (_, Values::Texts(_) | Values::Substrings(_)) => return None,
+            | (_, Values::Texts(_) | Values::Substrings(_) | Values::Pattern(_) | Values::TextRange(..)) => {
+                return None;
+            }
             (_, Values::Integers(numbers)) => {
                 (one_of(numbers.iter().map(|it| literal(*it)).collect()), numbers.contains(&0))
             }

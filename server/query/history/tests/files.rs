@@ -1,0 +1,127 @@
+//! A missing, short or corrupt file is repaired or reported. It never gives a wrong result.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use tidemill_core::ids::PartitionId;
+use tidemill_core::time::{Clock, Timestamp};
+use tidemill_history::History;
+use tidemill_search::SearchError;
+use tidemill_sinks::{OpenSink, Sink};
+
+use crate::streams::{Folder, Log, START_MS, all_streams, json_of, respond, settings, settle};
+
+/// The files of the archive with a suffix.
+pub fn paths(folder: &Folder, suffix: &str) -> Vec<PathBuf> {
+    let all = fs::read_dir(folder.0.join("1/ended")).unwrap().map(|entry| entry.unwrap().path());
+    let mut paths = Vec::from_iter(all.filter(|path| path.extension().is_some_and(|it| it == suffix)));
+    paths.sort();
+    paths
+}
+
+/// Opens a store as its runner does, with a log that starts at `first_index`.
+pub fn repaired(history: &History, first_index: u64) -> Box<dyn Sink> {
+    loop {
+        let mut store = history.open(PartitionId::FIRST).unwrap();
+        if !(store.needs_repair() && store.repair(first_index)) {
+            return store;
+        }
+    }
+}
+
+fn filled(folder: &Folder, clock: Clock) -> (History, Log) {
+    let (mut settings, mut log) = (settings(&folder.0), Log::new(PartitionId::FIRST));
+    (settings.is_tiny, settings.is_inline) = (true, true);
+    all_streams().iter().step_by(12).for_each(|name| log.append(name));
+    let history = History::new(settings, clock);
+    log.feed(&mut repaired(&history, 1));
+    (history, log)
+}
+
+fn everything(history: &History) -> Result<Vec<serde_json::Value>, SearchError> {
+    let body = r#"{"page": {"limit": 10000}}"#;
+    let lists = ["process-instances", "element-instances", "variables", "jobs"]
+        .map(|it| ("POST", format!("{it}/search"), body));
+    let others = [
+        ("GET", "jobs/statistics/global?from=2000-01-01T00%3A00%3A00Z".to_owned(), ""),
+        ("POST", "element-instances/search".to_owned(), r#"{"filter": {"elementId": "start"}}"#),
+    ];
+    lists
+        .iter()
+        .chain(&others)
+        .map(|(method, path, body)| respond(history, method, path, body).map(json_of))
+        .collect()
+}
+
+fn truncate(path: &Path, length: u64) {
+    fs::File::options().write(true).open(path).unwrap().set_len(length).unwrap();
+}
+
+#[test]
+fn the_log_restores_any_missing_or_short_file() {
+    let (folder, (clock, time)) = (Folder::new("lost-files"), Clock::simulated(Timestamp(START_MS)));
+    let (history, log) = filled(&folder, clock);
+    let (expected, segments) = (everything(&history).unwrap(), paths(&folder, "seg"));
+    for path in [
+        &segments[0],
+        &segments[segments.len() - 1],
+        &folder.0.join("1/open.db"),
+        &folder.0.join("1/definitions.db"),
+    ] {
+        for (is_running, percent) in
+            [(false, None), (true, None), (false, Some(0)), (false, Some(30)), (true, Some(30))]
+        {
+            let store = is_running.then(|| repaired(&history, 1));
+            match percent {
+                None => fs::remove_file(path).unwrap(),
+                Some(percent) => truncate(path, path.metadata().unwrap().len() * percent / 100),
+            }
+            if let Some(mut store) = store {
+                time.advance_ns(60_000_000_000);
+                assert!(
+                    (0..50).any(|_| store.maintain().is_err() || store.needs_repair()),
+                    "{path:?} {percent:?}"
+                );
+            }
+            log.feed(&mut repaired(&history, 1));
+            assert!(
+                everything(&history).unwrap() == expected && history.completeness().since_ms == 0,
+                "{path:?} {percent:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn without_the_log_a_footer_is_rebuilt_and_the_newest_segment_is_reported_as_lost() {
+    let folder = Folder::new("lost-without-log");
+    let (history, _) = filled(&folder, Clock::system());
+    let (expected, mut segments) = (everything(&history).unwrap(), paths(&folder, "seg"));
+    truncate(&segments[0], segments[0].metadata().unwrap().len() - 100);
+    paths(&folder, "group").iter().for_each(|path| truncate(path, 100));
+    settle(&mut repaired(&history, 2));
+    assert!(everything(&history).unwrap() == expected && history.completeness().since_ms == 0);
+    fs::remove_file(segments.pop().unwrap()).unwrap();
+    assert!(repaired(&history, 2).acknowledged().index > 0 && history.completeness().since_ms > START_MS);
+}
+
+#[test]
+fn a_changed_byte_never_changes_a_result() {
+    let folder = Folder::new("changed-bytes");
+    let (history, _) = filled(&folder, Clock::system());
+    let (expected, mut detected_count) = (everything(&history).unwrap(), 0);
+    for path in ["seg", "group"].map(|suffix| paths(&folder, suffix).remove(0)) {
+        let mut bytes = fs::read(&path).unwrap();
+        for at in (0..bytes.len()).rev().step_by(bytes.len() / 60) {
+            bytes[at] ^= 0x44;
+            fs::write(&path, &bytes).unwrap();
+            match everything(&history) {
+                Err(SearchError::Corrupt(_)) => detected_count += 1,
+                result => assert!(result.unwrap() == expected, "byte {at} of {path:?}"),
+            }
+            bytes[at] ^= 0x44;
+        }
+        fs::write(&path, &bytes).unwrap();
+    }
+    assert!(detected_count > 10, "{detected_count}");
+}
