@@ -167,8 +167,13 @@ impl Files {
 
     /// The path of a name from a peer or a backup; `None` unless it is a file of a history.
     pub fn path_of(&self, name: &str) -> Option<PathBuf> {
-        let number = name.strip_prefix(ENDED).and_then(|rest| segment_number(rest.strip_prefix('/')?));
-        ([DEFINITIONS, RUNNING].contains(&name) || number.is_some()).then(|| self.folder.join(name))
+        ([DEFINITIONS, RUNNING].contains(&name) || Self::segment_of(name).is_some())
+            .then(|| self.folder.join(name))
+    }
+
+    /// Reverses [`Self::segment_name`].
+    pub fn segment_of(name: &str) -> Option<(i64, bool)> {
+        segment_number(name.strip_prefix(ENDED)?.strip_prefix('/')?)
     }
 
     /// The numbers of the segments, ascending, each with whether it is a legacy one.

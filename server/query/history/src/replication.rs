@@ -194,9 +194,11 @@ impl Export {
         Ok(Some(Self { files, pinned, listed, unsaved: None, status }))
     }
 
-    /// Whether a listed file still exists. Retention may have removed it.
-    pub fn has(&self, name: &str) -> bool {
-        self.files.path_of(name).is_some_and(|path| path.exists())
+    /// Whether retention has removed a listed segment since the copy started. A checkpoint records that before the file goes.
+    pub fn has_expired(&self, name: &str) -> bool {
+        let marks = || Marks::read(&Mount::new(Snapshot::open(&self.files.running())?).connect()?);
+        Files::segment_of(name)
+            .is_some_and(|(number, _)| marks().is_ok_and(|marks| number < marks.first_segment))
     }
 
     /// The files, in the order in which they must be read.
@@ -227,7 +229,8 @@ impl Export {
                 None => snapshot.to_file(),
             };
         }
-        if is_database(&path) {
+        if let Some((number, true)) = Files::segment_of(name) {
+            self.files.watch(&path, Summary::read(&self.files, number, true)).map_err(io::Error::other)?;
             return temporary_copy(
                 &database::open_existing(&path).map_err(io::Error::other)?,
                 &self.files.temporary(),

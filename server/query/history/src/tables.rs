@@ -11,7 +11,7 @@ use crate::rows;
 rows! {
     /// A process instance.
     Instance "instance" of key [
-        "definition, state", "parent", "started", "ended", "started WHERE incidents > 0", "started WHERE state = 2", "business_id"
+        "definition, state", "parent", "started", "ended", "started WHERE incidents > 0", "started WHERE state = 2"
     ] {
         key: i64,
         definition: i64,
@@ -314,7 +314,8 @@ pub const BODY: i64 = tidemill_record::BpmnElementType::MultiInstanceBody as i64
 const _: () = assert!(BODY == 19, "an index and the fields of searches have this number");
 
 /// The indexes that only `open.db` has.
-const AGE_INDEXES: &str = "
+const RUNNING_INDEXES: &str = "
+    CREATE INDEX IF NOT EXISTS main.instance_by_business_id ON instance (business_id);
     CREATE INDEX IF NOT EXISTS main.instance_by_age ON instance (definition, started) WHERE ended = 0;
     CREATE INDEX IF NOT EXISTS main.element_by_age ON element (definition, element_id, started, instance)
       WHERE state = 0 AND element_type <> 19";
@@ -408,7 +409,7 @@ macro_rules! instance_tables {
         /// Creates the tables of instances, with their indexes.
         pub fn create_tables(connection: &rusqlite::Connection) -> rusqlite::Result<()> {
             $($row::create(connection)?;)+
-            connection.execute_batch(AGE_INDEXES)?;
+            connection.execute_batch(RUNNING_INDEXES)?;
             crate::task_index::create(connection)?;
             Stuck::create(connection)
         }

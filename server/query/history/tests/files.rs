@@ -2,13 +2,16 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use tidemill_core::ids::PartitionId;
+use tidemill_core::level::Level;
 use tidemill_core::time::{Clock, Timestamp};
 use tidemill_history::History;
 use tidemill_search::SearchError;
 use tidemill_sinks::{OpenSink, Sink};
 
+use crate::recent::AtLevel;
 use crate::streams::{Folder, Log, START_MS, all_streams, json_of, respond, settings, settle};
 
 /// The files of the archive with a suffix.
@@ -124,4 +127,41 @@ fn a_changed_byte_never_changes_a_result() {
         fs::write(&path, &bytes).unwrap();
     }
     assert!(detected_count > 10, "{detected_count}");
+}
+
+#[test]
+fn a_segment_with_other_rows_is_repaired() {
+    let folder = Folder::new("replaced-segment");
+    let (history, log) = filled(&folder, Clock::system());
+    let (expected, segments) = (everything(&history).unwrap(), paths(&folder, "seg"));
+    fs::copy(&segments[0], &segments[1]).unwrap();
+    log.feed(&mut repaired(&history, 1));
+    assert!(everything(&history).unwrap() == expected);
+}
+
+#[test]
+fn a_legacy_segment_with_a_partial_page_is_neither_copied_nor_read() {
+    let (folder, mut log) = (Folder::new("partial-page"), Log::new(PartitionId::FIRST));
+    all_streams().iter().step_by(12).for_each(|name| log.append(name));
+    let history = crate::streams::history(&folder.0);
+    log.feed(&mut repaired(&history.clone().with_cluster(Arc::new(AtLevel(Level::RELEASE_0_4))), 1));
+    let path = paths(&folder, "db").remove(0);
+    truncate(&path, path.metadata().unwrap().len() - 1);
+    assert!(history.export(PartitionId::FIRST).unwrap().unwrap().read("ended/000000.db").is_err());
+    assert!(matches!(everything(&history), Err(SearchError::Corrupt(_))));
+}
+
+#[test]
+fn a_copy_tells_a_lost_segment_from_an_expired_one() {
+    let (folder, (clock, time)) = (Folder::new("lost-or-expired"), Clock::simulated(Timestamp(START_MS)));
+    let (history, _) = filled(&folder, clock);
+    let (mut store, name) = (repaired(&history, 1), "ended/000000.seg");
+    let mut export = history.export(PartitionId::FIRST).unwrap().unwrap();
+    let (path, moved) = (paths(&folder, "seg").remove(0), folder.0.join("moved"));
+    fs::rename(&path, &moved).unwrap();
+    assert!(export.read(name).is_err() && !export.has_expired(name));
+    fs::rename(&moved, &path).unwrap();
+    time.advance_ns((u64::from(settings(&folder.0).days) + 2) * 86_400_000_000_000);
+    settle(&mut store);
+    assert!(export.read(name).is_err() && export.has_expired(name));
 }

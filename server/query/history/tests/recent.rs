@@ -206,7 +206,7 @@ fn many_instances_are_evicted_oldest_first_and_restored_after_a_restart() {
             stores.iter_mut().for_each(|store| store.deliver(&batch).and_then(|()| store.publish()).unwrap());
         },
     );
-    stores.iter_mut().for_each(|store| settle(store));
+    stores.iter_mut().for_each(settle);
     stores.iter_mut().for_each(|store| store.flush().unwrap());
     let stored = row_count(&folders[0], "instance");
     assert!((1_000..3_500).contains(&stored), "{stored} instances are rows");

@@ -31,7 +31,7 @@ fn an_upgraded_archive_with_deletions_equals_the_rows_in_memory() {
     log.feed(&mut stores[1]);
     log.batches(stores[0].acknowledged(), 50).for_each(|batch| stores[0].deliver(&batch).unwrap());
     stores[0].publish().unwrap();
-    assert!(paths(&folders[0], "seg").is_empty() && paths(&folders[1], "group").len() > 6);
+    assert!(paths(&folders[0], "seg").is_empty() && paths(&folders[1], "group").len() >= 4);
     assert!(assert_same_responses(&archived, &reference, 0) > 300);
 
     for (kind, entity, field, filter, step) in [

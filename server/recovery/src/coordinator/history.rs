@@ -62,7 +62,7 @@ impl HistoryBackup {
         let Some(history) = self.history.as_ref().filter(|_| self.is_enabled()) else { return };
         let copying = history.copying();
         let export = |partition| match copying.contains(&partition) {
-            true => Err(io::Error::other("it is being copied from another replica; try again")),
+            true => Err(io::Error::other("it is being repaired or copied from another replica; try again")),
             false => history.export(partition),
         };
         *locked(&self.prepared) =
@@ -113,10 +113,7 @@ impl HistoryBackup {
                 let open = || content.map_or_else(|| export.read(&name), Ok);
                 let added =
                     manifest.add_file(store, (format!("{HISTORY}/{name}"), fingerprint), open, progress);
-                // A restored history reports a segment that has expired meanwhile as missing.
-                if export.has(&name) || fingerprint.is_none() {
-                    added?;
-                }
+                added.or_else(|error| if export.has_expired(&name) { Ok(()) } else { Err(error) })?;
             }
         }
         let has_audit = manifest.cut.partition == AUDIT_PARTITION && self.is_enabled();

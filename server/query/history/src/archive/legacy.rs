@@ -29,6 +29,7 @@ use crate::tables::{Instance, TABLES};
 
 /// The size of a block: its rows, and its bytes in memory.
 pub const BLOCK_SIZE: (usize, usize) = (2048, 512 << 10);
+const PAGE_BYTES: u64 = 4096;
 /// The version of the format.
 const VERSION: i64 = 1;
 /// The block or the run that stands for the whole segment.
@@ -115,7 +116,11 @@ pub struct LegacyFile(Connection, pub Cell<usize>);
 
 impl LegacyFile {
     pub fn open(path: &Path) -> Result<Self> {
-        path.metadata().map_err(file_error)?;
+        // SQLite reads the rest of a partial page as zeros, unless its write-ahead log has the page.
+        let length = path.metadata().map_err(file_error)?.len();
+        if !length.is_multiple_of(PAGE_BYTES) && database::file_bytes(path) == length {
+            return Err(corruption(format!("{} is truncated", path.display())));
+        }
         let connection = database::open_existing(path)?;
         connection.execute_batch("BEGIN").map(|()| Self(connection, Cell::new(0)))
     }

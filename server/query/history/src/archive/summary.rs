@@ -84,7 +84,17 @@ impl Summary {
             Some(Self::read(files, self.number, self.is_legacy())?)
                 .filter(|it| it.format == self.format && it.bytes > 0)
         };
-        found.ok_or_else(|| corruption(format!("{} is truncated", path.display())))
+        // A legacy segment grows in place.
+        found
+            .filter(|found| self.is_legacy() || self.includes(found))
+            .ok_or_else(|| corruption(format!("{} is truncated or was replaced", path.display())))
+    }
+
+    /// Whether erasing rows can turn this segment into the other one.
+    fn includes(&self, other: &Self) -> bool {
+        other.first_position().is_none_or(|first| self.first_position() <= Some(first))
+            && other.last_position() <= self.last_position()
+            && other.bounds.iter().zip(&self.bounds).all(|(other, own)| other.row_count <= own.row_count)
     }
 
     pub fn is_legacy(&self) -> bool {

@@ -52,6 +52,7 @@ impl Store {
                 self.marks.expired_position = self.marks.expired_position.max(1);
             }
             (0..count).for_each(|_| self.discard_segment(0));
+            self.files.remove_damaged().map_err(io_error)?;
             self.checkpoints.is_wanted = true;
             self.write()?;
         }
