@@ -7,11 +7,16 @@ import tarfile
 from pathlib import Path
 
 from tests.harness import Broker, Suite, eventually, expect, same
-from tests.history.analytics import DAY, Workload, model, report, rollups
+from tests.history.analytics import DAY, Workload, model, report
+from tests.history.sqlite_copy import query_copy
 from tests.released.released import HERE, unpack
 
 ARCHIVE, FLAGS = "0.4-analytics", ["--history-days", 36_500, "--controlled-clock"]
 suite = Suite("released")
+
+
+def rollups(broker: Broker) -> list[object]:
+    return [row for path in sorted(broker.data_dir.glob("history/1/ended/*.db"))[:1] for row in query_copy(path, "SELECT run FROM rollup")]
 
 
 def record(binary: str) -> None:

@@ -106,7 +106,7 @@ mod tests {
         let helpers = Helpers::new(1 << 30, 1);
         let searches = &helpers.0[Work::Search as usize];
         searches.forget_permits(searches.available_permits());
-        let lookup = tidemill_search::Request::parse("GET", "/v2/process-instances/1", "", b"").unwrap();
+        let lookup = tidemill_search::Request::parse("GET", "process-instances/1", "", b"").unwrap();
         assert_eq!(helpers.run(Work::of(&lookup), || 7).await.unwrap(), 7);
     }
 }

@@ -39,7 +39,7 @@ fn a_sink_sees_all_records_in_order_and_resumes_after_a_restart() {
 }
 
 #[test]
-fn records_are_published_ahead_only_while_readers_are_expected() {
+fn records_are_published_for_a_reader_and_after_the_interval() {
     let (mut log, target) = (Log::new(1), Target::new());
     let (clock, time) = Clock::simulated(Clock::system().wall());
     let setup = Setup { flush_after: LONG, ..setup("a", &target, u64::MAX, OnLag::Skip) };
@@ -53,9 +53,8 @@ fn records_are_published_ahead_only_while_readers_are_expected() {
     runner.want_committed();
     while runner.turn().unwrap().time.is_zero() {}
     check(&mut runner, 999, 1_000);
+    time.advance_ns(LONG.as_nanos() as u64);
     check(&mut runner, 1, 2_000);
-    time.advance_ns(2_000_000_000);
-    check(&mut runner, 1_000, 2_000);
 }
 
 /// An empty log with the paused sink "a".

@@ -199,6 +199,7 @@ fn threads_are_supervised_and_files_are_replaced_in_one_way() {
                 "server/integrations/exporters/src/pipeline.rs",
                 "server/partition/src/snapshot/part_reader.rs",
                 "server/partition/sinks/src/runner.rs",
+                "server/query/history/src/store/job.rs",
                 "server/query/search/src/scatter/history.rs",
             ],
         ),
@@ -209,6 +210,8 @@ fn threads_are_supervised_and_files_are_replaced_in_one_way() {
             &[
                 "core/src/io/real_files.rs",
                 "server/integrations/exporters/src/dead_letters.rs",
+                "server/query/history/src/archive/erasure.rs",
+                "server/query/history/src/archive/group.rs",
                 "server/query/history/src/database.rs",
                 "server/query/history/src/replication.rs",
                 "server/cluster/identity/src/access/edit.rs",
