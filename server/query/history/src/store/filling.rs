@@ -23,7 +23,7 @@ impl Store {
     pub(super) fn fill(&mut self, state: &mut dyn BackfillSource) -> Result<(), Failure> {
         self.write().map_err(|error| self.failed(&error))?;
         let Some(unsure) = self.marks.unsure_key else { return Ok(()) };
-        let known = self.forget_unsure(unsure).map_err(|error| self.failed(&error))?;
+        let known = self.forget_unsure(unsure, state.instances()).map_err(|error| self.failed(&error))?;
         let mut deployed = Vec::new();
         let mut failed = None;
         state.deployed(&mut |record| self.take_one(record, &mut deployed, &mut failed));
@@ -67,16 +67,23 @@ impl Store {
     }
 
     /// Removes the instances that may have changed in the gap, and returns the others.
-    fn forget_unsure(&self, unsure: i64) -> rusqlite::Result<HashSet<i64>> {
-        const IS_KNOWN: &str = "(state IN (1, 2) OR (started > 0 AND key > ?))";
+    fn forget_unsure(&self, unsure: i64, in_snapshot: &[i64]) -> rusqlite::Result<HashSet<i64>> {
+        // The snapshot omits an instance that has been created with its variables, and is activated by a later entry.
+        let mut statement =
+            self.running.prepare("SELECT key FROM main.instance WHERE started = 0 AND key > ?")?;
+        let mut created =
+            statement.query_map([unsure], |row| row.get(0))?.collect::<rusqlite::Result<HashSet<i64>>>()?;
+        in_snapshot.iter().for_each(|key| _ = created.remove(key));
+        let created = Vec::from_iter(created.iter().map(i64::to_string)).join(", ");
+        let is_known = format!("(state IN (1, 2) OR (started > 0 AND key > ?) OR key IN ({created}))");
         for Table { name, owner, .. } in TABLES.iter().filter(|table| table.name != Instance::TABLE) {
             // This includes the subscriptions of start events, which the snapshot has as well.
             let sql = format!(
-                "DELETE FROM main.{name} WHERE {owner} NOT IN (SELECT key FROM main.instance WHERE {IS_KNOWN})"
+                "DELETE FROM main.{name} WHERE {owner} NOT IN (SELECT key FROM main.instance WHERE {is_known})"
             );
             self.running.execute(&sql, [unsure])?;
         }
-        self.running.execute(&format!("DELETE FROM main.instance WHERE NOT {IS_KNOWN}"), [unsure])?;
+        self.running.execute(&format!("DELETE FROM main.instance WHERE NOT {is_known}"), [unsure])?;
         self.running
             .execute("DELETE FROM main.stuck WHERE key NOT IN (SELECT key FROM main.instance)", [])?;
         self.running.execute(
