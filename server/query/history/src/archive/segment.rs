@@ -26,7 +26,7 @@ pub struct Segment {
     source: Source,
     pub block_count: u32,
     bounds: Vec<Bounds>,
-    /// Those that may affect it.
+    /// The pending erasures that may affect the segment.
     erasures: Vec<Arc<Erasure>>,
 }
 

@@ -102,7 +102,7 @@ impl View {
         self.catalog.erasures.iter().any(|erasure| erasure.overlaps(bounds))
     }
 
-    /// Loads each digest that can replace its blocks, and the rows of the other blocks. `run` is told whether it gets a digest.
+    /// Loads each digest that can replace its blocks, and the rows of the other blocks. The flag of `run` is true for a digest.
     pub(super) fn read_digests(
         &self,
         selection: &Selection,
