@@ -6,6 +6,7 @@
 //!
 //! SQLite's own write-ahead log cannot do this, because it writes every commit and recovers any of them.
 
+mod checksums;
 mod rollback_journal;
 mod snapshot;
 mod storage;
@@ -13,7 +14,7 @@ mod vfs;
 
 use std::io;
 use std::ops::Deref;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rusqlite::{Connection, ffi};
@@ -30,6 +31,18 @@ type Page = [u8; PAGE_BYTES];
 /// The offset of a page. Pages are numbered from 0 here, and from 1 in SQLite's formats.
 fn offset_of(page: u32) -> u64 {
     u64::from(page) * PAGE_BYTES as u64
+}
+
+/// The path of a file that belongs to a database.
+pub fn companion(database: &Path, suffix: &str) -> PathBuf {
+    let mut name = database.as_os_str().to_owned();
+    name.push(suffix);
+    name.into()
+}
+
+/// Converts the error of a [`Snapshot`] or a [`Checkpoint`], which may have found a corrupt page.
+pub fn page_error(error: io::Error) -> rusqlite::Error {
+    if error.kind() == io::ErrorKind::InvalidData { corruption(error) } else { io_error(error) }
 }
 
 /// Reports corruption that SQLite has not detected.
@@ -134,7 +147,7 @@ impl Checkpoint {
     /// Writes and flushes the changed pages.
     ///
     /// # Errors
-    /// The disk failed. The file has the previous checkpoint or this one when it is opened again.
+    /// A page is corrupt, or the disk failed. The file has the previous checkpoint or this one when it is opened again.
     pub fn write(self) -> io::Result<Durable> {
         Ok(Durable { version: self.0.version, epoch: self.0.storage.write(&self.0)? })
     }

@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use crate::{PAGE_BYTES, Page};
+use crate::{PAGE_BYTES, Page, companion};
 
 const MAGIC: [u8; 8] = [0xd9, 0xd5, 0x05, 0xf9, 0x20, 0xa1, 0x63, 0xd7];
 /// The header fills one sector.
@@ -19,9 +19,7 @@ const CHECKSUM_STEP: usize = 200;
 const NONCE: u32 = 1;
 
 pub(crate) fn path_of(database: &Path) -> PathBuf {
-    let mut name = database.as_os_str().to_owned();
-    name.push("-journal");
-    name.into()
+    companion(database, "-journal")
 }
 
 /// The previous content of the pages that a checkpoint replaces. It can be read after its file is removed.

@@ -53,15 +53,25 @@ impl Snapshot {
         self.lineage
     }
 
-    /// Whether the file still has its name and its length. It waits for a checkpoint that is being written.
-    pub fn has_file(&self) -> bool {
-        self.storage.is_in_place()
+    /// Whether the file has lost its name or its length, or a corrupt page was read since the last call. It waits for a
+    /// checkpoint that is being written.
+    pub fn is_suspect(&self) -> bool {
+        self.storage.is_suspect()
+    }
+
+    /// Reads every page.
+    ///
+    /// # Errors
+    /// A page is corrupt, or the disk failed.
+    pub fn verify(&self) -> io::Result<()> {
+        let mut page = [0; PAGE_BYTES];
+        (0..self.page_count).try_for_each(|number| self.read(number, &mut page))
     }
 
     /// Copies it to an unnamed database file.
     ///
     /// # Errors
-    /// The disk failed.
+    /// As for [`Self::verify`].
     pub fn to_file(&self) -> io::Result<File> {
         let (mut out, mut page) =
             (io::BufWriter::with_capacity(1 << 20, self.storage.temporary_file()?), [0; PAGE_BYTES]);

@@ -5,19 +5,21 @@ use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use rusqlite::{Connection, OpenFlags};
 use rustix::fs::{FlockOperation, fcntl_lock};
 use tidemill_core::background::locked;
 
+use crate::checksums::Checksums;
 use crate::rollback_journal::{self, RollbackJournal};
 use crate::{PAGE_BYTES, Page, Snapshot, corruption, io_error, offset_of};
 
 /// The offsets of the page size and of the journal mode in SQLite's header.
 const PAGE_SIZE_OFFSET: usize = 16;
 const MODE_OFFSET: usize = 18;
-const WAL_MODE: u8 = 2;
+const WAL_MODE: [u8; 2] = [2, 2];
 
 /// The open files. All snapshots of a file must learn of its checkpoints, also those of an earlier writer.
 static OPEN: Mutex<BTreeMap<PathBuf, Weak<Storage>>> = Mutex::new(BTreeMap::new());
@@ -41,6 +43,8 @@ impl Epoch {
 pub(crate) struct Storage {
     path: PathBuf,
     file: File,
+    checksums: Checksums,
+    has_corrupt_page: AtomicBool,
     /// It is locked while the file changes.
     current: Mutex<Arc<Epoch>>,
 }
@@ -64,7 +68,13 @@ impl Storage {
             return Ok(storage);
         }
         let file = File::options().read(true).write(true).open(path)?;
-        let storage = Arc::new(Self { path: path.to_owned(), file, current: Mutex::default() });
+        let storage = Arc::new(Self {
+            path: path.to_owned(),
+            file,
+            checksums: Checksums::open(path)?,
+            has_corrupt_page: AtomicBool::default(),
+            current: Mutex::default(),
+        });
         open.retain(|_, storage| storage.strong_count() > 0);
         open.insert(path.to_owned(), Arc::downgrade(&storage));
         Ok(storage)
@@ -74,7 +84,12 @@ impl Storage {
     fn recover(&self) -> rusqlite::Result<u32> {
         let mut header = [0; PAGE_BYTES];
         self.read_file(0, &mut header).map_err(io_error)?;
-        if header[MODE_OFFSET] == WAL_MODE || rollback_journal::path_of(&self.path).exists() {
+        let has_log = header[MODE_OFFSET..].starts_with(&WAL_MODE);
+        // In that mode, a commit does not change the counter.
+        if has_log {
+            self.checksums.clear().map_err(io_error)?;
+        }
+        if has_log || rollback_journal::path_of(&self.path).exists() {
             // The default VFS would map a file, which raises SIGBUS on a full disk.
             let connection = Connection::open_with_flags_and_vfs(
                 &self.path,
@@ -93,7 +108,19 @@ impl Storage {
         if length > 0 && header[PAGE_SIZE_OFFSET..MODE_OFFSET] != (PAGE_BYTES as u16).to_be_bytes() {
             return Err(corruption(format!("{} has an invalid header", self.path.display())));
         }
-        u32::try_from(length / PAGE_BYTES as u64).map_err(corruption)
+        if length == 0 || !self.checksums.applies_to(&header).map_err(io_error)? {
+            self.checksums.clear().map_err(io_error)?;
+        }
+        let page_count = u32::try_from(length / PAGE_BYTES as u64).map_err(corruption)?;
+        let read_page = |number| {
+            let mut page = [0; PAGE_BYTES];
+            self.read_file(number, &mut page).map(|()| page)
+        };
+        match self.checksums.complete(page_count, read_page) {
+            // The database must stay readable on a full disk.
+            Err(error) if error.kind() != ErrorKind::StorageFull => Err(io_error(error)),
+            _ => Ok(page_count),
+        }
     }
 
     /// Returns `None` if the file was removed or replaced.
@@ -102,9 +129,16 @@ impl Storage {
         ((named.dev(), named.ino()) == (own.dev(), own.ino())).then_some(own.len())
     }
 
-    pub(crate) fn is_in_place(&self) -> bool {
+    pub(crate) fn is_suspect(&self) -> bool {
         let current = locked(&self.current);
-        self.length_at_path() >= Some(offset_of(current.page_count))
+        self.has_corrupt_page.swap(false, Ordering::Relaxed)
+            || self.length_at_path() < Some(offset_of(current.page_count))
+    }
+
+    fn corrupt_page(&self, number: u32) -> io::Error {
+        self.has_corrupt_page.store(true, Ordering::Relaxed);
+        let message = format!("page {} of {} has a wrong checksum", number + 1, self.path.display());
+        io::Error::new(ErrorKind::InvalidData, message)
     }
 
     fn directory(&self) -> &Path {
@@ -125,8 +159,9 @@ impl Storage {
     }
 
     pub(crate) fn read(&self, mut epoch: &Epoch, number: u32, page: &mut Page) -> io::Result<()> {
-        // If no journal has the page after this read, no checkpoint had started to overwrite it.
+        // If no journal has the page after these reads, no checkpoint had started to overwrite it.
         self.read_file(number, page)?;
+        let is_valid = self.checksums.accepts(number, page)?;
         while let Some((journal, next)) = epoch.next.get() {
             if let Some(result) = journal.as_ref().and_then(|journal| journal.read(number, page)) {
                 return result;
@@ -134,11 +169,11 @@ impl Storage {
             // A journal omits the empty pages that are truncated.
             if number >= next.page_count {
                 page.fill(0);
-                break;
+                return Ok(());
             }
             epoch = next;
         }
-        Ok(())
+        if is_valid { Ok(()) } else { Err(self.corrupt_page(number)) }
     }
 
     /// Replaces the content by a snapshot of the current epoch.
@@ -155,15 +190,23 @@ impl Storage {
         if changed.is_empty() {
             return Ok(Arc::clone(&current));
         }
-        let (directory, mut page) = (File::open(self.directory())?, [0; PAGE_BYTES]);
+        let (directory, mut page, mut old) =
+            (File::open(self.directory())?, [0; PAGE_BYTES], [0; PAGE_BYTES]);
         let mut journal = RollbackJournal::create(&self.path)?;
-        let replaced = changed.iter().copied().filter(|number| *number < current.page_count);
-        for number in replaced.chain(snapshot.page_count..current.page_count) {
-            self.read_file(number, &mut page)?;
-            if number < snapshot.page_count || page != [0; PAGE_BYTES] {
-                journal.append(number, &page)?;
+        for number in changed.iter().copied().chain(snapshot.page_count..current.page_count) {
+            let (exists, remains) = (number < current.page_count, number < snapshot.page_count);
+            if exists {
+                self.read(&current, number, &mut old)?;
+            }
+            if exists && (remains || old != [0; PAGE_BYTES]) {
+                journal.append(number, &old)?;
+            }
+            if remains {
+                snapshot.read(number, &mut page)?;
+                self.checksums.replace(number, [if exists { &old } else { &page }, &page])?;
             }
         }
+        self.checksums.sync()?;
         journal.activate(current.page_count)?;
         directory.sync_all()?;
         current.end(Some(journal), snapshot.page_count);
@@ -174,6 +217,7 @@ impl Storage {
         self.file.set_len(offset_of(snapshot.page_count))?;
         self.file.sync_data()?;
         std::fs::remove_file(rollback_journal::path_of(&self.path))?;
-        directory.sync_all().map(|()| Arc::clone(&current))
+        directory.sync_all()?;
+        self.checksums.truncate(snapshot.page_count).map(|()| Arc::clone(&current))
     }
 }

@@ -44,13 +44,17 @@ impl Content {
             bytes.fill(0);
             return Some(ffi::SQLITE_IOERR_SHORT_READ);
         }
+        let read = |page: &mut Page| match snapshot.read(number, page) {
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => Some(ffi::SQLITE_CORRUPT),
+            result => result.ok().map(|()| SQLITE_OK),
+        };
         if let (0, Ok(page)) = (offset % PAGE_BYTES, <&mut Page>::try_from(&mut *bytes)) {
-            return snapshot.read(number, page).ok().map(|()| SQLITE_OK);
+            return read(page);
         }
         let mut page = [0; PAGE_BYTES];
-        snapshot.read(number, &mut page).ok()?;
+        let code = read(&mut page);
         bytes.copy_from_slice(page[offset % PAGE_BYTES..].get(..bytes.len())?);
-        Some(SQLITE_OK)
+        code
     }
 
     fn write(&mut self, offset: usize, bytes: &[u8]) -> Option<io::Result<()>> {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use rusqlite::Connection;
 use tidemill_core::random::Random;
-use tidemill_pages::{Database, Mount};
+use tidemill_pages::{Database, Mount, Snapshot, companion};
 
 type Model = BTreeMap<i64, String>;
 
@@ -96,6 +96,7 @@ fn sqlite_rolls_back_an_interrupted_checkpoint() {
             .filter(|_| random.below(2) == 0)
             .for_each(|(new, old)| new.copy_from_slice(old));
         fs::write(&crashed, torn).unwrap();
+        fs::copy(companion(&path, "-checksums"), companion(&crashed, "-checksums")).unwrap();
         assert!(
             read(&open(&crashed, 1 << 20)) == expected
                 && fs::read(&crashed).unwrap() == before
@@ -117,7 +118,54 @@ fn a_write_ahead_log_is_applied_and_a_missing_file_is_noticed() {
         fs::copy(folder.path().join("old").with_extension(suffix), path.with_extension(suffix)).unwrap();
     }
     let database = open(&path, 1 << 20);
-    assert!(read(&database) == read(&old) && database.commit().unwrap().has_file());
+    assert!(read(&database) == read(&old) && !database.commit().unwrap().is_suspect());
     fs::remove_file(&path).unwrap();
-    assert!(!database.commit().unwrap().has_file() && database.start_checkpoint().unwrap().write().is_err());
+    assert!(database.commit().unwrap().is_suspect() && database.start_checkpoint().unwrap().write().is_err());
+}
+
+fn filled(path: &Path) -> Model {
+    let (database, mut random, mut model) = (open(path, 1 << 20), Random::new(3), Model::new());
+    while model.len() < 20 {
+        change(&database, &mut model, &mut random);
+        database.finish_checkpoint(database.start_checkpoint().unwrap().write().unwrap());
+    }
+    model
+}
+
+fn assert_changed_bits_are_detected(path: &Path) {
+    let mut bytes = fs::read(path).unwrap();
+    for at in (0..100).chain((100..bytes.len()).step_by(4001)) {
+        bytes[at] ^= 1;
+        fs::write(path, &bytes).unwrap();
+        if let Ok(snapshot) = Snapshot::open(path) {
+            assert!(
+                snapshot.verify().is_err() && snapshot.to_file().is_err() && snapshot.is_suspect(),
+                "{at}"
+            );
+        }
+        bytes[at] ^= 1;
+    }
+    fs::write(path, bytes).unwrap();
+    Snapshot::open(path).unwrap().verify().unwrap();
+}
+
+#[test]
+fn checksums_are_rebuilt_after_their_loss_and_after_another_writer() {
+    let folder = tempfile::tempdir().unwrap();
+    let (path, checksums) = (folder.path().join("t.db"), folder.path().join("t.db-checksums"));
+    let mut model = filled(&path);
+    assert_changed_bits_are_detected(&path);
+    let bytes = fs::read(&checksums).unwrap();
+    for corrupt in [&[][..], &bytes[..100], &bytes[16..], &[&bytes[..50], &[7; 500]].concat()] {
+        fs::write(&checksums, corrupt).unwrap();
+        assert!(read(&open(&path, 0)) == model);
+        assert_changed_bits_are_detected(&path);
+    }
+    for mode in ["DELETE", "WAL"] {
+        let sql = format!("PRAGMA journal_mode = {mode}; UPDATE t SET text = '{mode}'");
+        Connection::open(&path).unwrap().execute_batch(&sql).unwrap();
+        model.values_mut().for_each(|text| *text = mode.into());
+        assert!(read(&open(&path, 0)) == model);
+        assert_changed_bits_are_detected(&path);
+    }
 }

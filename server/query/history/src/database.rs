@@ -1,15 +1,16 @@
 //! Opens and removes SQLite files, and classifies their errors.
 
 use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rusqlite::{Connection, ErrorCode, OpenFlags};
-pub use tidemill_pages::{corruption, io_error};
+use tidemill_pages::companion;
+pub use tidemill_pages::{corruption, io_error, page_error};
 
 /// The page cache of a file that is written, in KiB.
 const CACHE_KIB: u32 = 8 << 10;
-/// The suffixes of the files that SQLite keeps next to a database. Only release 0.2 leaves a `-shm` file.
-const COMPANIONS: [&str; 3] = ["-wal", "-shm", "-journal"];
+/// The suffixes of the files that belong to a database. Only release 0.2 leaves a `-shm` file.
+const COMPANIONS: [&str; 4] = ["-wal", "-shm", "-journal", "-checksums"];
 /// This VFS locks a database against other processes, and keeps its WAL index on the heap. The default one maps a `-shm`
 /// file, and a write to that mapping raises SIGBUS if the file system has no space for it.
 const VFS: &str = "unix-excl";
@@ -56,32 +57,26 @@ pub fn used_bytes(connection: &Connection) -> rusqlite::Result<u64> {
 /// The size of a database's files.
 pub fn file_bytes(path: &Path) -> u64 {
     let length = |path: &Path| path.metadata().map_or(0, |metadata| metadata.len());
-    length(path) + COMPANIONS.iter().map(|suffix| length(&with_suffix(path, suffix))).sum::<u64>()
+    length(path) + COMPANIONS.iter().map(|suffix| length(&companion(path, suffix))).sum::<u64>()
 }
 
 /// Removes a database, if it exists. Open connections can still read it.
 pub fn remove(path: &Path) -> io::Result<()> {
     for suffix in COMPANIONS.into_iter().chain([""]) {
-        unless_missing(std::fs::remove_file(with_suffix(path, suffix)))?;
+        unless_missing(std::fs::remove_file(companion(path, suffix)))?;
     }
     Ok(())
 }
 
 /// Renames a corrupt database to `*.damaged`, replacing an earlier one.
 pub fn quarantine(path: &Path) -> io::Result<()> {
-    unless_missing(std::fs::rename(path, with_suffix(path, ".damaged")))?;
+    unless_missing(std::fs::rename(path, companion(path, ".damaged")))?;
     remove(path)
 }
 
 /// Ignores that a file does not exist.
 pub fn unless_missing(result: io::Result<()>) -> io::Result<()> {
     result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
-}
-
-fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(suffix);
-    name.into()
 }
 
 /// Whether SQLite's check finds no corruption in a file.

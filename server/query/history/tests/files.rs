@@ -165,3 +165,25 @@ fn a_copy_tells_a_lost_segment_from_an_expired_one() {
     settle(&mut store);
     assert!(export.read(name).is_err() && export.has_expired(name));
 }
+
+#[test]
+fn a_changed_value_in_a_database_is_detected_and_repaired() {
+    let (folder, (clock, time)) = (Folder::new("changed-values"), Clock::simulated(Timestamp(START_MS)));
+    let (history, log) = filled(&folder, clock);
+    let expected = everything(&history).unwrap();
+    for name in ["open.db", "definitions.db"] {
+        let (mut store, path) = (repaired(&history, 1), folder.0.join("1").join(name));
+        time.advance_ns(60_000_000_000);
+        settle(&mut store);
+        settle(&mut store);
+        // Only the last byte of each leaf of a table changes, so the structure stays valid.
+        let mut bytes = fs::read(&path).unwrap();
+        bytes.chunks_mut(4096).filter(|page| page[0] == 13).for_each(|page| page[4095] ^= 1);
+        fs::write(&path, bytes).unwrap();
+        assert!(matches!(everything(&history), Err(SearchError::Corrupt(_))) && store.needs_repair());
+        assert!(history.export(PartitionId::FIRST).unwrap().unwrap().read(name).is_err());
+        drop(store);
+        log.feed(&mut repaired(&history, 1));
+        assert!(everything(&history).unwrap() == expected);
+    }
+}

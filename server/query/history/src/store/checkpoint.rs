@@ -12,7 +12,7 @@
 use rusqlite::Result;
 
 use super::{SECOND_NS, Store};
-use crate::database::{self, io_error};
+use crate::database::{self, page_error};
 
 /// The state that decides when the next checkpoint starts. Times are monotonic ns.
 #[derive(Default)]
@@ -114,7 +114,7 @@ impl Store {
             obsolete.iter().try_for_each(|path| database::remove(path)).map(|()| durable)
         };
         self.start_job(
-            || write().map_err(io_error),
+            || write().map_err(page_error),
             move |store, (definitions, running)| {
                 store.definitions.finish_checkpoint(definitions);
                 store.running.finish_checkpoint(running);

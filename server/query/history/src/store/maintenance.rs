@@ -222,7 +222,7 @@ impl Store {
             (self.now_ns() + FILE_CHECK.0, first + FILE_CHECK.1);
         let databases = [self.running.commit()?, self.definitions.commit()?];
         let check = move || {
-            if !databases.iter().all(|it| it.has_file()) {
+            if databases.iter().any(|it| it.is_suspect()) {
                 gate.suspect();
             }
             for summary in segments[first..].iter().take(FILE_CHECK.1).chain(segments.last()) {

@@ -9,13 +9,14 @@ use std::sync::Arc;
 
 use rusqlite::Result;
 use tidemill_core::level::Level;
+use tidemill_pages::Snapshot;
 
 use super::marks::{LEGACY_VERSION, UNKNOWN, VERSION};
 use super::saved::{self, Saved};
 use super::{SECOND_NS, Store, erasure};
 use crate::archive::{Erasure, Format, Group, Segment, Summary, manifest};
 use crate::counts::Counts;
-use crate::database::{self, corruption, io_error, is_corruption, is_intact};
+use crate::database::{self, corruption, io_error, is_corruption, is_intact, page_error, unless_corrupt};
 use crate::files::Files;
 use crate::gate::Gate;
 use crate::list_items;
@@ -25,7 +26,8 @@ use crate::tables::create_tables;
 pub(super) fn quarantine(files: &Files, gate: &Gate, is_certain: bool) -> Result<()> {
     let mut corrupt = Vec::new();
     for path in [files.definitions(), files.running()] {
-        if !is_intact(&path)? {
+        let verify = || Snapshot::open(&path)?.verify().map(|()| true).map_err(page_error);
+        if !(is_intact(&path)? && unless_corrupt(verify())?) {
             corrupt.push(path);
         }
     }
