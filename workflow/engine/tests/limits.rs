@@ -245,3 +245,19 @@ fn a_banned_instance_has_no_activatable_jobs_and_no_due_items() {
     std::panic::set_hook(hook);
     harness.check_replay();
 }
+
+#[test]
+fn a_backfill_has_the_variables_of_an_instance_whose_activation_is_pending() {
+    let mut harness = Harness::with(tidemill_engine::EngineConfig { max_commands_in_batch: 1, ..config() });
+    harness.deploy(&["one_task.bpmn"]);
+    let value = json!({"bpmnProcessId": "one_task", "variables": {"a": 1, "b": 2}});
+    harness.command_only("PROCESS_INSTANCE_CREATION", "CREATE", -1, &value);
+    let (mut events, mut keys) = (tidemill_engine::InstanceEvents::new(&harness.engine), Vec::new());
+    let [instance] = events.starting().collect::<Vec<_>>()[..] else { panic!("one instance is starting") };
+    events.begin(instance);
+    let take =
+        &mut |record: &[u8]| keys.push(tidemill_record::RecordView::read(record).unwrap().0.header.key);
+    assert!(events.tell(&harness.engine, take).is_ok());
+    keys.sort_unstable();
+    assert!(keys.len() == 2 && keys == harness.keys_of("VARIABLE", "CREATED"));
+}

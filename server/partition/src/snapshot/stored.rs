@@ -46,13 +46,16 @@ impl<'a> StoredState<'a> {
         };
         let (meta, LoadedState { state, spill_files }) =
             load_rows(files, reading, (&LoadAhead::default(), cold), &mut watch)?;
-        instances.sort_unstable();
         // The engine only reads its own state, so the actual partition count does not matter.
         let mut engine =
             Box::new(Engine::new(EngineConfig::new(PartitionId::of(identity.partition), identity.partition)));
         engine.adopt(state, index);
+        let events = InstanceEvents::new(&engine);
+        instances.extend(events.starting());
+        instances.sort_unstable();
+        instances.dedup();
         let spill = BlockingSpill::new(files, cold, spill_files);
-        Ok(Some(Self { meta, engine, instances, events: InstanceEvents::default(), spill }))
+        Ok(Some(Self { meta, engine, instances, events, spill }))
     }
 
     /// The snapshot's metadata.

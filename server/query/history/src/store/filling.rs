@@ -23,21 +23,27 @@ impl Store {
     pub(super) fn fill(&mut self, state: &mut dyn BackfillSource) -> Result<(), Failure> {
         self.write().map_err(|error| self.failed(&error))?;
         let Some(unsure) = self.marks.unsure_key else { return Ok(()) };
-        let known = self.forget_unsure(unsure, state.instances()).map_err(|error| self.failed(&error))?;
+        let known = self.forget_unsure(unsure).map_err(|error| self.failed(&error))?;
         let mut deployed = Vec::new();
         let mut failed = None;
         state.deployed(&mut |record| self.take_one(record, &mut deployed, &mut failed));
         let mut count = 0_u64;
         for at in 0..state.instances().len() {
             let instance = state.instances()[at];
-            if known.contains(&instance) {
-                continue;
-            }
-            state.instance(instance, &mut |record| self.take_one(record, &mut Vec::new(), &mut failed))?;
+            let is_known = known.contains(&instance);
+            state.instance(instance, &mut |record| match if is_known {
+                self.may_have_missed(record)
+            } else {
+                Ok(true)
+            } {
+                Ok(true) => self.take_one(record, &mut Vec::new(), &mut failed),
+                Ok(false) => {}
+                Err(error) => failed = Some(error),
+            })?;
             if let Some(error) = failed.take() {
                 return Err(self.failed(&error));
             }
-            count += 1;
+            count += u64::from(!is_known);
             self.limit_memory().map_err(|error| self.failed(&error))?;
         }
         self.end_gap(&deployed).map_err(|error| self.failed(&error))?;
@@ -49,8 +55,17 @@ impl Store {
         Ok(())
     }
 
+    /// An instance that was activated after the gap may have been created in it, with its variables, tags and business ID.
+    fn may_have_missed(&self, record: &[u8]) -> rusqlite::Result<bool> {
+        let (RecordView { header, .. }, _) = RecordView::read(record).expect("a backfill has whole records");
+        if header.value_type != ValueType::Variable {
+            return Ok(header.value_type == ValueType::ProcessInstanceCreation);
+        }
+        Ok(!self.running.prepare_cached("SELECT 1 FROM main.variable WHERE key = ?")?.exists([header.key])?)
+    }
+
     fn take_one(&mut self, record: &[u8], deployed: &mut Vec<i64>, failed: &mut Option<rusqlite::Error>) {
-        let (record, _) = RecordView::read(record).expect("the state is told in whole records");
+        let (record, _) = RecordView::read(record).expect("a backfill has whole records");
         let is_deployed = matches!(
             record.header.value_type,
             ValueType::Process
@@ -67,15 +82,8 @@ impl Store {
     }
 
     /// Removes the instances that may have changed in the gap, and returns the others.
-    fn forget_unsure(&self, unsure: i64, in_snapshot: &[i64]) -> rusqlite::Result<HashSet<i64>> {
-        // The snapshot omits an instance that has been created with its variables, and is activated by a later entry.
-        let mut statement =
-            self.running.prepare("SELECT key FROM main.instance WHERE started = 0 AND key > ?")?;
-        let mut created =
-            statement.query_map([unsure], |row| row.get(0))?.collect::<rusqlite::Result<HashSet<i64>>>()?;
-        in_snapshot.iter().for_each(|key| _ = created.remove(key));
-        let created = Vec::from_iter(created.iter().map(i64::to_string)).join(", ");
-        let is_known = format!("(state IN (1, 2) OR (started > 0 AND key > ?) OR key IN ({created}))");
+    fn forget_unsure(&self, unsure: i64) -> rusqlite::Result<HashSet<i64>> {
+        let is_known = "(state IN (1, 2) OR (started > 0 AND key > ?))";
         for Table { name, owner, .. } in TABLES.iter().filter(|table| table.name != Instance::TABLE) {
             // This includes the subscriptions of start events, which the snapshot has as well.
             let sql = format!(

@@ -3,6 +3,7 @@
 //! The events have the keys and values of those in the log. Their time is that of the last entry, since the state does
 //! not know when something began.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use tidemill_record::value::{
@@ -17,7 +18,7 @@ use tidemill_record::{
 
 use super::instance::ElementEntry;
 use crate::behavior::business_ids;
-use crate::definition::Definitions;
+use crate::definition::{Definition, Definitions};
 use crate::engine::Engine;
 use crate::state::{
     ElementRow, JobState, NumberRow, ProcessMessageSubscriptionRow, StartSubscriptionRow, State,
@@ -74,6 +75,8 @@ pub fn instance_of_row(row: &SnapshotRow<'_>) -> Option<i64> {
 #[derive(Default)]
 pub struct InstanceEvents {
     definitions: Definitions,
+    /// The position of the pending activation of each [starting](Self::starting) instance.
+    activations: BTreeMap<i64, i64>,
     instance: i64,
     /// Elements that are not told yet.
     open: Vec<i64>,
@@ -83,6 +86,23 @@ pub struct InstanceEvents {
 }
 
 impl InstanceEvents {
+    /// A reader of this engine's state.
+    pub fn new(engine: &Engine) -> Self {
+        let activations = engine.state.pending.rows_from(0).filter_map(|(_, position, _)| {
+            let RecordView { header, body, .. } = engine.state.pending_command(position)?;
+            let activates = header.value_type == ValueType::ProcessInstance
+                && header.intent == ProcessInstanceIntent::ActivateElement.into();
+            (activates && ProcessInstanceValue::take(body).ok()?.process_instance_key == header.key)
+                .then_some((header.key, position))
+        });
+        Self { activations: activations.collect(), ..Self::default() }
+    }
+
+    /// The instances that have been created, but not activated yet. They have only variables and labels.
+    pub fn starting(&self) -> impl Iterator<Item = i64> {
+        self.activations.keys().copied()
+    }
+
     /// This instance is told next.
     pub fn begin(&mut self, instance: i64) {
         self.instance = instance;
@@ -111,13 +131,23 @@ impl InstanceEvents {
 
     /// Encodes the events of an element, and returns its children.
     fn gather(&mut self, engine: &Engine, key: i64) -> Vec<i64> {
-        let Self { definitions, instance, record, records, .. } = self;
+        let Self { definitions, activations, instance, record, records, .. } = self;
         records.clear();
         // The child of a call activity is an instance of its own.
         let row = engine.state.element(key).filter(|row| row.process_instance_key == *instance);
-        let Some(row) = row else { return Vec::new() };
         let take = &mut |record: &[u8]| records.extend_from_slice(record);
         let mut events = Events { time_ms: engine.time_ms(), take, record };
+        let Some(row) = row else {
+            if let Some(command) =
+                activations.get(&key).and_then(|position| engine.state.pending_command(*position))
+                && key == *instance
+                && let Ok(process) = ProcessInstanceValue::take(command.body)
+                && let Some(definition) = definitions.get(&engine.state, process.process_definition_key)
+            {
+                engine.scope_events(&definition, key, &process, &mut events);
+            }
+            return Vec::new();
+        };
         engine.element_events(definitions, ElementEntry { key, row }, &mut events);
         engine.state.children_of(key).collect()
     }
@@ -154,6 +184,54 @@ impl Engine {
         }
     }
 
+    /// The variables of a scope, and the labels if it is a process instance.
+    fn scope_events(
+        &self,
+        definition: &Definition,
+        key: i64,
+        element: &ProcessInstanceValue<'_>,
+        events: &mut Events<'_, '_>,
+    ) {
+        let state = &self.state;
+        let labels =
+            Some(key).filter(|key| *key == element.process_instance_key).map(|key| state.labels_of(key));
+        if let Some(labels) =
+            labels.filter(|labels| !labels.tags.is_empty() || !labels.business_id.is_empty())
+        {
+            let value = ProcessInstanceCreationValue {
+                process_instance_key: key,
+                process_definition_key: element.process_definition_key,
+                tags: labels.tags,
+                business_id: labels.business_id,
+                ..ProcessInstanceCreationValue::default()
+            };
+            let created = (ValueType::ProcessInstanceCreation, ProcessInstanceCreationIntent::Created.into());
+            events.put_version(2, created, key, |out| value.put(out));
+            if labels.assignment_key > 0 {
+                let value = BusinessIdValue {
+                    is_late: true,
+                    ..business_ids::assignment(definition, key, labels.business_id)
+                };
+                let (value_type, intent) =
+                    (ValueType::ProcessInstanceBusinessId, BusinessIdIntent::Assigned.into());
+                events.put(value_type, intent, labels.assignment_key, |out| value.put(out));
+            }
+        }
+        for variable in state.local_variables(key) {
+            let value = VariableValue {
+                name: variable.name,
+                value: PackedValue(&state.value_of(key, &variable)),
+                scope_key: key,
+                process_instance_key: element.process_instance_key,
+                process_definition_key: element.process_definition_key,
+                bpmn_process_id: element.bpmn_process_id,
+                ..VariableValue::default()
+            };
+            let intent = VariableIntent::Created.into();
+            events.put(ValueType::Variable, intent, variable.key, |out| value.put(out));
+        }
+    }
+
     fn element_events(
         &self,
         definitions: &mut Definitions,
@@ -181,42 +259,7 @@ impl Engine {
                 mark.put(out)
             });
         }
-        let labels = Some(key).filter(|key| *key == row.process_instance_key).map(|key| state.labels_of(key));
-        if let Some(labels) =
-            labels.filter(|labels| !labels.tags.is_empty() || !labels.business_id.is_empty())
-        {
-            let value = ProcessInstanceCreationValue {
-                process_instance_key: key,
-                process_definition_key: row.process_definition_key,
-                tags: labels.tags,
-                business_id: labels.business_id,
-                ..ProcessInstanceCreationValue::default()
-            };
-            let created = (ValueType::ProcessInstanceCreation, ProcessInstanceCreationIntent::Created.into());
-            events.put_version(2, created, key, |out| value.put(out));
-            if labels.assignment_key > 0 {
-                let value = BusinessIdValue {
-                    is_late: true,
-                    ..business_ids::assignment(&definition, key, labels.business_id)
-                };
-                let (value_type, intent) =
-                    (ValueType::ProcessInstanceBusinessId, BusinessIdIntent::Assigned.into());
-                events.put(value_type, intent, labels.assignment_key, |out| value.put(out));
-            }
-        }
-        for variable in state.local_variables(key) {
-            let value = VariableValue {
-                name: variable.name,
-                value: PackedValue(&state.value_of(key, &variable)),
-                scope_key: key,
-                process_instance_key: row.process_instance_key,
-                process_definition_key: row.process_definition_key,
-                bpmn_process_id: element.bpmn_process_id,
-                ..VariableValue::default()
-            };
-            let intent = VariableIntent::Created.into();
-            events.put(ValueType::Variable, intent, variable.key, |out| value.put(out));
-        }
+        self.scope_events(&definition, key, &element, events);
         if let Some(job) = state.job(row.job_key) {
             events.put(ValueType::Job, JobIntent::Created.into(), row.job_key, |out| job.job.put(out));
             if job.state == JobState::Failed as i32 {
