@@ -198,6 +198,21 @@ impl Printer<'_> {
     }
 
     fn float(&mut self, at: Cursor, number: f64) -> Option<Cursor> {
+        // Most floats are amounts with two decimals. Division rounds as parsing does, so these digits parse to the same float.
+        let hundredths = (number * 100.0 + 0.5) as u32;
+        if (1..1_000_000_000).contains(&hundredths) && f64::from(hundredths) / 100.0 == number {
+            return self.append(at, |space| {
+                let (point, mut whole) = ((hundredths / 100).max(1).ilog10() as usize + 1, hundredths / 100);
+                for digit in space[..point].iter_mut().rev() {
+                    (*digit, whole) = (b'0' + (whole % 10) as u8, whole / 10);
+                }
+                let [first, second] = [hundredths / 10, hundredths].map(|it| b'0' + (it % 10) as u8);
+                space[point..point + 3].copy_from_slice(&[b'.', first, second]);
+                let end = point + 2 + usize::from(second != b'0');
+                space[end] = b',';
+                end + 1
+            });
+        }
         let mut digits = zmij::Buffer::new();
         match is_printed_without_exponent(number).then(|| digits.format_finite(number)) {
             Some(text) if text.len() <= UNIQUE_FLOAT_BYTES_MAX => self.word(at, text, b','),
@@ -290,6 +305,20 @@ mod tests {
         let mut json = String::new();
         message_pack_to_json(&bytes, &mut json);
         assert_eq!(json, expected);
+    }
+
+    #[test]
+    fn amounts_and_their_neighbors_are_printed_like_other_floats() {
+        for hundredths in (0..2_000).chain((0..u32::MAX).step_by(299_993)).chain(999_999_900..1_000_000_100) {
+            let amount = f64::from(hundredths) / 100.0;
+            for number in [amount, -amount, amount.next_up(), amount.next_down()] {
+                let (mut bytes, mut json, mut expected) = (Vec::new(), String::new(), String::new());
+                message_pack::put_float(&mut bytes, number);
+                message_pack_to_json(&bytes, &mut json);
+                print_float(number, &mut expected);
+                assert_eq!(json, expected);
+            }
+        }
     }
 
     #[test]

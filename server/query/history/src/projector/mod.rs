@@ -157,7 +157,7 @@ impl Projector {
 
 /// MessagePack as JSON text.
 fn json_of(packed: &[u8]) -> String {
-    let mut text = String::new();
+    let mut text = String::with_capacity(packed.len() + packed.len() / 4 + 8);
     tidemill_record::message_pack_to_json(packed, &mut text);
     text
 }
