@@ -31,11 +31,6 @@ FAILING = PROCESS.replace('id="waiting"', 'id="failing"').replace('type="waiting
 LISTS = ROOT / "server/query/history/tests/console_lists.json"
 DAY_COUNT, DAY_MS = 28, 86_400_000
 CATCH_UP_SECONDS_MAX = 1_800
-# The sortable columns of the console's largest lists.
-SORTS = {
-    "instances": ["processInstanceKey", "businessId", "processDefinitionName", "state", "startDate", "-endDate"],
-    "open jobs": ["processInstanceKey", "type", "state", "retries", "worker"],
-}
 Query = tuple[str, str, Any]
 
 
@@ -68,16 +63,13 @@ def queries(broker: Waiting) -> Iterator[Query]:
     values = {
         "@instance": key, "@definition": definition, "@today": f"{now.date()}T00:00:00Z", "@process": "load_order",
         "@rare_process": "failing", "@element": "task", "@error": "*missing*", "@variable": "bench_id", "customer": "tier", "C-7": "gold",
+        "@waiting_process": "waiting", "@waiting_type": "waiting",
         "@value": json.loads(first(broker, "variables", processInstanceKey=key, name="bench_id")["value"]),
     }
     text = LISTS.read_text(encoding="utf-8")
     for name, value in values.items():
         text = text.replace(name, value)
-    for name, path, body in json.loads(text):
-        yield name, path, body
-        for field in SORTS.get(name, []):
-            sort = [{"field": field.lstrip("-"), "order": "DESC" if field.startswith("-") else "ASC"}]
-            yield f"{name}, sorted by {field}", path, body | {"sort": sort, "page": {"limit": 50}}
+    yield from json.loads(text)
     filters: dict[str, object] = {
         "a business ID": {"businessId": "A-17"}, "part of a business ID": {"businessId": {"$like": "*A-17*"}},
         "duration": {"processDefinitionId": "load_order", "duration": {"$gte": 60_000}}, "being overdue": {"isOverdue": True},
@@ -86,13 +78,8 @@ def queries(broker: Waiting) -> Iterator[Query]:
     for name, criteria in filters.items():
         body = {"filter": criteria, "sort": [{"field": "startDate", "order": "DESC"}], "page": {"limit": 50}}
         yield f"instances by {name}", "process-instances/search", body
-    for job_type in ("bench-order", "waiting"):
-        criteria = {"type": job_type, "$or": [{"worker": {"$neq": ""}}, {"deadline": {"$exists": True}}]}
-        body = {"filter": criteria, "sort": [{"field": "lastUpdateTime", "order": "DESC"}], "page": {"limit": 1}}
-        yield f"last worker of {job_type}", "jobs/search", body
     for part in ("", "/statistics/element-instances", "/sequence-flows", "/call-hierarchy"):
         yield f"an instance{part}", f"process-instances/{key}{part}", None
-    yield "variable names", f"process-definitions/{definition}/variable-names/search", {}
     yield "durations", f"process-definitions/{definition}/statistics/durations", {}
     week = {"from": (now - datetime.timedelta(days=7)).isoformat()}
     for name, more in (("", {}), (" by tier", {"groupBy": "tier"}), (" of a week", week), (" of waiting", {"processDefinitionId": "waiting"})):

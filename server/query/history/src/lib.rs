@@ -40,6 +40,7 @@ mod query;
 mod recent;
 mod replication;
 mod row;
+mod running_indexes;
 mod sampling;
 mod settings;
 mod store;

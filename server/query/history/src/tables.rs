@@ -313,19 +313,6 @@ pub const BODY: i64 = tidemill_record::BpmnElementType::MultiInstanceBody as i64
 
 const _: () = assert!(BODY == 19, "an index and the fields of searches have this number");
 
-/// The indexes that only `open.db` has.
-const RUNNING_INDEXES: &str = "
-    CREATE INDEX IF NOT EXISTS main.instance_by_business_id ON instance (business_id);
-    CREATE INDEX IF NOT EXISTS main.instance_by_age ON instance (definition, started) WHERE ended = 0;
-    CREATE INDEX IF NOT EXISTS main.element_by_age ON element (definition, element_id, started, instance)
-      WHERE state = 0 AND element_type <> 19";
-/// The SQL after `FROM` for the running instances of a definition, oldest first.
-pub const RUNNING_INSTANCES: &str =
-    "main.instance INDEXED BY instance_by_age WHERE definition = ? AND ended = 0";
-/// The SQL after `FROM` for the active instances of a definition's element, without multi-instance bodies.
-pub const ACTIVE_ELEMENTS: &str = "main.element INDEXED BY element_by_age \
-    WHERE definition = ? AND element_id = ? AND state = 0 AND element_type <> 19";
-
 /// States of instances and elements.
 pub mod state {
     pub const ACTIVE: i64 = 0;
@@ -409,7 +396,7 @@ macro_rules! instance_tables {
         /// Creates the tables of instances, with their indexes.
         pub fn create_tables(connection: &rusqlite::Connection) -> rusqlite::Result<()> {
             $($row::create(connection)?;)+
-            connection.execute_batch(RUNNING_INDEXES)?;
+            crate::running_indexes::create(connection)?;
             crate::task_index::create(connection)?;
             Stuck::create(connection)
         }

@@ -6,6 +6,7 @@ mod erasure;
 mod sizes;
 mod streams;
 
+mod backfill;
 mod crashes;
 mod files;
 mod filters;
@@ -17,3 +18,4 @@ mod scale;
 mod searches;
 mod stuck;
 mod tasks;
+mod ties;

@@ -47,6 +47,8 @@ fn lists(history: &History) -> Vec<(String, String, serde_json::Value)> {
         ("@today", &since),
         ("@process", "process_0"),
         ("@rare_process", "process_33"),
+        ("@waiting_process", "process_0"),
+        ("@waiting_type", "check-credit"),
         ("@element", "check"),
         ("@error", "*order*timed out*"),
         ("@variable", "orderId"),
@@ -86,10 +88,18 @@ fn assert_lists_are_cheap(history: &History, item_steps: u64) {
         let is_none = answer.contains("\"items\":[]");
         assert_eq!(
             is_none,
-            ["called instances", "failing jobs"].contains(&name.as_str()),
+            [
+                "called instances",
+                "failing jobs",
+                "suspended instances",
+                "running instances of a process, by variable"
+            ]
+            .contains(&name.as_str()),
             "{name}: {answer}"
         );
-        if steps > STEPS_MAX + item_steps * body["page"]["limit"].as_u64().unwrap_or(0) {
+        // Its filter has alternatives, so SQL counts the 10,000 matches.
+        let count_steps = if name == "last worker of waiting jobs" { 100_000 } else { 0 };
+        if steps > STEPS_MAX + count_steps + item_steps * body["page"]["limit"].as_u64().unwrap_or(0) {
             slow.push((name, steps));
         }
     }

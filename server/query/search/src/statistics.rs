@@ -36,7 +36,7 @@ pub enum Statistic {
         /// In epoch milliseconds.
         since_ms: i64,
     },
-    /// Variable names in instances of this definition: `[name]`, `[count]`.
+    /// Variable names in instances of this definition: `[name]`, and a number that is ignored.
     VariableNames(i64),
     /// Open message subscriptions by definition: `[process, tenant, key]`, `[instances, subscriptions]`.
     Subscriptions,

@@ -4,9 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rusqlite::{Connection, OptionalExtension, Params, params};
+use rusqlite::{Connection, OptionalExtension, Params, ToSql, params};
 use tidemill_search::SearchError;
-use tidemill_search::analytics::{Analytics, Figures, Label, Tally};
+use tidemill_search::analytics::{Analytics, Durations, Figures, Label, QUARTER_MS, Tally};
 
 use super::archived::{Node, Walk};
 use super::reader::search_error;
@@ -18,7 +18,8 @@ use crate::archive::{Selection, Values};
 use crate::document::Document;
 use crate::limits::{GROUP_VALUE_BYTES_MAX, GROUPED_RUNNING_MAX};
 use crate::row::Row;
-use crate::tables::{ACTIVE_ELEMENTS, Element, Instance, RUNNING_INSTANCES, state};
+use crate::running_indexes::{ACTIVE_ELEMENTS, RUNNING_INSTANCES};
+use crate::tables::{Element, Instance, state};
 
 /// The cost of reading a rollup, in steps of SQLite.
 const STEPS_PER_ROLLUP: u64 = 100;
@@ -77,6 +78,42 @@ fn add_running(tally: &mut Tally, age_ms: Option<i64>, target_ms: Option<i64>) {
     if let Some(age_ms) = age_ms {
         tally.age.record(age_ms);
     }
+}
+
+/// Like [`add_running`], for the rows of an index that is ordered by their start. SQLite counts each range of rows that have
+/// the same bucket, quarter hour and verdict. `take` gets the first start and the size of each range.
+fn add_indexed(
+    (open, rows, parameters): (&Connection, &str, &[&dyn ToSql]),
+    tally: &mut Tally,
+    (now_ms, target_ms): (i64, Option<i64>),
+    mut take: impl FnMut(i64, i64),
+) -> rusqlite::Result<()> {
+    let mut next = open.prepare_cached(&format!("SELECT min(started) FROM {rows} AND started > ?"))?;
+    let mut sum = open.prepare_cached(&format!(
+        "SELECT count(*), sum(started - ?) FROM {rows} AND started BETWEEN ? AND ?"
+    ))?;
+    let mut last_ms = i64::MIN;
+    while let Some(first_ms) =
+        next.query_row(&*[parameters, params![last_ms]].concat(), |row| row.get::<_, Option<i64>>(0))?
+    {
+        let age_ms = elapsed_ms(first_ms, now_ms);
+        let exceeded_ms = target_ms.filter(|_| age_ms > target_ms);
+        let range_ms = age_ms.map_or(0, |age_ms| {
+            age_ms - Durations::bucket_of(age_ms).max(exceeded_ms.map_or(0, |it| it + 1))
+        });
+        last_ms = first_ms + range_ms.min(QUARTER_MS - 1 - first_ms.rem_euclid(QUARTER_MS));
+        let (count, later_ms): (i64, i64) = sum
+            .query_row(&*[params![first_ms], parameters, params![first_ms, last_ms]].concat(), |row| {
+                row.try_into()
+            })?;
+        tally.running += count;
+        tally.overdue += exceeded_ms.map_or(0, |_| count);
+        if let Some(age_ms) = age_ms {
+            tally.age.record_many(age_ms, count, age_ms.saturating_mul(count) - later_ms);
+            take(first_ms, count);
+        }
+    }
+    Ok(())
 }
 
 impl Scan<'_> {
@@ -194,10 +231,21 @@ impl Scan<'_> {
             let (element_id, count): (String, i64) = (row.get(0)?, row.get(1)?);
             if element_id.is_empty() {
                 self.figures.has_ungrouped |= self.figures.instances.running + count > GROUPED_RUNNING_MAX;
-                let is_grouped = self.request.group_by.is_some() && !self.figures.has_ungrouped;
+                if self.request.group_by.is_none() || self.figures.has_ungrouped {
+                    let mut tally = std::mem::take(&mut self.figures.instances);
+                    let add_volume = |time_ms, count| self.figures.volume_at(time_ms).started += count;
+                    add_indexed(
+                        (open, RUNNING_INSTANCES, params![definition]),
+                        &mut tally,
+                        (now_ms, None),
+                        add_volume,
+                    )?;
+                    self.figures.instances = tally;
+                    return Ok(());
+                }
                 let sql = format!("SELECT started, key FROM {RUNNING_INSTANCES}");
                 return each_row(open, &sql, [definition], |row| {
-                    let value = if is_grouped { self.stored_value(row.get(1)?)? } else { None };
+                    let value = self.stored_value(row.get(1)?)?;
                     row.get(0).map(|started_ms| self.add_instance(started_ms, value.as_deref()))
                 });
             }
@@ -208,9 +256,7 @@ impl Scan<'_> {
             };
             let (tally, target_ms) =
                 (self.figures.step(&element_id, element_type), model.target_ms(&element_id));
-            each_row(open, &format!("SELECT started FROM {ACTIVE_ELEMENTS}"), element, |row| {
-                row.get(0).map(|started_ms| add_running(tally, elapsed_ms(started_ms, now_ms), target_ms))
-            })
+            add_indexed((open, ACTIVE_ELEMENTS, element), tally, (now_ms, target_ms), |_, _| ())
         })
     }
 

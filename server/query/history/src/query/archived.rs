@@ -21,6 +21,8 @@ const STEPS_PER_FILE: u64 = 200;
 pub struct Digested<'a> {
     pub shape: &'a Shape,
     pub sql: Sql,
+    /// A cheaper variant for `open.db`.
+    pub stored: Option<&'a Sql>,
     /// Whether the statement treats all times of a range alike.
     pub is_uniform: &'a dyn Fn((i64, i64)) -> bool,
 }

@@ -13,11 +13,13 @@ use crate::archive::{Bounds, Columns, Selection, Values, column_number};
 use crate::row::Row;
 use crate::tables::{Element, Instance, TABLES};
 
+/// A column, some values, and whether a match has one of them or none.
+pub type ColumnTest = (usize, Values, bool);
+
 /// Tests that pass exactly the matches of a query. A [`Selection`] alone may pass more.
 pub struct ExactFilter {
     table: usize,
-    /// Columns of the table, each with values and whether a match has one of them or none.
-    tests: Vec<(usize, Values, bool)>,
+    tests: Vec<ColumnTest>,
     /// The instances that have the required element.
     instances: Option<Selection>,
 }
@@ -26,16 +28,14 @@ impl ExactFilter {
     /// Returns `None` if the filter needs SQL.
     pub fn new(query: &Query, view: &View) -> Result<Option<Self>, SearchError> {
         let Some(table) = table_of(query.entity) else { return Ok(None) };
-        let mut definitions = match view.visibility() {
-            None => Vec::new(),
-            Some(Visibility::Processes(_)) => vec![Sql::new("1", [])],
-            Some(Visibility::Decisions(_) | Visibility::Tasks(_)) => return Ok(None),
-        };
-        let (mut tests, mut element) = (Vec::new(), None::<(usize, Vec<(usize, Values)>)>);
+        if let Some(Visibility::Decisions(_) | Visibility::Tasks(_)) = view.visibility() {
+            return Ok(None);
+        }
+        let mut element = None::<(usize, Vec<(usize, Values)>)>;
         for condition in query.filter.conjuncts() {
             let Condition::Is(field, test) = condition else { return Ok(None) };
             match Link::of(condition).map(|link| (link.rows, link.table())) {
-                Some(("d.process", _)) => definitions.push(sql::test(field, test)),
+                Some(("d.process", _)) => {}
                 // All conditions on elements apply to the same element.
                 Some((_, Some(other)))
                     if (TABLES[table].name, TABLES[other].name) == (Instance::TABLE, Element::TABLE) =>
@@ -48,23 +48,18 @@ impl ExactFilter {
                     };
                     element.get_or_insert((other, Vec::new())).1.push((column, values));
                 }
-                _ => match column_test((table, "t."), field, test).filter(|_| field.within.is_empty()) {
-                    Some(test) => tests.push(test),
-                    None => return Ok(None),
-                },
+                _ if field.within.is_empty() && column_test((table, "t."), field, test).is_some() => {}
+                _ => return Ok(None),
             }
         }
-        for condition in definitions {
-            let Some(column) = column_number(table, "definition") else { return Ok(None) };
-            tests.push((column, definition_keys(&condition, view)?, true));
-        }
+        let tests = necessary_tests(query, table, view)?;
         Ok(Some(Self { table, tests, instances: element.map(|(table, tests)| Selection::Row(table, tests)) }))
     }
 
     /// The number of matches, if all rows within these bounds match.
     pub fn count_of(&self, bounds: &[Bounds]) -> Option<u64> {
         let bounds = &bounds[self.table];
-        let covers = |(column, values, is_in): &(usize, Values, bool)| {
+        let covers = |(column, values, is_in): &ColumnTest| {
             *is_in && bounds.range(*column).is_some_and(|it| values.covers(it))
         };
         (self.instances.is_none() && self.tests.iter().all(covers)).then_some(bounds.row_count.unsigned_abs())
@@ -102,8 +97,32 @@ impl ExactFilter {
     }
 }
 
+/// Tests of its own table that every match of a query passes.
+pub fn necessary_tests(query: &Query, table: usize, view: &View) -> Result<Vec<ColumnTest>, SearchError> {
+    let is_limited = matches!(view.visibility(), Some(Visibility::Processes(_)));
+    let (mut tests, mut definitions) = (Vec::new(), Vec::from_iter(is_limited.then(|| Sql::new("1", []))));
+    for condition in query.filter.conjuncts() {
+        match condition {
+            Condition::Is(field, test) if field.within.is_empty() => {
+                tests.extend(column_test((table, "t."), field, test))
+            }
+            Condition::Is(field, test)
+                if Link::of(condition).is_some_and(|link| link.rows == "d.process") =>
+            {
+                definitions.push(sql::test(field, test));
+            }
+            _ => {}
+        }
+    }
+    let column = column_number(table, "definition").expect("rows of instances have a definition");
+    for condition in definitions {
+        tests.push((column, definition_keys(&condition, view)?, true));
+    }
+    Ok(tests)
+}
+
 /// A test as a set of values of one column. `prefix` is the table's alias in the field's source.
-fn column_test((table, prefix): (usize, &str), field: &Field, test: &Test) -> Option<(usize, Values, bool)> {
+fn column_test((table, prefix): (usize, &str), field: &Field, test: &Test) -> Option<ColumnTest> {
     let is_plain = field.comparison == Comparison::Plain && !matches!(field.kind, Kind::Flag);
     let column = column_number(table, field.filter_source.strip_prefix(prefix).filter(|_| is_plain)?)?;
     let is_text = TABLES[table].columns[column - 1].1 == "TEXT";

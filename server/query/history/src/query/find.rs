@@ -21,6 +21,7 @@ use super::reader::Reader;
 use super::sources::{Sources, View, blocks};
 use super::sql::{self, MANY, Plan, Sql};
 use super::tasks::{self, Slice};
+use super::ties::{self, Run};
 use super::{pruning, render};
 use crate::archive::{Bounds, Selection, Summary, Values};
 use crate::external::Day;
@@ -91,7 +92,7 @@ impl Sources {
             if let Some(slices) = tasks::slices(query, &view.running)? {
                 finder.read_slices(&view.running, &slices)?;
             } else if !is_for_ended_instances(query) || has_ended_instances(&view.running)? {
-                finder.read_file(&view.running)?;
+                finder.read_file(&view.running, Some(view))?;
             }
             let recent = Scope::new(query, view, Tier::Recent)?;
             finder.read_parts(&recent, view.pages(Tier::Recent, &recent.selection), true)?;
@@ -124,7 +125,7 @@ impl Sources {
 /// The first matches in one file.
 pub fn find_in_file(query: &Query, reader: &Reader) -> Result<Found, SearchError> {
     let mut finder = Finder::new(query, Order::default());
-    finder.read_file(reader)?;
+    finder.read_file(reader, None)?;
     finder.finish()
 }
 
@@ -410,7 +411,7 @@ impl<'q> Finder<'q> {
     }
 
     /// Searches a database that may be large, by its indexes.
-    fn read_file(&mut self, reader: &Reader) -> Result<(), SearchError> {
+    fn read_file(&mut self, reader: &Reader, view: Option<&View>) -> Result<(), SearchError> {
         let query = self.query;
         if query.entity.is_deployed {
             merge(query, &self.of_block[0], reader, &mut self.merged)?;
@@ -426,40 +427,55 @@ impl<'q> Finder<'q> {
         let are_many = are_many.collect::<Result<Vec<bool>, SearchError>>()?;
         let matching = sql::matching(query, &are_many);
         // A few matches are found by the filter and then sorted. Many are met soon in any order.
-        let index = query.sort.first().map(|(field, _)| index_of(query.entity.from, &field.sort_source()));
-        let count = (index != Some(None)).then(|| has_many(&matching, MANY)).transpose()?;
-        let items = |plan| sql::items(query, &plan, &are_many, self.merged.wanted);
-        let (by_filter, in_order) = (items(Plan::ByFilter), items(Plan::InOrder(index.flatten())));
-        if count == Some(MANY as u64) {
-            self.merge_many(reader, &in_order, &by_filter, &matching)?;
-        } else {
-            merge(query, &by_filter, reader, &mut self.merged)?;
-        }
-        if let Some(count) = count.filter(|count| *count < MANY as u64) {
+        let (count, wanted) = (has_many(&matching, MANY)?, self.merged.wanted);
+        let items = |plan: &Plan| sql::items(query, plan, &are_many, wanted);
+        if count < MANY as u64 {
             self.total += count;
-            return Ok(());
+            return if count == 0 {
+                Ok(())
+            } else {
+                merge(query, &items(&Plan::ByFilter), reader, &mut self.merged)
+            };
         }
+        let runs = view.map(|view| ties::runs(query, view, &self.order)).transpose()?.flatten();
+        let first =
+            query.sort.first().map(|(field, _)| field.sort_source()).filter(|source| source != "t.key");
+        match (runs, first.map(|source| index_of(query.entity.from, &source))) {
+            (Some(runs), _) => self.merge_runs(reader, &runs, &items, &matching),
+            (None, Some(None)) => merge(query, &items(&Plan::Automatic), reader, &mut self.merged),
+            (None, index) => {
+                let whole = Run { plan: Plan::InOrder(index.flatten()), sort_key: Vec::new() };
+                self.merge_runs(reader, &[whole], &items, &matching)
+            }
+        }?;
         if self.counts() { self.count(reader, Some(&matching)) } else { Ok(()) }
     }
 
     /// Scans in order. If that finds too little, the matches are far from the start, and are sorted unless they are very many.
-    fn merge_many(
+    fn merge_runs(
         &mut self,
         reader: &Reader,
-        in_order: &Sql,
-        by_filter: &Sql,
+        runs: &[Run],
+        items: &dyn Fn(&Plan) -> Sql,
         matching: &Sql,
     ) -> Result<(), SearchError> {
-        if self.merge_within_budget(reader, in_order)? {
-            return Ok(());
+        let (query, mut are_very_many) = (self.query, false);
+        for Run { plan, sort_key } in runs {
+            let is_beside_page = cursor(query).is_some_and(|cursor| query.compare(sort_key, cursor).is_lt())
+                || self.last().is_some_and(|last| query.compare(sort_key, last).is_gt());
+            if is_beside_page || !are_very_many && self.merge_within_budget(reader, &items(plan))? {
+                continue;
+            }
+            if !are_very_many
+                && let (..SORTED_COUNT_MAX, true) =
+                    reader.count(matching, SORTED_COUNT_MAX, &mut { COUNT_STEPS_MAX })?
+            {
+                return merge(query, &items(&Plan::ByFilter), reader, &mut self.merged);
+            }
+            are_very_many = true;
+            merge(query, &items(plan), reader, &mut self.merged)?;
         }
-        let (count, is_complete) = reader.count(matching, SORTED_COUNT_MAX, &mut { COUNT_STEPS_MAX })?;
-        merge(
-            self.query,
-            if is_complete && count < SORTED_COUNT_MAX { by_filter } else { in_order },
-            reader,
-            &mut self.merged,
-        )
+        Ok(())
     }
 
     /// Returns whether the statement has ended within the budget of an ordered scan.

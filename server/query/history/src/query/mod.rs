@@ -30,6 +30,7 @@ mod sources;
 mod sql;
 mod statistics;
 mod tasks;
+mod ties;
 mod visibility;
 
 pub use connections::Connections;

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
+use rusqlite::types::Value as SqlValue;
 use tidemill_search::{Field, Kind, Query, SearchError, Value};
 
 use super::pruning::{column_of, table_of};
@@ -121,6 +122,17 @@ impl Order {
             .take_while(|it| matches!(it.derivation, Derivation::Integer))
             .map(|it| (it.column, it.ascends))
             .collect()
+    }
+
+    /// The first sort values of a row, as far as its columns are known.
+    pub fn sort_key<'v>(&self, cell: impl Fn(usize) -> Option<&'v SqlValue>) -> Vec<Value> {
+        let value = |sorted: &SortColumn| match (&sorted.derivation, cell(sorted.column)?) {
+            (Derivation::Mapped(all), SqlValue::Integer(number)) => all.get(number).cloned(),
+            (_, SqlValue::Integer(number)) => Some(Value::Integer(*number)),
+            (_, SqlValue::Text(text)) => Some(Value::Text(text.clone())),
+            _ => None,
+        };
+        self.columns.iter().map_while(value).collect()
     }
 
     /// An estimate of the best sort key within bounds. It only decides what is read first.

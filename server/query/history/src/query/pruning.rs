@@ -1,8 +1,9 @@
 //! Derives from a filter which archived and recent instances can match. What it cannot analyse selects everything.
 
 use std::collections::BTreeSet;
+use std::ops::Bound::{Excluded, Unbounded};
 
-use tidemill_search::Operator::{Eq, Ge, Gt, Le, Lt};
+use tidemill_search::Operator::{Eq, Ge, Gt, Le, Lt, Ne};
 use tidemill_search::schema::Comparison;
 use tidemill_search::{Condition, Entity, Field, Query, SearchError, Test, Value, Visibility};
 
@@ -158,6 +159,9 @@ fn values_of(field: &Field, test: &Test) -> Option<Values> {
             Some(Values::Texts(values.iter().filter_map(Value::as_text).map(Into::into).collect()))
         }
         (_, Some(values)) => Some(Values::of(values.iter().filter_map(Value::as_integer))),
+        (Test::Compare(Ne, Value::Text(text)), _) if is_text && text.is_empty() => {
+            Some(Values::TextRange(Excluded(Vec::new()), Unbounded))
+        }
         (Test::Like(pattern), _) if is_text => Some(Values::Pattern(pattern.clone())),
         (Test::Compare(Gt | Ge, Value::Integer(first)), _) => Some(Values::Range(*first, i64::MAX)),
         (Test::Compare(Lt | Le, Value::Integer(last)), _) => Some(Values::Range(i64::MIN, *last)),

@@ -212,7 +212,7 @@ impl Sources {
         let mut ended = Vec::new();
         for view in &self.0 {
             let (recent, selection) = (select(view, Tier::Recent)?, select(view, Tier::Ended)?);
-            let mut continues = run(&view.running, sql)?;
+            let mut continues = run(&view.running, digested.and_then(|it| it.stored).unwrap_or(sql))?;
             for (tier, selection) in [(Tier::Recent, &recent), (Tier::Ended, &selection)] {
                 for (page, _) in view.pages(tier, selection) {
                     if continues && let Some(reader) = view.load(page, selection, &needed, &mut 0)? {

@@ -68,13 +68,17 @@ pub fn test(field: &Field, test: &Test) -> Sql {
 }
 
 /// How a file is scanned.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Plan {
     /// By what is asked for: few match, and are sorted when all are found.
     ByFilter,
     /// In the order that is asked for, until there are enough: many match. The index has that order; without one it
     /// is that of the keys.
     InOrder(Option<String>),
+    /// Like `InOrder`, for the part of an index that a condition selects. If its rows are tied, they differ only in their keys.
+    Within { index: &'static str, condition: Sql, is_tied: bool },
+    /// SQLite chooses. An index may have the order for the rows that the filter selects.
+    Automatic,
 }
 
 /// From so many matches in a file on, they are met soon whatever the order.
@@ -127,17 +131,23 @@ pub fn items(query: &Query, plan: &Plan, are_many: &[bool], limit: usize) -> Sql
     sql.push(&values.map(|field| field.source).collect::<Vec<_>>().join(", "));
     let (table, joined) = query.entity.from.split_once(" t").expect("rows are called t");
     sql.push(&match plan {
-        Plan::ByFilter => format!(" FROM {table} t{joined} WHERE "),
+        Plan::Within { index, .. } => format!(" FROM {table} t INDEXED BY {index}{joined} WHERE "),
+        Plan::ByFilter | Plan::Automatic => format!(" FROM {table} t{joined} WHERE "),
         Plan::InOrder(Some(index)) => format!(" FROM {table} t INDEXED BY {index}{joined} WHERE "),
         Plan::InOrder(None) => format!(" FROM {table} t NOT INDEXED{joined} WHERE "),
     });
+    if let Plan::Within { condition, .. } = plan {
+        sql.append(condition);
+        sql.push(" AND ");
+    }
     put_condition(&query.filter, &mut are_many.iter(), &mut sql);
     if let Start::After(values) | Start::Before(values) = &query.page.start {
         sql.push(" AND ");
         put_after(&order, values, is_reversed, &mut sql);
     }
     sql.push(" ORDER BY ");
-    let columns = (1..).zip(&order).map(|(at, (_, order))| {
+    let tied_count = if let Plan::Within { is_tied: true, .. } = plan { query.sort.len() } else { 0 };
+    let columns = (1..).zip(&order).skip(tied_count).map(|(at, (_, order))| {
         let is_ascending = (*order == Order::Ascending) != is_reversed;
         format!("{at} {}", if is_ascending { "ASC" } else { "DESC" })
     });
@@ -389,12 +399,15 @@ fn put_test(field: &Field, test: &Test, sql: &mut Sql) {
         };
     }
     match test {
-        // The numbers of names are ours. Said in the text, they lead to indexes of a part of the rows.
+        // Literals let SQLite use partial indexes.
         Test::Compare(Eq, Value::Integer(number)) if matches!(field.kind, Kind::Choice(_)) => {
             sql.push(&format!("{name} = {number}"));
         }
         Test::Compare(Eq, Value::Integer(flag)) if matches!(field.kind, Kind::Flag) => {
             sql.push(&if *flag == 0 { format!("NOT {name}") } else { name.to_owned() });
+        }
+        Test::Compare(Operator::Ne, Value::Text(text)) if text.is_empty() => {
+            sql.push(&format!("{name} <> ''"))
         }
         Test::Compare(operator, value) => {
             sql.push(&format!("{name} {} ", symbol(*operator)));
@@ -424,7 +437,7 @@ fn put_test(field: &Field, test: &Test, sql: &mut Sql) {
         Test::Like(pattern) => {
             // No pattern matches null.
             if matches!(field.kind, Kind::Text(true)) {
-                sql.push(&format!("{name} <> '' AND "));
+                sql.push(&format!("{name} > '' AND "));
             }
             sql.push("matches(");
             sql.bind(&Value::Text(pattern.clone()));

@@ -13,6 +13,7 @@ use super::archived::Digested;
 use super::pruning::{Tier, of_filter, of_query};
 use super::sources::{Sources, View};
 use super::sql::{Sql, condition};
+use super::ties::distinct;
 use crate::analytics::digest::{self, Shape};
 use crate::archive::{Selection, Values};
 use crate::tables::BODY;
@@ -107,13 +108,20 @@ impl Sources {
                 )
             }
             Statistic::VariableNames(key) => {
-                let sql = format!(
-                    "SELECT t.name, sum({COUNT}) FROM {} WHERE t.definition = ? AND ",
-                    VARIABLES.from
-                );
+                let sql = format!("SELECT t.name, 1 FROM {} WHERE t.definition = ? AND ", VARIABLES.from);
                 let own = Selection::column("variable", "definition", Values::of([key]));
                 let sql = filtered(Sql::new(sql, [key.into()]), &query.filter, " GROUP BY t.name");
-                self.sum_digested(|_, _| Ok(own.clone()), 1, &sql, &digest::VARIABLES, &|_| true)
+                let names = distinct("variable", "name", &Sql::new("t.definition = ?", [key.into()]));
+                let stored =
+                    Sql::new(format!("SELECT t.name, 1 FROM ({}) t WHERE ", names.text), names.parameters);
+                let stored = filtered(stored, &query.filter, "");
+                self.sum_digested(
+                    |_, _| Ok(own.clone()),
+                    1,
+                    (&sql, Some(&stored)),
+                    &digest::VARIABLES,
+                    &|_| true,
+                )
             }
             Statistic::Subscriptions => {
                 let sql = format!(
@@ -139,7 +147,7 @@ impl Sources {
         &self,
         select: impl Fn(&View, Tier) -> Result<Selection, SearchError>,
         name_count: usize,
-        sql: &Sql,
+        (sql, stored): (&Sql, Option<&Sql>),
         shape: &Shape,
         is_uniform: &dyn Fn((i64, i64)) -> bool,
     ) -> Result<Aggregates, SearchError> {
@@ -150,7 +158,7 @@ impl Sources {
         self.sum_with(
             select,
             name_count,
-            [(&plain, is_possible.then_some(&Digested { shape, sql, is_uniform }))],
+            [(&plain, is_possible.then_some(&Digested { shape, sql, stored, is_uniform }))],
         )
     }
 
@@ -176,7 +184,7 @@ impl Sources {
             let (sql, is_uniform) = (Sql::new(sql, [start_ms.into(), end_ms.into()]), |(first, last)| {
                 start_ms <= first && last <= end_ms
             });
-            for (names, sums) in self.sum_digested(archived, 2, &sql, shape, &is_uniform)? {
+            for (names, sums) in self.sum_digested(archived, 2, (&sql, None), shape, &is_uniform)? {
                 add_to(&mut total, names, &sums);
             }
         }
@@ -219,7 +227,7 @@ impl Sources {
         self.sum_digested(
             |view, tier| Ok(Selection::All(vec![in_span.clone(), of_filter(&JOBS, filter, view, tier)?])),
             groups.split(',').count(),
-            &filtered(sql, filter, &format!(" GROUP BY {groups}")),
+            (&filtered(sql, filter, &format!(" GROUP BY {groups}")), None),
             &digest::JOBS,
             &|(first, last)| from <= first && last < to && step_of(first) == step_of(last),
         )

@@ -11,6 +11,7 @@ use tidemill_search::{Condition, Field, Kind, Query, SearchError, TaskViewer, Te
 use super::pruning::operands;
 use super::reader::Reader;
 use super::sql::Sql;
+use super::ties::distinct;
 use crate::archive::{Selection, Values};
 use crate::row::Row;
 use crate::tables::UserTask;
@@ -225,21 +226,18 @@ pub fn slices(query: &Query, reader: &Reader) -> Result<Option<Vec<Slice>>, Sear
     if cover.anyone.possible != 0 {
         return Ok(None);
     }
-    // Each step seeks the party's next class.
-    let existing = "WITH RECURSIVE found (class) AS (
-                      SELECT -1 UNION ALL
-                      SELECT (SELECT min(x.class) FROM task_party x WHERE x.party = ? AND x.class > found.class)
-                      FROM found WHERE class IS NOT NULL
-                    ) SELECT class FROM found WHERE class BETWEEN 0 AND 63";
     let mut slices = Vec::new();
     for (party, Classes { possible, certain }) in cover.parties {
-        reader.rows(&Sql::new(existing, [party.clone().into()]), |row| {
-            let class: i64 = row.get(0)?;
-            if possible >> class & 1 == 1 {
-                slices.push(Slice { party: party.clone(), class, is_certain: certain >> class & 1 == 1 });
-            }
-            Ok(true)
-        })?;
+        reader.rows(
+            &distinct("task_party", "class", &Sql::new("t.party = ?", [party.clone().into()])),
+            |row| {
+                let class: i64 = row.get(0)?;
+                if (0..64).contains(&class) && possible >> class & 1 == 1 {
+                    slices.push(Slice { party: party.clone(), class, is_certain: certain >> class & 1 == 1 });
+                }
+                Ok(true)
+            },
+        )?;
     }
     // They are the cheapest to count.
     slices.sort_by_key(|slice| !slice.is_certain);

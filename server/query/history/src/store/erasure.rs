@@ -58,7 +58,7 @@ impl Erasures {
     }
 }
 
-/// Creates the table, unless it exists.
+/// Creates the tables, unless they exist. Only release 0.4 uses `is_repeated`.
 pub(super) fn create(connection: &Connection) -> Result<()> {
     connection.execute_batch(
         "CREATE TABLE IF NOT EXISTS main.deletion (kind INTEGER NOT NULL, key INTEGER NOT NULL,

@@ -44,10 +44,20 @@ pub struct Durations {
 impl Durations {
     /// Adds a duration.
     pub fn record(&mut self, duration_ms: i64) {
+        self.record_many(duration_ms, 1, duration_ms);
+    }
+
+    /// Adds durations that are all in the bucket of `duration_ms`.
+    pub fn record_many(&mut self, duration_ms: i64, count: i64, sum_ms: i64) {
+        *self.counts.entry(Self::bucket_of(duration_ms)).or_default() += count;
+        self.sum_ms = self.sum_ms.saturating_add(sum_ms);
+    }
+
+    /// The lower bound of a duration's bucket.
+    pub fn bucket_of(duration_ms: i64) -> i64 {
         assert!(duration_ms >= 0, "a duration is not negative");
-        let width = BUCKET_MS[BUCKET_MS[1..].partition_point(|width| *width <= duration_ms / 100)];
-        *self.counts.entry(duration_ms - duration_ms % width).or_default() += 1;
-        self.sum_ms = self.sum_ms.saturating_add(duration_ms);
+        duration_ms
+            - duration_ms % BUCKET_MS[BUCKET_MS[1..].partition_point(|width| *width <= duration_ms / 100)]
     }
 
     fn add(&mut self, other: &Self, sign: i64) {
