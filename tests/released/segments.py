@@ -1,5 +1,5 @@
 """Opens a history of version 6 from a killed broker. It has sealed segments, a group, a growing segment and saved instances.
-`--record BINARY` replaces the archive."""
+Only the second archive has page checksums. `--record BINARY` replaces that one."""
 
 import json
 import sys
@@ -10,7 +10,7 @@ from tests.harness import PROCESSES, Broker, Suite, eventually, same
 from tests.history.sqlite_copy import query_copy
 from tests.released.released import HERE, unpack
 
-ARCHIVE, FLAGS = "0.5-segments", ["--history-days", 36_500, "--controlled-clock"]
+ARCHIVE, FLAGS = "0.5-checksums", ["--history-days", 36_500, "--controlled-clock"]
 COUNT = 20
 suite = Suite("released")
 
@@ -34,10 +34,12 @@ def record(binary):
             archive.add(broker.data_dir, "data")
 
 
-@suite.check("the column segments of 0.5 are read, without a repair")
-def opens():
+def check(archive, is_corrupt=False):
     broker = Broker(partitions=1, flags=FLAGS)
-    unpack(ARCHIVE, broker.directory)
+    unpack(archive, broker.directory)
+    if is_corrupt:
+        path = broker.data_dir / "history/1/open.db"
+        path.write_bytes(path.read_bytes().replace(b"key_max", b"key_may"))
     with broker:
         for number in range(COUNT + 1):
             [instance] = broker.find("process-instances", businessId=f"B{number}")
@@ -46,7 +48,18 @@ def opens():
         same(len(broker.search("process-instances", variables=[{"name": "tier", "value": '"basic"'}])), COUNT // 2)
         request = {"processDefinitionId": "one_task", "groupBy": "tier", "to": "2100-01-01T00:00:00Z"}
         same([it["canceled"] for it in broker.post("process-definitions/statistics/analytics", request)["groups"]], [COUNT // 2] * 2)
-        same([line for text in ("corrupt", "rebuil", "is lost") for line in broker.log_lines(text)], [])
+        same(any(broker.log_lines(text) for text in ("corrupt", "rebuil", "is lost")), is_corrupt)
+
+
+@suite.check("the column segments of 0.5 are read, without a repair")
+def opens():
+    check("0.5-segments")
+    check(ARCHIVE)
+
+
+@suite.check("the stored page checksums detect a changed byte")
+def detects():
+    check(ARCHIVE, is_corrupt=True)
 
 
 if __name__ == "__main__":
