@@ -95,4 +95,6 @@ pub fn unless_corrupt(result: rusqlite::Result<bool>) -> rusqlite::Result<bool> 
 /// Whether an error reports corruption.
 pub fn is_corruption(error: &rusqlite::Error) -> bool {
     matches!(error.sqlite_error_code(), Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase))
+        // SQLite has no code for an invalid schema format in the header.
+        || error.to_string().starts_with("unsupported file format")
 }

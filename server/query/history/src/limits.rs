@@ -42,7 +42,7 @@ pub const RECENT_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// A value whose JSON is longer gets no group of its own in analytics.
 pub const GROUP_VALUE_BYTES_MAX: usize = 200;
-/// Analytics group at most this many running instances of a process on a broker.
+/// Analytics group at most this many running instances of a process in each thread of a search.
 pub const GROUPED_RUNNING_MAX: i64 = 100_000;
 /// The variables of a definition that a rollup groups by. Grouping by another one reads the blocks.
 pub const ROLLUP_VARIABLES_MAX: usize = 200;

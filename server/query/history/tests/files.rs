@@ -187,3 +187,39 @@ fn a_changed_value_in_a_database_is_detected_and_repaired() {
         assert!(everything(&history).unwrap() == expected);
     }
 }
+
+#[test]
+fn any_changed_byte_of_a_header_is_repaired() {
+    let folder = Folder::new("changed-headers");
+    let (history, log) = crate::streams::history_of(&folder, &["one_task"]);
+    let expected = everything(&history).unwrap();
+    for at in (15..24).chain((27..100).step_by(4)) {
+        let path = folder.0.join("1").join(["open.db", "definitions.db"][at / 4 % 2]);
+        let mut bytes = fs::read(&path).unwrap();
+        bytes[at] ^= 1;
+        fs::write(&path, bytes).unwrap();
+        log.feed(&mut repaired(&history, 1));
+        assert!(everything(&history).unwrap() == expected, "byte {at} of {path:?}");
+    }
+}
+
+#[test]
+fn corrupt_definitions_that_a_rollup_finds_are_repaired() {
+    let (folder, (clock, _)) = (Folder::new("rollup-of-corrupt"), Clock::simulated(Timestamp(START_MS)));
+    let (history, mut log) = filled(&folder, clock);
+    let (mut store, path) = (repaired(&history, 1), folder.0.join("1/definitions.db"));
+    let definition = everything(&history).unwrap()[0]["items"][0]["processDefinitionKey"].take();
+    let definition: i64 = definition.as_str().unwrap().parse().unwrap();
+    let mut bytes = fs::read(&path).unwrap();
+    bytes.chunks_mut(4096).skip(1).for_each(|page| page[4095] ^= 1);
+    fs::write(&path, bytes).unwrap();
+    for key in (100_000..100_300).map(|number| tidemill_record::compose_key(1, number)) {
+        let process = serde_json::json!({"processInstanceKey": key, "processDefinitionKey": definition, "bpmnElementType": "PROCESS"});
+        log.append_event("PROCESS_INSTANCE", "ELEMENT_COMPLETED", key, process);
+    }
+    let batch = log.batches(store.acknowledged(), usize::MAX).next().unwrap();
+    assert!(store.deliver(&batch).and_then(|()| store.flush()).is_err());
+    drop(store);
+    log.feed(&mut repaired(&history, 1));
+    assert!(everything(&history).is_ok() && path.with_extension("db.damaged").exists());
+}

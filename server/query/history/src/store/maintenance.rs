@@ -20,6 +20,8 @@ const BLOCK_TIME_NS: u64 = 600 * SECOND_NS;
 const GROUP_DELAY_NS: u64 = 600 * SECOND_NS;
 /// This often, the existence and the length of this many segments are checked.
 const FILE_CHECK: (u64, usize) = (10 * SECOND_NS, 1024);
+/// The pause between two slices of evictions while records arrive. After a burst, they would otherwise take a whole core.
+const EVICTION_PAUSE_NS: u64 = SECOND_NS / 10;
 /// An idle history stores its idle time this often.
 const IDLE_CHECKPOINT_MS: i64 = 3_600_000;
 /// `open.db` keeps this many bytes of free pages, and an eighth of its size.
@@ -38,6 +40,7 @@ pub struct Schedule {
     /// No group of each level is merged before this.
     groups_ns: [u64; 2],
     check_ns: u64,
+    evicted_ns: Option<u64>,
     next_checked: usize,
     is_shrinking: bool,
     /// Whether the last job has appended blocks. Other jobs take turns with those.
@@ -171,8 +174,17 @@ impl Store {
             self.schedule.has_appended = !has_started && self.start_append()?;
         }
         let has_room = !is_preparing && self.dirty_bytes() < self.history.settings.sizes().page_bytes * 3 / 4;
-        let has_worked = has_room && (self.evict_oldest()? || self.shrink()?);
+        let has_worked = has_room && (self.evict_when_due()? || self.shrink()?);
         Ok(has_worked || is_preparing || self.job.is_some() || self.grouping.is_some())
+    }
+
+    fn evict_when_due(&mut self) -> Result<bool> {
+        let is_recent = |time_ns: u64| self.now_ns() < time_ns + EVICTION_PAUSE_NS;
+        if self.schedule.evicted_ns.is_some_and(is_recent) && is_recent(self.checkpoints.delivered_ns) {
+            return Ok(false);
+        }
+        self.schedule.evicted_ns = self.evict_oldest()?.then(|| self.now_ns());
+        Ok(self.schedule.evicted_ns.is_some())
     }
 
     fn run_periodic(&mut self) -> Result<()> {

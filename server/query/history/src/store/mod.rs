@@ -110,9 +110,7 @@ impl Store {
         match checked.and_then(|()| Self::try_open(partition, &history, &gate)) {
             Err(error) if is_corruption(&error) => {
                 tracing::error!(partition = partition.get(), "the history is corrupt: {error}");
-                if !files.has_suspects() {
-                    recovery::quarantine(&files, &gate, true).map_err(Failure::of)?;
-                }
+                recovery::quarantine(&files, &gate, !files.has_suspects()).map_err(Failure::of)?;
                 Self::try_open(partition, &history, &gate)
             }
             opened => opened,
@@ -193,9 +191,10 @@ impl Store {
         !self.is_legacy() || self.level() >= Level::RELEASE_0_4
     }
 
-    /// Converts an error. After corruption, the store checks its files when it is opened again.
+    /// Converts an error. After corruption, the store checks its files when it is opened again. This includes the
+    /// databases even if a segment is suspected, because the work on a segment also reads them.
     fn failed(&self, error: &rusqlite::Error) -> Failure {
-        if is_corruption(error) && !self.files.has_suspects() {
+        if is_corruption(error) {
             self.gate.suspect();
         }
         Failure(format!("cannot write the history: {error}"))

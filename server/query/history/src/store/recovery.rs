@@ -27,7 +27,7 @@ pub(super) fn quarantine(files: &Files, gate: &Gate, is_certain: bool) -> Result
     let mut corrupt = Vec::new();
     for path in [files.definitions(), files.running()] {
         let verify = || Snapshot::open(&path)?.verify().map(|()| true).map_err(page_error);
-        if !(is_intact(&path)? && unless_corrupt(verify())?) {
+        if path.exists() && !(unless_corrupt(verify())? && is_intact(&path)?) {
             corrupt.push(path);
         }
     }
