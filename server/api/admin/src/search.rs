@@ -92,9 +92,11 @@ impl LocalHistory for BrokerHistory {
             _ => history.lookup(lookup),
         };
         match result {
-            Err(SearchError::NotFound(reason)) if !lagging.is_empty() => Err(SearchError::NotFound(format!(
-                "{reason}, but the history has not caught up with the log; try again"
-            ))),
+            Err(SearchError::NotFound(reason)) if !lagging.is_empty() || !history.incomplete().is_empty() => {
+                Err(SearchError::NotFound(format!(
+                    "{reason}, but the history has not caught up with the log; try again"
+                )))
+            }
             result => result,
         }
     }

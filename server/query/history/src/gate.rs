@@ -34,6 +34,8 @@ pub struct Catalog {
     pub erasures: Vec<Arc<Erasure>>,
     /// Whether any instance is running.
     pub has_running: bool,
+    /// Whether the log has yet to restore rows that searches have seen, or that were in a lost file.
+    pub is_rebuilding: bool,
 }
 
 impl Catalog {
@@ -60,6 +62,8 @@ pub struct Gate {
     pub is_copying: AtomicBool,
     /// No deletion or purge that the store has executed comes after this position.
     pub erasure_position: AtomicI64,
+    /// The highest next position that has been published. A store that is opened again can be behind it.
+    pub published_position: AtomicI64,
     /// The time from which the external store was last seen to be complete, after the boundary that applied then.
     pub external_since: Mutex<Option<(i64, i64)>>,
     /// The idle connections of searches.

@@ -120,11 +120,11 @@ impl History {
         self.partitions_where(|_| true)
     }
 
-    /// The partitions whose running instances are not all known, because the log has a gap or the files are not open.
+    /// The partitions that lack rows for now, because the log has a gap, or the files are closed or being rebuilt.
     pub fn incomplete(&self) -> Vec<PartitionId> {
         self.partitions_where(|gate| {
             let catalog = gate.read();
-            catalog.marks.unsure_key.is_some() || catalog.databases.is_none()
+            catalog.marks.unsure_key.is_some() || catalog.databases.is_none() || catalog.is_rebuilding
         })
     }
 

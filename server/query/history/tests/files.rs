@@ -106,6 +106,7 @@ fn without_the_log_a_footer_is_rebuilt_and_the_newest_segment_is_reported_as_los
     assert!(everything(&history).unwrap() == expected && history.completeness().since_ms == 0);
     fs::remove_file(segments.pop().unwrap()).unwrap();
     assert!(repaired(&history, 2).acknowledged().index > 0 && history.completeness().since_ms > START_MS);
+    assert_eq!(history.incomplete(), []);
 }
 
 #[test]
@@ -214,7 +215,8 @@ fn corrupt_definitions_that_a_rollup_finds_are_repaired() {
     bytes.chunks_mut(4096).skip(1).for_each(|page| page[4095] ^= 1);
     fs::write(&path, bytes).unwrap();
     for key in (100_000..100_300).map(|number| tidemill_record::compose_key(1, number)) {
-        let process = serde_json::json!({"processInstanceKey": key, "processDefinitionKey": definition, "bpmnElementType": "PROCESS"});
+        let process = serde_json::json!({"processInstanceKey": key, "processDefinitionKey": definition,
+            "bpmnElementType": "PROCESS"});
         log.append_event("PROCESS_INSTANCE", "ELEMENT_COMPLETED", key, process);
     }
     let batch = log.batches(store.acknowledged(), usize::MAX).next().unwrap();
@@ -222,4 +224,21 @@ fn corrupt_definitions_that_a_rollup_finds_are_repaired() {
     drop(store);
     log.feed(&mut repaired(&history, 1));
     assert!(everything(&history).is_ok() && path.with_extension("db.damaged").exists());
+}
+
+#[test]
+fn a_partition_is_incomplete_at_every_step_of_a_rebuild() {
+    let folder = Folder::new("rebuilding");
+    let (history, log) = filled(&folder, Clock::system());
+    for path in [paths(&folder, "seg").remove(0), folder.0.join("1/open.db")] {
+        fs::remove_file(path).unwrap();
+        drop(history.open(PartitionId::FIRST).unwrap());
+        assert_eq!(history.incomplete(), [PartitionId::FIRST]);
+        let mut store = repaired(&history, 1);
+        for batch in log.batches(store.acknowledged(), 100) {
+            assert_eq!(history.incomplete(), [PartitionId::FIRST]);
+            store.deliver(&batch).and_then(|()| store.flush()).unwrap();
+        }
+        assert_eq!(history.incomplete(), []);
+    }
 }

@@ -24,7 +24,7 @@ pub enum SearchError {
     #[error("{0}")]
     Unavailable(String),
     /// A file of the store is corrupt.
-    #[error("The history is corrupt and is being rebuilt from the log: {0}")]
+    #[error("The history is corrupt; try again after its repair: {0}")]
     Corrupt(String),
     /// The disk, the database or a peer failed.
     #[error("{0}")]

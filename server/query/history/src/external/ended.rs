@@ -73,14 +73,14 @@ impl History {
     /// Starts to read the finished instances of a partition.
     ///
     /// # Errors
-    /// The history is not open, it is being copied from another replica, or the disk failed.
+    /// The history is not open, it is being rebuilt or copied, or the disk failed.
     pub fn ended(&self, partition: PartitionId) -> Result<EndedReader, Failure> {
         let (_, gate) = self.only(&[partition]).gates().pop().ok_or_else(not_ready)?;
         let (files, mut catalog) = (self.settings.files(partition), gate.read().clone());
         let databases = catalog
             .databases
             .take()
-            .filter(|_| !gate.is_copying.load(Ordering::Acquire))
+            .filter(|_| !catalog.is_rebuilding && !gate.is_copying.load(Ordering::Acquire))
             .ok_or_else(not_ready)?;
         let definitions = Mount::new(databases.definitions).connect().map_err(failure)?;
         let retained = Retained {

@@ -232,7 +232,10 @@ impl Store {
             (Some(budget.left), budget.pace_left, budget.as_of_ms);
         (marks.key_max, self.visible) = (self.projector.key_max, marks.place());
         self.saved.note(&update);
+        let position = self.visible.next_position;
+        let is_behind = position < self.gate.published_position.fetch_max(position, Ordering::Relaxed);
         let mut catalog = Catalog {
+            is_rebuilding: is_behind || self.may_rebuild,
             has_running: self.running.prepare_cached("SELECT 1 FROM main.now")?.exists([])?,
             databases: Some(Databases {
                 running: self.running.commit()?,
@@ -375,7 +378,10 @@ impl Sink for Store {
     }
 
     fn restart(&mut self) -> Result<(), Failure> {
-        self.reset().map_err(|error| self.failed(&error))
+        self.reset().map_err(|error| self.failed(&error))?;
+        // The other log may be shorter.
+        self.gate.published_position.store(0, Ordering::Relaxed);
+        self.publish()
     }
 
     fn needs_repair(&self) -> bool {
@@ -387,7 +393,8 @@ impl Sink for Store {
     }
 
     fn repair(&mut self, first_index: u64) -> bool {
-        if std::mem::take(&mut self.may_rebuild)
+        let may_rebuild = std::mem::take(&mut self.may_rebuild);
+        if may_rebuild
             && first_index <= 1
             && let Some(sampled_until) = self.marks.sampled_before_loss
         {
@@ -396,6 +403,10 @@ impl Sink for Store {
             if let Err(error) = self.reset() {
                 tracing::warn!(partition = self.partition.get(), "{}", self.failed(&error));
             }
+            return true;
+        }
+        // The log cannot help, so searches report a loss from now on.
+        if may_rebuild && self.publish().is_err() {
             return true;
         }
         // Opening checks the files.

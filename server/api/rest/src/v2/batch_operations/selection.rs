@@ -1,7 +1,8 @@
 //! Resolves a filter to keys, once. Items that match later are not added to the operation.
 
 use std::borrow::Cow;
-use std::collections::{HashMap, HashSet};
+use std::cell::RefCell;
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -211,7 +212,7 @@ pub(super) async fn select(
     let history = history(state)?;
     // The permission to create a batch operation is never limited to some processes.
     let scope = Scope { partitions, ..Scope::default() };
-    state.helpers.run(Work::Selection, move || Search { history: &*history, scope }.select(&criteria)).await?
+    state.helpers.run(Work::Selection, move || Search::new(&*history, scope).select(&criteria)).await?
 }
 
 /// The root instance of each of these process instances that the history has.
@@ -221,17 +222,24 @@ pub(super) async fn roots(
     partitions: Vec<PartitionId>,
 ) -> ApiResult<HashMap<i64, i64>> {
     let (history, scope) = (history(state)?, Scope { partitions, ..Scope::default() });
-    state.helpers.run(Work::Search, move || Search { history: &*history, scope }.roots(&instances)).await?
+    state.helpers.run(Work::Search, move || Search::new(&*history, scope).roots(&instances)).await?
 }
 
 struct Search<'s> {
     history: &'s dyn Searcher,
     scope: Scope,
+    /// The partitions that were incomplete on any page.
+    incomplete: RefCell<BTreeSet<PartitionId>>,
 }
 
-impl Search<'_> {
+impl<'s> Search<'s> {
+    fn new(history: &'s dyn Searcher, scope: Scope) -> Self {
+        Self { history, scope, incomplete: RefCell::default() }
+    }
+
     fn select(&self, criteria: &Criteria) -> ApiResult<Selection> {
-        let mut selection = Selection { incomplete_partitions: self.catch_up()?, ..Selection::default() };
+        self.incomplete.replace(self.catch_up()?.into_iter().collect());
+        let mut selection = Selection::default();
         let mut add = |path: &str, filter: &Value| {
             self.each_page(path, filter, |items| {
                 items.iter().for_each(|item| selection.add(item));
@@ -279,6 +287,7 @@ impl Search<'_> {
         // Keys start with their partition id, so sorting groups items by partition.
         selection.items.sort_unstable();
         selection.items.dedup();
+        selection.incomplete_partitions.extend(self.incomplete.take());
         Ok(selection)
     }
 
@@ -355,6 +364,7 @@ impl Search<'_> {
         let mut page = json!({"limit": PAGE});
         loop {
             let Page { items, page: info } = self.page(path, &json!({"filter": filter, "page": page}))?;
+            self.incomplete.borrow_mut().extend(&info.coverage.incomplete_partitions);
             let missing = &info.coverage.missing_partitions;
             if !missing.is_empty() {
                 let detail = format!(
@@ -418,13 +428,13 @@ mod tests {
 
     use super::*;
 
-    /// Has one instance, and reports lag in its first responses.
-    struct Lagging(AtomicU32);
+    /// Has one instance, and reports lag in the responses with these numbers.
+    struct Lagging(AtomicU32, std::ops::Range<u32>);
 
     impl Searcher for Lagging {
         fn search(&self, request: &Request, _: &Scope) -> Result<Response, tidemill_search::SearchError> {
             let tidemill_search::Search::All(query, None) = &request.search else { panic!("{request:?}") };
-            let lags = self.0.fetch_update(SeqCst, SeqCst, |left| left.checked_sub(1)).is_ok();
+            let lags = self.1.contains(&self.0.fetch_add(1, SeqCst));
             let items = (!lags).then(|| (7, json!({"processInstanceKey": "7"})));
             let mut page = tidemill_search::memory::page(query, items.into_iter());
             page.page.coverage.incomplete_partitions.extend(lags.then_some(PartitionId::FIRST));
@@ -439,13 +449,14 @@ mod tests {
             instances: Map::new(),
             incidents: Map::new(),
         };
-        let select = |lagging: u32| {
-            let source = Lagging(AtomicU32::new(lagging));
-            Search { history: &source, scope: Scope::default() }.select(&criteria).expect("a selection")
+        let select = |lagging| {
+            let source = Lagging(AtomicU32::new(0), lagging);
+            Search::new(&source, Scope::default()).select(&criteria).expect("a selection")
         };
-        let found = select(2);
+        let found = select(0..2);
         assert_eq!((found.items.len(), found.incomplete_partitions.len()), (1, 0));
-        assert_eq!(select(1_000).incomplete_partitions, [PartitionId::FIRST]);
+        assert_eq!(select(1..2).incomplete_partitions, [PartitionId::FIRST]);
+        assert_eq!(select(0..1_000).incomplete_partitions, [PartitionId::FIRST]);
     }
 
     #[test]
