@@ -31,14 +31,13 @@ impl Store {
         for at in 0..state.instances().len() {
             let instance = state.instances()[at];
             let is_known = known.contains(&instance);
-            state.instance(instance, &mut |record| match if is_known {
-                self.may_have_missed(record)
-            } else {
-                Ok(true)
-            } {
-                Ok(true) => self.take_one(record, &mut Vec::new(), &mut failed),
-                Ok(false) => {}
-                Err(error) => failed = Some(error),
+            state.instance(instance, &mut |record| {
+                let is_needed = if is_known { self.may_have_missed(record) } else { Ok(true) };
+                match is_needed {
+                    Ok(true) => self.take_one(record, &mut Vec::new(), &mut failed),
+                    Ok(false) => {}
+                    Err(error) => failed = Some(error),
+                }
             })?;
             if let Some(error) = failed.take() {
                 return Err(self.failed(&error));
