@@ -81,7 +81,7 @@ fn add_running(tally: &mut Tally, age_ms: Option<i64>, target_ms: Option<i64>) {
 }
 
 /// Like [`add_running`], for the rows of an index that is ordered by their start. SQLite counts each range of rows that have
-/// the same bucket, quarter hour and verdict. `take` gets the first start and the size of each range.
+/// the same histogram bucket, quarter hour and overdue status. `take` receives each range's earliest start time and row count.
 fn add_indexed(
     (open, rows, parameters): (&Connection, &str, &[&dyn ToSql]),
     tally: &mut Tally,

@@ -97,7 +97,7 @@ impl ExactFilter {
     }
 }
 
-/// Tests of its own table that every match of a query passes.
+/// The column predicates on the queried table that the filter and the caller's permissions imply.
 pub fn necessary_tests(query: &Query, table: usize, view: &View) -> Result<Vec<ColumnTest>, SearchError> {
     let is_limited = matches!(view.visibility(), Some(Visibility::Processes(_)));
     let (mut tests, mut definitions) = (Vec::new(), Vec::from_iter(is_limited.then(|| Sql::new("1", []))));
