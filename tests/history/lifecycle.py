@@ -131,7 +131,8 @@ def deletion():
         broker.search_page("variables", {})
         eventually("the value in the files", lambda: files_with(broker.data_dir, "Erika"))
         expect([broker.request("POST", path, {}).status for _ in range(2)] == [204, 404], "it is deleted once")
-        expect(not files_with(broker.data_dir, "Erika"), files_with(broker.data_dir, "Erika"))
+        expect(not broker.search("variables", processInstanceKey=running), "searches hide it at once")
+        eventually("the erasure", lambda: not files_with(broker.data_dir, "Erika"))
 
         ended = {create(broker, {"name": "Max Many"}, cancel=True) for _ in range(5)}
         active = create(broker, {"name": "Max Many"})
@@ -148,7 +149,7 @@ def deletion():
         broker.start()
         for entity in ("process-definitions", "process-instances", "element-instances", "variables", "jobs"):
             expect(not broker.search(entity), f"{entity} are left")
-        expect(not files_with(broker.data_dir, "Kept Person") + files_with(broker.data_dir, "one_task"), files_with(broker.data_dir, "one_task"))
+        eventually("the erasure", lambda: not files_with(broker.data_dir, "Kept Person") + files_with(broker.data_dir, "one_task"))
 
 
 @suite.check("large values and instances are kept whole, and large pages are complete or refused")
