@@ -18,13 +18,20 @@ class ForgetfulDisk:
         if response != "mounted":
             raise SystemExit(f"the forgetful filesystem does not mount: {response}")
 
-    def forget(self):
-        self.process.stdin.write("forget\n")
+    def command(self, line, expected):
+        self.process.stdin.write(f"{line}\n")
         self.process.stdin.flush()
         response = self.process.stdout.readline().strip()
-        if not response.startswith("forgot"):
-            raise AssertionError(f"the forgetful filesystem did not forget: {response}")
+        if not response.startswith(expected):
+            raise AssertionError(f"the forgetful filesystem has responded to '{line}' with '{response}'")
         return response
+
+    def forget(self):
+        return self.command("forget", "forgot")
+
+    def crash_at(self, operation, pattern):
+        """Kills the next process that starts this operation on a matching path. The pattern has one `*`."""
+        self.command(f"crash {operation} {pattern}", "armed")
 
     def close(self):
         self.process.stdin.write("quit\n")

@@ -1,6 +1,6 @@
 """Compares the search API of real brokers with a naive model of the committed records.
 
-  python -m tests.history.oracle [--seeds FIRST..END] [--per-cluster N] [--postgres] [--tiny] [--power-loss]
+  python -m tests.history.oracle [--seeds FIRST..END] [--per-cluster N] [--postgres] [--tiny] [--power-loss] [--crash-points]
 
 Each seed deploys random processes, runs random operations, and checks random filters, sort orders and page walks. The
 operations include restarts, leader changes, deletions, and a clock that moves by days in both directions. Seeds share a
@@ -12,11 +12,13 @@ history then keeps only one day, and the clock moves ahead by days, so most fini
 
 With --tiny, a few instances fill a block, a segment or a buffer, so kills interrupt every kind of background work.
 With --power-loss, all brokers are killed at once, and lose what they have not flushed.
+With --crash-points too, a broker is then killed at each of the CRASH_POINTS, once with and once without a power loss.
 """
 
 import argparse
 import collections
 import contextlib
+import itertools
 import json
 import pathlib
 import random
@@ -25,8 +27,9 @@ import time
 from camunda_orchestration_sdk import models as sdk
 
 from tests.broker.forgetful_disk import ForgetfulDisk
-from tests.harness import Cluster, eventually, same
+from tests.harness import PROCESSES, Cluster, Refused, eventually, same
 from tests.history import processes
+from tests.history.files import files_with
 from tests.history.model import ENTITIES, Model
 from tests.history.queries import Queries, wire
 from tests.history.sqlite_copy import query_copy
@@ -49,6 +52,16 @@ SCHEMAS = {
     "message-subscriptions": ("MessageSubscription", None),
     "correlated-message-subscriptions": ("CorrelatedMessageSubscription", None),
     "decision-instances": ("DecisionInstance", "decisionEvaluationInstanceKey"),
+}
+# For each kind of background step: its operations on the history's files. Evictions and the reclamation of space change only
+# memory until the next checkpoint.
+CRASH_POINTS = {
+    "block": [("write", ".seg"), ("flush", ".seg"), ("flush", "/ended")],
+    "checkpoint": [("write", "open.db-journal"), ("flush", "open.db-checksums"), ("flush", "open.db-journal"), ("write", "open.db"),
+                   ("resize", "open.db"), ("flush", "open.db"), ("remove", "open.db-journal"), ("resize", "open.db-checksums")],
+    "deployment": [("write", "definitions.db"), ("remove", "definitions.db-journal")],
+    "merge": [("rename", ".group")],
+    "erasure": [("write", ".tmp"), ("rename", ".seg"), ("remove", ".group")],
 }
 
 
@@ -373,6 +386,67 @@ class PowerLossRun(Run):
         self.cluster.wait_until_healthy()
 
 
+class CrashPointRun(PowerLossRun):
+    def __init__(self, cluster, disk):
+        super().__init__(cluster, disk)
+        self.numbers, self.finished, self.erased = itertools.count(), [], []
+
+    def cause(self, step):
+        """Makes work for the history."""
+        number, broker = next(self.numbers), self.cluster.brokers[0]
+        if step == "deployment":
+            self.deploy("one_task.bpmn", (PROCESSES / "one_task.bpmn").read_text() + " " * number)
+        secret = f"secret number {number}."
+        key = broker.create("one_task", {"type": "other", "secret": secret, "text": "x" * 3_000})
+        if number % 5:
+            broker.post(f"process-instances/{key}/cancellation")
+            self.finished.append((key, secret))
+        if step == "erasure" and number % 2:
+            key, secret = self.finished.pop(0)
+            broker.post(f"process-instances/{key}/deletion")
+            self.erased.append(secret)
+
+    def crash_at(self, step, operation, suffix, loses_power):
+        broker = self.cluster.brokers[0]
+        self.disk.crash_at(operation, f"/{broker.data_dir.name}/history/*{suffix}")
+
+        def has_crashed():
+            try:
+                self.cause(step)
+            except Refused as refused:
+                # Any failure of a request is expected, but only from a broker that has been killed.
+                eventually(f"the crash after {refused}", broker.process.poll)
+            return broker.process.poll() is not None
+
+        eventually(f"{operation} of {suffix}", has_crashed, pause=0.1)
+        broker.kill()
+        if loses_power:
+            self.disk.forget()
+        broker.start()
+        self.cluster.wait_until_healthy()
+        self.counts["crash points"] += 1
+
+    def check_everything(self, _):
+        for entity in ENTITIES:
+            rows = sorted(self.items[entity], key=lambda row: row["_key"])
+            self.compare(entity, self.query(f"{entity}/search", {"page": {"limit": 10_000}})["items"], rows)
+
+    def seed(self, seed):
+        super().seed(seed)
+        self.deploy("one_task.bpmn", (PROCESSES / "one_task.bpmn").read_text())
+        for step, points in CRASH_POINTS.items():
+            for point, loses_power in itertools.product(points, (False, True)):
+                self.crash_at(step, *point, loses_power)
+                self.read_records()
+                self.refresh()
+                for check in [self.check_everything, self.check_search, self.check_search, self.check_running]:
+                    self.settled(check, self.rng.random())
+        data_dir = self.cluster.brokers[0].data_dir
+        for secret in self.erased:
+            eventually(lambda s=secret: f"the erasure of '{s}' from {files_with(data_dir, s)}", lambda s=secret: not files_with(data_dir, s))
+        assert self.erased and files_with(data_dir, self.finished[0][1]), "other values are found in the files"
+
+
 class ExportingRun(Run):
     """A run whose brokers export to PostgreSQL."""
 
@@ -415,12 +489,12 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seeds", default="0..20")
     parser.add_argument("--per-cluster", type=int, default=20)
-    for flag in ("--postgres", "--tiny", "--power-loss"):
+    for flag in ("--postgres", "--tiny", "--power-loss", "--crash-points"):
         parser.add_argument(flag, action="store_true")
     arguments = parser.parse_args()
     (first, end), step, counts = map(int, arguments.seeds.split("..")), arguments.per_cluster, collections.Counter()
     for start in range(first, end, step):
-        size = 1 if start // step % 2 == 0 else 3
+        size = 1 if start // step % 2 == 0 or arguments.crash_points else 3
         with contextlib.ExitStack() as stack:
             server = stack.enter_context(Server(settings=["fsync=off"])) if arguments.postgres else None
             disk = stack.enter_context(contextlib.closing(ForgetfulDisk())) if arguments.power_loss else None
@@ -430,7 +504,8 @@ def main():
             for broker in cluster.brokers if disk else ():
                 broker.data_dir = pathlib.Path(disk.folder.name, broker.data_dir.name)
             with cluster:
-                run = ExportingRun(cluster, Database(server)) if server else PowerLossRun(cluster, disk) if disk else Run(cluster)
+                on_disk = CrashPointRun if arguments.crash_points else PowerLossRun
+                run = ExportingRun(cluster, Database(server)) if server else on_disk(cluster, disk) if disk else Run(cluster)
                 for seed in range(start, min(start + step, end)):
                     try:
                         run.seed(seed)

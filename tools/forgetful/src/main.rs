@@ -1,7 +1,8 @@
 //! Mounts the forgetful file system and reads commands from standard input.
 //!
-//! `forget` unmounts the file system, discards unflushed data and mounts it again. `quit` exits. The program
-//! acknowledges each command with one line on standard output.
+//! `forget` unmounts the file system, discards unflushed data and mounts it again. `crash OPERATION START*END`
+//! kills the next process that starts that operation on a matching path. `quit` exits. The program acknowledges
+//! each command with one line on standard output.
 
 use std::io::{self, BufRead, Write};
 use std::path::{Path, PathBuf};
@@ -9,7 +10,7 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use fuser::BackgroundSession;
-use tidemill_forgetful::mount::Shared;
+use tidemill_forgetful::mount::{CrashPoint, Shared};
 
 fn say(text: &str) {
     let mut out = io::stdout();
@@ -28,6 +29,12 @@ fn release(session: BackgroundSession, path: &Path) -> io::Result<()> {
     session.umount_and_join()
 }
 
+fn crash_point(command: &str) -> Option<CrashPoint> {
+    let (operation, pattern) = command.strip_prefix("crash ")?.split_once(' ')?;
+    let (start, end) = pattern.split_once('*')?;
+    Some(CrashPoint { operation: operation.to_owned(), pattern: (start.to_owned(), end.to_owned()) })
+}
+
 fn run(path: PathBuf, megabytes: usize) -> io::Result<()> {
     let shared = Shared::new(megabytes << 20);
     let mut session = shared.mount(&path)?;
@@ -41,7 +48,13 @@ fn run(path: PathBuf, megabytes: usize) -> io::Result<()> {
                 say(&format!("forgot {} writes {} names", forgotten.writes, forgotten.names));
             }
             "quit" => break,
-            other => say(&format!("unknown order {other}")),
+            other => match crash_point(other) {
+                Some(point) => {
+                    shared.crash_at(point);
+                    say("armed");
+                }
+                None => say(&format!("unknown command {other}")),
+            },
         }
     }
     release(session, &path)

@@ -122,6 +122,18 @@ impl Disk {
         self.names(folder)?.get(name).copied().ok_or(ENOENT)
     }
 
+    /// The path of a node, which starts with a slash; `None` if it has no name.
+    pub fn path(&self, id: NodeId) -> Option<String> {
+        if id == ROOT {
+            return Some(String::new());
+        }
+        self.nodes.iter().find_map(|(parent, node)| {
+            let Node::Folder(names, _) = node else { return None };
+            let (name, _) = names.iter().find(|(_, child)| **child == id)?;
+            Some(format!("{}/{name}", self.path(*parent)?))
+        })
+    }
+
     /// Creates a file or directory.
     pub fn create(&mut self, folder: NodeId, name: &str, is_folder: bool) -> Result<NodeId, Refused> {
         let id = self.next;

@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
+use std::process::Command;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -19,7 +20,16 @@ const TTL: Duration = Duration::from_secs(1);
 
 /// A filesystem that can be mounted several times in succession.
 #[derive(Clone, Debug)]
-pub struct Shared(Arc<Mutex<Disk>>);
+pub struct Shared(Arc<Mutex<Disk>>, Arc<Mutex<Option<CrashPoint>>>);
+
+/// An operation at which its caller is killed.
+#[derive(Debug)]
+pub struct CrashPoint {
+    /// `write`, `flush`, `resize`, `rename` or `remove`.
+    pub operation: String,
+    /// The start and the end of the path. For `rename`, this is the new path.
+    pub pattern: (String, String),
+}
 
 fn errno(refused: Refused) -> Errno {
     Errno::from_i32(refused)
@@ -28,7 +38,35 @@ fn errno(refused: Refused) -> Errno {
 impl Shared {
     /// An empty filesystem with space for `bytes_max` bytes.
     pub fn new(bytes_max: usize) -> Self {
-        Self(Arc::new(Mutex::new(Disk::new(bytes_max))))
+        Self(Arc::new(Mutex::new(Disk::new(bytes_max))), Arc::default())
+    }
+
+    /// Kills the next process that reaches a point, instead of executing its operation.
+    pub fn crash_at(&self, point: CrashPoint) {
+        *self.1.lock().unwrap_or_else(PoisonError::into_inner) = Some(point);
+    }
+
+    /// Fails if the operation is the crash point. It applies to a node, or to a name in it.
+    fn pass(
+        &self,
+        request: &Request,
+        operation: &str,
+        id: INodeNo,
+        name: Option<&OsStr>,
+    ) -> Result<(), Refused> {
+        let is_reached = |point: &mut CrashPoint| {
+            let path = (point.operation == operation).then(|| self.disk().path(id.0)).flatten();
+            path.map(|path| name.map_or(path.clone(), |name| format!("{path}/{}", text(name))))
+                .is_some_and(|path| path.starts_with(&point.pattern.0) && path.ends_with(&point.pattern.1))
+        };
+        if self.1.lock().unwrap_or_else(PoisonError::into_inner).take_if(is_reached).is_none() {
+            return Ok(());
+        }
+        assert!(request.pid() > 0, "the caller is in another PID namespace");
+        // The request names a thread. The signal ends its whole process.
+        let status = Command::new("sh").args(["-c", &format!("kill -9 {}", request.pid())]).status();
+        assert!(status.is_ok_and(|it| it.success()), "the caller cannot be killed");
+        Err(Errno::EIO.code())
     }
 
     /// The files.
@@ -123,7 +161,9 @@ impl Filesystem for Shared {
         reply: ReplyAttr,
     ) {
         if let Some(size) = size {
-            let resized = self.disk().resize(ino.0, size as usize);
+            let resized = self
+                .pass(request, "resize", ino, None)
+                .and_then(|()| self.disk().resize(ino.0, size as usize));
             if let Err(refused) = resized {
                 return reply.error(errno(refused));
             }
@@ -136,8 +176,10 @@ impl Filesystem for Shared {
         self.reply_entry(id, reply);
     }
 
-    fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let removed = self.disk().remove(parent.0, &text(name));
+    fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let removed = self
+            .pass(request, "remove", parent, Some(name))
+            .and_then(|()| self.disk().remove(parent.0, &text(name)));
         reply_empty(removed, reply);
     }
 
@@ -147,7 +189,7 @@ impl Filesystem for Shared {
 
     fn rename(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         new_parent: INodeNo,
@@ -155,7 +197,9 @@ impl Filesystem for Shared {
         _: RenameFlags,
         reply: ReplyEmpty,
     ) {
-        let renamed = self.disk().rename((parent.0, &text(name)), (new_parent.0, &text(new_name)));
+        let renamed = self
+            .pass(request, "rename", new_parent, Some(new_name))
+            .and_then(|()| self.disk().rename((parent.0, &text(name)), (new_parent.0, &text(new_name))));
         reply_empty(renamed, reply);
     }
 
@@ -201,7 +245,7 @@ impl Filesystem for Shared {
 
     fn write(
         &self,
-        _: &Request,
+        request: &Request,
         ino: INodeNo,
         _: FileHandle,
         offset: u64,
@@ -211,7 +255,10 @@ impl Filesystem for Shared {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        match self.disk().write(ino.0, offset as usize, data) {
+        match self
+            .pass(request, "write", ino, None)
+            .and_then(|()| self.disk().write(ino.0, offset as usize, data))
+        {
             Ok(()) => reply.written(data.len() as u32),
             Err(refused) => reply.error(errno(refused)),
         }
@@ -222,13 +269,13 @@ impl Filesystem for Shared {
         reply.ok();
     }
 
-    fn fsync(&self, _: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        let flushed = self.disk().flush(ino.0);
+    fn fsync(&self, request: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        let flushed = self.pass(request, "flush", ino, None).and_then(|()| self.disk().flush(ino.0));
         reply_empty(flushed, reply);
     }
 
-    fn fsyncdir(&self, _: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        let flushed = self.disk().flush(ino.0);
+    fn fsyncdir(&self, request: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        let flushed = self.pass(request, "flush", ino, None).and_then(|()| self.disk().flush(ino.0));
         reply_empty(flushed, reply);
     }
 
