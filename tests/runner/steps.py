@@ -35,7 +35,7 @@ RELEASE_ONLY = (
     "logins", "sinks/kafka", "sinks/opensearch", "sinks/postgres-network", "features/camunda_runtime", "operaton", "browser",
     # They repeat a step of `all` with more seeds, another scenario or another backend.
     "seeds", "simulator/clusters", "simulator/losses", "simulator/crash-in-checkpoints",
-    "bad-input/portable", "start-stop/portable",
+    "bad-input/portable", "start-stop/portable", "history/oracle-crash-points",
     # They need a build of their own.
     "loom", "lint/clippy-release",
 )
@@ -240,8 +240,9 @@ def broker_suites() -> Iterator[Step]:
         step = suite(f"crash/{name}", "broker.crash", "--forget", "--rounds", "3", *more, after=["build-forgetful"])
         # Otherwise, a mount namespace that another step creates would copy the mount and keep it from being released.
         yield replace(step, command=["unshare", "--mount", *step.command], needs=["unshare"])
-    step = history_oracle("history/oracle-power-loss", "--tiny", "--power-loss", "--seeds", "0..13", "--per-cluster", "13")
-    yield replace(step, command=["unshare", "--mount", *step.command], needs=["unshare"], after=[*step.after, "build-forgetful"])
+    for name, more in (("power-loss", ["0..13", "--per-cluster", "13"]), ("crash-points", ["0..1", "--crash-points"])):
+        step = history_oracle(f"history/oracle-{name}", "--tiny", "--power-loss", "--seeds", *more)
+        yield replace(step, command=["unshare", "--mount", *step.command], needs=["unshare"], after=[*step.after, "build-forgetful"])
     browser: list[str | Path] = ["npm", "--prefix", CONSOLE, "run", "--silent", "browser", "--", BINARY]
     yield Step("browser", ALL, browser, ["build", "install/console"], ["chromium"])
 
@@ -263,6 +264,7 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/schedules", "released.schedules", cores=0.3)
     yield suite("compat/polls", "released.polls", cores=0.3)
     yield suite("compat/segments", "released.segments", cores=0.3)
+    yield suite("compat/slots", "released.slots", cores=0.3)
     yield suite("compat/redo", "released.redo", cores=0.3)
     yield shared("compat/data", "compat/check.py")
     yield shared("compat/stores", "compat/stores.py")

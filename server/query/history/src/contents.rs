@@ -32,7 +32,7 @@ impl History {
                 .prepare("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%'")?;
             for name in names.query_map([], |row| row.get::<_, String>(0))? {
                 let name = name?;
-                if !["list_item", "task_party", manifest::TABLE].contains(&name.as_str())
+                if !["age_slot", "list_item", "task_party", manifest::TABLE].contains(&name.as_str())
                     && !SAVED_TABLES.contains(&name.as_str())
                 {
                     contents.insert(format!("{file}/{name}"), rows_of(&connection, &name)?);

@@ -20,6 +20,7 @@
 //! 4. The [`audit`] log cannot be derived from the partition logs, so it has its own file and is never rebuilt.
 //! 5. Values from clients are passed to SQL only as bound parameters.
 
+mod age_slots;
 mod analytics;
 mod archive;
 pub mod audit;

@@ -71,6 +71,8 @@ pub(crate) struct Sizes {
     /// The memory for recent instances.
     pub recent_bytes: usize,
     pub recent_time: Duration,
+    /// The running rows that share a [slot](crate::age_slots).
+    pub slot_rows: i64,
     /// The instances that one step evicts or saves, and their size.
     pub slice: (usize, usize),
     /// A checkpoint starts after this time or this many bytes of events. They bound the replay after a crash.
@@ -91,6 +93,7 @@ impl Sizes {
         page_bytes: 256 << 10,
         recent_bytes: 24 << 10,
         recent_time: Duration::from_secs(2),
+        slot_rows: 2,
         slice: (2, 4 << 10),
         checkpoint_after: (Duration::from_millis(700), 256 << 10),
     };

@@ -40,10 +40,10 @@ const ESTIMATES: [(&str, &str); 20] = [
 
 /// The SQL after `FROM` for the running instances of a definition, oldest first.
 pub const RUNNING_INSTANCES: &str =
-    "main.instance INDEXED BY instance_by_age WHERE definition = ? AND ended = 0";
+    "main.instance INDEXED BY instance_by_age WHERE definition = ?1 AND ended = 0";
 /// The SQL after `FROM` for the active instances of a definition's element, without multi-instance bodies.
 pub const ACTIVE_ELEMENTS: &str = "main.element INDEXED BY element_by_age \
-    WHERE definition = ? AND element_id = ? AND state = 0 AND element_type <> 19";
+    WHERE definition = ?1 AND element_id = ?2 AND state = 0 AND element_type <> 19";
 
 /// Creates the missing indexes, and replaces the estimates.
 pub fn create(connection: &Connection) -> rusqlite::Result<()> {

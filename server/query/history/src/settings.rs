@@ -109,6 +109,7 @@ impl Settings {
                 .min(self.share() / RECENT_DISK_DIVISOR)
                 .min(RECENT_BYTES_MAX) as usize,
             recent_time: RECENT_TIME_MAX,
+            slot_rows: 64,
             slice: (256, 1 << 20),
             checkpoint_after: (
                 Duration::from_secs(30),

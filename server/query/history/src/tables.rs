@@ -397,6 +397,7 @@ macro_rules! instance_tables {
         pub fn create_tables(connection: &rusqlite::Connection) -> rusqlite::Result<()> {
             $($row::create(connection)?;)+
             crate::running_indexes::create(connection)?;
+            crate::age_slots::create(connection)?;
             crate::task_index::create(connection)?;
             Stuck::create(connection)
         }

@@ -6,6 +6,7 @@ mod erasure;
 mod sizes;
 mod streams;
 
+mod ages;
 mod backfill;
 mod crashes;
 mod files;

@@ -52,7 +52,7 @@ pub fn rows_only(folder: &Folder) -> History {
     history(&folder.0).with_cluster(Arc::new(AtLevel(Level::RELEASE_0_3)))
 }
 
-fn row_count(folder: &Folder, table: &str) -> i64 {
+pub fn row_count(folder: &Folder, table: &str) -> i64 {
     let file =
         tidemill_pages::Mount::new(tidemill_pages::Snapshot::open(&folder.0.join("1/open.db")).unwrap())
             .connect()

@@ -84,3 +84,20 @@ fn publishing_and_searching_change_no_file() {
     }
     assert!(read() == before && totals.first() < totals.last());
 }
+
+#[test]
+fn a_pattern_opens_no_segment_in_which_its_column_is_empty() {
+    let folder = Folder::new("empty-column");
+    let history = tiny(&folder.0);
+    log().feed(&mut history.open(PartitionId::FIRST).unwrap());
+    let steps = |entity: &str, field: &str| {
+        let before = history.step_count();
+        assert_eq!(
+            search(&history, entity, json!({"filter": {field: {"$like": "*absent*"}}}))["items"],
+            json!([])
+        );
+        history.step_count() - before
+    };
+    // Opening a segment costs 200 steps.
+    assert!(steps("process-instances", "businessId") < 1_000 && steps("jobs", "type") > 5_000);
+}

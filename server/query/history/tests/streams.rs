@@ -39,7 +39,7 @@ pub struct Log {
     pub partition: PartitionId,
     next_position: i64,
     next_key: u64,
-    time_ms: i64,
+    pub time_ms: i64,
     /// An entry for each record, with the place behind it.
     pub entries: Vec<(Vec<u8>, SinkPosition)>,
 }

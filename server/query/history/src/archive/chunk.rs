@@ -22,6 +22,9 @@ pub const POSITION: usize = 0;
 /// A column that only bounds have: the duration of an instance or an element, ms.
 pub const DURATION: usize = usize::MAX;
 
+/// The range of a text column in which all rows are empty. Other text columns have 0, and so do all those of earlier releases.
+const ONLY_EMPTY: (i64, i64) = (1, 1);
+
 /// The number of a table's column in its chunks.
 pub fn column_number(table: usize, name: &str) -> Option<usize> {
     TABLES[table].columns.iter().position(|(column, _)| *column == name).map(|at| at + 1)
@@ -258,12 +261,13 @@ impl Chunk {
             .max()
     }
 
-    /// The range of each integer column.
+    /// The range of each column.
     pub fn bounds(&self) -> Bounds {
         let range = |column: &Column| match column {
             Column::Integers(values) => {
                 values.iter().fold((i64::MAX, i64::MIN), |(low, high), it| (low.min(*it), high.max(*it)))
             }
+            Column::Texts(bytes, ends) if bytes.is_empty() && ends.len() == self.row_count => ONLY_EMPTY,
             Column::Texts(..) => (0, 0),
         };
         Bounds {
@@ -328,6 +332,13 @@ impl Bounds {
     pub fn range(&self, column: usize) -> Option<(i64, i64)> {
         let missing = if column == DURATION { (0, self.longest_ms.unwrap_or(i64::MAX)) } else { (0, 0) };
         (self.row_count > 0).then(|| self.ranges.get(column).copied().unwrap_or(missing))
+    }
+
+    /// Whether a column of this table is known to have only empty texts.
+    pub fn has_no_text(&self, table: usize, column: usize) -> bool {
+        self.ranges.get(column) == Some(&ONLY_EMPTY)
+            && column > 0
+            && TABLES[table].columns[column - 1].1 == "TEXT"
     }
 
     /// Widens the bounds so that they include other rows.

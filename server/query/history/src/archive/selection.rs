@@ -137,6 +137,9 @@ impl Selection {
     pub fn overlaps(&self, bounds: &[Bounds]) -> bool {
         self.evaluate(&|table, tests| {
             let overlaps = |(column, values): &(usize, Values)| {
+                if bounds[table].has_no_text(table, *column) {
+                    return values.contains(ValueRef::Text(b""));
+                }
                 bounds[table].range(*column).is_some_and(|it| values.overlaps(it))
             };
             bounds[table].row_count > 0 && tests.iter().all(overlaps)

@@ -4,14 +4,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rusqlite::{Connection, OptionalExtension, Params, ToSql, params};
+use rusqlite::{Connection, OptionalExtension, Params, params};
 use tidemill_search::SearchError;
-use tidemill_search::analytics::{Analytics, Durations, Figures, Label, QUARTER_MS, Tally};
+use tidemill_search::analytics::{Analytics, Durations, Figures, Label, Tally};
 
 use super::archived::{Node, Walk};
 use super::reader::search_error;
 use super::sources::{Sources, View};
 use super::sql::Sql;
+use crate::age_slots::{Series, quarter_end};
 use crate::analytics::rollup::Rollups;
 use crate::analytics::{Collector, Grouping, Models, elapsed_ms, group_name};
 use crate::archive::{Selection, Values};
@@ -80,38 +81,32 @@ fn add_running(tally: &mut Tally, age_ms: Option<i64>, target_ms: Option<i64>) {
     }
 }
 
-/// Like [`add_running`], for the rows of an index that is ordered by their start. SQLite counts each range of rows that have
-/// the same histogram bucket, quarter hour and overdue status. `take` receives each range's earliest start time and row count.
-fn add_indexed(
-    (open, rows, parameters): (&Connection, &str, &[&dyn ToSql]),
+/// Like [`add_running`], for the stored rows of a series. It counts each range of rows that have the same histogram bucket,
+/// quarter hour and overdue status. `take` receives each range's earliest start time and row count.
+fn add_series(
+    (open, series): (&Connection, &Series),
     tally: &mut Tally,
     (now_ms, target_ms): (i64, Option<i64>),
     mut take: impl FnMut(i64, i64),
 ) -> rusqlite::Result<()> {
-    let mut next = open.prepare_cached(&format!("SELECT min(started) FROM {rows} AND started > ?"))?;
-    let mut sum = open.prepare_cached(&format!(
-        "SELECT count(*), sum(started - ?) FROM {rows} AND started BETWEEN ? AND ?"
-    ))?;
-    let mut last_ms = i64::MIN;
-    while let Some(first_ms) =
-        next.query_row(&*[parameters, params![last_ms]].concat(), |row| row.get::<_, Option<i64>>(0))?
-    {
-        let age_ms = elapsed_ms(first_ms, now_ms);
-        let exceeded_ms = target_ms.filter(|_| age_ms > target_ms);
-        let range_ms = age_ms.map_or(0, |age_ms| {
-            age_ms - Durations::bucket_of(age_ms).max(exceeded_ms.map_or(0, |it| it + 1))
-        });
-        last_ms = first_ms + range_ms.min(QUARTER_MS - 1 - first_ms.rem_euclid(QUARTER_MS));
-        let (count, later_ms): (i64, i64) = sum
-            .query_row(&*[params![first_ms], parameters, params![first_ms, last_ms]].concat(), |row| {
-                row.try_into()
-            })?;
-        tally.running += count;
-        tally.overdue += exceeded_ms.map_or(0, |_| count);
-        if let Some(age_ms) = age_ms {
-            tally.age.record_many(age_ms, count, age_ms.saturating_mul(count) - later_ms);
-            take(first_ms, count);
-        }
+    // The start of these was lost in a gap of the log.
+    tally.running += series.count(open, i64::MIN, 0)?.count;
+    let mut after_ms = 0;
+    while let Some(first_ms) = series.start_after(open, after_ms, 0)? {
+        let age_ms = elapsed_ms(first_ms, now_ms).expect("the start is known");
+        let exceeded_ms = target_ms.filter(|it| age_ms > *it);
+        let youngest_ms = Durations::bucket_of(age_ms).max(exceeded_ms.map_or(0, |it| it + 1));
+        let sum = series.sum(open, after_ms, quarter_end(first_ms).min(first_ms + age_ms - youngest_ms))?;
+        let since_end_ms = age_ms - (sum.last_ms - first_ms);
+        tally.running += sum.count;
+        tally.overdue += exceeded_ms.map_or(0, |_| sum.count);
+        tally.age.record_many(
+            age_ms,
+            sum.count,
+            since_end_ms.saturating_mul(sum.count).saturating_add(sum.age_ms),
+        );
+        take(first_ms, sum.count);
+        after_ms = sum.last_ms;
     }
     Ok(())
 }
@@ -224,22 +219,18 @@ impl Scan<'_> {
         }
     }
 
-    /// Adds the running instances of a definition in `open.db`. Without groups, this reads only indexes.
+    /// Adds the running instances of a definition in `open.db`. Without groups, this reads only slots and indexes.
     fn add_stored(&mut self, definition: i64) -> rusqlite::Result<()> {
         let (model, open, now_ms) = (self.models.get(definition)?, self.open, self.view.running.now_ms);
         each_row(open, "SELECT element_id, running FROM main.now WHERE definition = ?", [definition], |row| {
-            let (element_id, count): (String, i64) = (row.get(0)?, row.get(1)?);
+            let (series, count) = (Series { definition, element_id: row.get(0)? }, row.get::<_, i64>(1)?);
+            let element_id = &series.element_id;
             if element_id.is_empty() {
                 self.figures.has_ungrouped |= self.figures.instances.running + count > GROUPED_RUNNING_MAX;
                 if self.request.group_by.is_none() || self.figures.has_ungrouped {
                     let mut tally = std::mem::take(&mut self.figures.instances);
                     let add_volume = |time_ms, count| self.figures.volume_at(time_ms).started += count;
-                    add_indexed(
-                        (open, RUNNING_INSTANCES, params![definition]),
-                        &mut tally,
-                        (now_ms, None),
-                        add_volume,
-                    )?;
+                    add_series((open, &series), &mut tally, (now_ms, None), add_volume)?;
                     self.figures.instances = tally;
                     return Ok(());
                 }
@@ -249,14 +240,15 @@ impl Scan<'_> {
                     row.get(0).map(|started_ms| self.add_instance(started_ms, value.as_deref()))
                 });
             }
-            let element = params![definition, element_id];
             let mut first = open.prepare_cached(&format!("SELECT element_type FROM {ACTIVE_ELEMENTS}"))?;
-            let Some(element_type) = first.query_row(element, |row| row.get(0)).optional()? else {
+            let Some(element_type) =
+                first.query_row((definition, element_id), |row| row.get(0)).optional()?
+            else {
                 return Ok(());
             };
             let (tally, target_ms) =
-                (self.figures.step(&element_id, element_type), model.target_ms(&element_id));
-            add_indexed((open, ACTIVE_ELEMENTS, element), tally, (now_ms, target_ms), |_, _| ())
+                (self.figures.step(element_id, element_type), model.target_ms(element_id));
+            add_series((open, &series), tally, (now_ms, target_ms), |_, _| ())
         })
     }
 

@@ -33,6 +33,8 @@ const COUNT_STEPS_MAX: i64 = 400_000;
 /// The step budget of an ordered scan, fixed and per requested item. Beyond it, the matches may be sorted instead.
 const SCAN_STEPS: i64 = 100_000;
 const SCAN_STEPS_PER_ITEM: i64 = 100;
+/// If the matches have been counted, a scan gets at most the steps of the count and these for each match, which a sort would take.
+const SORT_STEPS_PER_MATCH: i64 = 8;
 /// The maximum number of matches that are sorted after an ordered scan has exceeded its budget.
 const SORTED_COUNT_MAX: u64 = 50_000;
 /// The number of days that one request to an external store counts.
@@ -388,8 +390,8 @@ impl<'q> Finder<'q> {
         for slice in slices {
             let restricted = slice.restrict(&items);
             // A slice has to be sorted for any but the usual orders. If it is large, a scan of all tasks finds the page sooner.
-            if !has_page && !self.merge_within_budget(reader, &restricted)? {
-                has_page = self.merge_within_budget(reader, &tasks::scan_in_order(&items))?;
+            if !has_page && !self.merge_within(SCAN_STEPS, reader, &restricted)? {
+                has_page = self.merge_within(SCAN_STEPS, reader, &tasks::scan_in_order(&items))?;
                 if !has_page {
                     merge(self.query, &restricted, reader, &mut self.merged)?;
                 }
@@ -437,39 +439,44 @@ impl<'q> Finder<'q> {
                 merge(query, &items(&Plan::ByFilter), reader, &mut self.merged)
             };
         }
+        let (total, steps_left) = (self.total, self.count_steps_left);
+        if self.counts() {
+            self.count(reader, Some(&matching))?;
+        }
+        let sort_steps = (!self.has_more && self.total < SEARCH_COUNT_MAX)
+            .then(|| steps_left - self.count_steps_left + SORT_STEPS_PER_MATCH * (self.total - total) as i64);
         let runs = view.map(|view| ties::runs(query, view, &self.order)).transpose()?.flatten();
         let first =
             query.sort.first().map(|(field, _)| field.sort_source()).filter(|source| source != "t.key");
         match (runs, first.map(|source| index_of(query.entity.from, &source))) {
-            (Some(runs), _) => self.merge_runs(reader, &runs, &items, &matching),
+            (Some(runs), _) => self.merge_runs(reader, &runs, &items, (&matching, sort_steps)),
             (None, Some(None)) => merge(query, &items(&Plan::Automatic), reader, &mut self.merged),
             (None, index) => {
                 let whole = Run { plan: Plan::InOrder(index.flatten()), sort_key: Vec::new() };
-                self.merge_runs(reader, &[whole], &items, &matching)
+                self.merge_runs(reader, &[whole], &items, (&matching, sort_steps))
             }
-        }?;
-        if self.counts() { self.count(reader, Some(&matching)) } else { Ok(()) }
+        }
     }
 
     /// Scans in order. If that finds too little, the matches are far from the start, and are sorted unless they are very many.
+    /// `sort_steps` is the cost of that, if all matches have been counted.
     fn merge_runs(
         &mut self,
         reader: &Reader,
         runs: &[Run],
         items: &dyn Fn(&Plan) -> Sql,
-        matching: &Sql,
+        (matching, sort_steps): (&Sql, Option<i64>),
     ) -> Result<(), SearchError> {
         let (query, mut are_very_many) = (self.query, false);
+        let steps = SCAN_STEPS.min(sort_steps.unwrap_or(i64::MAX));
         for Run { plan, sort_key } in runs {
             let is_beside_page = cursor(query).is_some_and(|cursor| query.compare(sort_key, cursor).is_lt())
                 || self.last().is_some_and(|last| query.compare(sort_key, last).is_gt());
-            if is_beside_page || !are_very_many && self.merge_within_budget(reader, &items(plan))? {
+            if is_beside_page || !are_very_many && self.merge_within(steps, reader, &items(plan))? {
                 continue;
             }
-            if !are_very_many
-                && let (..SORTED_COUNT_MAX, true) =
-                    reader.count(matching, SORTED_COUNT_MAX, &mut { COUNT_STEPS_MAX })?
-            {
+            let count = || reader.count(matching, SORTED_COUNT_MAX, &mut { COUNT_STEPS_MAX });
+            if sort_steps.is_some() || !are_very_many && matches!(count()?, (..SORTED_COUNT_MAX, true)) {
                 return merge(query, &items(&Plan::ByFilter), reader, &mut self.merged);
             }
             are_very_many = true;
@@ -478,9 +485,9 @@ impl<'q> Finder<'q> {
         Ok(())
     }
 
-    /// Returns whether the statement has ended within the budget of an ordered scan.
-    fn merge_within_budget(&mut self, reader: &Reader, items: &Sql) -> Result<bool, SearchError> {
-        let steps = SCAN_STEPS + SCAN_STEPS_PER_ITEM * self.merged.wanted as i64;
+    /// Returns whether the statement has ended within these steps, and those for its items.
+    fn merge_within(&mut self, steps: i64, reader: &Reader, items: &Sql) -> Result<bool, SearchError> {
+        let steps = steps + SCAN_STEPS_PER_ITEM * self.merged.wanted as i64;
         match reader.limited(steps, || merge(self.query, items, reader, &mut self.merged)) {
             Err(SearchError::TimedOut) => Ok(false),
             result => result.map(|()| true),

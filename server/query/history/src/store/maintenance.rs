@@ -9,6 +9,7 @@ use rusqlite::Result;
 
 use super::job::Job;
 use super::{SECOND_NS, Store};
+use crate::age_slots::Series;
 use crate::archive::{ColumnFile, DAY_MS, Group, LEGACY_BLOCK_SIZE, Writer};
 use crate::database;
 use crate::document::Document;
@@ -43,6 +44,9 @@ pub struct Schedule {
     evicted_ns: Option<u64>,
     next_checked: usize,
     is_shrinking: bool,
+    /// When the next pass over the series of running rows is due, and the series that the current one has reached.
+    pub slots_ns: u64,
+    series: Option<Series>,
     /// Whether the last job has appended blocks. Other jobs take turns with those.
     has_appended: bool,
 }
@@ -174,7 +178,7 @@ impl Store {
             self.schedule.has_appended = !has_started && self.start_append()?;
         }
         let has_room = !is_preparing && self.dirty_bytes() < self.history.settings.sizes().page_bytes * 3 / 4;
-        let has_worked = has_room && (self.evict_when_due()? || self.shrink()?);
+        let has_worked = has_room && (self.evict_when_due()? || self.shrink()? || self.append_slots()?);
         Ok(has_worked || is_preparing || self.job.is_some() || self.grouping.is_some())
     }
 
@@ -220,6 +224,33 @@ impl Store {
             self.running.commit()?;
         }
         Ok(self.schedule.is_shrinking)
+    }
+
+    /// Appends a slice of [age slots](crate::age_slots). Returns whether the pass continues.
+    fn append_slots(&mut self) -> Result<bool> {
+        let (sizes, now_ns, mut has_appended) = (self.history.settings.sizes(), self.now_ns(), false);
+        let mut next = self.schedule.series.take();
+        if next.is_none() && now_ns >= self.schedule.slots_ns && !self.is_legacy() {
+            self.schedule.slots_ns = now_ns + sizes.checkpoint_after.0.as_nanos() as u64;
+            next = Series::default().next(&self.running, sizes.slot_rows)?;
+        }
+        // A slot would grow with each later eviction of an instance that started before its end.
+        let oldest_ms =
+            self.gate.recent().documents().find_map(|(_, it)| Some(it.instances.first()?.started));
+        let until_ms = oldest_ms.unwrap_or(i64::MAX) - 1;
+        for _ in 0..sizes.slice.0 {
+            let Some(series) = &next else { break };
+            if series.append_slot(&self.running, sizes.slot_rows, until_ms)? {
+                has_appended = true;
+            } else {
+                next = series.next(&self.running, sizes.slot_rows)?;
+            }
+        }
+        if has_appended {
+            self.write()?;
+        }
+        self.schedule.series = next;
+        Ok(self.schedule.series.is_some())
     }
 
     /// Looks for missing and short files. The first check also indexes the growing segment.

@@ -256,8 +256,8 @@ impl Store {
 
     /// Deletes all running instances and the rows of `other_tables`. The draft and the tail must be empty.
     fn clear_running(&mut self, other_tables: &[&str]) -> rusqlite::Result<()> {
-        let tables =
-            TABLES.iter().map(|table| table.name).chain(["now", "stuck", "list_item"]).chain(SAVED_TABLES);
+        let tables = ["age_slot", "now", "stuck", "list_item"].into_iter().chain(SAVED_TABLES);
+        let tables = tables.chain(TABLES.iter().map(|table| table.name));
         for table in tables.chain(other_tables.iter().copied()) {
             self.running.execute(&format!("DELETE FROM main.{table}"), [])?;
         }
@@ -332,7 +332,7 @@ impl Store {
         self.write()?;
         self.write_tail()?;
         self.expire()?;
-        (self.schedule.periodic_ns, self.erasures.due_ns) = (0, 0);
+        (self.schedule.periodic_ns, self.schedule.slots_ns, self.erasures.due_ns) = (0, 0, 0);
         self.persist()
     }
 }
