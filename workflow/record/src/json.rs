@@ -3,6 +3,7 @@
 //! Integers of up to 64 bits stay integers. All other numbers become 64-bit floats in the format of Java's
 //! `Double.toString` (`1000.0`, `1.0E7`), because clients of Zeebe expect that.
 
+use crate::json_cache::{JsonCache, VALUE_BYTES_MIN};
 use crate::json_scan::{self, CHUNK_BYTES};
 use crate::message_pack::{self, DEPTH_MAX, Reader, Token};
 
@@ -44,9 +45,22 @@ pub fn message_pack_to_json(bytes: &[u8], out: &mut String) {
     if bytes == message_pack::EMPTY_DOCUMENT {
         return out.push_str("{}");
     }
+    print(bytes, out, |printer| printer.value(Cursor { read: 0, written: 0 }, DEPTH_MAX));
+}
+
+/// Like [`message_pack_to_json`], but the large members of a map are looked up in a cache, and added to it.
+pub fn document_to_json(bytes: &[u8], cache: &mut JsonCache, out: &mut String) {
+    let mut reader = Reader::new(bytes);
+    match reader.map_length().filter(|count| *count > 0 && bytes.len() > VALUE_BYTES_MIN) {
+        Some(count) => print(bytes, out, |printer| printer.cached_members(reader.offset(), count, cache)),
+        None => message_pack_to_json(bytes, out),
+    }
+}
+
+fn print(bytes: &[u8], out: &mut String, value: impl FnOnce(&mut Printer<'_>) -> Option<Cursor>) {
     let start = out.len();
     let mut printer = Printer { bytes, buffer: [0; BUFFER_BYTES], out };
-    let end = printer.value(Cursor { read: 0, written: 0 }, DEPTH_MAX);
+    let end = value(&mut printer);
     // The last byte is the separator.
     if end.and_then(|end| printer.flush(end.written as usize - 1)).is_none() {
         out.truncate(start);
@@ -235,6 +249,29 @@ impl Printer<'_> {
             at = self.value(at, depth)?;
         }
         self.word(Cursor { written: at.written - 1, ..at }, &brackets[1..], b',')
+    }
+
+    /// Like [`Self::items`], for the outermost map.
+    fn cached_members(&mut self, read: usize, count: usize, cache: &mut JsonCache) -> Option<Cursor> {
+        let mut at = self.word(Cursor { read, written: 0 }, "", b'{')?;
+        for _ in 0..count {
+            at = self.text(at, b':')?;
+            let rest = &self.bytes[at.read..];
+            // Lists, maps and strings with a long header.
+            let may_be_large = matches!(rest.first()?, 0x80..=0x9f | 0xd9..=0xdf);
+            if may_be_large && let Some((length, json)) = cache.get(rest) {
+                at =
+                    self.unbuffered(Cursor { read: at.read + length, ..at }, b',', |out| out.push_str(json))?;
+                continue;
+            }
+            let (start, json_start) = (at.read, self.out.len() + at.written as usize);
+            at = self.value(at, DEPTH_MAX - 1)?;
+            if may_be_large && at.read - start >= VALUE_BYTES_MIN {
+                let insert = |out: &mut String| cache.insert(&rest[..at.read - start], &out[json_start..]);
+                at = self.unbuffered(Cursor { written: at.written - 1, ..at }, b',', insert)?;
+            }
+        }
+        self.word(Cursor { written: at.written - 1, ..at }, "}", b',')
     }
 }
 

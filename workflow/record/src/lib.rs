@@ -21,6 +21,7 @@ pub mod frame;
 mod header;
 mod intent;
 mod json;
+mod json_cache;
 mod json_length;
 pub mod json_reader;
 mod json_scan;
@@ -51,7 +52,8 @@ pub use enums::{
 };
 pub use header::{FLAG_PROCESSED, HEADER_BYTES, RawRecord, RecordHeader, RecordView, put_record, records};
 pub use intent::*;
-pub use json::{escape_json, message_pack_to_json};
+pub use json::{document_to_json, escape_json, message_pack_to_json};
+pub use json_cache::JsonCache;
 pub use json_length::{JSON_BYTES_PER_BYTE_MAX, json_length};
 pub use json_text::{JsonError, json_to_message_pack};
 pub use key::{KEY_PARTITION_SHIFT, compose_key, partition_of_key};

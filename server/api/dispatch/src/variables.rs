@@ -1,11 +1,14 @@
 //! Converts variables between JSON objects and MessagePack.
 
+use std::cell::RefCell;
+
 use crate::ApiError;
 use tidemill_core::limits::VARIABLES_BYTES_MAX;
 use tidemill_record::message_pack::EMPTY_DOCUMENT;
 use tidemill_record::value::JobValue;
 use tidemill_record::{
-    JsonError, TRACEPARENT, TraceContext, json_length, json_to_message_pack, message_pack_to_json,
+    JsonCache, JsonError, TRACEPARENT, TraceContext, document_to_json, json_length, json_to_message_pack,
+    message_pack_to_json,
 };
 
 use crate::error::invalid;
@@ -14,6 +17,18 @@ use crate::error::invalid;
 const GROWTH_MAX: usize = 3;
 /// How much invalid input an error quotes.
 const QUOTED_CHAR_COUNT_MAX: usize = 1_000;
+/// The caches of all threads take at most the memory budget divided by this, and one of them at most this many bytes.
+const CACHE_MEMORY_DIVISOR: u64 = 128;
+const CACHE_BYTES_MAX: u64 = 4 << 20;
+
+thread_local! {
+    static CACHE: RefCell<JsonCache> = RefCell::default();
+}
+
+/// Enables the cache of [`put_document_text`] on this thread, whose share of the memory budget is `memory_bytes`.
+pub fn enable_cache(memory_bytes: u64) {
+    CACHE.set(JsonCache::new((memory_bytes / CACHE_MEMORY_DIVISOR).min(CACHE_BYTES_MAX) as usize));
+}
 
 /// Replaces `out` with the MessagePack of `text`, which must be a JSON object. Empty text and `null` mean `{}`.
 ///
@@ -49,8 +64,13 @@ pub fn read_document(text: &str, out: &mut Vec<u8>) -> Result<(), ApiError> {
 /// The JSON text of a document.
 pub fn document_text(document: &[u8]) -> String {
     let mut text = String::with_capacity(document.len() + document.len() / 2 + 2);
-    message_pack_to_json(document, &mut text);
+    put_document_text(document, &mut text);
     text
+}
+
+/// Appends the JSON text of a document. Large values that this thread has converted recently are copied from its cache.
+pub fn put_document_text(document: &[u8], out: &mut String) {
+    CACHE.with_borrow_mut(|cache| document_to_json(document, cache, out));
 }
 
 /// The custom headers of an activated job, as JSON text. If its instance has a trace context, they include a `traceparent`

@@ -239,6 +239,7 @@ impl Gateway {
             let plan = ThreadPlan {
                 config: requests_config(&config, index, &availability),
                 helper_count: helper_thread_count(config.search_threads),
+                memory_bytes: config.memory_bytes / count as u64,
                 drain: Duration::from_millis(config.drain_ms),
                 listeners: std::mem::take(&mut listeners.opened),
                 inboxes: inboxes.clone(),

@@ -31,6 +31,8 @@ pub(crate) struct ThreadPlan {
     pub(crate) config: RequestsConfig,
     /// The limit for the blocking threads of its runtime.
     pub(crate) helper_count: usize,
+    /// Its share of the memory budget.
+    pub(crate) memory_bytes: u64,
     /// How long open requests may take after a shutdown has started.
     pub(crate) drain: Duration,
     /// The sockets on which it accepts connections for all threads.
@@ -56,6 +58,7 @@ pub(crate) struct ThreadPlan {
 /// # Errors
 /// A system call failed at the start.
 pub(crate) fn run(plan: ThreadPlan) -> std::io::Result<()> {
+    tidemill_dispatch::variables::enable_cache(plan.memory_bytes);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .max_blocking_threads(plan.helper_count)

@@ -8,7 +8,7 @@ use rusqlite::{Connection, ErrorCode, OptionalExtension, params_from_iter};
 use tidemill_record::HistoryDeletionType;
 
 use crate::counts::Counts;
-use crate::document::{Changeable, Documents};
+use crate::document::{Changeable, Document, Documents};
 use crate::list_items::Items;
 use crate::process_metrics::Activity;
 use crate::projector::ParsedModel;
@@ -77,6 +77,26 @@ impl<T: Row> Rows<T> {
     /// Adds or replaces a row.
     pub fn put(&mut self, row: T) {
         self.0.insert(row.key(), row);
+    }
+
+    /// See [`Draft::move_rows`]. Each vector is allocated once, and its rows are moved in the order of their keys.
+    fn move_to(
+        &mut self,
+        documents: &mut Documents,
+        recent: &Recent,
+        table: impl Fn(&mut Document) -> &mut Vec<T>,
+    ) {
+        let mut keys = Vec::from_iter(self.0.iter().map(|(key, row)| (row.owner(), *key)));
+        keys.sort_unstable();
+        for keys in keys.chunk_by(|one, other| one.0 == other.0) {
+            match documents.entry(keys[0].0) {
+                Entry::Vacant(owner) if !recent.contains(*owner.key()) => {}
+                owner => {
+                    *table(owner.or_default()) =
+                        keys.iter().map(|(_, key)| self.0.remove(key).expect("it was listed")).collect()
+                }
+            }
+        }
     }
 
     /// Updates only the changed columns of loaded rows, so that SQLite leaves the other indexes alone.
@@ -157,22 +177,16 @@ macro_rules! draft {
                 self.ended.len() + self.stuck.len() $(+ self.$rows.0.len())+
             }
 
-            /// Moves rows to the document of their instance, if it is in `documents` or `recent`.
+            /// Moves rows to the document of their instance, if it is in `documents` or `recent`. The documents must be empty.
             pub fn move_rows(&mut self, documents: &mut Documents, recent: &Recent) {
-                $(for (key, row) in std::mem::take(&mut self.$rows.0) {
-                    match documents.entry(row.owner()) {
-                        Entry::Vacant(owner) if !recent.contains(*owner.key()) => drop(self.$rows.0.insert(key, row)),
-                        owner => {
-                            let rows = &mut owner.or_default().$rows;
-                            // Most tables get a single row, for which a vector would reserve four.
-                            rows.reserve_exact(usize::from(rows.is_empty()));
-                            rows.push(row);
-                        }
-                    }
-                })+
-                for document in documents.values_mut() {
-                    $(document.$rows.sort_unstable_by_key(|row| row.key);)+
-                }
+                $(self.$rows.move_to(documents, recent, |document| &mut document.$rows);)+
+            }
+
+            /// An empty draft with space for as many rows.
+            pub fn successor(&self) -> Self {
+                let mut next = Self::default();
+                $(next.$rows.0.reserve(self.$rows.0.len());)+
+                next
             }
 
             /// Writes the rows to the tables of running instances.

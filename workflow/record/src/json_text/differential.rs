@@ -5,7 +5,7 @@ use tidemill_base::random::Random;
 
 use crate::json::{print_float, put_json_value};
 use crate::message_pack::{Reader, Token, is_well_formed};
-use crate::{Field, json_length, json_to_message_pack, message_pack_to_json};
+use crate::{Field, JsonCache, document_to_json, json_length, json_to_message_pack, message_pack_to_json};
 
 fn random_text(random: &mut Random) -> String {
     let special = ['"', '\\', '\'', '\n', '\0', '\u{1f}', '\u{7f}', 'ä', '漢', '😀', ' ', ',', '}'];
@@ -66,11 +66,17 @@ fn naive_json(reader: &mut Reader<'_>) -> Option<String> {
     Some(text)
 }
 
-fn check_readers(bytes: &[u8]) {
+fn check_readers(bytes: &[u8], cache: &mut JsonCache) {
     let (mut reader, mut json) = (Reader::new(bytes), "prefix".to_owned());
     let expected = naive_json(&mut reader);
     message_pack_to_json(bytes, &mut json);
     assert_eq!(json.strip_prefix("prefix"), expected.as_deref().or(Some("null")));
+    // The second conversion finds the large members in the cache.
+    for _ in 0..2 {
+        let mut cached = "prefix".to_owned();
+        document_to_json(bytes, cache, &mut cached);
+        assert_eq!(cached, json);
+    }
     assert_eq!(json_length(bytes), json.len() - "prefix".len());
     assert_eq!(is_well_formed(bytes), expected.is_some() && reader.offset() == bytes.len());
     let skipped = Reader::new(bytes).value();
@@ -79,7 +85,7 @@ fn check_readers(bytes: &[u8]) {
 
 #[test]
 fn random_values_are_converted_in_both_directions() {
-    let mut random = Random::new(1);
+    let (mut random, cache) = (Random::new(1), &mut JsonCache::new(64 << 10));
     for _ in 0..1_000 {
         let (value, mut expected) = (random_value(&mut random, 2), Vec::new());
         assert!(put_json_value(&value, &mut expected));
@@ -88,11 +94,11 @@ fn random_values_are_converted_in_both_directions() {
             json_to_message_pack(&text, &mut bytes).unwrap();
             assert!(bytes == expected, "{text}");
         }
-        check_readers(&expected);
+        check_readers(&expected, cache);
         let offset = random.below(expected.len() as u64) as usize;
-        check_readers(&expected[..offset]);
+        check_readers(&expected[..offset], cache);
         expected[offset] = random.next_u64() as u8;
-        check_readers(&expected);
+        check_readers(&expected, cache);
     }
 }
 

@@ -110,7 +110,7 @@ struct DocumentFormatter<'a>(&'a mut String);
 impl serde_json::ser::Formatter for DocumentFormatter<'_> {
     fn write_byte_array<W: ?Sized + io::Write>(&mut self, writer: &mut W, document: &[u8]) -> io::Result<()> {
         self.0.clear();
-        tidemill_record::message_pack_to_json(document, self.0);
+        tidemill_dispatch::variables::put_document_text(document, self.0);
         writer.write_all(self.0.as_bytes())
     }
 }

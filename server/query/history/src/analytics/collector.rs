@@ -3,12 +3,14 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
+use std::rc::Rc;
 
 use rusqlite::Connection;
 use tidemill_record::BpmnElementType;
 use tidemill_search::analytics::{Figures, Groups, OTHER_VALUES, Tally, entry};
 
 use super::Models;
+use super::members::{Member, Members};
 use crate::archive::{Block, Chunk, Columns, column_number, reference_of};
 use crate::database::corruption;
 use crate::document::Document;
@@ -41,7 +43,6 @@ pub enum Grouping<'a> {
 }
 
 /// The figures of one definition.
-#[derive(Default)]
 pub struct Collected {
     pub figures: Figures,
     /// By the name of the variable.
@@ -50,9 +51,17 @@ pub struct Collected {
     pub has_more_variables: bool,
 }
 
+/// The figures of one definition, while instances are added.
+#[derive(Default)]
+struct Collecting {
+    figures: Figures,
+    variables: hashbrown::HashMap<Text, Members>,
+    has_more_variables: bool,
+}
+
 /// The result of a process instance or an element instance.
 #[derive(Clone, Copy)]
-struct Ending {
+pub struct Ending {
     is_completed: bool,
     /// `None` unless it has completed and its start is known.
     duration_ms: Option<i64>,
@@ -66,7 +75,7 @@ impl Ending {
         Self { is_completed, duration_ms, is_late: target_ms.is_some() && duration_ms > target_ms }
     }
 
-    fn add_to(self, tally: &mut Tally) {
+    pub fn add_to(self, tally: &mut Tally) {
         tally.completed += i64::from(self.is_completed);
         tally.canceled += i64::from(!self.is_completed);
         tally.late += i64::from(self.is_late);
@@ -79,8 +88,7 @@ impl Ending {
 /// An instance whose rows are being read.
 struct Current {
     definition: i64,
-    ending: Ending,
-    outcomes: Vec<Text>,
+    member: Member,
 }
 
 /// Takes instances, then their elements in the order of their keys, and then their variables.
@@ -93,7 +101,7 @@ pub struct Collector<'a> {
     /// The event sub-processes of the current instances that are not in a sub-process.
     event_scopes: HashSet<i64>,
     /// By definition.
-    pub collected: KeyMap<Collected>,
+    collected: KeyMap<Collecting>,
 }
 
 /// The columns that the figures depend on, in any table.
@@ -187,7 +195,8 @@ impl<'a> Collector<'a> {
             volume.canceled += i64::from(!ending.is_completed);
             volume.timed += i64::from(ending.duration_ms.is_some());
             volume.duration_ms = volume.duration_ms.saturating_add(ending.duration_ms.unwrap_or(0));
-            self.current.insert(key, Current { definition, ending, outcomes: Vec::new() });
+            self.current
+                .insert(key, Current { definition, member: Member { ending, outcomes: Rc::default() } });
         }
         Ok(())
     }
@@ -210,10 +219,10 @@ impl<'a> Collector<'a> {
             self.event_scopes.insert(element.key);
         } else if element.element_type == BpmnElementType::EndEvent as i64
             && is_outermost()
-            && !instance.outcomes.contains(id)
+            && !instance.member.outcomes.contains(id)
         {
             *entry(&mut figures.instances.outcomes, id) += 1;
-            instance.outcomes.push(id.clone());
+            Rc::make_mut(&mut instance.member.outcomes).push(id.clone());
         }
         Ok(())
     }
@@ -223,16 +232,27 @@ impl<'a> Collector<'a> {
         let is_grouped = self.grouping == Grouping::All || self.grouping == Grouping::One(name);
         let Some(instance) = self.current.get(&instance).filter(|_| is_grouped) else { return };
         let collected = self.collected.entry(instance.definition).or_default();
-        if collected.groups.len() == ROLLUP_VARIABLES_MAX && !collected.groups.contains_key(name) {
+        if let Some(members) = collected.variables.get_mut(name) {
+            members.add(json, &instance.member);
+        } else if collected.variables.len() < ROLLUP_VARIABLES_MAX {
+            collected.variables.entry(name.into()).or_default().add(json, &instance.member);
+        } else {
             collected.has_more_variables = true;
-            return;
         }
-        let groups = entry(&mut collected.groups, name);
-        if !groups.has_overflowed
-            && let Some(tally) = groups.of(&group_name(json))
-        {
-            instance.ending.add_to(tally);
-            instance.outcomes.iter().for_each(|id| *entry(&mut tally.outcomes, id) += 1);
-        }
+    }
+
+    /// Takes the figures of each definition.
+    pub fn take(&mut self) -> impl Iterator<Item = (i64, Collected)> + use<> {
+        std::mem::take(&mut self.collected).into_iter().map(|(definition, own)| {
+            let groups = own
+                .variables
+                .into_iter()
+                .map(|(name, members)| (name.into(), members.into_groups()))
+                .collect();
+            (
+                definition,
+                Collected { figures: own.figures, groups, has_more_variables: own.has_more_variables },
+            )
+        })
     }
 }

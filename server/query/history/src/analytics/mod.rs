@@ -2,6 +2,7 @@
 
 mod collector;
 pub mod digest;
+mod members;
 mod models;
 pub mod rollup;
 

@@ -93,7 +93,7 @@ impl Rollups<'_> {
             }
             collector.add_block(block, |_| true)?;
         }
-        for (definition, Collected { figures, groups, has_more_variables }) in collector.collected {
+        for (definition, Collected { figures, groups, has_more_variables }) in collector.take() {
             groups
                 .iter()
                 .try_for_each(|(name, groups)| put(&format!("={name}"), definition, &json(groups)))?;

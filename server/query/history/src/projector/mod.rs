@@ -74,7 +74,8 @@ impl Projector {
     /// Returns the draft and starts a new one.
     pub fn take_draft(&mut self) -> Draft {
         self.pending_bytes = 0;
-        std::mem::take(&mut self.draft)
+        let next = self.draft.successor();
+        std::mem::replace(&mut self.draft, next)
     }
 
     /// Whether a record can change anything. Commands cannot, nor can the intermediate states of elements.

@@ -135,7 +135,7 @@ impl Scan<'_> {
             self.collector.add_document(document).map_err(search_error)?;
         }
         self.add_unarchived().map_err(search_error)?;
-        for collected in self.collector.collected.values() {
+        for (_, collected) in self.collector.take() {
             self.figures.add(&collected.figures);
             collected.groups.values().for_each(|groups| self.figures.groups.add(groups));
         }
