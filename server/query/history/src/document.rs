@@ -95,12 +95,17 @@ macro_rules! document {
             }
 
             /// Reverses [`Self::append_to`]. Returns the documents by their position.
-            pub fn from_chunks(chunks: &[Chunk]) -> rusqlite::Result<BTreeMap<i64, Self>> {
-                let (mut chunks, mut documents) = (chunks.iter(), BTreeMap::<i64, Self>::new());
+            pub fn from_chunks(chunks: &[Chunk]) -> rusqlite::Result<BTreeMap<i64, Box<Self>>> {
+                let (mut chunks, mut documents) = (chunks.iter(), BTreeMap::<i64, Box<Self>>::new());
                 $(
                     let chunk = chunks.next().expect("one for each table");
-                    for (row, position) in chunk.integers(POSITION).iter().enumerate() {
-                        documents.entry(*position).or_default().$rows.push($row::from_cells(chunk.cells(row))?);
+                    let mut numbers = 0..;
+                    for positions in chunk.integers(POSITION).chunk_by(PartialEq::eq) {
+                        let rows = &mut documents.entry(positions[0]).or_default().$rows;
+                        rows.reserve_exact(positions.len());
+                        for row in numbers.by_ref().take(positions.len()) {
+                            rows.push($row::from_cells(chunk.cells(row))?);
+                        }
                     }
                 )+
                 Ok(documents)

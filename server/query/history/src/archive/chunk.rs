@@ -142,16 +142,14 @@ impl Column {
 
     /// Replaces the values. Returns `None` if the input is malformed.
     pub(crate) fn take_plain(&mut self, row_count: usize, input: &mut &[u8]) -> Option<()> {
-        let numbers = take_differences(Some(row_count).filter(|count| *count <= input.len())?, input)?;
         match self {
-            Self::Integers(values) => *values = numbers,
+            Self::Integers(values) => take_differences(row_count, input, values, |value| value),
             Self::Texts(bytes, ends) => {
-                *ends = numbers.into_iter().map(|end| end as usize).collect();
+                take_differences(row_count, input, ends, |end| end as usize)?;
                 ends.is_sorted().then_some(())?;
-                *bytes = input.split_off(..ends.last().copied().unwrap_or(0))?.to_vec();
+                input.split_off(..ends.last().copied().unwrap_or(0)).map(|text| text.clone_into(bytes))
             }
         }
-        Some(())
     }
 
     #[inline]
@@ -287,14 +285,21 @@ impl Chunk {
 
     /// Reads the uncompressed form; `None` if it is malformed.
     pub fn take_plain(table: usize, input: &mut &[u8]) -> Option<Self> {
+        let mut chunk = Self::new(table);
+        chunk.replace_plain(input).map(|()| chunk)
+    }
+
+    /// Like [`Self::take_plain`], but it reuses the memory of this chunk.
+    pub(crate) fn replace_plain(&mut self, input: &mut &[u8]) -> Option<()> {
+        self.clear();
         let row_count = usize::try_from(take_number(input)?).ok().filter(|count| *count <= input.len())?;
-        let mut chunk = Self { row_count, ..Self::new(table) };
         let column_count =
-            usize::try_from(take_number(input)?).ok().filter(|it| (1..=chunk.columns.len()).contains(it))?;
-        for (at, column) in chunk.columns.iter_mut().enumerate() {
+            usize::try_from(take_number(input)?).ok().filter(|it| (1..=self.columns.len()).contains(it))?;
+        self.row_count = row_count;
+        for (at, column) in self.columns.iter_mut().enumerate().filter(|_| row_count > 0) {
             if at < column_count { column.take_plain(row_count, input)? } else { column.fill(row_count, 0) }
         }
-        Some(chunk)
+        Some(())
     }
 }
 
@@ -379,13 +384,21 @@ fn put_differences(values: impl Iterator<Item = i64>, out: &mut Vec<u8>) {
     }
 }
 
-fn take_differences(count: usize, input: &mut &[u8]) -> Option<Vec<i64>> {
-    let (mut values, mut value) = (Vec::with_capacity(count), 0_i64);
+/// Replaces `values`, and keeps their memory.
+fn take_differences<T>(
+    count: usize,
+    input: &mut &[u8],
+    values: &mut Vec<T>,
+    convert: impl Fn(i64) -> T,
+) -> Option<()> {
+    let mut value = 0_i64;
+    values.clear();
+    values.reserve(Some(count).filter(|count| *count <= input.len())?);
     for _ in 0..count {
         value = value.wrapping_add(take_number(input)?);
-        values.push(value);
+        values.push(convert(value));
     }
-    Some(values)
+    Some(())
 }
 
 fn put_number(number: i64, out: &mut Vec<u8>) {

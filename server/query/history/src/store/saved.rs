@@ -17,7 +17,6 @@ use crate::archive::{Chunk, frame};
 use crate::database::corruption;
 use crate::document::Document;
 use crate::recent::{Page, Recent, Update};
-use crate::tables::TABLES;
 
 pub const SAVED_TABLES: [&str; 2] = ["redo_recent", "redo_archive"];
 /// The first byte of a compressed row. It would be a negative number of rows in any other.
@@ -33,24 +32,31 @@ pub fn create(connection: &Connection) -> Result<()> {
     )
 }
 
-/// Tables that were added after the row was written are empty.
-fn decode(mut bytes: &[u8]) -> Result<BTreeMap<i64, Document>> {
+/// `chunks` is a buffer with all tables. Those that were added after the row was written are empty.
+fn decode(mut bytes: &[u8], chunks: &mut [Chunk]) -> Result<BTreeMap<i64, Box<Document>>> {
     if let Some(compressed) = bytes.strip_prefix(&[COMPRESSED]) {
-        return decode(&frame::decode(compressed)?);
+        return decode(&frame::decode(compressed)?, chunks);
     }
-    let chunk =
-        |table| if bytes.is_empty() { Some(Chunk::new(table)) } else { Chunk::take_plain(table, &mut bytes) };
-    let chunks = (0..TABLES.len()).map(chunk).collect::<Option<Vec<Chunk>>>().filter(|_| bytes.is_empty());
-    Document::from_chunks(&chunks.ok_or_else(|| corruption("a saved instance is malformed"))?)
+    chunks.iter_mut().for_each(Chunk::clear);
+    let is_valid =
+        chunks.iter_mut().all(|chunk| bytes.is_empty() || chunk.replace_plain(&mut bytes).is_some());
+    if !is_valid || !bytes.is_empty() {
+        return Err(corruption("a saved instance is malformed"));
+    }
+    Document::from_chunks(chunks)
 }
 
 /// The finished instances, by the position of their end.
 pub fn read_finished(connection: &Connection) -> Result<BTreeMap<i64, Document>> {
     let (mut statement, mut documents) =
         (connection.prepare("SELECT chunks FROM main.redo_archive")?, BTreeMap::new());
-    let mut rows = statement.query([])?;
+    let (mut rows, mut chunks) = (statement.query([])?, Chunk::of_all_tables());
     while let Some(row) = rows.next()? {
-        documents.append(&mut decode(row.get_ref(0)?.as_blob()?)?);
+        documents.extend(
+            decode(row.get_ref(0)?.as_blob()?, &mut chunks)?
+                .into_iter()
+                .map(|(position, it)| (position, *it)),
+        );
     }
     Ok(documents)
 }
@@ -75,16 +81,16 @@ impl Saved {
         let (mut saved, mut recent, mut is_redo_log) = (Self::default(), Recent::default(), false);
         let mut statement =
             connection.prepare("SELECT number, removed, chunks FROM main.redo_recent ORDER BY number")?;
-        let mut rows = statement.query([])?;
+        let (mut rows, mut chunks) = (statement.query([])?, Chunk::of_all_tables());
         while let Some(row) = rows.next()? {
             let (number, (removed, [])) = (row.get(0)?, row.get_ref(1)?.as_blob()?.as_chunks()) else {
                 return Err(corruption("an entry of the history's redo log has a truncated key"));
             };
-            let documents = decode(row.get_ref(2)?.as_blob()?)?;
+            let documents = decode(row.get_ref(2)?.as_blob()?, &mut chunks)?;
             is_redo_log |= !removed.is_empty() || documents.keys().ne([&number]);
             saved.removed.push(number);
             saved.key_max = number;
-            let changed = documents.into_iter().map(|(key, document)| (key, Box::new(document))).collect();
+            let changed = documents.into_iter().collect();
             recent.apply(
                 Update { changed, removed: removed.iter().copied().map(i64::from_le_bytes).collect() },
                 now_ns,
