@@ -148,7 +148,9 @@ impl Counts {
             ])?;
         }
         if has_changed {
-            connection.execute("DELETE FROM main.now WHERE running = 0 AND stopped = 0", [])?;
+            connection
+                .prepare_cached("DELETE FROM main.now WHERE running = 0 AND stopped = 0")?
+                .execute([])?;
         }
         Ok(())
     }

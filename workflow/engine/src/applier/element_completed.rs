@@ -36,7 +36,7 @@ fn pass_variables_to_caller(state: &mut State, definitions: &mut Definitions, in
     let definition = definition.expect("the definition of an instance exists");
     let mut variables = Vec::new();
     if is_variable_read_by_caller(&definition, &caller) {
-        let found = &mut VariableCollector::default();
+        let found = &mut VariableCollector::preallocated();
         state.collect_variables(instance.key, List::EMPTY, true, found, &mut variables);
     }
     let document = if variables.is_empty() { Document::EMPTY } else { Document(&variables) };

@@ -6,6 +6,9 @@ use super::{State, VariableRow};
 use crate::limits::SCOPE_WALK_MAX;
 use crate::table::text_hash_wide;
 
+/// The size of the longest header of a MessagePack map or string.
+const HEADER_BYTES_MAX: usize = 5;
+
 impl State {
     /// A variable of this scope itself. Its row may have an old value: see [`Self::value_of`].
     pub fn local_variable(&self, scope_key: i64, name: &str) -> Option<VariableRow<'_>> {
@@ -91,6 +94,11 @@ pub struct VariableCollector {
 }
 
 impl VariableCollector {
+    /// A buffer for a single use, which need not grow for the variables of a typical instance.
+    pub fn preallocated() -> Self {
+        Self { bytes: Vec::with_capacity(16 << 10), spans: Vec::with_capacity(32) }
+    }
+
     fn clear(&mut self) {
         self.bytes.clear();
         self.spans.clear();
@@ -128,6 +136,7 @@ impl VariableCollector {
         }
         // The map always has the long header, as in Zeebe, because the offsets of names determine the order in which
         // the variables are set elsewhere.
+        out.reserve(bytes.len() + HEADER_BYTES_MAX * (1 + self.spans.len()));
         message_pack::put_long_map_header(out, self.spans.len());
         for span in &self.spans {
             let name = std::str::from_utf8(name(span)).expect("names are texts");

@@ -41,14 +41,25 @@ impl Extent {
     }
 }
 
+/// Appends the compressed bytes, and returns their number.
+fn compress(plain: &[u8], out: &mut Vec<u8>) -> usize {
+    out.reserve(zstd::zstd_safe::compress_bound(plain.len()));
+    let mut end = io::Cursor::new(out);
+    end.set_position(end.get_ref().len() as u64);
+    COMPRESSOR
+        .with_borrow_mut(|it| it.compress_to_buffer(plain, &mut end))
+        .expect("the buffer has the maximal size")
+}
+
 /// Appends a frame.
 pub fn put(plain: &[u8], out: &mut Vec<u8>) -> Extent {
-    let compress =
-        || COMPRESSOR.with_borrow_mut(|it| it.compress(plain)).expect("the buffer has the maximal size");
-    let (compressed, start) =
-        ((plain.len() >= COMPRESSED_BYTES_MIN).then(compress).filter(|it| it.len() < plain.len()), out.len());
-    out.extend_from_slice(compressed.as_deref().unwrap_or(plain));
-    out.push(compressed.is_some().into());
+    let start = out.len();
+    let is_compressed = plain.len() >= COMPRESSED_BYTES_MIN && compress(plain, out) < plain.len();
+    if !is_compressed {
+        out.truncate(start);
+        out.extend_from_slice(plain);
+    }
+    out.push(is_compressed.into());
     out.extend((XxHash3_64::oneshot(&out[start..]) as u32).to_le_bytes());
     Extent { offset: start as u64, length: (out.len() - start) as u64 }
 }
