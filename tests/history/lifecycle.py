@@ -97,11 +97,13 @@ def no_writable_mappings():
         expect(not writable, writable)
 
 
-@suite.check("a history that is enabled late has the running instances with their labels, and reports the gap")
+@suite.check("a history that is enabled late has the running instances with their labels and the clock, and reports the gap")
 def late():
     # The log must be compacted, so that the history cannot be rebuilt from it.
-    with Broker(partitions=1, flags=["--history", "off", "--snapshot-log-bytes", "64K", "--log-retention-bytes", "0"]) as broker:
+    flags = ["--history", "off", "--snapshot-log-bytes", "64K", "--log-retention-bytes", "0", "--controlled-clock"]
+    with Broker(partitions=1, flags=flags) as broker:
         broker.run("deploy", ONE_TASK)
+        broker.call("PUT", "clock", {"timestamp": 1_700_000_000_000})
         create(broker, cancel=True)
         key = create(broker, businessId="B19", tags=["x"])
 
@@ -117,6 +119,8 @@ def late():
         items = [(item["processInstanceKey"], item["businessId"], item["tags"]) for item in found["items"]]
         expect(items == [(key, "B19", ["x"])] and found["page"]["completeSince"], found)
         expect(broker.request("GET", "/v2/jobs/statistics/global").body["isIncomplete"], "the statistics report the gap")
+        report = broker.post("process-definitions/statistics/analytics", {"processDefinitionId": "one_task"})
+        expect(found["items"][0]["startDate"].startswith("2023-11-14") and report["age"]["max"] == 0, f"the clock is pinned: {report}")
 
 
 @suite.check("deleted instances, batches and definitions leave no trace in the files")

@@ -7,7 +7,7 @@ pub type TakeRecord<'t> = &'t mut dyn FnMut(&[u8]);
 
 /// The state of a partition after an entry, expressed as the events that would recreate it.
 pub trait BackfillSource {
-    /// Emits the events for all deployed resources.
+    /// Emits the events for the controlled clock and for all deployed resources.
     fn deployed(&self, take: TakeRecord<'_>);
     /// The keys of the running process instances, parents before their children.
     fn instances(&self) -> &[i64];

@@ -63,7 +63,7 @@ impl<'a> StoredState<'a> {
         &self.meta
     }
 
-    /// Emits events that describe the deployed resources.
+    /// Emits events that describe the controlled clock and the deployed resources.
     pub fn deployed_events(&self, take: &mut dyn FnMut(&[u8])) {
         self.engine.deployed_events(take);
     }

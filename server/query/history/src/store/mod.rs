@@ -292,12 +292,6 @@ impl Store {
             if is_deletion || record.header.value_type == ValueType::Purge {
                 self.gate.erasure_position.store(record.header.position, Ordering::Release);
             }
-            if record.header.value_type == ValueType::Clock {
-                let is_set = record.header.intent == ClockIntent::Pinned.into();
-                let clock = ClockValue::take(record.body).ok().filter(|_| is_set);
-                self.marks.clock_pinned = clock.as_ref().filter(|it| it.offset == 0).map(|it| it.time);
-                self.marks.clock_offset = clock.map(|it| it.offset);
-            }
             if record.header.value_type == ValueType::Purge {
                 recent = None;
                 self.purge()?;
@@ -309,6 +303,12 @@ impl Store {
     }
 
     fn take(&mut self, record: &RecordView<'_>, recent: &Recent) -> rusqlite::Result<()> {
+        if record.header.value_type == ValueType::Clock {
+            let is_set = record.header.intent == ClockIntent::Pinned.into();
+            let clock = ClockValue::take(record.body).ok().filter(|_| is_set);
+            self.marks.clock_pinned = clock.as_ref().filter(|it| it.offset == 0).map(|it| it.time);
+            self.marks.clock_offset = clock.map(|it| it.offset);
+        }
         let stored = Stored { connection: &self.running, recent, key_max: self.marks.key_max };
         self.projector.take(record, &stored)
     }

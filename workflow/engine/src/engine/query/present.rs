@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use tidemill_record::value::{
-    BusinessIdValue, ProcessInstanceCreationValue, ProcessInstanceValue, Value, VariableValue,
+    BusinessIdValue, ClockValue, ProcessInstanceCreationValue, ProcessInstanceValue, Value, VariableValue,
 };
 use tidemill_record::{
-    BusinessIdIntent, DecisionIntent, DecisionRequirementsIntent, FormIntent, IncidentIntent, Intent,
-    JobIntent, MessageStartEventSubscriptionIntent, PackedValue, ProcessInstanceCreationIntent,
+    BusinessIdIntent, ClockIntent, DecisionIntent, DecisionRequirementsIntent, FormIntent, IncidentIntent,
+    Intent, JobIntent, MessageStartEventSubscriptionIntent, PackedValue, ProcessInstanceCreationIntent,
     ProcessInstanceIntent, ProcessIntent, ProcessMessageSubscriptionIntent, RecordHeader, RecordView,
     UserTaskIntent, ValueType, VariableIntent, put_record,
 };
@@ -21,7 +21,7 @@ use crate::behavior::business_ids;
 use crate::definition::{Definition, Definitions};
 use crate::engine::Engine;
 use crate::state::{
-    ElementRow, JobState, NumberRow, ProcessMessageSubscriptionRow, StartSubscriptionRow, State,
+    ElementRow, JobState, NumberRow, ProcessMessageSubscriptionRow, ShownTime, StartSubscriptionRow, State,
 };
 use crate::table::{Key, Registry, SnapshotRow, TableId, WantedRows};
 
@@ -136,7 +136,7 @@ impl InstanceEvents {
         // The child of a call activity is an instance of its own.
         let row = engine.state.element(key).filter(|row| row.process_instance_key == *instance);
         let take = &mut |record: &[u8]| records.extend_from_slice(record);
-        let mut events = Events { time_ms: engine.time_ms(), take, record };
+        let mut events = Events { time_ms: engine.event_time_ms(), take, record };
         let Some(row) = row else {
             if let Some(command) =
                 activations.get(&key).and_then(|position| engine.state.pending_command(*position))
@@ -154,10 +154,18 @@ impl InstanceEvents {
 }
 
 impl Engine {
-    /// Tells what is deployed: processes, decisions, forms, and starts of instances by messages.
+    /// Emits events for the controlled clock, the deployed resources and the subscriptions of message start events.
     pub fn deployed_events(&self, take: TakeRecord<'_>) {
         let state = &self.state;
-        let mut events = Events { time_ms: self.time_ms(), take, record: &mut Vec::new() };
+        let mut events = Events { time_ms: self.event_time_ms(), take, record: &mut Vec::new() };
+        let (intent, time, offset) = match state.shown_time() {
+            ShownTime::Machine => (ClockIntent::Resetted, 0, 0),
+            ShownTime::Pinned(time_ms) => (ClockIntent::Pinned, time_ms, 0),
+            ShownTime::Ahead(offset_ms) => (ClockIntent::Pinned, events.time_ms, offset_ms),
+        };
+        events.put(ValueType::Clock, intent.into(), -1, |out| {
+            ClockValue { time, offset, ..ClockValue::default() }.put(out)
+        });
         for (_, key, value) in state.processes.rows_from(0) {
             events.bytes(ValueType::Process, ProcessIntent::Created.into(), key, value);
             if state.deleting.contains(&key) {
@@ -182,6 +190,11 @@ impl Engine {
             let intent = MessageStartEventSubscriptionIntent::Created.into();
             events.bytes(ValueType::MessageStartEventSubscription, intent, row.key, row.value);
         }
+    }
+
+    /// The time of the events, by the controlled clock if it is set.
+    fn event_time_ms(&self) -> i64 {
+        self.state.shown_time().at(self.time_ms())
     }
 
     /// The variables of a scope, and the labels if it is a process instance.
