@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares the brokers' CPU time per order with that of another binary, on one and on three replicas.
 
-    bench/order_cost.py --other BINARY
+    bench/cpu_per_order.py --other BINARY
 
 Each measurement starts new brokers with two partitions, and ends when their histories have stored all orders. The binaries take
 turns, and the load generator is always that of `--tidemill`.
@@ -9,22 +9,26 @@ turns, and the load generator is always that of `--tidemill`.
 from __future__ import annotations
 
 import argparse
+import importlib
 import pathlib
 import statistics
 import sys
 import tempfile
 import time
+from typing import Any
 
-from loaded_broker import ROOT, LoadedCluster
+ROOT = pathlib.Path(__file__).resolve().parents[1]
+sys.path += [str(ROOT), str(ROOT / "bench")]
+from tests.harness import eventually  # noqa: E402
 
-from tests.harness import eventually
+loaded_broker: Any = importlib.import_module("loaded_broker")
 
 WARMUP_ORDERS = 300
 # An idle history takes its checkpoint after a second.
 CHECKPOINT_SECONDS = 2
 
 
-def run_orders(cluster: LoadedCluster, tool: pathlib.Path, count: int) -> int:
+def run_orders(cluster: Any, tool: pathlib.Path, count: int) -> int:
     """Returns the number of orders that were started."""
     report = cluster.under_load(tool, "--workload", "order", "--count", count, "--duration", 3_600, "--warmup", 0)
     eventually("the histories", lambda: all(it["lagRecords"] == 0 for broker in cluster.brokers for it in broker.get("/sinks")["sinks"]))
@@ -35,12 +39,12 @@ def run_orders(cluster: LoadedCluster, tool: pathlib.Path, count: int) -> int:
 def measure(binary: pathlib.Path, replicas: int, options: argparse.Namespace) -> float:
     """Milliseconds of CPU time per order."""
     with tempfile.TemporaryDirectory(prefix="tidemill-orders-") as folder:
-        cluster = LoadedCluster("brokers", binary, pathlib.Path(folder), replicas, ["--partitions", "2"])
+        cluster = loaded_broker.LoadedCluster("brokers", binary, pathlib.Path(folder), replicas, ["--partitions", "2"])
         try:
             run_orders(cluster, options.tidemill, WARMUP_ORDERS)
             before = cluster.cpu_seconds()
             count = run_orders(cluster, options.tidemill, options.orders // replicas)
-            return (cluster.cpu_seconds() - before) * 1_000 / count
+            return float(cluster.cpu_seconds() - before) * 1_000 / count
         finally:
             cluster.end()
 
