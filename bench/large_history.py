@@ -129,7 +129,7 @@ def main() -> None:
     parser.add_argument("--ended", type=int, default=1_000_000)
     parser.add_argument("--running", type=int, default=1_000_000)
     parser.add_argument("--repeats", type=int, default=20, help="requests for each query")
-    parser.add_argument("--settle", type=float, default=150, help="seconds to wait until the running instances have left memory")
+    parser.add_argument("--settle", type=float, default=200, help="seconds to wait until the running instances are stored and summed up")
     parser.add_argument("--folder", help="an existing directory in which to keep the data")
     arguments = parser.parse_args()
     if not pathlib.Path(arguments.tidemill).exists():

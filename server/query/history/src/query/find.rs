@@ -33,7 +33,7 @@ const COUNT_STEPS_MAX: i64 = 400_000;
 /// The step budget of an ordered scan, fixed and per requested item. Beyond it, the matches may be sorted instead.
 const SCAN_STEPS: i64 = 100_000;
 const SCAN_STEPS_PER_ITEM: i64 = 100;
-/// If the matches have been counted, a scan gets at most the steps of the count and these for each match, which a sort would take.
+/// The estimated steps to sort a match, beyond those to find it. A scan of counted matches gets no more than their sort.
 const SORT_STEPS_PER_MATCH: i64 = 8;
 /// The maximum number of matches that are sorted after an ordered scan has exceeded its budget.
 const SORTED_COUNT_MAX: u64 = 50_000;
