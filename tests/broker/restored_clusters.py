@@ -13,7 +13,7 @@ import time
 import tomllib
 
 from tests.cluster.availability import accepts
-from tests.harness import PROCESSES, Broker, Cluster, Suite, check_history, eventually, expect, same
+from tests.harness import PROCESSES, UNAVAILABLE, Broker, Cluster, Suite, check_history, eventually, expect, retry, same
 
 suite = Suite("restored_clusters")
 PROCESS = PROCESSES / "one_task.bpmn"
@@ -74,7 +74,8 @@ def create_topic(broker, name):
 
 def expect_instances(broker, keys):
     broker.wait_until_ready()
-    same([key for key in keys if not broker.is_active(key)], [])
+    # A broker without replicas is ready before gossip has brought it the leaders.
+    same([key for key in keys if not retry(UNAVAILABLE, broker.is_active, key)], [])
     check_history(broker, keys)
 
 
