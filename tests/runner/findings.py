@@ -5,11 +5,15 @@ python3 -m tests.runner.findings RUNNER BINARY PATH...
 Their runner picks ephemeral ports and releases them before the broker starts, so an outgoing connection can take one first.
 """
 
+import errno
+import os
 import subprocess
 import sys
 from pathlib import Path
 
-PORT_TAKEN = "cannot open the client endpoints: Address already in use"
+# The operating system's text, which every message about a port contains.
+PORT_TAKEN = os.strerror(errno.EADDRINUSE)
+REPETITIONS_MAX = 3
 
 
 def run(runner: str, binary: str, cases: list[Path]) -> list[str]:
@@ -26,8 +30,9 @@ def main(runner: str, binary: str, *names: str) -> int:
     cases = [path for path in paths if path.name != "run.py"]
     failed = 0
     for case, line in zip(cases, run(runner, binary, cases), strict=True):
-        if line.startswith("WRONG") and PORT_TAKEN in line:
-            (line,) = run(runner, binary, [case])
+        for _ in range(REPETITIONS_MAX):
+            if line.startswith("WRONG") and PORT_TAKEN in line:
+                (line,) = run(runner, binary, [case])
         print(line)
         failed += line.startswith("WRONG")
     print(f"{len(cases) - failed} passed, {failed} failed")
