@@ -20,6 +20,8 @@ use moment::To;
 
 /// The time between two requests for the state of a running backup.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Lists the backups without reading their manifests.
+const UNCHECKED_LIST: &str = "/backups?unchecked=true";
 
 /// Subcommands.
 #[derive(Subcommand, Debug)]
@@ -107,7 +109,8 @@ pub struct Delete {
 /// Options of `restore`.
 #[derive(Args, Debug)]
 pub struct RestoreArguments {
-    /// ID of the backup. With --to, the default is the newest backup before that time
+    /// ID of the backup. With --to, the default is the newest backup before that time. With `--to latest`, it
+    /// selects the cluster, if the store has the backups of several
     #[arg(required_unless_present = "to")]
     id: Option<BackupId>,
     /// Point in time to restore, such as `2026-01-31T14:30:00+01:00` or `2026-01-31 14:30 Europe/Berlin`. A time without a
@@ -160,7 +163,7 @@ fn create(arguments: &Create) -> Result<(), CliError> {
     let connection = &arguments.connection;
     let id = match arguments.id {
         Some(id) => id,
-        None => next_id(&connection.get_json("/backups")?)?,
+        None => next_id(&connection.get_json(UNCHECKED_LIST)?)?,
     };
     connection.post_body("/actuator/backups", &json!({"backupId": id}))?;
     loop {
@@ -175,7 +178,7 @@ fn create(arguments: &Create) -> Result<(), CliError> {
             }
         }
     }
-    let all = connection.get_json("/backups")?;
+    let all = connection.get_json(UNCHECKED_LIST)?;
     let made = all["backups"].as_array().and_then(|all| all.iter().find(|backup| backup["id"] == json!(id)));
     let made =
         made.ok_or_else(|| CliError::Other(format!("backup {id} was deleted before the command finished")))?;
@@ -201,10 +204,23 @@ fn id_of_now() -> Result<BackupId, CliError> {
         .ok_or_else(|| CliError::other("the system clock is invalid"))
 }
 
+/// The periods that one backup can restore, epoch ms.
+fn spans_of(backup: &Value) -> Option<Vec<(i64, i64)>> {
+    let mut spans = vec![(backup["beganMs"].as_i64()?, backup["logToMs"].as_i64()?)];
+    for error in json::items(&backup["clockErrors"]) {
+        let (before_ms, after_ms) =
+            (error[0].as_i64()?.saturating_sub(1), error[1].as_i64()?.saturating_add(1));
+        let split =
+            |(from_ms, to_ms): (i64, i64)| [(from_ms, to_ms.min(before_ms)), (from_ms.max(after_ms), to_ms)];
+        spans = spans.into_iter().flat_map(split).filter(|(from_ms, to_ms)| from_ms <= to_ms).collect();
+    }
+    spans.retain(|(from_ms, to_ms)| from_ms <= to_ms);
+    Some(spans)
+}
+
 /// From when to when one can go back to any moment, epoch ms: backups whose log leads to the next one belong together.
 fn moments(backups: &Value) -> Vec<(i64, i64)> {
-    let span = |backup: &Value| Some((backup["beganMs"].as_i64()?, backup["logToMs"].as_i64()?));
-    let mut spans: Vec<(i64, i64)> = json::items(backups).iter().filter_map(span).collect();
+    let mut spans: Vec<(i64, i64)> = json::items(backups).iter().filter_map(spans_of).flatten().collect();
     spans.sort_unstable();
     let mut joined: Vec<(i64, i64)> = Vec::new();
     for (from_ms, to_ms) in spans {
@@ -246,6 +262,19 @@ fn show(backups: &Value) {
         &["BACKUP", "STATE", "STARTED", "LOG UP TO", "PARTITIONS", "BYTES", "BYTES UPLOADED", "CLUSTER ID"],
         &rows,
     );
+    let items = json::items(backups);
+    let unchecked = items.iter().filter(|it| it["state"] == "complete" && it["checked"] == false).count();
+    if unchecked > 0 {
+        output::note(&format!(
+            "the objects of the {unchecked} oldest backup(s) were not checked; run `tidemill backup verify` before you rely \
+             on them"
+        ));
+    }
+    if items.iter().any(|backup| backup["clockErrors"].is_array()) {
+        output::note(
+            "some times cannot be restored, because a clock error has dated log entries in the future",
+        );
+    }
     for (from_ms, to_ms) in moments(backups) {
         let (from, to) = (time_text(from_ms.div_euclid(1000) * 1000 + 1000), time_text(to_ms / 1000 * 1000));
         output::note(&format!(
@@ -285,9 +314,7 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
     let wanted = match (arguments.to, arguments.id) {
         (Some(To::Time(ms)), id) => RestoreTarget::Time(ms, id),
         (Some(To::Latest), None) => RestoreTarget::Latest,
-        (Some(To::Latest), Some(_)) => {
-            return Err(CliError::other("a backup ID cannot be combined with --to latest"));
-        }
+        (Some(To::Latest), Some(id)) => RestoreTarget::LatestOf(id),
         (None, Some(id)) => RestoreTarget::Backup(id),
         (None, None) => return Err(CliError::other("specify a backup ID or --to TIME")),
     };
@@ -376,9 +403,18 @@ fn is_only_backup(backups: &Value, id: BackupId) -> bool {
 
 fn remove(arguments: &Delete) -> Result<(), CliError> {
     let id = arguments.id;
-    // A caller may be allowed to delete backups, but not to list them.
-    let backups = request_backups(&arguments.place, &arguments.connection).unwrap_or_default();
-    if is_only_backup(&backups, id) {
+    let store = match arguments.place.backup_store {
+        Some(_) => Some(arguments.place.settings()?.open().map_err(CliError::other)?),
+        None => None,
+    };
+    let is_only = match &store {
+        Some(store) => tidemill_backup::is_only_backup(store, id).map_err(CliError::other)?,
+        // A caller may be allowed to delete backups, but not to list them.
+        None => {
+            is_only_backup(&arguments.connection.get_json(UNCHECKED_LIST).unwrap_or_default()["backups"], id)
+        }
+    };
+    if is_only {
         let warning = format!(
             "warning: backup {id} is the only complete backup of its cluster; without it, nothing can be restored and no \
              log is archived until the next backup"
@@ -388,14 +424,13 @@ fn remove(arguments: &Delete) -> Result<(), CliError> {
             return Err(CliError::other("nothing was deleted"));
         }
     }
-    if arguments.place.backup_store.is_none() {
-        arguments.connection.delete(&format!("/actuator/backups/{id}"))?;
-    } else {
-        let store = arguments.place.settings()?.open().map_err(CliError::other)?;
+    if let Some(store) = store {
         let who = format!("`tidemill backup delete` (process {})", std::process::id());
         if !delete(&store, id, &who).map_err(CliError::other)? {
             return Err(CliError::Coded(tonic::Code::NotFound, format!("there is no backup {id}")));
         }
+    } else {
+        arguments.connection.delete(&format!("/actuator/backups/{id}"))?;
     }
     match json::is_envelope() {
         true => json::print(json!({"id": id})),
@@ -440,6 +475,15 @@ mod tests {
         assert!(now > 20_260_000_000_000, "{now}");
         assert_eq!(next(now + 1_000_000_000).unwrap(), now + 1_000_000_001);
         assert!(next(i64::MAX as u64).is_err());
+    }
+
+    #[test]
+    fn the_times_of_a_clock_error_are_not_offered() {
+        let backups = json!([
+            {"beganMs": 10, "logToMs": 90, "clockErrors": [[30, 49]]},
+            {"beganMs": 9000, "logToMs": 90},
+        ]);
+        assert_eq!(moments(&backups), [(10, 29), (50, 90)]);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use tidemill_backup::BackupError::{Local, Setting, Unusable};
 use tidemill_backup::standby::Layout;
 use tidemill_backup::{
     BackupError, BackupId, BackupMetadata, Location, Progress, RestorePoint, RestoreTarget, Store,
-    StoredTopic, Verified, join_copy, restore_token,
+    StoredTopic, Verified, join_copy, record_restore, restore_token,
 };
 use tidemill_cluster::bootstrap::BootstrapRecord;
 use tidemill_cluster::{
@@ -270,6 +270,10 @@ impl Restore {
         let has_documents = restore_point.has_documents(store)?;
         let token = prepare_directory(path)?;
         let copy = self.assign_cluster_id(&mut identity, (store, &restore_point), token)?;
+        if standby_of.is_none() {
+            // A read-only store has no record, and the first backup of the new cluster then counts as its start.
+            let _ = record_restore(store, &restore_point, identity.cluster_id);
+        }
         let lineage = metadata.lineage().child(identity.cluster_id, metadata.id.get(), standby_of);
         let overrides = metadata.overrides.clone();
         identity.bootstrap =

@@ -21,7 +21,7 @@ impl StoreSettings {
     /// The store is unreachable, or the key is unreadable or wrong.
     pub fn open(&self) -> Result<Arc<Store>, BackupError> {
         let key = self.key_file.as_deref().map(Key::read).transpose()?;
-        Store::open(&self.location, key.as_ref()).map(Arc::new)
+        Store::open(&self.location, key.as_ref()).map(|store| Arc::new(store.with_cache()))
     }
 
     /// Probes a bucket in the background. The first backup reports a store that cannot be opened.

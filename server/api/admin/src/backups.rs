@@ -73,8 +73,10 @@ fn requested_id(body: &[u8]) -> Result<BackupId, String> {
     id.parse::<BackupId>().map_err(|error| error.0)
 }
 
-fn details(coordinator: &Arc<Coordinator>, _: &AdminRequest) -> HttpResult {
-    Ok(HttpResponse::json(&json!({ "backups": coordinator.list().map_err(refusal)? })))
+fn details(coordinator: &Arc<Coordinator>, request: &AdminRequest) -> HttpResult {
+    let backups =
+        if request.query.flag("unchecked")? { coordinator.list_unchecked() } else { coordinator.list() };
+    Ok(HttpResponse::json(&json!({ "backups": backups.map_err(refusal)? })))
 }
 
 fn list(coordinator: &Arc<Coordinator>, _: &AdminRequest) -> HttpResult {

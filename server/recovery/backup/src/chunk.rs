@@ -10,6 +10,7 @@ use std::sync::{Mutex, PoisonError};
 use tidemill_core::background::give_way;
 use tidemill_core::background::locked;
 
+use crate::inventory::{Inventory, clear_flag};
 use crate::key::content_hash;
 use crate::limits::{CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, CHUNK_EXTRA_BYTES_MEAN, SENDER_COUNT};
 use crate::manifest::Chunk;
@@ -24,11 +25,20 @@ pub struct Progress {
     pub sent_bytes: AtomicU64,
     /// Set this to cancel the operation.
     pub is_cancelled: AtomicBool,
-    /// The hashes of the names of the chunks that the store had when this backup first needed them.
-    pub(crate) stored_chunks: std::sync::OnceLock<std::collections::HashSet<u64>>,
+    /// The chunks that the store had when this backup first needed them.
+    pub(crate) stored_chunks: std::sync::OnceLock<Inventory>,
 }
 
 impl Progress {
+    /// The chunks in the store. One listing serves the whole backup.
+    pub(crate) fn stored_chunks(&self, store: &Store) -> Result<&Inventory, BackupError> {
+        if let Some(inventory) = self.stored_chunks.get() {
+            return Ok(inventory);
+        }
+        let inventory = Inventory::of_chunks(store)?;
+        Ok(self.stored_chunks.get_or_init(|| inventory))
+    }
+
     pub(crate) fn check(&self) -> Result<(), BackupError> {
         if self.is_cancelled.load(Ordering::Relaxed) { Err(BackupError::Cancelled) } else { Ok(()) }
     }
@@ -92,6 +102,7 @@ pub(crate) fn send_all(
     progress: &Progress,
     produce: impl FnOnce(&mut Sender<'_>) -> Result<(), BackupError>,
 ) -> Result<Vec<Chunk>, BackupError> {
+    let stored = progress.stored_chunks(store)?;
     let (queue, receiver) = sync_channel(0);
     let (receiver, sent, failed) = (Mutex::new(Some(receiver)), Mutex::new(Vec::new()), Mutex::new(None));
     let produced = std::thread::scope(|scope| {
@@ -99,7 +110,7 @@ pub(crate) fn send_all(
             scope.spawn(|| {
                 give_way();
                 while let Some((number, chunk)) = next(&receiver) {
-                    match progress.check().and_then(|()| upload_chunk(store, &chunk, progress)) {
+                    match progress.check().and_then(|()| upload_chunk(store, stored, &chunk, progress)) {
                         Ok(chunk) => locked(&sent).push((number, chunk)),
                         Err(error) => {
                             locked(&failed).get_or_insert(error);
@@ -131,13 +142,23 @@ fn next(receiver: &ChunkQueue) -> Option<(usize, Vec<u8>)> {
     locked(receiver).as_ref()?.recv().ok()
 }
 
-/// Uploads a chunk unless the store already has it.
-fn upload_chunk(store: &Store, bytes: &[u8], progress: &Progress) -> Result<Chunk, BackupError> {
+/// Uploads a chunk unless the store already has it intact.
+fn upload_chunk(
+    store: &Store,
+    stored: &Inventory,
+    bytes: &[u8],
+    progress: &Progress,
+) -> Result<Chunk, BackupError> {
     let chunk = Chunk { hash: content_hash(store.key(), bytes), bytes: bytes.len() as u64 };
     let name = chunk.object();
-    if store.find(&name)?.is_none() {
+    let is_flagged = stored.is_flagged(&name);
+    // This backup may have uploaded it since the listing.
+    if is_flagged || (!stored.has(&name) && store.find(&name)?.is_none_or(|object| object.bytes == 0)) {
         let sent = store.put(&name, bytes)?;
         progress.sent_bytes.fetch_add(sent, Ordering::Relaxed);
+    }
+    if is_flagged {
+        clear_flag(store, &name)?;
     }
     Ok(chunk)
 }

@@ -1,9 +1,13 @@
 //! Garbage collection of chunks that no backup refers to.
 
 use std::collections::HashSet;
+use std::sync::Mutex;
 
+use tidemill_core::background::locked;
+
+use crate::completed::split_name;
 use crate::manifest::{PartitionManifest, read};
-use crate::{BackupError, Store, StoreLock};
+use crate::{BackupError, Store, StoreLock, parallel};
 
 /// The first 128 bits of a chunk's hash, which are enough to identify it.
 fn prefix(hash: &str) -> Option<u128> {
@@ -21,22 +25,21 @@ pub(crate) fn collect(lock: &StoreLock) -> Result<u64, BackupError> {
 
 /// The names and the total size of the chunks that no manifest refers to.
 pub(crate) fn unused_chunks(store: &Store) -> Result<(Vec<String>, u64), BackupError> {
-    let mut used = HashSet::new();
-    for object in store.list("backups")? {
-        if object.name.rsplit('/').next().is_some_and(|name| name.starts_with("partition-")) {
-            let manifest = match BackupError::of_object(read::<PartitionManifest>(store, &object.name))? {
-                Ok(manifest) => manifest,
-                Err(error) => {
-                    // Any chunk may belong to that backup.
-                    tracing::warn!("unused chunks are kept until that backup is deleted: {error}");
-                    return Ok((Vec::new(), 0));
-                }
-            };
-            used.extend(
-                manifest.iter().flat_map(PartitionManifest::chunks).filter_map(|chunk| prefix(&chunk.hash)),
-            );
-        }
+    let mut manifests = store.list("backups")?;
+    manifests.retain(|object| split_name(object).is_some_and(|(_, name)| name.starts_with("partition-")));
+    let used = Mutex::new(HashSet::new());
+    let marked = parallel::map(&manifests, |object| {
+        let manifest = read::<PartitionManifest>(store, &object.name)?;
+        let chunks = manifest.iter().flat_map(PartitionManifest::chunks);
+        locked(&used).extend(chunks.filter_map(|chunk| prefix(&chunk.hash)));
+        Ok(())
+    });
+    if let Err(error) = BackupError::of_object(marked)? {
+        // Any chunk may belong to that backup.
+        tracing::warn!("unused chunks are kept until that backup is deleted: {error}");
+        return Ok((Vec::new(), 0));
     }
+    let used = locked(&used);
     let mut freed = 0;
     let mut unused = Vec::new();
     for object in store.list("chunks")? {

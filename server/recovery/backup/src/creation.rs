@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use tidemill_core::ids::PartitionId;
 
-use crate::content::{complete_of, manifest_of};
+use crate::completed::{complete_backups, of_cluster};
+use crate::content::manifest_of;
 use crate::key::content_hash;
 use crate::lock::random_number;
 use crate::manifest::{Complete, Failed, parse, read, write};
-use crate::overview::{complete_ids, purpose_of};
+use crate::overview::purpose_of;
 use crate::{BackupError, BackupId, BackupMetadata, PartitionManifest, Store, StoreLock, remove_unfinished};
 
 /// A backup in progress. Dropping it leaves the backup unfinished.
@@ -39,9 +40,14 @@ impl Creation {
         if read::<Complete>(store, &id.object("complete"))?.is_some() {
             return Err(BackupError::Unusable(format!("backup {id} already exists")));
         }
-        let removed = remove_unfinished(&lock)?;
-        if !removed.is_empty() {
-            tracing::info!(?removed, "removed incomplete backups");
+        match remove_unfinished(&lock) {
+            Ok(removed) if removed.is_empty() => {}
+            Ok(removed) => tracing::info!(?removed, "removed incomplete backups"),
+            // The store may forbid deletions. Only the objects of an attempt with the same ID are in the way.
+            Err(error @ BackupError::Store { .. }) if store.list(&format!("backups/{id}"))?.is_empty() => {
+                tracing::warn!("incomplete backups remain in the store: {error}");
+            }
+            Err(error) => return Err(error),
         }
         Ok(Self { lock, id, nonce: random_number()? })
     }
@@ -73,7 +79,7 @@ impl Creation {
             completed.sent_bytes += manifest.sent_bytes;
             partitions.push((cut.partition, content_hash(store.key(), &text)));
         }
-        let complete = Complete {
+        let mut complete = Complete {
             began_ms: metadata.began_ms,
             covered_ms: metadata.covered_ms,
             ended_ms,
@@ -86,7 +92,11 @@ impl Creation {
             lineage: metadata.lineage.clone(),
             cuts: metadata.cuts.clone(),
             deleted_below: metadata.deleted_partitions().max().map_or(0, |last| last.get() + 1),
+            timeline: None,
         };
+        if let Some((_, newest)) = of_cluster(complete_backups(store)?, metadata.cluster_id).last() {
+            complete.sort_after(newest);
+        }
         self.lock.check()?;
         write(store, &self.id.object("complete"), &complete)?;
         Ok(completed)
@@ -124,8 +134,11 @@ pub fn write_manifest(store: &Store, id: BackupId, manifest: &PartitionManifest)
     write(store, &id.partition(manifest.cut.partition), manifest)
 }
 
-/// The partition's manifest in the complete backup with the highest ID, which is used to skip unchanged data.
-pub fn earlier_manifest(store: &Store, partition: PartitionId) -> Option<PartitionManifest> {
-    let id = complete_ids(store).ok()?.pop()?;
-    manifest_of(store, id, &complete_of(store, id).ok()?, partition).ok()
+/// The partition's manifest in the newest backup of a cluster, or else in the one with the highest ID. It is used to skip
+/// unchanged data.
+pub fn earlier_manifest(store: &Store, cluster_id: u64, partition: PartitionId) -> Option<PartitionManifest> {
+    let readable = complete_backups(store).ok()?.into_iter().filter_map(|(id, it)| Some((id, it.ok()?)));
+    let (id, complete) =
+        readable.max_by_key(|(id, it)| ((it.cluster_id == cluster_id).then(|| it.order()), *id))?;
+    manifest_of(store, id, &complete, partition).ok()
 }

@@ -12,12 +12,15 @@
 //! ```text
 //! store/   tidemill-backups          the store's format and the identifier of its encryption key
 //!          lock                      the process that is currently modifying the store
+//!          uncollected               the number of backups deleted since the last collection (deletion.rs)
 //!          backups/ID/begun          the cluster and the start time
 //!          backups/ID/partition-P    one partition: its snapshot and the log after it, as lists of chunks
 //!          backups/ID/failed         the reason why the backup failed
 //!          backups/ID/complete       written last, with the checksums of all other objects
 //!          backups/ID/restored-...   the brokers that were restored from this backup (copies.rs)
+//!          backups/ID/child-...      the clusters that were restored from this backup (histories.rs)
 //!          chunks/AB/AB12...         snapshot rows and log entries, named by the hash of their content
+//!          chunks/AB/AB12....corrupt the flag of a chunk that has failed verification (inventory.rs)
 //!          log/...                   the archived log (archive/mod.rs)
 //! ```
 //!
@@ -26,23 +29,31 @@
 //! The operations in this crate block. Call them from helper threads and tools, never from a shard.
 
 mod archive;
+mod base_choice;
 mod chunk;
 mod collect;
+mod completed;
 mod container;
 mod content;
 mod copies;
 mod creation;
 pub mod cut;
+mod deletion;
 mod documents;
 mod error;
 mod files;
+mod histories;
+mod inventory;
 mod key;
 pub mod limits;
 mod lock;
 mod manifest;
 mod overview;
+mod parallel;
 mod restore;
 mod restore_point;
+mod retention;
+mod scrub;
 pub mod standby;
 mod store;
 mod upload;
@@ -54,12 +65,16 @@ pub use archive::{
 };
 pub use copies::{join_copy, restore_token};
 pub use creation::{Completed, Creation, earlier_manifest, read_metadata, write_manifest};
+pub use deletion::{delete, delete_all, remove_unfinished};
 pub use error::BackupError;
+pub use histories::record_restore;
 pub use key::Key;
 pub use lock::{Holder, StoreLock};
 pub use manifest::{BackupId, BackupMetadata, Cut, FORMAT, PartitionManifest, StoredTopic};
-pub use overview::{Overview, State, clusters, delete, expired, find, list, remove_unfinished};
+pub use overview::{Overview, State, clusters, find, is_only_backup, list, list_unchecked};
 pub use restore_point::{RestorePoint, RestoreTarget, time_text};
+pub use retention::{RetentionPreview, preview_retention};
+pub use scrub::{Findings, ScrubRate, Scrubber};
 pub use store::Store;
 pub use tidemill_objects::Location;
 pub use upload::{Progress, Source, upload};

@@ -10,6 +10,16 @@ pub const CHUNK_BYTES_MAX: usize = 8 << 20;
 pub const OBJECT_BYTES_MAX: usize = tidemill_objects::DOWNLOAD_BYTES_MAX;
 /// The number of concurrent chunk uploads.
 pub const SENDER_COUNT: usize = 4;
+/// The number of concurrent reads of small objects.
+pub const READER_COUNT: usize = 2 * SENDER_COUNT;
+/// Unused chunks are collected when the store has at most this many backups for each one deleted since the last time.
+pub const KEPT_PER_UNCOLLECTED_MAX: usize = 4;
+/// A listing checks the objects of the newest backups, up to this many manifests.
+pub const CHECKED_MANIFEST_COUNT_MAX: usize = 1024;
+/// A time that is ahead of the clock by more than this comes from a wrong clock, ms.
+pub const CLOCK_ERROR_MS_MIN: i64 = 5000;
+/// The same for a time that is compared with a progress mark, which a slow store delays, ms.
+pub const MARK_DELAY_MS_MAX: i64 = 300_000;
 /// The maximum size of the log that is retained for a backup in progress. Beyond it, the backup fails.
 pub const BACKUP_LOG_BYTES_MAX: u64 = 8 << 30;
 /// The number of recent backups that are searched for a point at which archiving can resume.

@@ -2,7 +2,8 @@
 //! delete chunks that a backup in progress relies on.
 //!
 //! The lock is a lease: an object that is created with a conditional write and refreshed every 20 s. It expires two
-//! minutes after its last refresh, as measured by the store's clock.
+//! minutes after its last refresh, as measured by the store's clock. A holder that may not delete it overwrites it with
+//! a released one.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,6 +30,12 @@ pub struct Holder {
     number: u64,
 }
 
+impl Holder {
+    fn released() -> Self {
+        Self { who: "nobody".to_owned(), purpose: "released".to_owned(), number: 0 }
+    }
+}
+
 pub(crate) fn random_number() -> Result<u64, BackupError> {
     random_bytes().map(u64::from_le_bytes)
 }
@@ -47,8 +54,9 @@ pub(crate) fn current(store: &Store) -> Result<Option<Holder>, BackupError> {
     let unknown =
         |_| Some(Holder { who: "another process".to_owned(), purpose: "unknown".to_owned(), number: 0 });
     let holder = BackupError::of_object(manifest::read::<Holder>(store, NAME))?.unwrap_or_else(unknown);
-    let Some(holder) = holder else { return Ok(None) };
-    Ok(age_ms(store)?.is_some_and(|age_ms| age_ms < STALE_MS).then_some(holder))
+    let Some(holder) = holder.filter(|holder| *holder != Holder::released()) else { return Ok(None) };
+    // The age is negative if the store's clock was ahead when the lock was written.
+    Ok(age_ms(store)?.is_some_and(|age_ms| age_ms.abs() < STALE_MS).then_some(holder))
 }
 
 /// The time since the lock was last refreshed; `None` if it does not exist.
@@ -75,8 +83,14 @@ impl StoreLock {
                     "the backup store is locked by {who} ({purpose}); a stale lock expires after two minutes"
                 )));
             }
-            store.remove(NAME)?;
-            if !store.put_new(NAME, &text)? {
+            let is_taken = if store.remove(NAME).is_ok() {
+                store.put_new(NAME, &text)?
+            } else {
+                // Two processes can both pass this, but only the last one passes `check`.
+                store.put(NAME, &text)?;
+                manifest::read::<Holder>(store, NAME)?.as_ref() == Some(&holder)
+            };
+            if !is_taken {
                 return Err(BackupError::Locked(
                     "another process has just locked the backup store; try again".to_owned(),
                 ));
@@ -131,7 +145,8 @@ impl Drop for StoreLock {
         }
         // A lock that cannot be released expires by itself.
         if self.check().is_ok()
-            && let Err(error) = self.store.remove(NAME)
+            && self.store.remove(NAME).is_err()
+            && let Err(error) = manifest::write(&self.store, NAME, &Holder::released())
         {
             tracing::warn!("cannot release the lock on the backup store: {error}; it expires in two minutes");
         }

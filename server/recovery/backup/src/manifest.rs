@@ -283,9 +283,41 @@ pub(crate) struct Complete {
     /// [`BackupMetadata::covered_ms`]. Releases up to 0.3 do not repeat it here.
     #[serde(default)]
     pub(crate) covered_ms: Option<i64>,
+    /// How often a backup of this cluster has had an earlier position than its predecessor, as after a rollback of a disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) timeline: Option<u32>,
+}
+
+/// Sorts the backups of one cluster from old to new. The time only separates backups without cuts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Order {
+    timeline: Option<u32>,
+    /// The term and index of the cut of partition 1.
+    position: Option<(u64, u64)>,
+    began_ms: i64,
 }
 
 impl Complete {
+    pub(crate) fn order(&self) -> Order {
+        let position = self.cut(PartitionId::CATALOG).map(|cut| (cut.term, cut.index));
+        Order { timeline: self.timeline, position, began_ms: self.began_ms }
+    }
+
+    /// Makes this backup sort after the newest one of its cluster.
+    pub(crate) fn sort_after(&mut self, newest: &Self) {
+        let is_behind = self.order().position < newest.order().position;
+        self.timeline =
+            if is_behind { Some(newest.timeline.unwrap_or(0).saturating_add(1)) } else { newest.timeline };
+    }
+
+    pub(crate) fn cut(&self, partition: PartitionId) -> Option<&Cut> {
+        self.cuts.iter().find(|cut| cut.partition == partition)
+    }
+
+    pub(crate) fn lineage(&self) -> Lineage {
+        self.lineage.clone().unwrap_or_else(|| Lineage::of_log(self.cluster_id, true))
+    }
+
     /// The backup has everything that was acknowledged before this time, epoch ms.
     pub(crate) fn covered_ms(&self) -> i64 {
         self.covered_ms.unwrap_or(self.began_ms - LEGACY_CUT_MS).min(self.began_ms)
@@ -298,8 +330,8 @@ impl Complete {
 
     /// A restore from this backup may need the entries of a partition after this index.
     pub(crate) fn needs_log_after(&self, partition: PartitionId) -> u64 {
-        let cut = self.cuts.iter().find(|cut| cut.partition == partition);
-        cut.map_or(if partition.get() < self.deleted_below { u64::MAX } else { 0 }, |cut| cut.index)
+        self.cut(partition)
+            .map_or(if partition.get() < self.deleted_below { u64::MAX } else { 0 }, |cut| cut.index)
     }
 }
 

@@ -1,19 +1,22 @@
-//! Lists and deletes the backups in a store.
+//! Lists the backups in a store.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::Arc;
 
 use serde::Serialize;
 
 use tidemill_cluster::Lineage;
 use tidemill_core::ids::PartitionId;
+use tidemill_objects::Listed;
 
-use crate::archive::{Archive, prune};
-use crate::collect::collect;
+use crate::archive::Archive;
+use crate::completed::{complete_backups, read_listed, split_name};
+use crate::inventory::Inventory;
+use crate::limits::CHECKED_MANIFEST_COUNT_MAX;
 use crate::lock::current;
 use crate::manifest::{Complete, Failed, read};
-use crate::{BackupError, BackupId, BackupMetadata, Store, StoreLock};
+use crate::{BackupError, BackupId, BackupMetadata, Store, parallel};
 
 /// The prefix of the lock's purpose while a backup is in progress.
 const BACKUP_PURPOSE_PREFIX: &str = "backup ";
@@ -26,7 +29,7 @@ pub enum State {
     Complete,
     /// It is being created.
     InProgress,
-    /// It was aborted, or its metadata is corrupt, for this reason.
+    /// It was aborted, or one of its objects is missing or corrupt, for this reason.
     Failed(String),
     /// The process that was creating it no longer holds the lock.
     Unfinished,
@@ -58,6 +61,12 @@ pub struct Overview {
     pub sent_bytes: u64,
     /// The latest time that its archived log can restore, epoch ms; `None` without archived log.
     pub log_to_ms: Option<i64>,
+    /// The first and last times of the periods that cannot be restored because of a clock error, epoch ms.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub clock_errors: Vec<(i64, i64)>,
+    /// Whether the store was checked for all of its objects.
+    #[serde(rename = "checked")]
+    pub is_checked: bool,
 }
 
 /// A cache of archive listings, by cluster ID.
@@ -65,7 +74,7 @@ pub struct Overview {
 pub(crate) struct Archives(pub(crate) BTreeMap<u64, Archive>);
 
 impl Archives {
-    fn of(&mut self, store: &Store, cluster_id: u64) -> Result<&Archive, BackupError> {
+    pub(crate) fn of(&mut self, store: &Store, cluster_id: u64) -> Result<&Archive, BackupError> {
         match self.0.entry(cluster_id) {
             Entry::Occupied(known) => Ok(known.into_mut()),
             Entry::Vacant(slot) => Ok(slot.insert(Archive::read(store, cluster_id)?)),
@@ -73,15 +82,17 @@ impl Archives {
     }
 }
 
+/// The names of the objects of each backup.
 pub(crate) fn ids(store: &Store) -> Result<BTreeMap<BackupId, Vec<String>>, BackupError> {
+    Ok(group(&store.list("backups")?))
+}
+
+fn group(listing: &[Listed]) -> BTreeMap<BackupId, Vec<String>> {
     let mut found: BTreeMap<BackupId, Vec<String>> = BTreeMap::new();
-    for object in store.list("backups")? {
-        let mut parts = object.name.split('/').skip(1);
-        if let (Some(id), Some(name)) = (parts.next().and_then(|id| id.parse().ok()), parts.next()) {
-            found.entry(id).or_default().push(name.to_owned());
-        }
+    for (id, name) in listing.iter().filter_map(split_name) {
+        found.entry(id).or_default().push(name.to_owned());
     }
-    Ok(found)
+    found
 }
 
 impl Overview {
@@ -98,19 +109,24 @@ impl Overview {
             bytes: 0,
             sent_bytes: 0,
             log_to_ms: None,
+            clock_errors: Vec::new(),
+            is_checked: false,
         }
     }
 
-    pub(crate) fn of_complete(
+    fn of_complete(
         store: &Store,
         id: BackupId,
         complete: Complete,
         archives: &mut Archives,
     ) -> Result<Self, BackupError> {
+        let archive = archives.of(store, complete.cluster_id)?;
         Ok(Self {
             id,
             state: State::Complete,
-            log_to_ms: archives.of(store, complete.cluster_id)?.reach(&complete, i64::MAX),
+            log_to_ms: archive.reach(&complete, i64::MAX),
+            clock_errors: archive.misdated_periods(&complete),
+            is_checked: false,
             began_ms: Some(complete.began_ms),
             ended_ms: Some(complete.ended_ms),
             version: complete.version,
@@ -129,31 +145,51 @@ impl Overview {
 fn describe(
     store: &Store,
     id: BackupId,
-    objects: &[String],
+    complete: Option<Result<Complete, BackupError>>,
     active: Option<BackupId>,
     archives: &mut Archives,
 ) -> Result<Overview, BackupError> {
-    let overview = BackupError::of_object(read_overview(store, id, objects, active, archives))?;
-    Ok(overview.unwrap_or_else(|error| Overview {
+    let overview = match complete {
+        Some(complete) => complete.and_then(|complete| Overview::of_complete(store, id, complete, archives)),
+        None => describe_incomplete(store, id, active),
+    };
+    Ok(BackupError::of_object(overview)?.unwrap_or_else(|error| Overview {
         state: State::Failed(error.to_string()),
         ..Overview::unfinished(id)
     }))
 }
 
-fn read_overview(
+/// Checks the objects of the newest complete backups, and reports those that cannot be restored as failed.
+fn check(store: &Store, backups: &mut [Overview]) -> Result<(), BackupError> {
+    let mut chosen: Vec<&mut Overview> =
+        backups.iter_mut().filter(|it| it.state == State::Complete).collect();
+    chosen.sort_by_key(|backup| Reverse(backup.began_ms));
+    let mut count = 0;
+    chosen.retain(|backup| {
+        let has_budget = count < CHECKED_MANIFEST_COUNT_MAX;
+        count += backup.partitions.len();
+        has_budget
+    });
+    if chosen.is_empty() {
+        return Ok(());
+    }
+    let inventory = Inventory::of_chunks(store)?;
+    let faults = parallel::map(&chosen, |backup| inventory.fault_of(store, backup.id))?;
+    for (backup, fault) in chosen.into_iter().zip(faults) {
+        backup.is_checked = true;
+        if let Some(fault) = fault {
+            (backup.state, backup.log_to_ms) = (State::Failed(fault.to_string()), None);
+        }
+    }
+    Ok(())
+}
+
+fn describe_incomplete(
     store: &Store,
     id: BackupId,
-    objects: &[String],
     active: Option<BackupId>,
-    archives: &mut Archives,
 ) -> Result<Overview, BackupError> {
-    let has = |name: &str| objects.iter().any(|object| object == name);
     let mut overview = Overview::unfinished(id);
-    if has("complete")
-        && let Some(complete) = read::<Complete>(store, &id.object("complete"))?
-    {
-        return Overview::of_complete(store, id, complete, archives);
-    }
     if let Some(metadata) = read::<BackupMetadata>(store, &id.object("begun"))? {
         overview.began_ms = Some(metadata.began_ms);
         (overview.version, overview.cluster_name) = (metadata.version, metadata.cluster_name);
@@ -167,26 +203,6 @@ fn read_overview(
     Ok(overview)
 }
 
-/// The IDs of the complete backups, in ascending order.
-pub(crate) fn complete_ids(store: &Store) -> Result<Vec<BackupId>, BackupError> {
-    let is_complete = |(_, objects): &(BackupId, Vec<String>)| objects.iter().any(|name| name == "complete");
-    Ok(ids(store)?.into_iter().filter(is_complete).map(|(id, _)| id).collect())
-}
-
-/// A backup with its `complete` object, or with the reason why that cannot be used.
-pub(crate) type CompleteBackup = (BackupId, Result<Complete, BackupError>);
-
-/// Reads the `complete` objects on demand, the lowest id first. Outer errors are failures of the store.
-pub(crate) fn complete_backups(
-    store: &Store,
-) -> Result<impl DoubleEndedIterator<Item = Result<CompleteBackup, BackupError>>, BackupError> {
-    Ok(complete_ids(store)?.into_iter().filter_map(|id| {
-        // `None` if it was deleted since it was listed.
-        let complete = read::<Complete>(store, &id.object("complete")).transpose()?;
-        Some(BackupError::of_object(complete).map(|complete| (id, complete)))
-    }))
-}
-
 /// The clusters that have complete backups, each with its highest backup ID. The earliest releases recorded 0.
 ///
 /// # Errors
@@ -194,27 +210,31 @@ pub(crate) fn complete_backups(
 pub fn clusters(store: &Store) -> Result<Vec<(Lineage, BackupId)>, BackupError> {
     let mut clusters = BTreeMap::new();
     for found in complete_backups(store)? {
-        let (id, Ok(complete)) = found? else { continue };
-        let lineage = complete.lineage.unwrap_or_else(|| Lineage::of_log(complete.cluster_id, true));
+        let (id, Ok(complete)) = found else { continue };
+        let lineage = complete.lineage();
         clusters.insert(lineage.id, (lineage, id));
     }
     Ok(clusters.into_values().collect())
 }
 
-/// The backups of a cluster that no restore to `since_ms` or a later time needs, the oldest one first.
+/// Whether a backup is complete, and its cluster has no other complete one. It usually reads only two objects.
 ///
 /// # Errors
 /// The store cannot be read.
-pub fn expired(store: &Store, cluster_id: u64, since_ms: i64) -> Result<Vec<BackupId>, BackupError> {
-    let mut earlier = Vec::new();
-    for found in complete_backups(store)? {
-        let (id, complete) = found?;
-        let complete = complete.ok().filter(|it| it.cluster_id == cluster_id && it.began_ms <= since_ms);
-        earlier.extend(complete.map(|complete| (complete.began_ms, id)));
+pub fn is_only_backup(store: &Store, id: BackupId) -> Result<bool, BackupError> {
+    let cluster_of = |id: BackupId| -> Result<Option<u64>, BackupError> {
+        let complete = BackupError::of_object(read::<Complete>(store, &id.object("complete")))?;
+        Ok(complete.ok().flatten().map(|complete| complete.lineage().id))
+    };
+    let Some(cluster) = cluster_of(id)? else { return Ok(false) };
+    let mut others: Vec<BackupId> = ids(store)?.into_keys().filter(|other| *other != id).collect();
+    others.sort_unstable_by_key(|other| other.get().abs_diff(id.get()));
+    for other in others {
+        if cluster_of(other)? == Some(cluster) {
+            return Ok(false);
+        }
     }
-    earlier.sort_unstable();
-    earlier.pop();
-    Ok(earlier.into_iter().map(|(_, id)| id).collect())
+    Ok(true)
 }
 
 pub(crate) fn is_creating(store: &Store) -> Result<bool, BackupError> {
@@ -237,8 +257,23 @@ pub(crate) fn purpose_of(id: BackupId) -> String {
 /// # Errors
 /// The store cannot be read.
 pub fn list(store: &Store) -> Result<Vec<Overview>, BackupError> {
+    let mut backups = list_unchecked(store)?;
+    check(store, &mut backups)?;
+    Ok(backups)
+}
+
+/// Like [`list`], but it does not check whether complete backups still have all of their objects.
+///
+/// # Errors
+/// The store cannot be read.
+pub fn list_unchecked(store: &Store) -> Result<Vec<Overview>, BackupError> {
     let (active, mut archives) = (active(store)?, Archives::default());
-    ids(store)?.iter().map(|(id, objects)| describe(store, *id, objects, active, &mut archives)).collect()
+    let listing = store.list("backups")?;
+    let mut complete = BTreeMap::from_iter(read_listed(store, &listing)?);
+    group(&listing)
+        .into_keys()
+        .map(|id| describe(store, id, complete.remove(&id), active, &mut archives))
+        .collect()
 }
 
 /// Describes one backup; `None` if it does not exist.
@@ -247,53 +282,11 @@ pub fn list(store: &Store) -> Result<Vec<Overview>, BackupError> {
 /// The store cannot be read.
 pub fn find(store: &Store, id: BackupId) -> Result<Option<Overview>, BackupError> {
     let active = active(store)?;
-    let objects: Vec<String> =
-        store.list(&format!("backups/{id}"))?.into_iter().map(|object| object.name).collect();
-    let names: Vec<String> =
-        objects.iter().filter_map(|name| name.rsplit('/').next()).map(str::to_owned).collect();
-    if names.is_empty() {
+    if store.list(&format!("backups/{id}"))?.is_empty() {
         return Ok(None);
     }
-    describe(store, id, &names, active, &mut Archives::default()).map(Some)
-}
-
-/// Deletes the objects of a backup. `complete` is deleted first, so that a partially deleted backup is never restored.
-pub(crate) fn remove(store: &Store, id: BackupId, objects: Vec<String>) -> Result<(), BackupError> {
-    store.remove(&id.object("complete"))?;
-    store.remove_all(objects.into_iter().map(|name| id.object(&name)).collect())
-}
-
-/// Deletes a backup, and the chunks and log that no other backup needs. Returns `false` if it does not exist.
-///
-/// # Errors
-/// The store fails, or another process holds its lock.
-pub fn delete(store: &Arc<Store>, id: BackupId, who: &str) -> Result<bool, BackupError> {
-    if !ids(store)?.contains_key(&id) {
-        return Ok(false);
-    }
-    let lock = StoreLock::take(store, who, &format!("removal of backup {id}"))?;
-    let Some(objects) = ids(store)?.remove(&id) else { return Ok(false) };
-    remove(store, id, objects)?;
-    collect(&lock)?;
-    prune(&lock)?;
-    Ok(true)
-}
-
-/// Deletes the backups that were never completed, and returns their IDs.
-///
-/// # Errors
-/// The store fails.
-pub fn remove_unfinished(lock: &StoreLock) -> Result<Vec<BackupId>, BackupError> {
-    let store = lock.store();
-    let mut removed = Vec::new();
-    for (id, objects) in ids(store)? {
-        if !objects.iter().any(|name| name == "complete") {
-            remove(store, id, objects)?;
-            removed.push(id);
-        }
-    }
-    if !removed.is_empty() {
-        collect(lock)?;
-    }
-    Ok(removed)
+    let complete = read::<Complete>(store, &id.object("complete")).transpose();
+    let mut backup = describe(store, id, complete, active, &mut Archives::default())?;
+    check(store, std::slice::from_mut(&mut backup))?;
+    Ok(Some(backup))
 }

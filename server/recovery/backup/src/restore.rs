@@ -8,8 +8,9 @@ use tidemill_core::io::{BackendChoice, DurableMethod, Files, Io, Token, open_io}
 use tidemill_journal::{AppendError, Identity, Journal, LogPosition, Options};
 use tidemill_partition::snapshot::{SnapshotMeta, SnapshotWriter};
 
-use crate::archive::{Until, follow};
+use crate::archive::follow;
 use crate::content::{StoredEntry, Target, log_start, read_partition};
+use crate::manifest::Complete;
 use crate::restore_point::{LogReplay, RestorePoint, time_text};
 use crate::{BackupError, Progress, Store};
 
@@ -179,7 +180,7 @@ impl RestorePoint {
     ) -> Result<LogPosition, BackupError> {
         let mut at = self.read_backup(store, partition, target, progress)?;
         if let Some(log) = &self.log {
-            read_log(store, partition, &mut at, log, target, progress)?;
+            read_log(store, partition, &mut at, (&self.complete, log), target, progress)?;
         }
         Ok(at)
     }
@@ -210,7 +211,7 @@ fn read_log(
     store: &Store,
     partition: PartitionId,
     at: &mut LogPosition,
-    log: &LogReplay,
+    (backup, log): (&Complete, &LogReplay),
     target: &mut dyn Target,
     progress: &Progress,
 ) -> Result<(), BackupError> {
@@ -219,10 +220,14 @@ fn read_log(
         last_ms = entry.time_ms().unwrap_or(last_ms);
         target.entry(entry)
     };
-    let (pieces, until) = (log.archive.pieces(partition), Until::Time(log.time_ms));
+    let (pieces, until) = (log.archive.pieces(partition), log.until(partition));
     let is_beyond = follow(store, pieces, at, until, &mut take, progress)?;
     let covered_ms = log.archive.covered_ms(partition, at.index, last_ms);
-    if is_beyond || covered_ms >= log.time_ms {
+    let is_reached = match log.is_by_position {
+        true => at.index >= log.archive.end_after(backup, partition),
+        false => is_beyond || covered_ms >= log.time_ms,
+    };
+    if is_reached {
         return Ok(());
     }
     Err(BackupError::Unusable(format!(

@@ -1,16 +1,20 @@
 //! Resolves the target of a restore to a backup and, for a point-in-time restore, the archived log after it.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use tidemill_core::ids::PartitionId;
 use tidemill_feel::temporal::LocalDateTime;
-use tidemill_journal::LogPosition;
+use tidemill_journal::{Identity, LogPosition};
 use tidemill_record::{RecordType, RecordView, ValueType};
 
 use crate::archive::{Archive, Until, follow};
-use crate::content::{complete_of, manifest_of};
+use crate::base_choice::{Candidate, bases_for, first_intact, newest};
+use crate::completed::read_listed;
+use crate::content::{StoredEntry, complete_of, log_start, manifest_of};
+use crate::histories::{histories, latest_cluster};
 use crate::manifest::{Complete, PartitionManifest, parse};
-use crate::overview::{Archives, Overview, complete_backups};
+use crate::overview::Archives;
 use crate::{BackupError, BackupId, BackupMetadata, Progress, Store};
 
 /// The target of a restore.
@@ -22,8 +26,10 @@ pub enum RestoreTarget {
     /// log reaches it. Each partition stops before its first later entry.
     /// Without archived log, the only such time is the one that the backup itself covers.
     Time(i64, Option<BackupId>),
-    /// The newest state that the store has.
+    /// The newest state that the store has. It is refused if the histories of its clusters have forked.
     Latest,
+    /// The newest state of the cluster that made this backup.
+    LatestOf(BackupId),
 }
 
 /// A state that can be restored.
@@ -44,6 +50,41 @@ pub(crate) struct LogReplay {
     pub(crate) archive: Archive,
     /// The records of the entries with catalog events up to that time, if they are known without reading the log.
     pub(crate) catalog: Option<Vec<Vec<u8>>>,
+    /// Whether all archived entries are restored, because a clock error hides which of them precede that time.
+    pub(crate) is_by_position: bool,
+}
+
+impl LogReplay {
+    pub(crate) fn new(time_ms: i64, archive: Archive) -> Self {
+        Self { time_ms, archive, catalog: None, is_by_position: false }
+    }
+
+    pub(crate) fn until(&self, partition: PartitionId) -> Until {
+        if self.is_by_position { Until::End } else { self.archive.until(partition, self.time_ms) }
+    }
+
+    /// The timestamp of the first entry that is left out, if that entry may have been written before the target time.
+    fn misdated_next(
+        &self,
+        store: &Store,
+        backup: &Complete,
+        partition: PartitionId,
+    ) -> Result<Option<i64>, BackupError> {
+        let mut at = log_start(Identity { cluster: backup.cluster_id, partition: partition.get() });
+        if let Some(cut) = backup.cut(partition) {
+            (at.index, at.chain) = (cut.index, Some(cut.chain));
+        }
+        let (pieces, progress, mut next_ms) = (self.archive.pieces(partition), Progress::default(), None);
+        if follow(store, pieces, &mut at, self.until(partition), &mut |_, _| Ok(()), &progress)? {
+            let mut peek = |_: &_, entry: StoredEntry<'_>| {
+                next_ms = entry.time_ms();
+                Ok(())
+            };
+            let next = Until::Index(at.index + 1);
+            follow(store, pieces, &mut at, next, &mut peek, &progress)?;
+        }
+        Ok(next_ms.filter(|ms| self.archive.is_misdated(partition, at.index, *ms)))
+    }
 }
 
 /// Whether a record of partition 1 changes the topics or the brokers.
@@ -68,41 +109,6 @@ fn read_metadata(store: &Store, id: BackupId, complete: &Complete) -> Result<Bac
     } else {
         Err(BackupError::corrupt(&name, "it describes another backup"))
     }
-}
-
-/// The newest backup whose archived log reaches `time_ms`.
-fn base_for(backups: &[Overview], time_ms: i64) -> Result<BackupId, BackupError> {
-    let fail = |text: String| Err(BackupError::Unusable(text));
-    let began = |backup: &Overview| backup.began_ms.unwrap_or(i64::MAX);
-    let mut earlier: Vec<&Overview> = backups.iter().filter(|backup| began(backup) <= time_ms).collect();
-    earlier.sort_by_key(|backup| (began(backup), backup.id));
-    let reaches = |backup: &&&Overview| backup.log_to_ms.is_some_and(|to_ms| time_ms <= to_ms);
-    if let Some(backup) = earlier.iter().rev().find(reaches) {
-        return Ok(backup.id);
-    }
-    let time = time_text(time_ms);
-    match (earlier.last(), backups.iter().map(began).min()) {
-        (Some(Overview { id, log_to_ms: Some(to_ms), .. }), _) => {
-            fail(format!("the log archived after backup {id} ends at {}, before {time}", time_text(*to_ms)))
-        }
-        (Some(last), _) => fail(format!(
-            "backup {}, taken at {}, is the last one before {time}, and no log was archived after it; start the brokers \
-             with --backup-log to archive the log",
-            last.id,
-            time_text(began(last))
-        )),
-        (None, Some(first_ms)) => {
-            fail(format!("the first backup was taken at {}, which is after {time}", time_text(first_ms)))
-        }
-        (None, None) => fail("there is no backup to restore".to_owned()),
-    }
-}
-
-/// The newest backup, and the time that its log reaches.
-fn newest(backups: &[Overview]) -> Result<(BackupId, Option<i64>), BackupError> {
-    let newest = backups.iter().max_by_key(|backup| (backup.began_ms, backup.id));
-    let newest = newest.map(|backup| (backup.id, backup.log_to_ms));
-    newest.ok_or_else(|| BackupError::Unusable("there is no backup to restore".to_owned()))
 }
 
 /// Refuses a time between the end of a topic's archived log and the deletion of that topic.
@@ -137,41 +143,47 @@ impl RestorePoint {
     /// # Errors
     /// The store does not have that state, or cannot be read.
     pub fn find(store: &Store, wanted: RestoreTarget) -> Result<Self, BackupError> {
-        let (mut backups, mut archives, mut warnings) = (Vec::new(), Archives::default(), Vec::new());
-        // The backup that covers exactly the requested time.
-        let mut exact = None;
-        let mut add = |id: BackupId, complete: Complete| {
-            if matches!(wanted, RestoreTarget::Time(time_ms, _) if time_ms == complete.covered_ms()) {
-                exact = Some((id, None));
-            }
-            Overview::of_complete(store, id, complete, &mut archives).map(|backup| backups.push(backup))
-        };
-        match wanted {
+        let mut warnings = Vec::new();
+        let listing = match wanted {
             RestoreTarget::Backup(id) => return Self::of_backup(store, id),
-            RestoreTarget::Time(_, Some(id)) => add(id, complete_of(store, id)?)?,
-            RestoreTarget::Time(_, None) | RestoreTarget::Latest => {
-                for found in complete_backups(store)? {
-                    match found? {
-                        (id, Ok(complete)) => add(id, complete)?,
-                        (id, Err(error)) => warnings.push(format!("backup {id} is ignored: {error}")),
-                    }
+            RestoreTarget::Time(_, Some(_)) => Vec::new(),
+            _ => store.list("backups")?,
+        };
+        let backups = match wanted {
+            RestoreTarget::Time(_, Some(id)) => vec![(id, Ok(complete_of(store, id)?))],
+            _ => read_listed(store, &listing)?,
+        };
+        let cluster_id = match wanted {
+            RestoreTarget::LatestOf(id) => Some(complete_of(store, id)?.cluster_id),
+            RestoreTarget::Latest => latest_cluster(store, &histories(&listing, &backups))?.map_err(|fork| {
+                BackupError::Unusable(format!(
+                    "{fork}; choose a cluster by passing one of its backups, as in `tidemill backup restore ID --to latest`"
+                ))
+            })?,
+            _ => None,
+        };
+        let (mut candidates, mut archives) = (Vec::new(), Archives::default());
+        for (id, complete) in backups {
+            match complete {
+                Ok(complete) if cluster_id.is_some_and(|chosen| chosen != complete.cluster_id) => {}
+                Ok(complete) => {
+                    let log_to_ms = archives.of(store, complete.cluster_id)?.reach(&complete, i64::MAX);
+                    candidates.push(Candidate { id, complete, log_to_ms });
                 }
+                Err(error) => warnings.push(format!("backup {id} is ignored: {error}")),
             }
         }
         let corrupt_marks = archives.0.values().flat_map(|archive| &archive.corrupt_marks);
         warnings
             .extend(corrupt_marks.map(|error| format!("the archived log may appear to end early: {error}")));
-        let chosen = match wanted {
-            RestoreTarget::Time(time_ms, _) => {
-                base_for(&backups, time_ms).map(|id| (id, Some(time_ms))).or_else(|error| exact.ok_or(error))
-            }
-            _ => newest(&backups),
+        let choices = match wanted {
+            RestoreTarget::Time(time_ms, _) => bases_for(&mut candidates, time_ms),
+            _ => newest(&mut candidates),
         };
-        let (id, time_ms) = chosen.map_err(|error| {
-            BackupError::Unusable(
-                warnings.iter().fold(error.to_string(), |text, warning| format!("{text}; {warning}")),
-            )
+        let choices = choices.map_err(|error| {
+            BackupError::Unusable(warnings.iter().fold(error, |text, warning| format!("{text}; {warning}")))
         })?;
+        let (id, time_ms) = first_intact(store, &choices, &mut warnings)?;
         let mut restore_point = Self { warnings, ..Self::of_backup(store, id)? };
         let archive = archives.0.remove(&restore_point.complete.cluster_id);
         let archive =
@@ -179,15 +191,46 @@ impl RestorePoint {
         if let (RestoreTarget::Time(..), Some(time_ms)) = (wanted, time_ms) {
             check_deletions(&archive, (id, &restore_point.complete), time_ms)?;
         }
-        if wanted == RestoreTarget::Latest {
+        if !matches!(wanted, RestoreTarget::Time(..)) {
             for cut in &restore_point.complete.cuts {
                 restore_point
                     .warnings
                     .extend(archive.gap_after(cut).map(|gap| gap_text(cut.partition, &gap)));
             }
         }
-        restore_point.log = time_ms.map(|time_ms| LogReplay { time_ms, archive, catalog: None });
+        let is_latest = time_ms == archive.reach(&restore_point.complete, i64::MAX);
+        restore_point.log = time_ms.map(|time_ms| LogReplay::new(time_ms, archive));
+        restore_point.place_misdated(store, is_latest)?;
         Ok(restore_point)
+    }
+
+    /// Handles a target time at which the timestamps of a partition were ahead of the clock. The latest state then consists
+    /// of all archived entries, and any other time is refused.
+    pub(crate) fn place_misdated(&mut self, store: &Store, is_latest: bool) -> Result<(), BackupError> {
+        let Some(log) = &mut self.log else { return Ok(()) };
+        let errors = &log.archive.clock_errors;
+        let lasting = errors.iter().filter(|error| log.time_ms < error.end_ms(errors));
+        for partition in lasting.map(|error| error.partition).collect::<BTreeSet<_>>() {
+            let Some(stamped_ms) = log.misdated_next(store, &self.complete, partition)? else { continue };
+            let cause = format!(
+                "a clock error has dated entries of partition {partition} at {}, after they were written",
+                time_text(stamped_ms)
+            );
+            if !is_latest {
+                return Err(BackupError::Unusable(format!(
+                    "{cause}, so the state at {} is unknown; restore a backup by its ID, another time that \
+                     `tidemill backup list` shows, or --to latest",
+                    time_text(log.time_ms)
+                )));
+            }
+            self.warnings.push(format!(
+                "{cause}, so all archived entries are restored; unless the cluster was idle, operations between \
+                 partitions in its last seconds may be incomplete"
+            ));
+            log.is_by_position = true;
+            break;
+        }
+        Ok(())
     }
 
     /// A backup as it was made.
@@ -236,46 +279,11 @@ impl RestorePoint {
         // Record positions are not used here.
         let mut at =
             LogPosition { index: cut.index, chain: Some(cut.chain), term: cut.term, next_position: 1 };
-        let (pieces, until) = (log.archive.pieces(PartitionId::CATALOG), Until::Time(log.time_ms));
-        let mut read = |_: &_, entry: crate::content::StoredEntry<'_>| {
+        let (pieces, until) = (log.archive.pieces(PartitionId::CATALOG), log.until(PartitionId::CATALOG));
+        let mut read = |_: &_, entry: StoredEntry<'_>| {
             entry.for_each_record(&mut visit);
             Ok(())
         };
         follow(store, pieces, &mut at, until, &mut read, progress).map(drop)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::State;
-
-    fn backup(id: u64, began_ms: i64, log_to_ms: Option<i64>) -> Overview {
-        Overview {
-            id: BackupId::new(id).unwrap(),
-            state: State::Complete,
-            began_ms: Some(began_ms),
-            ended_ms: Some(began_ms + 5),
-            version: String::new(),
-            cluster_name: String::new(),
-            cluster_id: None,
-            partitions: vec![PartitionId::FIRST],
-            bytes: 1,
-            sent_bytes: 1,
-            log_to_ms,
-        }
-    }
-
-    #[test]
-    fn the_newest_backup_whose_log_reaches_the_time_is_chosen() {
-        let all = [backup(1, 1000, Some(9000)), backup(2, 3000, Some(5000)), backup(3, 7000, None)];
-        let found = |time_ms| base_for(&all, time_ms).map(BackupId::get).map_err(|error| error.to_string());
-        assert_eq!((found(1000), found(2999), found(3000), found(5000)), (Ok(1), Ok(1), Ok(2), Ok(2)));
-        assert_eq!((found(5001), found(8000)), (Ok(1), Ok(1)), "the earlier backup reaches these");
-        let refused = found(999).unwrap_err();
-        assert!(refused.contains("first backup was taken at 1970-01-01T00:00:01 UTC"), "{refused}");
-        assert!(found(9001).unwrap_err().contains("no log was archived after it"));
-        assert!(base_for(&all[..2], 9001).unwrap_err().to_string().contains("backup 2 ends at"));
-        assert!(base_for(&[], 1).is_err());
     }
 }

@@ -1,22 +1,21 @@
 //! The backup store: checksummed and optionally encrypted objects in a directory or a bucket.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tidemill_objects::{Listed, ObjectError, Objects, Options};
 
+use crate::completed::{Cache, shared_cache};
 use crate::container::{pack, unpack};
-use crate::limits::SENDER_COUNT;
+use crate::limits::READER_COUNT;
 use crate::manifest::parse;
 use crate::{BackupError, Key, Location};
 
 const MARKER: &str = "tidemill-backups";
 const FORMAT: u32 = 1;
-const OPTIONS: Options = Options {
-    thread_name: "backup-store",
-    thread_count: 2 * SENDER_COUNT,
-    retry_time: Duration::from_secs(60),
-};
+const OPTIONS: Options =
+    Options { thread_name: "backup-store", thread_count: READER_COUNT, retry_time: Duration::from_secs(60) };
 
 /// The unencrypted object that identifies a store's format and key.
 #[derive(Serialize, Deserialize)]
@@ -32,6 +31,7 @@ pub struct Store {
     objects: Objects,
     key: Option<Key>,
     name: String,
+    cache: Option<Arc<Cache>>,
 }
 
 impl Store {
@@ -45,11 +45,21 @@ impl Store {
             Objects::open(location, OPTIONS).and_then(|objects| objects.or_legacy_prefix(location, MARKER));
         let objects = objects
             .map_err(|error| BackupError::Store { store: name.clone(), message: error.to_string() })?;
-        let store = Self { objects, key: key.cloned(), name };
+        let store = Self { objects, key: key.cloned(), name, cache: None };
         if let Some(marker) = store.marker()? {
             store.check(&marker)?;
         }
         Ok(store)
+    }
+
+    /// Makes the store remember the descriptions of its backups for the lifetime of the process.
+    #[must_use]
+    pub fn with_cache(self) -> Self {
+        Self { cache: Some(shared_cache(&self.name)), ..self }
+    }
+
+    pub(crate) fn cache(&self) -> Option<&Cache> {
+        self.cache.as_deref()
     }
 
     /// Logs a warning if the store ignores conditional writes. After an error, the first write checks it again.
@@ -175,11 +185,18 @@ impl Store {
     }
 
     pub(crate) fn remove(&self, name: &str) -> Result<(), BackupError> {
-        self.objects.remove(name).map_err(|error| self.failed(error))
+        self.objects.remove(name).map_err(|error| self.not_removed(&error))
     }
 
     pub(crate) fn remove_all(&self, names: Vec<String>) -> Result<(), BackupError> {
-        self.objects.remove_all(names).map_err(|error| self.failed(error))
+        self.objects.remove_all(names).map_err(|error| self.not_removed(&error))
+    }
+
+    fn not_removed(&self, error: &ObjectError) -> BackupError {
+        let message = format!(
+            "cannot delete objects (check the permission to delete, such as s3:DeleteObject): {error}"
+        );
+        BackupError::Store { store: self.name.clone(), message }
     }
 
     /// Removes partial uploads below `name`, which listings omit, and returns their size. No writer may be active.

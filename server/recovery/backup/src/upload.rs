@@ -165,18 +165,9 @@ fn send_snapshot(
     Ok(StoredSnapshot { index, head, format: SNAPSHOT_FORMAT, rows: rows? })
 }
 
-/// Whether the chunks of an earlier backup still exist. One listing serves the whole backup.
+/// Whether the chunks of an earlier backup still exist, and none of them is known to be corrupt.
 pub(crate) fn has_all(store: &Store, chunks: &[Chunk], progress: &Progress) -> Result<bool, BackupError> {
-    if progress.stored_chunks.get().is_none() {
-        drop(
-            progress
-                .stored_chunks
-                .set(store.list("chunks")?.iter().map(|object| checksum(object.name.as_bytes())).collect()),
-        );
-    }
-    Ok(progress.stored_chunks.get().is_some_and(|stored| {
-        chunks.iter().all(|chunk| stored.contains(&checksum(chunk.object().as_bytes())))
-    }))
+    Ok(progress.stored_chunks(store)?.first_fault(chunks).is_none())
 }
 
 fn send_rows(slice: &[u8], sender: &mut Sender<'_>) -> Result<(), BackupError> {

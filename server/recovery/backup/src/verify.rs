@@ -10,9 +10,9 @@ use tidemill_core::ids::PartitionId;
 use tidemill_journal::{Identity, LogPosition};
 
 use crate::archive::{Archive, Until, follow, list_pieces};
+use crate::completed::{complete_backups, of_cluster};
 use crate::content::{Discard, log_start};
 use crate::manifest::Complete;
-use crate::overview::complete_backups;
 use crate::restore_point::{LogReplay, gap_text};
 use crate::{BackupError, BackupId, BackupMetadata, Progress, RestorePoint, Store, StoredTopic, time_text};
 
@@ -55,7 +55,9 @@ pub fn verify(
     let log_to_ms = archive.reach(&restore_point.complete, next_ms);
     let unused = match log_to_ms {
         Some(time_ms) => {
-            restore_point.log = Some(LogReplay { time_ms, archive, catalog: None });
+            restore_point.log = Some(LogReplay::new(time_ms, archive));
+            // No restore stops within a clock error, but later ones read its entries.
+            restore_point.place_misdated(store, true)?;
             None
         }
         None => Some(archive),
@@ -106,17 +108,11 @@ fn partitions(metadata: &BackupMetadata) -> BTreeSet<PartitionId> {
 
 /// The usable later backups of the same cluster, oldest first.
 fn later_backups(store: &Store, id: BackupId, backup: &Complete) -> Result<Vec<Complete>, BackupError> {
-    let mut later = Vec::new();
-    for found in complete_backups(store)? {
-        if let (other_id, Ok(other)) = found?
-            && other.cluster_id == backup.cluster_id
-            && (other.began_ms, other_id) > (backup.began_ms, id)
-        {
-            later.push(other);
-        }
-    }
-    later.sort_by_key(|other| other.began_ms);
-    Ok(later)
+    let own = of_cluster(complete_backups(store)?, backup.cluster_id).into_iter();
+    Ok(own
+        .filter(|(other_id, other)| (other.order(), *other_id) > (backup.order(), id))
+        .map(|(_, it)| it)
+        .collect())
 }
 
 /// Reads a partition's archived log from `at` to the next backup, and describes the first gap.

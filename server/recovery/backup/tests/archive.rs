@@ -7,43 +7,56 @@ use tidemill_backup::{
     BackupError, BackupId, Cut, Location, LogStream, Mark, Progress, RestorePoint, RestoreTarget, Store,
     StoreContents, delete, join_copy, list, save_marks,
 };
+use tidemill_cluster::Lineage;
 use tidemill_core::ids::{BrokerId, Index, PartitionId};
 use tidemill_core::io::Io;
 use tidemill_journal::Journal;
 use tidemill_record::value::{TopicValue, Value};
 use tidemill_record::{TopicIntent, ValueType};
 
-use crate::log::{CLUSTER, TempDir, append_at, append_event, back_up, open, verify};
+use crate::log::{CLUSTER, TempDir, append_at, append_event, back_up_as, open, verify};
 
 /// A log whose entries are a second apart, and a store for it.
 pub struct Site {
     pub directory: TempDir,
     pub store: Arc<Store>,
-    io: Box<dyn Io>,
-    journal: Journal,
+    pub io: Box<dyn Io>,
+    pub journal: Journal,
     pub now_ms: i64,
+    /// The timestamp of new entries while it is ahead of the clock.
+    pub frozen_ms: i64,
+    pub lineage: Option<Lineage>,
 }
 
 impl Site {
     pub fn new(name: &str) -> Self {
+        Self::with_lineage(name, None)
+    }
+
+    pub fn with_lineage(name: &str, lineage: Option<Lineage>) -> Self {
         let directory = TempDir::new(name);
         let store = Store::open(&Location::Folder(directory.0.join("store")), None).unwrap();
-        let (io, journal) = open(&directory.0.join("old"), CLUSTER);
-        Self { directory, store: Arc::new(store), io, journal, now_ms: 0 }
+        let (io, journal) = open(&directory.0.join("old"), lineage.as_ref().map_or(CLUSTER, |it| it.log_id));
+        Self { directory, store: Arc::new(store), io, journal, now_ms: 0, frozen_ms: 0, lineage }
+    }
+
+    pub fn cluster(&self) -> u64 {
+        self.lineage.as_ref().map_or(CLUSTER, |it| it.log_id)
     }
 
     pub fn write(&mut self, count: usize) -> Cut {
         let mut cut = Cut { partition: PartitionId::FIRST, index: 0, term: 0, chain: 0 };
         for _ in 0..count {
             self.now_ms += 1000;
-            cut = append_at(&mut *self.io, &mut self.journal, self.now_ms, 2000);
+            cut = append_at(&mut *self.io, &mut self.journal, self.now_ms.max(self.frozen_ms), 2000);
         }
         cut
     }
 
     pub fn back_up(&mut self, id: u64) -> BackupId {
         let cut = self.write(1);
-        back_up(&self.store, id, &*self.io, &self.journal, (cut, self.now_ms)).unwrap();
+        back_up_as(self.lineage.as_ref(), &self.store, id, (&*self.io, &self.journal), (cut, self.now_ms))
+            .unwrap();
         BackupId::new(id).unwrap()
     }
 
@@ -52,15 +65,16 @@ impl Site {
     }
 
     pub fn resume(&self, is_corrupt: bool) -> Option<LogStream> {
-        let stored = StoreContents::read(&self.store, CLUSTER).unwrap();
+        let stored = StoreContents::read(&self.store, self.cluster()).unwrap();
         LogStream::resume(&self.journal.handle(), PartitionId::FIRST, &stored, is_corrupt)
     }
 
     pub fn send(&self, stream: &mut LogStream) {
         let end = self.journal.last_index().get();
         stream.send(&self.store, end, &Progress::default()).unwrap();
+        stream.compare_clock(&self.store, self.now_ms).unwrap();
         let mark = Mark { partition: PartitionId::FIRST, term: 2, index: end, covered_ms: self.now_ms + 500 };
-        save_marks(&self.store, CLUSTER, BrokerId(0), &[mark]).unwrap();
+        save_marks(&self.store, self.cluster(), BrokerId(0), &[mark]).unwrap();
     }
 
     /// Restores the partition, and returns the index of its last entry.

@@ -13,7 +13,7 @@ use crate::archive::Site;
 use crate::log::{CLUSTER, open, verify};
 
 /// Two backups, at entries 1 and 14, with archived log up to entry 26. Entry N has the time of N seconds.
-fn two_backups(name: &str) -> (Site, [BackupId; 2]) {
+pub fn two_backups(name: &str) -> (Site, [BackupId; 2]) {
     let mut site = Site::new(name);
     let first = site.back_up(1);
     archive_pieces(&mut site);
@@ -24,28 +24,28 @@ fn two_backups(name: &str) -> (Site, [BackupId; 2]) {
 }
 
 /// Archives twelve entries in three pieces. A new stream does not merge the pieces of earlier ones.
-fn archive_pieces(site: &mut Site) {
+pub fn archive_pieces(site: &mut Site) {
     for _ in 0..3 {
         site.write(4);
         site.send(&mut site.stream().unwrap());
     }
 }
 
-fn files(directory: &Path) -> Vec<PathBuf> {
+pub fn files(directory: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
 }
 
 type Fault = fn(&Path);
 
-fn corrupt(path: &Path) {
+pub fn corrupt(path: &Path) {
     let mut bytes = fs::read(path).unwrap();
     *bytes.last_mut().unwrap() ^= 1;
     fs::write(path, bytes).unwrap();
 }
 
 /// Restores into a directory that is removed again, and returns the last index.
-fn restore(site: &Site, wanted: RestoreTarget) -> Result<u64, String> {
+pub fn restore(site: &Site, wanted: RestoreTarget) -> Result<u64, String> {
     let result = site.restored("restored", wanted).map_err(|error| error.to_string());
     let _ = fs::remove_dir_all(site.directory.0.join("restored"));
     result

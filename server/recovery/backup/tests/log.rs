@@ -7,6 +7,7 @@ use tidemill_backup::{
     BackupError, BackupId, BackupMetadata, Creation, Cut, FORMAT, Progress, Source, Store, Verified,
     earlier_manifest, read_metadata, upload, write_manifest,
 };
+use tidemill_cluster::Lineage;
 use tidemill_core::ids::{BrokerId, PartitionId, Term};
 use tidemill_core::io::{BackendChoice, DurableMethod, Io, Token, open_io};
 use tidemill_journal::{Identity, Journal, Options};
@@ -149,19 +150,35 @@ pub fn back_up(
     journal: &Journal,
     (cut, began_ms): (Cut, i64),
 ) -> Result<u64, BackupError> {
-    let id = BackupId::new(id).unwrap();
+    back_up_as(None, store, id, (io, journal), (cut, began_ms))
+}
+
+/// Like [`back_up`], for a cluster that has a lineage.
+pub fn back_up_as(
+    lineage: Option<&Lineage>,
+    store: &Arc<Store>,
+    id: u64,
+    (io, journal): (&dyn Io, &Journal),
+    (cut, began_ms): (Cut, i64),
+) -> Result<u64, BackupError> {
+    let (id, cluster) = (BackupId::new(id).unwrap(), lineage.map_or(CLUSTER, |it| it.log_id));
     let creation = Creation::begin(store, id, "broker 0")?;
     let snapshots = std::env::temp_dir().join("tidemill-no-snapshots");
     std::fs::create_dir_all(&snapshots).unwrap();
-    let source = Source::open(io.files(), &snapshots, journal.handle(), CLUSTER, cut)?;
+    let source = Source::open(io.files(), &snapshots, journal.handle(), cluster, cut)?;
     let metadata = describe(id, creation.nonce, (cut, began_ms));
+    let metadata = BackupMetadata { cluster_id: cluster, lineage: lineage.cloned(), ..metadata };
     creation.describe(&metadata)?;
     assert!(
         read_metadata(store, id, creation.nonce).is_ok()
             && read_metadata(store, id, creation.nonce ^ 1).is_err()
     );
-    let manifest =
-        upload(store, &source, earlier_manifest(store, PartitionId::FIRST).as_ref(), &Progress::default())?;
+    let manifest = upload(
+        store,
+        &source,
+        earlier_manifest(store, cluster, PartitionId::FIRST).as_ref(),
+        &Progress::default(),
+    )?;
     write_manifest(store, id, &manifest)?;
     Ok(creation.complete(&metadata, began_ms + 1)?.sent_bytes)
 }

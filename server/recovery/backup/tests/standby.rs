@@ -8,6 +8,8 @@ use tidemill_backup::{BackupError, BackupId, Mark, Progress, delete, list, save_
 use tidemill_core::ids::{BrokerId, PartitionId};
 
 use crate::archive::Site;
+use crate::clocks::TWO_HOURS_MS;
+use crate::forks::restored_pair;
 use crate::log::{CLUSTER, open, verify};
 
 /// A standby broker whose clock follows that of the site.
@@ -252,4 +254,36 @@ fn a_standby_is_safe_to_promote_only_after_it_has_seen_the_primary_stop() {
     std::fs::remove_dir_all(site.directory.0.join("store")).unwrap();
     assert!(standby.update(&site).is_err() && standby.risks().contains("does not exist"));
     assert_eq!(standby.restored(), 6);
+}
+
+#[test]
+fn a_standby_has_the_entries_after_a_clock_error() {
+    let (mut site, mut standby) = following("standby-clock");
+    site.now_ms += TWO_HOURS_MS;
+    site.back_up(9);
+    site.send(&mut site.stream().unwrap());
+    (site.frozen_ms, site.now_ms) = (site.now_ms, site.now_ms - TWO_HOURS_MS);
+    let status = standby.update(&site).unwrap();
+    assert!(status.problems.concat().contains("in the future"), "{:?}", status.problems);
+    assert_eq!(standby.restored(), 6);
+    advance(&mut site);
+    standby.update(&site).unwrap();
+    assert_eq!(standby.restored(), 12);
+    site.back_up(2);
+    site.frozen_ms = 0;
+    advance(&mut site);
+    let status = standby.update(&site).unwrap();
+    assert_eq!((status.latest().unwrap().backup.get(), status.problems), (2, Vec::new()));
+    assert_eq!(standby.restored(), 18);
+}
+
+#[test]
+fn a_new_standby_does_not_choose_between_forked_histories() {
+    let (mut production, mut drill) = restored_pair("standby-fork");
+    drill.back_up(2);
+    advance(&mut production);
+    let status = Standby::open(&production).update(&production).unwrap();
+    assert!(status.latest().is_none() && status.problems.concat().contains("have forked"), "{status:?}");
+    delete(&production.store, BackupId::new(2).unwrap(), "test").unwrap();
+    assert!(Standby::open(&production).update(&production).unwrap().latest().is_some());
 }

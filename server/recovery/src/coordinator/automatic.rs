@@ -1,13 +1,16 @@
-//! Starts backups without an operator, and deletes those that have expired.
+//! Starts backups without an operator.
 //!
 //! Besides the schedule, a backup is needed whenever the archived log has none to continue: after a gap, and after a
 //! restore or forced recovery. The backups of the original cluster do not qualify then, because the recovered cluster
 //! has other chain values. Without a backup of its own it would archive nothing, and the next restore would silently
 //! return to the state before the first one.
+//!
+//! A backup also repairs the store when the newest one, or the archived log after it, has lost an object.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidemill_backup::limits::CLOCK_ERROR_MS_MIN;
 use tidemill_backup::{ArchiveGaps, BackupId, LogStream, StoreContents};
 use tidemill_cluster::{ClusterView, OnlineSetting};
 use tidemill_core::background::Backoff;
@@ -15,14 +18,15 @@ use tidemill_core::ids::PartitionId;
 use tidemill_core::task::{Next, Task};
 use tidemill_shard::reconciler::is_recovered;
 
+use super::retention::Retention;
 use super::{Coordinator, Refused};
 
 /// Time between two checks.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest pause between two attempts. It starts at twice [`POLL_INTERVAL`] and doubles.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(300);
-/// The longest time between two searches for expired backups.
-const EXPIRY_INTERVAL_MS: i64 = 3_600_000;
+/// The longest pause between two repairs.
+const REPAIR_PAUSE_MAX: Duration = Duration::from_secs(900);
 
 /// The archiver needs this long to notice that a new backup has closed its gap.
 const GAP_SETTLE_MS: i64 = 3 * tidemill_backup::ARCHIVE_INTERVAL.as_millis() as i64;
@@ -36,27 +40,47 @@ struct Schedule {
     may_lack_base: bool,
     /// When the newest known backup was taken, epoch ms.
     newest_ms: i64,
-    /// The retention and the newest backup of the last search for expired ones, and its time.
-    expired: Option<((u32, i64), i64)>,
+    retention: Retention,
+    /// The pauses between two repairs, and the earliest time of the next one, monotonic ns.
+    repairs: (Backoff, u64),
+}
+
+/// Whether the schedule needs a backup. The age of one that is dated in the future is unknown.
+fn is_due(newest_ms: i64, interval_seconds: u32, now_ms: i64) -> bool {
+    !(-CLOCK_ERROR_MS_MIN..i64::from(interval_seconds) * 1000).contains(&(now_ms - newest_ms))
 }
 
 impl Schedule {
     /// Whether the archiver has seen a gap since the newest backup. A paused one no longer checks.
-    fn has_gap(&self) -> bool {
-        self.gaps.last_seen_ms().is_some_and(|ms| ms - self.newest_ms >= GAP_SETTLE_MS)
+    fn has_gap(&self, now_ms: i64) -> bool {
+        let seen_ms = self.gaps.last_seen_ms().filter(|ms| *ms <= now_ms + CLOCK_ERROR_MS_MIN);
+        seen_ms.is_some_and(|ms| ms - self.newest_ms >= GAP_SETTLE_MS)
     }
 
     /// Why a backup is needed now, if one is.
     fn purpose(&self, now_ms: i64) -> Option<&'static str> {
-        let interval = self.view.settings().seconds(OnlineSetting::BackupIntervalSeconds);
-        if self.has_gap() {
+        let settings = self.view.settings();
+        if self.has_gap(now_ms) {
             Some("a backup, because the archived log has a gap")
-        } else if self.may_lack_base && self.view.settings().archives_log() {
+        } else if self.may_lack_base && settings.archives_log() {
             Some("the first backup after a restore, so that the log can be archived")
+        } else if self.newest_ms > now_ms + CLOCK_ERROR_MS_MIN && settings.archives_log() {
+            Some("a backup, because the newest one is dated in the future")
         } else {
-            let is_due = interval.is_some_and(|seconds| now_ms - self.newest_ms >= i64::from(seconds) * 1000);
-            is_due.then_some("a scheduled backup")
+            let interval = settings.seconds(OnlineSetting::BackupIntervalSeconds);
+            interval
+                .is_some_and(|seconds| is_due(self.newest_ms, seconds, now_ms))
+                .then_some("a scheduled backup")
         }
+    }
+
+    /// Counts a repair. A store that keeps losing objects gets fewer and fewer of them.
+    fn note_repair(&mut self, now_ns: u64) {
+        let (pauses, next_ns) = &mut self.repairs;
+        if now_ns - *next_ns > REPAIR_PAUSE_MAX.as_nanos() as u64 {
+            pauses.reset();
+        }
+        *next_ns = now_ns + pauses.next_delay().as_nanos() as u64;
     }
 }
 
@@ -67,7 +91,10 @@ impl Coordinator {
     /// Its thread cannot be started.
     pub fn start_automatic(self: &Arc<Self>, gaps: ArchiveGaps) -> std::io::Result<()> {
         let (view, backoff) = (Arc::clone(&self.view), Backoff::new(2 * POLL_INTERVAL, RETRY_PAUSE_MAX));
-        let mut schedule = Schedule { view, backoff, gaps, may_lack_base: true, newest_ms: 0, expired: None };
+        let (retention, repairs) =
+            (Retention::default(), (Backoff::new(2 * POLL_INTERVAL, REPAIR_PAUSE_MAX), 0));
+        let mut schedule =
+            Schedule { view, backoff, gaps, may_lack_base: true, newest_ms: 0, retention, repairs };
         Task::start_for("backup-auto", self, move |coordinator| {
             Next::After(coordinator.run_due_work(&mut schedule))
         })
@@ -75,12 +102,12 @@ impl Coordinator {
 
     /// Does the work that is due, and returns the pause before the next check.
     fn run_due_work(self: &Arc<Self>, schedule: &mut Schedule) -> Duration {
-        if let Err(error) = self.delete_expired(schedule) {
+        if let Err(error) = self.delete_expired(&mut schedule.retention) {
             tracing::warn!("cannot delete expired backups: {error}");
         }
         let newest_ms = schedule.newest_ms;
         let started = self.start_needed(schedule);
-        if schedule.newest_ms > newest_ms {
+        if schedule.newest_ms != newest_ms {
             schedule.backoff.reset();
         }
         match started {
@@ -95,7 +122,7 @@ impl Coordinator {
     }
 
     /// Whether this broker may use the store for the cluster now. An unconfirmed catalog may have stale settings.
-    fn may_coordinate(&self) -> bool {
+    pub(super) fn may_coordinate(&self) -> bool {
         let leaders = self.view.live_leaders();
         self.view.is_ready()
             && self.view.catalog().is_confirmed()
@@ -108,12 +135,15 @@ impl Coordinator {
         let now_ms = self.local.clock.wall().ms();
         schedule.may_lack_base &= is_recovered(&self.view) != Some(false);
         // The last backup may have been deleted.
-        if self.monitor.newest_ms().is_none() {
+        let (corrupt, now_ns) = (self.monitor.corrupt_backup(), self.local.clock.monotonic_ns());
+        if self.monitor.newest().is_none() && corrupt.is_none() {
             schedule.newest_ms = 0;
         }
+        let corrupt = corrupt.filter(|_| now_ns >= schedule.repairs.1);
         let leads = self.view.own_term(PartitionId::CATALOG).is_some();
-        let is_responsible = leads || schedule.has_gap();
-        if schedule.purpose(now_ms).is_none() || !is_responsible || !self.may_coordinate() {
+        let is_responsible = leads || schedule.has_gap(now_ms);
+        let is_needed = corrupt.is_some() || schedule.purpose(now_ms).is_some();
+        if !is_needed || !is_responsible || !self.may_coordinate() {
             return Ok(false);
         }
         let stored = StoreContents::read(&*self.local.open_store()?, self.view.cluster_id())?;
@@ -121,10 +151,17 @@ impl Coordinator {
             schedule.may_lack_base &=
                 LogStream::resume(&journal, PartitionId::CATALOG, &stored, false).is_none();
         }
-        schedule.newest_ms = schedule.newest_ms.max(stored.newest_ms.unwrap_or(0));
-        let Some(purpose) = schedule.purpose(now_ms).filter(|_| !stored.is_creating) else {
+        schedule.newest_ms = stored.newest_ms.unwrap_or(0);
+        // Reading the store takes time, and another broker may have made a backup meanwhile.
+        let now_ms = self.local.clock.wall().ms();
+        let repairs = corrupt == Some(stored.newest());
+        let repair = repairs.then_some("a backup, because objects in the store are missing or corrupt");
+        let Some(purpose) = repair.or(schedule.purpose(now_ms)).filter(|_| !stored.is_creating) else {
             return Ok(false);
         };
+        if repairs {
+            schedule.note_repair(now_ns);
+        }
         // The previous second, because `tidemill backup create` may choose the current one.
         let id = BackupId::of_time(self.local.clock.wall().ms() - 1000);
         let id =
@@ -132,32 +169,15 @@ impl Coordinator {
         tracing::info!(backup = id.get(), "creating {purpose}");
         self.try_start(id).map(|()| true)
     }
+}
 
-    fn delete_expired(self: &Arc<Self>, schedule: &mut Schedule) -> Result<(), Refused> {
-        let Some(seconds) = self.view.settings().seconds(OnlineSetting::BackupRetentionSeconds) else {
-            return Ok(());
-        };
-        let now_ms = self.local.clock.wall().ms();
-        let inputs = (seconds, self.monitor.newest_ms().unwrap_or(0));
-        let interval_ms = EXPIRY_INTERVAL_MS.min(i64::from(seconds) * 1000);
-        let is_current = schedule.expired.is_some_and(|(it, ms)| it == inputs && now_ms - ms < interval_ms);
-        if is_current || self.view.own_term(PartitionId::CATALOG).is_none() || !self.may_coordinate() {
-            return Ok(());
-        }
-        if !self.view.is_agreed(OnlineSetting::BackupRetentionSeconds) {
-            return Ok(());
-        }
-        schedule.expired = Some((inputs, now_ms));
-        let since_ms = now_ms - i64::from(seconds) * 1000;
-        let store = self.local.open_store()?;
-        self.check_owner(&store)?;
-        let expired = tidemill_backup::expired(&store, self.view.cluster_id(), since_ms)?;
-        // One at a time, so that a due backup or a corrected setting does not have to wait.
-        if let Some(&id) = expired.first() {
-            self.delete(id)?;
-            schedule.expired = None;
-            tracing::info!(backup = id.get(), "deleted an expired backup");
-        }
-        Ok(())
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_that_is_dated_in_the_future_does_not_stop_the_schedule() {
+        let is_due = |newest_ms| is_due(newest_ms, 60, 1_000_000);
+        assert_eq!([940_000, 940_001, 1_001_000, 8_200_000].map(is_due), [true, false, false, true]);
     }
 }

@@ -72,7 +72,7 @@ pub struct Coordinator {
 }
 
 /// Prevents this broker from starting another operation on the store until it is dropped.
-struct BusyGuard(Arc<Coordinator>);
+pub(super) struct BusyGuard(Arc<Coordinator>);
 
 impl Drop for BusyGuard {
     fn drop(&mut self) {
@@ -120,7 +120,7 @@ impl Coordinator {
         locked(&self.busy).is_some()
     }
 
-    fn set_busy(self: &Arc<Self>, purpose: String) -> Result<BusyGuard, Refused> {
+    pub(super) fn set_busy(self: &Arc<Self>, purpose: String) -> Result<BusyGuard, Refused> {
         let mut busy = locked(&self.busy);
         if let Some(other) = &*busy {
             return Err(Refused::Busy(format!("this broker is busy {other}")));
@@ -130,7 +130,7 @@ impl Coordinator {
     }
 
     /// This broker's name in the store's lock.
-    fn lock_owner(&self) -> String {
+    pub(super) fn lock_owner(&self) -> String {
         format!("broker {} of cluster {:016x}", self.view.broker_id(), self.view.cluster_id())
     }
 
@@ -261,7 +261,8 @@ impl Coordinator {
         let creation = Creation::begin(&store, id, &self.lock_owner())?;
         let covered_ms = self.local.clock.wall().ms() - CLOCK_DIFFERENCE_MS_MAX;
         let cut = cut(&mut &*self).map_err(|reason| {
-            BackupError::Local(format!("cannot take a consistent cut of the partitions: {reason}"))
+            let text = format!("cannot take a consistent cut of the partitions: {reason}");
+            self.with_disk_advice(BackupError::Local(text))
         })?;
         let brokers: Vec<BrokerId> = self
             .reachable_brokers()
@@ -287,10 +288,23 @@ impl Coordinator {
                 Ok(())
             }
             Err(error) => {
+                let error = self.with_disk_advice(error);
                 self.call_all(&brokers, &BackupRequest::Cancel { nonce: creation.nonce });
                 creation.fail(&error.to_string());
                 Err(error)
             }
+        }
+    }
+
+    /// Adds the brokers that lack disk space to a local error, because they are its likely cause.
+    fn with_disk_advice(&self, error: BackupError) -> BackupError {
+        let brokers = self.view.brokers_with_full_disk();
+        match error {
+            BackupError::Local(text) if !brokers.is_empty() => BackupError::Local(format!(
+                "{text}; the disks of the brokers {brokers:?} are full, but a backup needs space for one log entry in each \
+                 partition and for temporary copies of the history and the audit log; free some disk space"
+            )),
+            error => error,
         }
     }
 
@@ -369,6 +383,11 @@ impl Coordinator {
     /// Lists all backups in the store.
     pub fn list(&self) -> Result<Vec<Overview>, Refused> {
         Ok(tidemill_backup::list(&*self.local.open_store()?)?)
+    }
+
+    /// Lists all backups without checking their objects.
+    pub fn list_unchecked(&self) -> Result<Vec<Overview>, Refused> {
+        Ok(tidemill_backup::list_unchecked(&*self.local.open_store()?)?)
     }
 
     /// Describes one backup; `None` if it does not exist.

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! With `--backup-log` each leader also archives the log since the last backup (archiving.rs). A cluster starts backups
-//! by itself after a restore or a gap, and with `--backup-interval-seconds` (automatic.rs). Each broker reports what
-//! the store can restore (monitor.rs).
+//! by itself after a restore or a gap, and with `--backup-interval-seconds` (automatic.rs), and deletes the expired
+//! ones (retention.rs). Each broker checks and reports what the store can restore (monitor.rs).
 //!
 //! `docs/internals/backup.md` explains why the cut is consistent.
 
@@ -18,7 +18,9 @@ mod creation;
 mod history;
 mod messages;
 mod monitor;
+mod other_writers;
 mod participant;
+mod retention;
 
 pub use archiving::Archiving;
 pub use creation::{Coordinator, Refused};

@@ -6,24 +6,30 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde::Serialize;
-use tidemill_backup::{BackupError, BackupId, StoreContents, time_text};
+use tidemill_backup::{BackupError, BackupId, Findings, Scrubber, StoreContents, time_text};
 use tidemill_cluster::{OnlineSetting, Problem};
 use tidemill_core::background::locked;
+use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::{Counter, Registry};
 use tidemill_core::task::{Next, Task};
+use tidemill_core::time::Now;
 
 use super::Coordinator;
+use super::other_writers::OtherWriters;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The time between two reads of the store.
-const REFRESH_MS: i64 = 15_000;
+const REFRESH_NS: u64 = 15_000_000_000;
+/// The time until the read that confirms a suspected gap.
+const CONFIRMATION_NS: u64 = 1_000_000_000;
 /// A backup or the archived log may be this late before it is a problem.
 const LATE_MS: i64 = 60_000;
+const REPAIR_ADVICE: &str = "a new backup starts automatically; check that no lifecycle rule or other program changes objects in the store";
 
 /// The contents of the store at the last successful read. Times are epoch milliseconds.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Recoverability {
-    /// The newest complete backup of this cluster.
+    /// The newest complete backup of this cluster; `None` if it has lost an object.
     last_backup: Option<BackupId>,
     last_backup_ms: Option<i64>,
     /// The time of the newest state that can be restored.
@@ -35,6 +41,8 @@ pub(super) struct Monitor {
     recoverability: Mutex<Recoverability>,
     /// When and why the last backup of this broker failed.
     failure: Mutex<Option<(i64, String)>>,
+    /// The newest readable backup, if the store needs a repair.
+    corrupt_backup: Mutex<Option<Option<BackupId>>>,
     failure_count: Option<Counter>,
     is_outdated: AtomicBool,
 }
@@ -46,6 +54,7 @@ impl Monitor {
         Self {
             recoverability: Mutex::default(),
             failure: Mutex::default(),
+            corrupt_backup: Mutex::default(),
             failure_count: registry.map(|it| it.counter("tidemill_backup_failures_total", help, &[])),
             is_outdated: AtomicBool::new(true),
         }
@@ -55,8 +64,13 @@ impl Monitor {
         *locked(&self.recoverability)
     }
 
-    pub(super) fn newest_ms(&self) -> Option<i64> {
-        self.recoverability().last_backup_ms
+    pub(super) fn newest(&self) -> Option<BackupId> {
+        self.recoverability().last_backup
+    }
+
+    /// If objects are missing or corrupt: the newest readable backup at the time of that finding.
+    pub(super) fn corrupt_backup(&self) -> Option<Option<BackupId>> {
+        *locked(&self.corrupt_backup)
     }
 
     /// Makes the monitor read the store again at its next poll.
@@ -70,14 +84,21 @@ impl Monitor {
     }
 }
 
-/// The times from which lateness is measured.
-struct Expectation {
+/// The state of the task that reads the store.
+#[derive(Default)]
+struct Watch {
     /// Since when the log has been archived, as far as this broker has seen, epoch ms.
     archiving_ms: i64,
     /// When this broker first read the store, epoch ms. Nothing can be late before that.
     since_ms: i64,
-    /// When it last read the store successfully, epoch ms.
-    read_ms: i64,
+    /// When it last read the store successfully, monotonic ns.
+    read_ns: Option<u64>,
+    /// When the next read is due, monotonic ns.
+    refresh_ns: u64,
+    /// The earliest time at which the content of objects is verified again, monotonic ns.
+    scrub_ns: u64,
+    scrubber: Scrubber,
+    other_writers: OtherWriters,
 }
 
 impl Coordinator {
@@ -103,17 +124,17 @@ impl Coordinator {
                 &[],
             ),
         ];
-        let (mut expectation, mut read_ms) =
-            (Expectation { archiving_ms: i64::MAX, since_ms: i64::MAX, read_ms: 0 }, 0);
+        let mut watch = Watch { archiving_ms: i64::MAX, since_ms: i64::MAX, ..Watch::default() };
         Task::start_for("backup-monitor", self, move |coordinator| {
-            let now_ms = coordinator.local.clock.wall().ms();
+            let now = coordinator.local.clock.now();
             let is_due = || {
                 coordinator.monitor.is_outdated.swap(false, Ordering::Relaxed)
-                    || now_ms.abs_diff(read_ms) >= REFRESH_MS as u64
+                    || now.monotonic_ns >= watch.refresh_ns
             };
             if coordinator.view.candidate().is_none() && is_due() {
-                (read_ms, expectation.since_ms) = (now_ms, expectation.since_ms.min(now_ms));
-                coordinator.refresh(&mut expectation, now_ms);
+                (watch.refresh_ns, watch.since_ms) =
+                    (now.monotonic_ns + REFRESH_NS, watch.since_ms.min(now.wall.ms()));
+                coordinator.refresh(&mut watch, now);
                 let found = coordinator.monitor.recoverability();
                 for (gauge, ms) in gauges.iter().zip([found.last_backup_ms, found.restorable_ms]) {
                     gauge.set(ms.unwrap_or(0) / 1000);
@@ -123,55 +144,99 @@ impl Coordinator {
         })
     }
 
-    fn refresh(&self, expectation: &mut Expectation, now_ms: i64) {
-        let archives_log = self.view.settings().archives_log();
-        expectation.archiving_ms = if archives_log { expectation.archiving_ms.min(now_ms) } else { i64::MAX };
-        let read = self.local.open_store().and_then(|store| {
-            let stored = StoreContents::read(&store, self.view.cluster_id())?;
-            // Another upgraded cluster may have backups with the same log ID.
-            let is_own = stored.has_base() && self.lineage().id == self.view.cluster_id();
-            if is_own { Ok(stored) } else { self.check_owner(&store).map(|()| stored) }
-        });
-        let problem = match &read {
-            Ok(stored) => {
-                expectation.read_ms = now_ms;
-                let (last_backup, restorable_ms) = (stored.newest(), stored.restorable_ms());
-                *locked(&self.monitor.recoverability) =
-                    Recoverability { last_backup, last_backup_ms: stored.newest_ms, restorable_ms };
-                self.backup_problem(stored, expectation, now_ms)
-            }
-            Err(error @ BackupError::Unusable(_)) => Some(error.to_string()),
-            Err(_) if now_ms - expectation.read_ms < LATE_MS => return,
-            Err(error) => Some(format!("cannot read the backups: {error}")),
-        };
+    /// Reads the store, and runs a round of the scrubber. Also returns the problem with another cluster, if there is one.
+    fn read_store(
+        &self,
+        watch: &mut Watch,
+        now_ns: u64,
+    ) -> Result<(StoreContents, Findings, Option<String>), BackupError> {
+        let store = self.local.open_store()?;
+        let stored = StoreContents::read(&store, self.view.cluster_id())?;
+        // Another upgraded cluster may have backups with the same log ID.
+        if !stored.has_base() || self.lineage().id != self.view.cluster_id() {
+            self.check_owner(&store)?;
+        }
+        let other_writer = watch.other_writers.observe(stored.other_writers(&store)?, now_ns);
+        let leads = self.view.own_term(PartitionId::CATALOG).is_some();
+        let reads_content = leads && stored.has_base() && now_ns >= watch.scrub_ns;
+        if reads_content || !stored.has_base() {
+            watch.scrub_ns = now_ns + REFRESH_NS;
+        }
+        let findings = watch.scrubber.run_round(&store, &stored, reads_content)?;
+        if findings.needs_confirmation {
+            watch.refresh_ns = watch.refresh_ns.min(now_ns + CONFIRMATION_NS);
+        }
+        Ok((stored, findings, other_writer))
+    }
+
+    fn refresh(&self, watch: &mut Watch, now: Now) {
+        let (archives_log, now_ms) = (self.view.settings().archives_log(), now.wall.ms());
+        watch.archiving_ms = if archives_log { watch.archiving_ms.min(now_ms) } else { i64::MAX };
         // Otherwise only commands use the store, and they report its errors themselves.
         let is_automatic =
             archives_log || self.view.settings().seconds(OnlineSetting::BackupIntervalSeconds).is_some();
-        self.view.problems().set(Problem::Backups, problem.filter(|_| is_automatic));
-        let restorable_ms = self.monitor.recoverability().restorable_ms;
-        let is_late = now_ms - restorable_ms.unwrap_or(0).max(expectation.archiving_ms) > LATE_MS;
-        let problem = (archives_log && is_late).then(|| match restorable_ms {
-            Some(ms) => format!(
+        let (problem, gap) = match self.read_store(watch, now.monotonic_ns) {
+            Ok((stored, Findings { backup: fault, log: gap, .. }, other_writer)) => {
+                watch.read_ns = Some(now.monotonic_ns);
+                let gap = gap.filter(|_| archives_log);
+                *locked(&self.monitor.corrupt_backup) =
+                    (fault.is_some() || gap.is_some()).then(|| stored.newest());
+                // No state can be complete up to a time that has not come yet.
+                let restorable_ms =
+                    stored.restorable_ms().filter(|ms| *ms <= self.local.clock.wall().ms() + LATE_MS);
+                let found = Recoverability {
+                    last_backup: stored.newest(),
+                    last_backup_ms: stored.newest_ms,
+                    restorable_ms,
+                };
+                *locked(&self.monitor.recoverability) =
+                    if fault.is_none() { found } else { Recoverability::default() };
+                let fault = fault.map(|fault| format!("{fault}; {REPAIR_ADVICE}"));
+                let problems = [fault, other_writer, self.backup_problem(&stored, watch, now_ms)];
+                let problems: Vec<String> = problems.into_iter().flatten().collect();
+                ((!problems.is_empty()).then(|| problems.join("; ")), gap)
+            }
+            Err(error) => {
+                let is_unusable = matches!(error, BackupError::Unusable(_));
+                let is_recent = |ns: u64| now.monotonic_ns - ns < LATE_MS as u64 * 1_000_000;
+                if !is_unusable && watch.read_ns.is_some_and(is_recent) {
+                    return;
+                }
+                locked(&self.monitor.recoverability).restorable_ms = None;
+                let text =
+                    if is_unusable { error.to_string() } else { format!("cannot read the backups: {error}") };
+                (is_automatic.then_some(text), None)
+            }
+        };
+        self.view.problems().set(Problem::Backups, problem);
+        let found = self.monitor.recoverability();
+        let is_late = now_ms - found.restorable_ms.unwrap_or(0).max(watch.archiving_ms) > LATE_MS;
+        let late = (archives_log && is_late).then(|| match (found.restorable_ms, found.last_backup) {
+            (Some(ms), _) => format!(
                 "the log archive has stalled, so nothing after {} can be restored; see `tidemill sinks` on each broker",
                 time_text(ms)
             ),
-            None => "nothing can be restored, because there is no backup; run `tidemill backup create`".to_owned(),
+            (None, Some(_)) => "the latest restorable time is unknown; check the backup store and the clocks".to_owned(),
+            (None, None) => {
+                "nothing can be restored, because there is no usable backup; run `tidemill backup create`".to_owned()
+            }
         });
-        self.view.problems().set(Problem::LogArchive, problem);
+        self.view
+            .problems()
+            .set(Problem::LogArchive, gap.map(|gap| format!("{gap}; {REPAIR_ADVICE}")).or(late));
     }
 
-    fn backup_problem(
-        &self,
-        stored: &StoreContents,
-        expectation: &Expectation,
-        now_ms: i64,
-    ) -> Option<String> {
+    fn backup_problem(&self, stored: &StoreContents, watch: &Watch, now_ms: i64) -> Option<String> {
         let interval_ms =
             i64::from(self.view.settings().seconds(OnlineSetting::BackupIntervalSeconds)?) * 1000;
-        let failure = locked(&self.monitor.failure).clone().filter(|(ms, _)| Some(*ms) > stored.newest_ms);
-        let due_ms = stored.newest_ms.map_or(0, |ms| ms + interval_ms).max(expectation.since_ms);
+        // A time in the future comes from a clock error, and must not hide a problem.
+        let is_past = |ms: &i64| *ms <= now_ms + LATE_MS;
+        let newest_ms = stored.newest_ms.filter(is_past);
+        let failure =
+            locked(&self.monitor.failure).clone().filter(|(ms, _)| is_past(ms) && Some(*ms) > newest_ms);
+        let due_ms = newest_ms.map_or(0, |ms| ms + interval_ms).max(watch.since_ms);
         // A backup may take longer than the interval.
-        let is_late = now_ms - due_ms.max(stored.newest_ended_ms().unwrap_or(0)) > LATE_MS;
+        let is_late = now_ms - due_ms.max(stored.newest_ended_ms().filter(is_past).unwrap_or(0)) > LATE_MS;
         match failure {
             Some((_, reason)) if now_ms >= due_ms => Some(format!("a scheduled backup has failed: {reason}")),
             _ if is_late && !stored.is_creating => Some(format!(

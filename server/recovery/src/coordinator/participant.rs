@@ -191,7 +191,7 @@ impl Participant {
             std::thread::sleep(POLL_INTERVAL);
         }
         for (source, copy) in sources.into_iter().zip(copies) {
-            let earlier = earlier_manifest(&store, source.partition());
+            let earlier = earlier_manifest(&store, self.view.cluster_id(), source.partition());
             let mut manifest = tidemill_backup::upload(&store, &source, earlier.as_ref(), &upload.progress)?;
             drop(source);
             self.history.upload(&mut manifest, copy, (&store, earlier.as_ref()), &upload.progress)?;

@@ -144,7 +144,7 @@ impl Backups {
                 let snapshots = directory_of(cut.partition).join("snapshots");
                 let journal = replica.journal().handle();
                 let source = Source::open(host.disk.files(), &snapshots, journal, world.cluster_id, *cut)?;
-                let earlier = earlier_manifest(&self.store, cut.partition);
+                let earlier = earlier_manifest(&self.store, world.cluster_id, cut.partition);
                 upload(&self.store, &source, earlier.as_ref(), &Progress::default())
             })?;
             write_manifest(&self.store, id, &manifest)?;

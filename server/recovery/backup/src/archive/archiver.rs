@@ -385,6 +385,7 @@ impl Upload {
             (self.blocked, self.is_corrupt) = (Some(error.to_string()), true);
             return Ok(());
         }
+        let sent = sent.and_then(|()| stream.compare_clock(&listing.store, self.archiver.clock.wall().ms()));
         self.stream = Some(stream);
         sent
     }

@@ -20,8 +20,8 @@ pub(crate) enum Until {
     End,
     /// After the entry with this index.
     Index(u64),
-    /// Before the first entry with a later timestamp, epoch ms.
-    Time(i64),
+    /// Before the first entry after this index that has a timestamp later than this time, epoch ms.
+    Time(u64, i64),
 }
 
 impl Until {
@@ -29,14 +29,14 @@ impl Until {
         match self {
             Self::End => false,
             Self::Index(last) => last < index,
-            Self::Time(ms) => entry.time_ms().is_some_and(|time_ms| ms < time_ms),
+            Self::Time(after, ms) => after < index && entry.time_ms().is_some_and(|time_ms| ms < time_ms),
         }
     }
 
     /// Sort key for pieces that continue the log. The newest comes first, because it has more entries. One that starts
     /// after the target time comes last, because it may belong to a cluster recreated with the same name.
     fn preference(self, piece: &Piece) -> (bool, Reverse<(i64, u64)>) {
-        let is_late = matches!(self, Self::Time(ms) if ms < piece.from_ms);
+        let is_late = matches!(self, Self::Time(_, ms) if ms < piece.from_ms);
         (is_late, Reverse((piece.to_ms, piece.last)))
     }
 }

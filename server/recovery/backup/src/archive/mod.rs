@@ -6,6 +6,8 @@
 //! log/CLUSTER/reached-BROKER                               progress marks of the partitions that the broker has led
 //! log/CLUSTER/topic-PARTITION-COUNT-TIME                   empty: these partitions were created at this time
 //! log/CLUSTER/deleted-PARTITION-COUNT-TIME                 empty: these partitions were deleted at this time
+//! log/CLUSTER/ahead-PARTITION-INDEX-SEEN-STAMPED           empty: the timestamps were ahead of the clock (clock_error.rs)
+//! log/CLUSTER/reset-PARTITION-INDEX-SEEN-STAMPED           empty: the timestamps go back after this entry
 //! ```
 //!
 //! Invariants
@@ -17,6 +19,7 @@
 //!    partition that a restore needs.
 
 mod archiver;
+mod clock_error;
 mod follow;
 mod piece;
 mod prune;
@@ -26,6 +29,7 @@ mod ship;
 mod topic_change;
 
 pub use archiver::{ARCHIVE_INTERVAL, ArchiveGaps, log_archiver};
+pub(crate) use clock_error::ClockError;
 pub(crate) use follow::{Until, decode, follow};
 pub(crate) use piece::Piece;
 pub(crate) use prune::{prune, unneeded_log};

@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 
 use super::Piece;
+use crate::completed::complete_backups;
+use crate::inventory::FLAG_SUFFIX;
 use crate::manifest::Complete;
-use crate::overview::complete_backups;
 use crate::{BackupError, Store, StoreLock};
 
 /// Deletes the log before the oldest backup of each cluster, and the whole log of clusters without backups. The lock
@@ -19,7 +20,7 @@ pub(crate) fn prune(lock: &StoreLock) -> Result<(), BackupError> {
 pub(crate) fn unneeded_log(store: &Store) -> Result<Vec<String>, BackupError> {
     let mut backups: HashMap<u64, Vec<Complete>> = HashMap::new();
     for found in complete_backups(store)? {
-        let complete = match found? {
+        let complete = match found {
             (_, Ok(complete)) => complete,
             (id, Err(error)) => {
                 // Any part of the log may belong to that backup.
@@ -30,7 +31,7 @@ pub(crate) fn unneeded_log(store: &Store) -> Result<Vec<String>, BackupError> {
         backups.entry(complete.cluster_id).or_default().push(complete);
     }
     let is_unneeded = |name: &str| {
-        let Some(piece) = Piece::of_object(name) else {
+        let Some(piece) = Piece::of_object(name.trim_end_matches(FLAG_SUFFIX)) else {
             let cluster = name.split('/').nth(1).and_then(|text| u64::from_str_radix(text, 16).ok());
             return cluster.is_some_and(|cluster| !backups.contains_key(&cluster));
         };

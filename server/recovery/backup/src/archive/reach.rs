@@ -1,6 +1,6 @@
 //! Determines up to which time a backup can be restored with the archived log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
@@ -8,17 +8,14 @@ use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_journal::{Identity, chain_start};
 use tidemill_objects::Listed;
 
-use super::Piece;
 use super::piece::log_directory;
 use super::topic_change::{Coverage, TopicChange, latest_covered_ms};
+use super::{ClockError, Piece, Until};
 use crate::content::STORED_HEADER_BYTES;
-use crate::limits::LOG_PIECE_BYTES_MAX;
+use crate::inventory::Inventory;
+use crate::limits::{LOG_PIECE_BYTES_MAX, MARK_DELAY_MS_MAX};
 use crate::manifest::{Complete, read, write};
 use crate::{BackupError, Cut, Store};
-
-/// Marks of one partition that are closer in time than this may come from two brokers that both believe that they are
-/// the leader. The higher term wins.
-const SAME_TIME_MS: i64 = 60_000;
 
 /// A leader's record of the time up to which a partition's log is completely archived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,10 +60,13 @@ fn marks_object(cluster_id: u64, broker: BrokerId) -> String {
 }
 
 /// The archived log of a cluster, as described by a listing of the store.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Archive {
     cluster_id: u64,
+    pub(crate) inventory: Inventory,
+    /// Without those that are known to be corrupt.
     pieces: BTreeMap<PartitionId, Vec<Piece>>,
+    pub(crate) clock_errors: Vec<ClockError>,
     marks: Vec<Mark>,
     topics: Vec<TopicChange>,
     /// Why files of marks were ignored. That can only shorten the reach, and their broker overwrites them.
@@ -107,36 +107,112 @@ impl Archive {
         Self { marks, ..self }
     }
 
-    /// The latest time in any mark.
+    /// The latest time in the mark of any partition's current leader.
     pub(crate) fn latest_mark_ms(&self) -> Option<i64> {
-        self.marks.iter().map(|mark| mark.covered_ms).max()
+        self.marks.iter().filter_map(|mark| self.mark(mark.partition)).map(|mark| mark.covered_ms).max()
     }
 
-    /// The mark of a partition's current leader.
+    /// The mark of a partition's current leader. That of a former leader may have a later time, if its clock was ahead.
     pub(crate) fn mark(&self, partition: PartitionId) -> Option<&Mark> {
-        let own = || self.marks.iter().filter(|mark| mark.partition == partition);
-        let newest_ms = own().map(|mark| mark.covered_ms).max()?;
-        let recent = own().filter(|mark| mark.covered_ms > newest_ms - SAME_TIME_MS);
-        recent.max_by_key(|mark| (mark.term, mark.covered_ms))
+        let own = self.marks.iter().filter(|mark| mark.partition == partition);
+        own.max_by_key(|mark| (mark.term, mark.covered_ms))
     }
 
     fn of_listing(store: &Store, cluster_id: u64, objects: Vec<Listed>) -> Result<Self, BackupError> {
-        let (mut pieces, mut marks) = (BTreeMap::<PartitionId, Vec<Piece>>::new(), Vec::new());
-        let (mut topics, mut corrupt_marks) = (Vec::new(), Vec::new());
-        for object in objects {
-            if let Some(piece) = Piece::of_object(&object.name) {
-                pieces.entry(piece.partition()).or_default().push(piece);
-            } else if let Some(topic) = TopicChange::of_object(&object.name) {
-                topics.push(topic);
-            } else if object.name.contains("/reached-") {
-                match BackupError::of_object(read::<Vec<Mark>>(store, &object.name))? {
-                    Ok(found) => marks.extend(found.unwrap_or_default()),
-                    Err(error) => corrupt_marks.push(error),
+        let mut archive = Self { cluster_id, inventory: Inventory::of(&objects), ..Self::default() };
+        for Listed { name, .. } in objects {
+            if let Some(piece) = Piece::of_object(&name).filter(|_| archive.inventory.has(&name)) {
+                archive.pieces.entry(piece.partition()).or_default().push(piece);
+            } else if let Some(topic) = TopicChange::of_object(&name) {
+                archive.topics.push(topic);
+            } else if let Some(error) = ClockError::of_object(&name) {
+                archive.clock_errors.push(error);
+            } else if name.contains("/reached-") {
+                match BackupError::of_object(read::<Vec<Mark>>(store, &name))? {
+                    Ok(found) => archive.marks.extend(found.unwrap_or_default()),
+                    Err(error) => archive.corrupt_marks.push(error),
                 }
             }
         }
-        pieces.values_mut().for_each(|pieces| pieces.sort_unstable_by_key(|piece| (piece.first, piece.last)));
-        Ok(Self { cluster_id, pieces, marks, topics, corrupt_marks })
+        for pieces in archive.pieces.values_mut() {
+            pieces.sort_unstable_by_key(|piece| (piece.first, piece.last));
+        }
+        let unrecorded: Vec<ClockError> =
+            archive.pieces.keys().filter_map(|id| archive.marked_clock_error(*id)).collect();
+        archive.clock_errors.extend(unrecorded);
+        Ok(archive)
+    }
+
+    /// Releases up to 0.4 record no clock errors, but their marks show one that lasts.
+    fn marked_clock_error(&self, partition: PartitionId) -> Option<ClockError> {
+        let mark = self.mark(partition).filter(|mark| mark.covered_ms > 0)?;
+        let last =
+            self.pieces(partition).iter().rfind(|piece| piece.last <= mark.index && piece.to_ms > 0)?;
+        let seen_ms = mark.covered_ms.saturating_add(MARK_DELAY_MS_MAX);
+        let error =
+            ClockError { partition, index: last.last, seen_ms, stamped_ms: last.to_ms, is_reset: false };
+        (last.to_ms > seen_ms).then_some(error)
+    }
+
+    /// Whether an entry is known to have been written before its timestamp.
+    pub(crate) fn is_misdated(&self, partition: PartitionId, index: u64, time_ms: i64) -> bool {
+        self.clock_errors.iter().any(|error| error.partition == partition && error.affects(index, time_ms))
+    }
+
+    /// Where a restore to a time stops. It includes the entries before an earlier reset, whatever their timestamps.
+    pub(crate) fn until(&self, partition: PartitionId, time_ms: i64) -> Until {
+        let resets = self.clock_errors.iter().filter(|it| it.partition == partition && it.is_reset);
+        Until::Time(resets.filter(|it| it.seen_ms <= time_ms).map(|it| it.index).max().unwrap_or(0), time_ms)
+    }
+
+    /// The first and last times of the periods after a backup in which timestamps may not place the entries. The names
+    /// of the pieces show only roughly where a period starts.
+    pub(crate) fn misdated_periods(&self, backup: &Complete) -> Vec<(i64, i64)> {
+        let period = |error: &ClockError| {
+            let pieces = self.pieces(error.partition).iter();
+            let times = pieces.flat_map(|piece| [(piece.first, piece.from_ms), (piece.last, piece.to_ms)]);
+            let correct = times.filter(|(index, ms)| *index <= error.index && *ms <= error.seen_ms);
+            (correct.map(|(_, ms)| ms).max().unwrap_or(0), error.end_ms(&self.clock_errors) - 1)
+        };
+        self.clock_errors.iter().map(period).filter(|(_, to_ms)| *to_ms >= backup.began_ms).collect()
+    }
+
+    /// The pieces that a restore from a backup may need.
+    pub(crate) fn pieces_after<'a>(&'a self, backup: &'a Complete) -> impl Iterator<Item = &'a Piece> {
+        self.pieces.iter().flat_map(|(partition, pieces)| {
+            let index = backup.needs_log_after(*partition);
+            pieces.iter().filter(move |piece| piece.last > index)
+        })
+    }
+
+    /// The last entry that follows a backup without a gap.
+    pub(crate) fn end_after(&self, backup: &Complete, partition: PartitionId) -> u64 {
+        let start = (0, chain_start(Identity { cluster: self.cluster_id, partition: partition.get() }));
+        let (index, chain) = backup.cut(partition).map_or(start, |cut| (cut.index, cut.chain));
+        self.contiguous_end(partition, index, chain).0
+    }
+
+    /// The entries after a backup that the current leaders have marked as archived, but that cannot be reached.
+    pub(crate) fn marked_gaps(&self, backup: &Complete) -> Vec<(PartitionId, RangeInclusive<u64>)> {
+        let gap = |partition: PartitionId| {
+            let mark = self.mark(partition).filter(|_| self.deleted_ms(partition).is_none())?;
+            let is_needed =
+                backup.cut(partition).map_or(backup.predates(partition), |cut| cut.term <= mark.term);
+            let end = Some(self.end_after(backup, partition)).filter(|end| is_needed && *end < mark.index)?;
+            Some((partition, end + 1..=self.gap_end(partition, self.pieces(partition), end)?))
+        };
+        let partitions: BTreeSet<PartitionId> = self.marks.iter().map(|mark| mark.partition).collect();
+        partitions.into_iter().filter_map(gap).collect()
+    }
+
+    /// Whether the log shows that a backup was taken long before its date.
+    fn is_backup_misdated(&self, backup: &Complete) -> bool {
+        backup.cuts.iter().any(|cut| {
+            self.mark(cut.partition).is_some_and(|mark| {
+                let is_after_cut = mark.term >= cut.term && mark.index >= cut.index;
+                is_after_cut && mark.covered_ms.saturating_add(MARK_DELAY_MS_MAX) < backup.began_ms
+            })
+        })
     }
 
     /// The partitions that have at least one piece.
@@ -155,7 +231,7 @@ impl Archive {
         let mark = self.mark(partition);
         let marked_ms = mark.filter(|mark| mark.index <= index).map_or(0, |mark| mark.covered_ms);
         // The next entry may have the same timestamp as the last one.
-        marked_ms.max(last_ms - 1)
+        if self.is_misdated(partition, index, last_ms) { marked_ms } else { marked_ms.max(last_ms - 1) }
     }
 
     /// The last entry of a gap after entry `index`, if `pieces` or the marks show that later log was archived.
@@ -188,7 +264,8 @@ impl Archive {
                 break;
             }
             if piece.first <= index || chain == Some(piece.before) {
-                (index, chain, last_ms) = (piece.last, Some(piece.after), last_ms.max(piece.to_ms));
+                (index, chain) = (piece.last, Some(piece.after));
+                last_ms = if piece.to_ms > 0 { piece.to_ms } else { last_ms };
             }
         }
         (index, last_ms)
@@ -207,7 +284,8 @@ impl Archive {
         let coverage =
             |(partition, covered_ms)| Coverage { covered_ms, deleted_ms: self.deleted_ms(partition) };
         let reach_ms = latest_covered_ms(of_backup.chain(newer).map(coverage), limit_ms);
-        (!backup.cuts.is_empty() && reach_ms > backup.began_ms).then_some(reach_ms)
+        let is_later = reach_ms > backup.began_ms || (reach_ms > 0 && self.is_backup_misdated(backup));
+        (!backup.cuts.is_empty() && is_later).then_some(reach_ms)
     }
 
     fn deletions(&self) -> impl Iterator<Item = &TopicChange> {
@@ -260,13 +338,7 @@ mod tests {
             index,
             covered_ms,
         });
-        Archive {
-            cluster_id: 7,
-            pieces: all,
-            marks: marks.collect(),
-            topics: Vec::new(),
-            corrupt_marks: Vec::new(),
-        }
+        Archive { cluster_id: 7, pieces: all, marks: marks.collect(), ..Archive::default() }
     }
 
     const CUTS: [Cut; 2] = [
@@ -300,6 +372,8 @@ mod tests {
         assert_eq!(archive(&pieces, &marks).latest(), Some(900));
         let marks = [(2, 1, 5, 900), (1, 3, 25, 900), (1, 2, 15, 950)];
         assert_eq!(archive(&pieces, &marks).latest(), Some(199));
+        let marks = [(2, 1, 5, 9000), (1, 3, 20, 900), (1, 2, 15, 7_200_000)];
+        assert_eq!(archive(&pieces, &marks).latest(), Some(900), "its clock was ahead");
     }
 
     #[test]

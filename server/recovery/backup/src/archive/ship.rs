@@ -3,29 +3,40 @@
 //! Each round uploads the new entries as one piece. A piece as long as its predecessors is merged with them, like the
 //! carry in a binary counter. This leaves few pieces, and uploads each entry only a few times.
 
+use std::collections::BTreeMap;
+
+use tidemill_cluster::cut::CLOCK_DIFFERENCE_MS_MAX;
 use tidemill_core::ids::PartitionId;
 use tidemill_journal::{Identity, JournalHandle, ReadError, chain_start};
 
-use super::Piece;
 use super::reach::Archive;
 use super::topic_change::TopicChange;
+use super::{ClockError, Piece};
+use crate::completed::{complete_objects, of_cluster, read_listed};
 use crate::content::{StoredEntry, put_entry};
-use crate::limits::{BASE_COUNT_MAX, LOG_PIECE_BYTES_MAX};
+use crate::histories::{History, histories};
+use crate::limits::{BASE_COUNT_MAX, CLOCK_ERROR_MS_MIN, LOG_PIECE_BYTES_MAX};
 use crate::manifest::Complete;
-use crate::overview::{complete_backups, is_creating};
+use crate::overview::is_creating;
 use crate::{BackupError, BackupId, Progress, Store};
+
+/// The number of other clusters whose activity is watched.
+const OTHER_CLUSTER_COUNT_MAX: usize = 8;
 
 /// A cluster's backups and archived log, as read from the store.
 #[derive(Debug)]
 pub struct StoreContents {
     cluster_id: u64,
     /// The most recent backups, newest first. The log after each of them is needed.
-    bases: Vec<(BackupId, Complete)>,
+    pub(crate) bases: Vec<(BackupId, Complete)>,
     /// When the newest of them was taken, epoch ms.
     pub newest_ms: Option<i64>,
     /// Whether a backup is in progress. It may become the first base.
     pub is_creating: bool,
-    archive: Archive,
+    pub(crate) archive: Archive,
+    /// Describes the last backup that was written, if its `complete` object is corrupt.
+    pub(crate) unreadable: Option<String>,
+    others: Vec<History>,
 }
 
 impl StoreContents {
@@ -36,19 +47,32 @@ impl StoreContents {
     pub fn read(store: &Store, cluster_id: u64) -> Result<Self, BackupError> {
         // Check the lock first, so that a backup that finishes in between is listed as complete.
         let is_creating = is_creating(store)?;
-        let mut bases = Vec::new();
-        for found in complete_backups(store)?.rev() {
-            // A corrupt backup cannot be restored, so it needs no log.
-            let (id, complete) = found?;
-            let own = complete.ok().filter(|it| it.cluster_id == cluster_id && !it.cuts.is_empty());
-            bases.extend(own.map(|complete| (id, complete)));
-            if bases.len() == BASE_COUNT_MAX {
-                break;
-            }
-        }
-        bases.sort_by_key(|(_, complete)| std::cmp::Reverse(complete.began_ms));
+        let listing = store.list("backups")?;
+        let backups = read_listed(store, &listing)?;
+        let last = complete_objects(&listing).map(|(id, object)| (object.changed_ms, id)).max();
+        let unreadable = backups.iter().find(|(id, _)| last.is_some_and(|(_, last)| last == *id));
+        let unreadable = unreadable.and_then(|(id, complete)| match complete {
+            Err(error @ BackupError::Corrupt { .. }) => Some(format!("backup {id} is unusable: {error}")),
+            _ => None,
+        });
+        let mut others = histories(&listing, &backups);
+        others.retain(|history| history.log_id != cluster_id && history.log_id != 0);
+        others.sort_unstable_by_key(|history| std::cmp::Reverse(history.newest.1));
+        others.truncate(OTHER_CLUSTER_COUNT_MAX);
+        // A backup that cannot be read needs no log.
+        let own = of_cluster(backups, cluster_id).into_iter().filter(|(_, it)| !it.cuts.is_empty());
+        let bases: Vec<_> = own.rev().take(BASE_COUNT_MAX).collect();
         let newest_ms = bases.first().map(|(_, complete)| complete.began_ms);
-        Ok(Self { cluster_id, bases, newest_ms, is_creating, archive: Archive::read(store, cluster_id)? })
+        let archive = Archive::read(store, cluster_id)?;
+        Ok(Self { cluster_id, bases, newest_ms, is_creating, archive, unreadable, others })
+    }
+
+    /// The IDs of the other clusters that have backups in the store, each with the time of its last write.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn other_writers(&self, store: &Store) -> Result<BTreeMap<u64, i64>, BackupError> {
+        self.others.iter().map(|history| Ok((history.lineage.id, history.active_ms(store)?))).collect()
     }
 
     /// Whether there is a base backup for the archived log to continue.
@@ -92,6 +116,8 @@ struct Encoded {
     /// Times of the first and the last record, epoch ms.
     times_ms: Option<(i64, i64)>,
     topics: Vec<TopicChange>,
+    /// The places where the timestamps go back.
+    resets: Vec<ClockError>,
 }
 
 /// Uploads a partition's log incrementally.
@@ -103,6 +129,10 @@ pub struct LogStream {
     last_ms: i64,
     /// The pieces that this stream uploaded most recently, with their sizes, longest first. They may still be merged.
     recent: Vec<(Piece, usize)>,
+    /// Whether this stream has recorded that the timestamps are ahead of the clock.
+    is_ahead: bool,
+    /// False once the store has refused to delete merged pieces.
+    merges: bool,
 }
 
 /// Whether the journal's entry at this index has this chain value; `None` if it was compacted or is not readable yet.
@@ -150,7 +180,35 @@ impl LogStream {
         // An entry that cannot be read now is not a valid starting point.
         let is_present = |point: Point| matches!(in_journal(journal, identity, point), Ok(Some(true)));
         let (sent, last_ms) = points.find(|(point, _)| is_present(*point))?;
-        Some(Self { journal: journal.clone(), identity, sent, last_ms, recent: Vec::new() })
+        Some(Self {
+            journal: journal.clone(),
+            identity,
+            sent,
+            last_ms,
+            recent: Vec::new(),
+            is_ahead: false,
+            merges: true,
+        })
+    }
+
+    /// Records in the store if the archived timestamps are ahead of the clock. Read the clock after [`Self::send`].
+    ///
+    /// # Errors
+    /// The store fails.
+    pub fn compare_clock(&mut self, store: &Store, now_ms: i64) -> Result<(), BackupError> {
+        let (partition, seen_ms) = (PartitionId::of(self.identity.partition), now_ms + CLOCK_ERROR_MS_MIN);
+        if self.last_ms > seen_ms && !self.is_ahead {
+            let error = ClockError {
+                partition,
+                index: self.sent.index,
+                seen_ms,
+                stamped_ms: self.last_ms,
+                is_reset: false,
+            };
+            store.put(&error.object(self.identity.cluster), &[])?;
+        }
+        self.is_ahead = self.last_ms > seen_ms;
+        Ok(())
     }
 
     /// The last entry that the store has.
@@ -165,9 +223,12 @@ impl LogStream {
     pub fn send(&mut self, store: &Store, end: u64, progress: &Progress) -> Result<(), BackupError> {
         while self.sent.index < end {
             progress.check()?;
-            let new = self.read_entries(self.sent, end)?;
+            let new = self.read_entries(self.sent, end, self.last_ms)?;
             for topic in &new.topics {
                 store.put(&topic.object(self.identity.cluster), &[])?;
+            }
+            for reset in &new.resets {
+                store.put(&reset.object(self.identity.cluster), &[])?;
             }
             let (mut joined, mut bytes) = (self.recent.len(), new.bytes.len());
             while let Some((piece, length)) = joined.checked_sub(1).map(|at| self.recent[at]) {
@@ -180,7 +241,7 @@ impl LogStream {
             let begin = self.recent.get(joined).map(|(piece, _)| *piece);
             let start =
                 begin.map_or(self.sent, |piece| Point { index: piece.first - 1, chain: piece.before });
-            let encoded = if begin.is_some() { self.read_entries(start, new.end.index)? } else { new };
+            let encoded = if begin.is_some() { self.read_entries(start, new.end.index, 0)? } else { new };
             let known_ms = begin.map_or(self.last_ms, |piece| piece.from_ms);
             let (from_ms, to_ms) = encoded.times_ms.unwrap_or((known_ms, self.last_ms));
             let piece = Piece {
@@ -196,20 +257,25 @@ impl LogStream {
             store.put(&piece.object(), &encoded.bytes)?;
             (self.sent, self.last_ms) = (encoded.end, piece.to_ms);
             let parts = self.recent.split_off(joined);
-            self.recent.push((piece, encoded.bytes.len()));
-            if !parts.is_empty() {
-                store.remove_all(parts.iter().map(|(part, _)| part.object()).collect())?;
+            if !parts.is_empty()
+                && let Err(error) = store.remove_all(parts.iter().map(|(part, _)| part.object()).collect())
+            {
+                tracing::warn!("pieces of the archived log are no longer merged: {error}");
+                self.merges = false;
+                self.recent.clear();
             }
+            self.recent.extend(self.merges.then_some((piece, encoded.bytes.len())));
         }
         Ok(())
     }
 
-    /// Reads the entries after `start`, up to `end` or the maximum size of a piece.
-    fn read_entries(&self, start: Point, end: u64) -> Result<Encoded, BackupError> {
+    /// Reads the entries after `start`, up to `end` or the maximum size of a piece. `last_ms` is the preceding timestamp.
+    fn read_entries(&self, start: Point, end: u64, mut last_ms: i64) -> Result<Encoded, BackupError> {
         let failed = |what: &dyn std::fmt::Display| {
             BackupError::Local(format!("partition {}: {what}", self.identity.partition))
         };
-        let mut encoded = Encoded { bytes: Vec::new(), end: start, times_ms: None, topics: Vec::new() };
+        let mut encoded =
+            Encoded { bytes: Vec::new(), end: start, times_ms: None, topics: Vec::new(), resets: Vec::new() };
         let mut reader = self.journal.reader();
         reader.seek_index(start.index + 1).map_err(|error| failed(&error))?;
         while encoded.end.index < end && encoded.bytes.len() < LOG_PIECE_BYTES_MAX {
@@ -231,6 +297,17 @@ impl LogStream {
             }
             // All records of an entry have the same timestamp.
             if let Some(time_ms) = entry.time_ms() {
+                let stamped_ms = std::mem::replace(&mut last_ms, time_ms);
+                if time_ms.saturating_add(CLOCK_DIFFERENCE_MS_MAX) < stamped_ms {
+                    let (partition, index) = (PartitionId::of(self.identity.partition), header.index - 1);
+                    encoded.resets.push(ClockError {
+                        partition,
+                        index,
+                        seen_ms: time_ms,
+                        stamped_ms,
+                        is_reset: true,
+                    });
+                }
                 let from_ms = encoded.times_ms.map_or(time_ms, |(from_ms, _)| from_ms);
                 encoded.times_ms = Some((from_ms, time_ms));
             }

@@ -8,7 +8,7 @@ use tidemill_journal::{EntryHeader, Identity, LogPosition, PACKED_HEADER_BYTES};
 use super::Mirror;
 use super::base::{Base, CatalogEntry, EntryId};
 use super::mirror::local;
-use crate::archive::{Piece, TopicChange, decode, list_pieces_after};
+use crate::archive::{ClockError, Piece, TopicChange, decode, list_pieces_after};
 use crate::content::StoredEntry;
 use crate::key::hex;
 use crate::restore_point::is_catalog_event;
@@ -22,6 +22,9 @@ pub(super) struct LogCopy<'a> {
     pub(super) source: &'a Store,
     pub(super) mirror: &'a Mirror,
     pub(super) identity: Identity,
+    /// A later timestamp comes from a wrong clock.
+    pub(super) plausible_ms: i64,
+    pub(super) clock_errors: &'a [ClockError],
 }
 
 /// Why copying stopped.
@@ -90,7 +93,12 @@ impl LogCopy<'_> {
 
         let last = EntryId { index: piece.last, term: new[new.len() - 1].0.term, chain: piece.after };
         // The next entry may have the same time as the last one.
-        let covered_ms = new.iter().rev().find_map(|(_, entry)| entry.time_ms()).map_or(0, |ms| ms - 1);
+        let is_correct = |ms: &i64| {
+            let mut errors = self.clock_errors.iter().filter(|error| error.partition == piece.partition());
+            *ms <= self.plausible_ms && !errors.any(|error| error.affects(piece.last, *ms))
+        };
+        let last_ms = new.iter().rev().find_map(|(_, entry)| entry.time_ms());
+        let covered_ms = last_ms.filter(is_correct).map_or(0, |ms| ms - 1);
         let new_bytes: usize = new.iter().map(|(_, entry)| PACKED_HEADER_BYTES + entry.payload.len()).sum();
         for base in bases {
             let reported_ms = base.point().time_ms;

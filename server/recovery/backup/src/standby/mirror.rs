@@ -220,7 +220,10 @@ impl Mirror {
             let catalog =
                 catalog.ok_or_else(|| BackupError::corrupt(STATE, "a catalog entry is malformed"))?;
             let archive = Archive::read(&self.store, base.cluster_id)?.with_marks(base.marks());
-            restore_point.log = Some(LogReplay { time_ms: point.time_ms, archive, catalog: Some(catalog) });
+            // After a clock error, the times of the catalog entries do not show which of them are needed.
+            let catalog = archive.clock_errors.is_empty().then_some(catalog);
+            restore_point.log = Some(LogReplay { catalog, ..LogReplay::new(point.time_ms, archive) });
+            restore_point.place_misdated(&self.store, true)?;
         }
         Ok(restore_point)
     }

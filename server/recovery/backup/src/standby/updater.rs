@@ -12,10 +12,14 @@ use super::download::Download;
 use super::log::{LogCopy, Stop};
 use super::mirror::State;
 use super::{Mirror, PRIMARY_SILENCE_MS};
-use crate::archive::{Archive, unneeded_log};
+use crate::archive::{Archive, ClockError, unneeded_log};
 use crate::collect::unused_chunks;
-use crate::manifest::{Complete, read};
-use crate::overview::{ids, remove};
+use crate::completed::{complete_objects, read_listed};
+use crate::deletion::remove;
+use crate::histories::{histories, latest_cluster};
+use crate::limits::MARK_DELAY_MS_MAX;
+use crate::manifest::{Complete, Order, read};
+use crate::overview::ids;
 use crate::{BackupError, BackupId, Mark, Store, time_text};
 
 /// Brokers finish copying a new backup at different times. They keep the previous one, so that they have one in common.
@@ -31,9 +35,10 @@ const DISK_RESERVE_BYTES: u64 = 256 << 20;
 
 /// A complete backup in the source store.
 struct Offered {
-    /// The modification time of its `complete` object, which is read again only if this changes.
+    /// The modification time of its `complete` object. It changes if the ID is reused.
     changed_ms: i64,
     cluster_id: u64,
+    order: Order,
     began_ms: i64,
     /// When and why it could not be copied.
     failure: Option<(i64, String)>,
@@ -44,6 +49,10 @@ pub struct Updater {
     mirror: Arc<Mirror>,
     offered: BTreeMap<BackupId, Offered>,
     listed_ms: Option<i64>,
+    /// The cluster with the latest state in the source store, or the description of a fork. An empty mirror needs it.
+    latest_cluster: Result<Option<u64>, String>,
+    /// The clock errors that the mirror has copied from the source store.
+    clock_errors: Vec<ClockError>,
     download: Option<Download>,
     /// When the marks were last read, and the latest time in them.
     last_marks: Option<(i64, i64)>,
@@ -62,6 +71,13 @@ struct Round<'a> {
     has_more_log: bool,
 }
 
+impl Round<'_> {
+    /// A later time comes from a wrong clock. It must not become a recovery point, because those never decrease.
+    fn plausible_ms(&self) -> i64 {
+        self.now_ms.saturating_add(MARK_DELAY_MS_MAX)
+    }
+}
+
 /// Whether a log that ends at `end` has everything that a mark refers to. Each term starts with an entry, so a mark of
 /// a later term belongs to another log if its index is not higher, as after a forced recovery.
 fn reaches(end: EntryId, mark: &Mark) -> bool {
@@ -72,7 +88,17 @@ impl Updater {
     /// Continues from the mirror's durable state.
     pub fn new(mirror: Arc<Mirror>) -> Self {
         let (offered, gaps) = (BTreeMap::new(), Vec::new());
-        Self { mirror, offered, listed_ms: None, download: None, last_marks: None, gaps, has_garbage: true }
+        Self {
+            mirror,
+            offered,
+            listed_ms: None,
+            latest_cluster: Ok(None),
+            clock_errors: Vec::new(),
+            download: None,
+            last_marks: None,
+            gaps,
+            has_garbage: true,
+        }
     }
 
     /// Copies a bounded amount of new data. Returns whether more is waiting. `free_bytes` is the free space of the
@@ -133,7 +159,17 @@ impl Updater {
         // The marks are read before the pieces are listed, so the listings have all pieces that they refer to.
         let marks = Archive::read_marks(round.source, cluster)?;
         round.problems.extend(marks.corrupt_marks.iter().map(ToString::to_string));
-        self.note_activity(round, marks.latest_mark_ms());
+        for error in marks.clock_errors.iter().filter(|error| !self.clock_errors.contains(error)) {
+            self.mirror.change(|store| store.put(&error.object(cluster), &[]))?;
+        }
+        self.clock_errors.clone_from(&marks.clock_errors);
+        let (marked_ms, plausible_ms) = (marks.latest_mark_ms(), round.plausible_ms());
+        if marked_ms > Some(plausible_ms) {
+            round
+                .problems
+                .push("the primary's clock is ahead of this broker's clock; correct one of them".to_owned());
+        }
+        self.note_activity(round, marked_ms.map(|ms| if ms > plausible_ms { round.now_ms } else { ms }));
         // A primary that has failed may have uploaded pieces after its last marks.
         let is_silent =
             round.state.primary_active_ms.is_none_or(|ms| round.now_ms - ms >= PRIMARY_SILENCE_MS);
@@ -149,7 +185,7 @@ impl Updater {
         let mut after = Bound::Unbounded;
         while let Some(partition) = next(&round.state.bases, after) {
             after = Bound::Excluded(partition);
-            let mark = marks.mark(partition);
+            let mark = marks.mark(partition).filter(|mark| mark.covered_ms <= plausible_ms);
             let is_done = self.copy_partition(
                 round,
                 Identity { cluster, partition: partition.get() },
@@ -198,12 +234,16 @@ impl Updater {
         mark: Option<&Mark>,
         is_silent: bool,
     ) -> Result<bool, BackupError> {
+        let (plausible_ms, clock_errors) = (round.plausible_ms(), &self.clock_errors[..]);
         let (bases, partition) = (&mut round.state.bases, PartitionId::of(identity.partition));
         let mut ends: Vec<EntryId> =
             bases.iter().filter_map(|base| Some(base.ends.get(&partition)?.entry)).collect();
         ends.dedup();
         ends.retain(|end| is_silent || mark.is_none_or(|mark| !reaches(*end, mark)));
-        let (copy, mut is_done) = (LogCopy { source: round.source, mirror: &self.mirror, identity }, true);
+        let (copy, mut is_done) = (
+            LogCopy { source: round.source, mirror: &self.mirror, identity, plausible_ms, clock_errors },
+            true,
+        );
         let newest = bases.last().and_then(|base| base.ends.get(&partition)).map(|end| end.entry);
         for end in ends {
             match copy.extend(bases, end) {
@@ -231,40 +271,48 @@ impl Updater {
         if is_recent && !self.offered.is_empty() {
             return Ok(());
         }
+        let listing = round.source.list("backups")?;
+        let backups = read_listed(round.source, &listing)?;
+        let changed: BTreeMap<BackupId, i64> =
+            complete_objects(&listing).map(|(id, it)| (id, it.changed_ms)).collect();
         let mut offered = BTreeMap::new();
-        for object in round.source.list("backups")? {
-            let id = object.name.strip_prefix("backups/").and_then(|name| name.strip_suffix("/complete"));
-            let (Some(id), changed_ms) = (id.and_then(|id| id.parse().ok()), object.changed_ms) else {
-                continue;
-            };
-            if let Some(known) = self.offered.remove(&id).filter(|known| known.changed_ms == changed_ms) {
-                offered.insert(id, known);
-            } else if let Ok(Some(Complete { cluster_id, began_ms, .. })) =
-                BackupError::of_object(read(round.source, &object.name))?
-            {
-                offered.insert(id, Offered { changed_ms, cluster_id, began_ms, failure: None });
-            }
+        for (id, complete) in &backups {
+            let (Ok(complete), changed_ms) = (complete, changed[id]) else { continue };
+            let failure =
+                self.offered.remove(id).filter(|it| it.changed_ms == changed_ms).and_then(|it| it.failure);
+            let (cluster_id, order, began_ms) = (complete.cluster_id, complete.order(), complete.began_ms);
+            offered.insert(*id, Offered { changed_ms, cluster_id, order, began_ms, failure });
+        }
+        if round.state.bases.is_empty() {
+            self.latest_cluster = latest_cluster(round.source, &histories(&listing, &backups))?;
         }
         (self.offered, self.listed_ms) = (offered, Some(round.now_ms));
         Ok(())
     }
 
-    /// The backups that are newer than those of the mirror.
-    fn newer(&self, state: &State) -> impl Iterator<Item = (&BackupId, &Offered)> {
-        let newest_ms = state.bases.last().map(|base| base.began_ms);
-        self.offered.iter().filter(move |(_, offered)| Some(offered.began_ms) > newest_ms)
+    /// The backups of the followed cluster that are newer than those of the mirror. A mirror without backups follows the
+    /// cluster with the latest state.
+    fn newer(&self, round: &Round<'_>) -> impl Iterator<Item = (&BackupId, &Offered)> + use<'_> {
+        let newest = round.state.bases.last();
+        let cluster_id = newest.map(|base| base.cluster_id).or(self.latest_cluster.clone().ok().flatten());
+        let own = newest
+            .and_then(|base| read::<Complete>(self.mirror.store(), &base.id.object("complete")).ok()?);
+        let (order, began_ms) = (own.map(|complete| complete.order()), newest.map(|base| base.began_ms));
+        self.offered.iter().filter(move |(_, offered)| {
+            // Only the time is known if the mirror's description of its backup is corrupt.
+            let is_newer = order.map_or(Some(offered.began_ms) > began_ms, |order| offered.order > order);
+            Some(offered.cluster_id) == cluster_id && is_newer
+        })
     }
 
     /// Starts to copy the newest usable backup. The first backup determines the cluster that the mirror follows.
     fn start_download(&mut self, round: &Round<'_>) -> Result<(), BackupError> {
         let bases = &round.state.bases;
-        let newest = self.offered.values().max_by_key(|offered| offered.began_ms);
-        let cluster_id = bases.first().map(|base| base.cluster_id).or(newest.map(|it| it.cluster_id));
-        let usable = self.newer(&round.state).filter(|(_, offered)| {
-            Some(offered.cluster_id) == cluster_id
+        let usable = self.newer(round).filter(|(_, offered)| {
+            offered.began_ms <= round.plausible_ms()
                 && offered.failure.as_ref().is_none_or(|(ms, _)| round.now_ms - ms >= RETRY_MS)
         });
-        let Some((&id, _)) = usable.max_by_key(|(_, offered)| offered.began_ms) else { return Ok(()) };
+        let Some((&id, _)) = usable.max_by_key(|(_, offered)| offered.order) else { return Ok(()) };
         let started = if bases.iter().any(|base| base.id == id) {
             Err(BackupError::Unusable(
                 "an earlier backup had the same ID; create one with a new ID".to_owned(),
@@ -321,8 +369,9 @@ impl Updater {
         }
         let used = || state.bases.iter().chain(self.download.iter().map(|download| &download.base));
         self.mirror.change(|store| {
-            let mut unused = ids(store)?.into_iter().filter(|(id, _)| used().all(|base| base.id != *id));
-            unused.try_for_each(|(id, objects)| remove(store, id, objects))
+            let mut unused = ids(store)?;
+            unused.retain(|id, _| used().all(|base| base.id != *id));
+            remove(store, &unused)
         })?;
         self.mirror.change(|store| store.remove_all(unused_chunks(store)?.0))?;
         self.mirror.change(|store| store.remove_all(unneeded_log(store)?))?;
@@ -336,14 +385,26 @@ impl Updater {
                 .problems
                 .push("the store has no backup; run `tidemill backup create` on the primary".to_owned());
         }
-        let state = &round.state;
-        let Some((id, newest)) = self.newer(state).max_by_key(|(_, offered)| offered.began_ms) else {
+        match self.newer(round).max_by_key(|(_, offered)| offered.order) {
+            Some((id, Offered { failure: Some((_, reason)), .. })) => {
+                round.problems.push(format!("cannot copy backup {id}: {reason}"));
+            }
+            Some((id, newest)) if newest.began_ms > round.plausible_ms() => round.problems.push(format!(
+                "backup {id} is dated {}, which is in the future; check the clocks, and create a backup on the primary",
+                time_text(newest.began_ms)
+            )),
+            _ => {}
+        }
+        let Some(own) = round.state.bases.last() else {
+            let advice = "delete the backups of the clusters that the standby must not follow";
+            round.problems.extend(self.latest_cluster.as_ref().err().map(|fork| format!("{fork}; {advice}")));
             return;
         };
-        let is_foreign = state.bases.first().is_some_and(|base| base.cluster_id != newest.cluster_id);
-        if let Some((_, reason)) = &newest.failure {
-            round.problems.push(format!("cannot copy backup {id}: {reason}"));
-        } else if is_foreign && state.primary_active_ms < Some(newest.began_ms) {
+        // A primary that has outlasted another cluster is still the one to follow.
+        let active_ms = round.state.primary_active_ms.unwrap_or(0).max(own.began_ms);
+        let foreign =
+            self.offered.iter().rfind(|(_, it)| it.cluster_id != own.cluster_id && it.began_ms > active_ms);
+        if let Some((id, _)) = foreign {
             round.problems.push(format!(
                 "backup {id} belongs to another cluster, which may have replaced the primary; to follow that cluster, \
                  restart this broker with an empty data directory"

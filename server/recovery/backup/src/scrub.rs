@@ -1,0 +1,208 @@
+//! Checks in rounds that the newest backup of a cluster and the archived log after it can be restored.
+//!
+//! An *inspection* reads the backup's manifests and compares them with a listing of the chunks, which finds missing
+//! objects. One broker also reads the content of chunks and pieces, and flags the corrupt ones for all others.
+
+use std::collections::HashMap;
+
+use tidemill_core::ids::PartitionId;
+
+use crate::archive::{Piece, decode};
+use crate::content::check_chunk;
+use crate::inventory::{Inventory, chunks_of, clear_flag, name_hash, set_flag, unless_deleted};
+use crate::manifest::{Chunk, Complete, Order};
+use crate::restore_point::gap_text;
+use crate::{BackupError, BackupId, Store, StoreContents};
+
+/// The number of objects in one response to a listing.
+const PAGE_OBJECT_COUNT: usize = 1000;
+
+/// The average cost of one round.
+#[derive(Clone, Copy, Debug)]
+pub struct ScrubRate {
+    /// Requests for inspections. A large backup is inspected less often.
+    pub request_count: usize,
+    /// Bytes of objects that are new or have changed.
+    pub bytes: u64,
+    /// Each object counts as at least this many bytes.
+    pub object_bytes_min: u64,
+    /// An object that was verified before counts this many times.
+    pub repeat_factor: u64,
+}
+
+impl Default for ScrubRate {
+    fn default() -> Self {
+        Self { request_count: 16, bytes: 64 << 20, object_bytes_min: 128 << 10, repeat_factor: 64 }
+    }
+}
+
+/// The result of a round.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Findings {
+    /// Why the newest backup cannot be restored.
+    pub backup: Option<String>,
+    /// Describes a gap in the archived log after it.
+    pub log: Option<String>,
+    /// Whether there may be a gap, which the next round will confirm or rule out.
+    pub needs_confirmation: bool,
+}
+
+/// The last inspection.
+struct Inspection {
+    backup: (BackupId, Order),
+    chunks: Vec<Chunk>,
+    inventory: Inventory,
+    fault: Option<String>,
+    /// The round in which it is repeated.
+    due_round: u64,
+}
+
+/// An object whose content can be verified.
+#[derive(Clone, Copy)]
+enum Content<'a> {
+    Chunk(&'a Chunk),
+    Piece(&'a Piece),
+}
+
+impl Content<'_> {
+    fn name(self) -> String {
+        match self {
+            Self::Chunk(chunk) => chunk.object(),
+            Self::Piece(piece) => piece.object(),
+        }
+    }
+
+    /// An object that has disappeared passes: the next listing shows whether it is still needed.
+    fn verify(self, store: &Store) -> Result<(), BackupError> {
+        let Some(bytes) = store.get(&self.name())? else { return Ok(()) };
+        match self {
+            Self::Chunk(chunk) => check_chunk(store, chunk, &bytes),
+            Self::Piece(piece) => decode(piece, &bytes).map(drop),
+        }
+    }
+}
+
+/// The state of one broker's checks.
+#[derive(Default)]
+pub struct Scrubber {
+    rate: ScrubRate,
+    round: u64,
+    inspection: Option<Inspection>,
+    /// The version of each needed object when it was last read, and that round, by the hash of its name.
+    verified: HashMap<u64, ((u64, i64), u64)>,
+    /// The cost of earlier rounds beyond their budget. It never delays new or changed objects.
+    debt: u64,
+    /// The first missing entry of each partition in the last round.
+    gaps: Vec<(PartitionId, u64)>,
+}
+
+impl Scrubber {
+    /// A scrubber that has verified nothing yet.
+    pub fn new(rate: ScrubRate) -> Self {
+        Self { rate, ..Self::default() }
+    }
+
+    /// Runs one round for the current contents of the store. With `reads_content`, it also verifies some objects.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub fn run_round(
+        &mut self,
+        store: &Store,
+        stored: &StoreContents,
+        reads_content: bool,
+    ) -> Result<Findings, BackupError> {
+        self.round += 1;
+        let Some((id, complete)) = stored.bases.first() else {
+            return Ok(Findings { backup: stored.unreadable.clone(), ..Findings::default() });
+        };
+        let is_current = |it: &Inspection| it.backup == (*id, complete.order()) && self.round < it.due_round;
+        let mut inspection = match self.inspection.take().filter(is_current) {
+            Some(inspection) => inspection,
+            None => self.inspect(store, *id, complete)?,
+        };
+        let has_changed_flags = reads_content && self.verify_some(store, stored, complete, &inspection)?;
+        if has_changed_flags {
+            inspection = self.inspect(store, *id, complete)?;
+        }
+        let backup = stored.unreadable.clone().or_else(|| inspection.fault.clone());
+        self.inspection = Some(inspection);
+
+        // One listing can miss pieces that are being written or merged.
+        let gaps = stored.archive.marked_gaps(complete);
+        let starts = gaps.iter().map(|(partition, entries)| (*partition, *entries.start())).collect();
+        let earlier = std::mem::replace(&mut self.gaps, starts);
+        let confirmed =
+            gaps.iter().find(|(partition, entries)| earlier.contains(&(*partition, *entries.start())));
+        Ok(Findings {
+            backup,
+            log: confirmed.map(|(partition, entries)| gap_text(*partition, entries)),
+            needs_confirmation: has_changed_flags || (earlier.is_empty() && !gaps.is_empty()),
+        })
+    }
+
+    fn inspect(&self, store: &Store, id: BackupId, complete: &Complete) -> Result<Inspection, BackupError> {
+        let inventory = Inventory::of_chunks(store)?;
+        let (fault, chunks) = match chunks_of(store, id)? {
+            Ok(chunks) => (inventory.first_fault(&chunks), chunks),
+            Err(error) => (Some(error), Vec::new()),
+        };
+        let fault =
+            unless_deleted(store, id, fault)?.map(|error| format!("backup {id} is unusable: {error}"));
+        let request_count = complete.partitions.len() + inventory.count() / PAGE_OBJECT_COUNT + 3;
+        let due_round = self.round + request_count.div_ceil(self.rate.request_count.max(1)) as u64;
+        Ok(Inspection { backup: (id, complete.order()), chunks, inventory, fault, due_round })
+    }
+
+    /// Reads new and changed objects, and then those that were verified longest ago. Returns whether a flag has changed.
+    fn verify_some(
+        &mut self,
+        store: &Store,
+        stored: &StoreContents,
+        complete: &Complete,
+        inspection: &Inspection,
+    ) -> Result<bool, BackupError> {
+        let chunks = inspection.chunks.iter().map(|chunk| (Content::Chunk(chunk), &inspection.inventory));
+        let archive = &stored.archive;
+        let pieces = archive.pieces_after(complete).map(|piece| (Content::Piece(piece), &archive.inventory));
+        let mut needed = HashMap::new();
+        for (content, inventory) in chunks.chain(pieces) {
+            let name = content.name();
+            if let Some(version) = inventory.version(&name) {
+                needed.insert(name_hash(&name), (content, version, inventory.is_flagged(&name)));
+            }
+        }
+        self.verified.retain(|hash, _| needed.contains_key(hash));
+        let priority = |(hash, (_, version, _)): (&u64, &(Content<'_>, (u64, i64), bool))| {
+            let known = self.verified.get(hash);
+            (known.is_some_and(|it| it.0 == *version), known.map_or(0, |it| it.1), *hash)
+        };
+        let mut queue: Vec<(bool, u64, u64)> = needed.iter().map(priority).collect();
+        queue.sort_unstable();
+
+        let (mut spent, mut has_changed_flags) = (0, false);
+        for (is_repeated, _, hash) in queue {
+            if spent + if is_repeated { self.debt } else { 0 } >= self.rate.bytes {
+                break;
+            }
+            let (content, version, is_flagged) = needed[&hash];
+            spent += version.0.max(self.rate.object_bytes_min)
+                * if is_repeated { self.rate.repeat_factor } else { 1 };
+            // A second read rules out a fault in transit.
+            let result = content.verify(store).or_else(|error| match error {
+                BackupError::Store { .. } => Err(error),
+                _ => content.verify(store),
+            });
+            let result = BackupError::of_object(result)?;
+            match &result {
+                Err(error) if !is_flagged => set_flag(store, &content.name(), error)?,
+                Ok(()) if is_flagged => clear_flag(store, &content.name())?,
+                _ => {}
+            }
+            has_changed_flags |= result.is_err() != is_flagged;
+            self.verified.insert(hash, (version, self.round));
+        }
+        self.debt = (self.debt + spent).saturating_sub(self.rate.bytes);
+        Ok(has_changed_flags)
+    }
+}
