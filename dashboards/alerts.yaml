@@ -202,6 +202,14 @@ groups:
         annotations:
           summary: Broker {{ $labels.instance }} reports the problem {{ $labels.kind }}
           runbook: docs/operate/runbook.md#brokerproblem
+      # Lower the threshold if your certificates are valid for less than six weeks.
+      - alert: CertificateExpiring
+        expr: tidemill_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: The {{ $labels.certificate }} TLS certificate of {{ $labels.instance }} has expired or expires within 14 days
+          runbook: docs/operate/runbook.md#certificateexpiring
       - alert: NotRecoverable
         expr: max by (cluster, namespace, service, job, kind) (tidemill_problem{kind=~"backups|log-archive"}) > 0
         for: 5m

@@ -1,6 +1,7 @@
 //! `tidemill config`: shows the settings of all brokers, and changes cluster-wide ones.
 
 use std::collections::BTreeSet;
+use std::io::IsTerminal;
 
 use clap::{Args, Subcommand};
 use http::Method;
@@ -30,35 +31,93 @@ enum Command {
     /// Override a setting on all brokers, without a restart
     ///
     /// The value is stored in the replicated log, and takes precedence over flags, environment variables and
-    /// configuration files.
+    /// configuration files. Masks are added to those of the brokers. A change that deletes data needs confirmation.
     Set {
-        /// `backup-interval-seconds`, `backup-log`, `backup-retention-seconds`, `idempotency-seconds`, `time-zone` or
+        /// `backup-interval-seconds`, `backup-log`, `backup-retention-seconds`, `history`, `history-days`,
+        /// `history-leave-out`, `history-mask`, `idempotency-seconds`, `log-job-variables`, `time-zone` or
         /// `unique-business-ids`
         name: String,
         /// The new value, as for the flag. 0 seconds turn a backup feature off
         #[arg(allow_hyphen_values = true)]
         value: String,
+        #[command(flatten)]
+        confirmation: Confirmation,
     },
     /// Remove an override, so that each broker's own setting applies again
     Unset {
         /// Name of the setting
         name: String,
+        #[command(flatten)]
+        confirmation: Confirmation,
     },
+}
+
+#[derive(Args, Debug)]
+struct Confirmation {
+    /// Show what the change would delete, without making it
+    #[arg(long)]
+    dry_run: bool,
+    /// Make the change even if it deletes data
+    #[arg(long)]
+    yes: bool,
+}
+
+/// Sets or removes an override, and returns the broker's report.
+fn change(
+    connection: &Connection,
+    (name, value): (&str, Option<&String>),
+    &Confirmation { dry_run, yes }: &Confirmation,
+) -> Result<Value, CliError> {
+    let request = |dry_run: bool, confirm: bool| {
+        let path = format!("/config/{}?dry_run={dry_run}&confirm={confirm}", in_query(name));
+        match value {
+            Some(value) => connection.put_body(&path, &json!({ "value": value })),
+            None => connection.request_json(Method::DELETE, &path, String::new()),
+        }
+    };
+    let may_ask = !yes && std::io::stdin().is_terminal();
+    // A broker of release 0.4 would make the change instead of previewing it.
+    let has_preview = (dry_run || may_ask) && connection.get_json("/config")?.get("deletes").is_some();
+    if !has_preview {
+        return match dry_run {
+            true => Err(CliError::other("this broker runs a release that does not support --dry-run")),
+            false => request(false, yes),
+        };
+    }
+    let preview = request(true, false)?;
+    match preview["deletes"].as_str() {
+        _ if dry_run => Ok(preview),
+        Some(data) if !crate::bulk::is_agreed(&format!("delete {}? [y/N] ", output::escaped(data))) => {
+            Err(CliError::other("nothing was changed"))
+        }
+        deletes => request(false, deletes.is_some()),
+    }
 }
 
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
-    let (connection, path) = (&arguments.connection, |name: &str| format!("/config/{}", in_query(name)));
-    let report = match &arguments.command {
-        None | Some(Command::List) => connection.get_json("/config"),
-        Some(Command::Set { name, value }) => connection.put_body(&path(name), &json!({ "value": value })),
-        Some(Command::Unset { name }) => connection.request_json(Method::DELETE, &path(name), String::new()),
-    }?;
+    let connection = &arguments.connection;
+    let (report, is_dry_run) = match &arguments.command {
+        None | Some(Command::List) => (connection.get_json("/config")?, false),
+        Some(Command::Set { name, value, confirmation }) => {
+            (change(connection, (name, Some(value)), confirmation)?, confirmation.dry_run)
+        }
+        Some(Command::Unset { name, confirmation }) => {
+            (change(connection, (name, None), confirmation)?, confirmation.dry_run)
+        }
+    };
     if json::is_requested() {
         json::print(report);
         return Ok(());
     }
-    print(&report);
+    let deletes = report["deletes"].as_str();
+    if is_dry_run {
+        output::line(&format!("would delete {}", output::escaped(deletes.unwrap_or("nothing"))));
+    } else {
+        print(&report);
+        deletes.into_iter().for_each(|data| output::note(&format!("deleting {}", output::escaped(data))));
+    }
+    json::items(&report["notes"]).iter().for_each(|note| output::note(&output::escaped(&output::cell(note))));
     for broker in json::items(&report["unreachable"]) {
         output::note(&format!(
             "broker {broker} did not report its settings; it is down, or runs an earlier release"

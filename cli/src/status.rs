@@ -226,6 +226,10 @@ fn show(arguments: &Arguments, topics: &[Topic]) -> Result<(), CliError> {
         let backups = &health["backups"];
         summary["clusterId"] = health["cluster_id"].clone();
         summary["problems"] = health["problems"].clone();
+        summary["warnings"] = health["warnings"].clone();
+        let certificate =
+            |it: &Value| json!({"certificate": it["certificate"], "expiresMs": it["expires_ms"]});
+        summary["certificates"] = json::items(&health["certificates"]).iter().map(certificate).collect();
         summary["sinks"] = sinks["sinks"].clone();
         summary["peerSinks"] = sinks["peerSinks"].clone();
         summary["backups"] = json!(backups.is_object().then(|| json!({
@@ -244,6 +248,10 @@ fn show(arguments: &Arguments, topics: &[Topic]) -> Result<(), CliError> {
         }
         describe_backups(&health);
         describe_sinks(&sinks);
+        describe_certificates(&health);
+    }
+    for warning in json::items(&health["warnings"]) {
+        output::note(&format!("warning: {}", output::escaped(&output::cell(warning))));
     }
     describe_loading(&health);
     warn_of_full_disks(&health);
@@ -276,8 +284,21 @@ fn describe_backups(health: &Value) {
             "backups: the last one is {}, taken at {taken}; the cluster can be restored to {restorable}",
             backups["last_backup"]
         )),
-        None if backups.is_object() => output::note("backups: none found for this cluster"),
+        None if backups["last_backup"].is_number() => output::note(&format!(
+            "backups: the last one is {}, but the latest restorable time is unknown",
+            backups["last_backup"]
+        )),
+        None if backups.is_object() => output::note("backups: no usable one was found for this cluster"),
         None => output::note("backups: the broker has no --backup-store"),
+    }
+}
+
+fn describe_certificates(health: &Value) {
+    for certificate in json::items(&health["certificates"]) {
+        if let Some(time) = certificate["expires_ms"].as_i64().map(tidemill_backup::time_text) {
+            let name = output::cell(&certificate["certificate"]);
+            output::note(&format!("the {} TLS certificate expires at {time}", output::escaped(&name)));
+        }
     }
 }
 

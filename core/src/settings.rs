@@ -6,25 +6,60 @@ use std::str::FromStr;
 use serde::de::{Error, IntoDeserializer, value};
 use serde::{Deserialize, Deserializer};
 
+/// Whether the brokers of a cluster may differ in a setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// Each broker has its own value.
+    Machine,
+    /// All brokers must use the same value.
+    Cluster,
+}
+
+/// The facts about a setting that its flag does not have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Declaration {
+    /// The key in the configuration file.
+    pub name: String,
+    /// The scope.
+    pub scope: Scope,
+    /// The default as text; empty if there is none, or if it is computed.
+    pub default: &'static str,
+}
+
 /// Declares a struct of settings. The calling crate must depend on clap and serde.
 ///
-/// An entry `grpc_addr: Address = "127.0.0.1:26500"` declares:
+/// An entry `machine grpc_addr: Address = "127.0.0.1:26500"` declares:
 ///
 /// - the flag `--grpc-addr`, the variable `TIDEMILL_GRPC_ADDR` and the key `grpc-addr` in the file;
 /// - the help text, which is the doc comment followed by the default;
 /// - the field `grpc_addr`, which is `None` unless the setting was given;
-/// - the method `grpc_addr()`, which returns the value or the default.
+/// - the method `grpc_addr()`, which returns the value or the default;
+/// - its [`Scope`], `machine` or `cluster`, which `declarations()` returns.
 ///
 /// A default is written as in the file. If it has to be computed, omit it, and end the first paragraph of the doc comment with
 /// `[default: ...]`. A `bool` can be given without a value, and a `Vec` is separated by commas.
 ///
-/// An entry `name as Type` is an ordinary field whose type has an `or` method, such as nested settings.
+/// An entry `machine name as Type` is an ordinary field whose type has an `or` method. With `nested` in place of the scope, the
+/// type is another struct of settings, whose entries have their own scopes.
 #[macro_export]
 macro_rules! settings {
+    (@declare nested $name:ident [] $other:ty) => { <$other>::declarations() };
+    (@declare $scope:ident $name:ident [$($default:literal)?] $($other:ty)?) => {
+        [$crate::settings::Declaration {
+            name: stringify!($name).replace('_', "-"),
+            scope: $crate::settings!(@scope $scope),
+            default: concat!($($default)?),
+        }]
+    };
+    (@scope machine) => { $crate::settings::Scope::Machine };
+    (@scope cluster) => { $crate::settings::Scope::Cluster };
     (
         $(#[$attribute:meta])*
         pub struct $settings:ident {
-            $($(#[$field_attribute:meta])* $name:ident $(: $value:ty $(= $default:literal)?)? $(as $other:ty)?,)*
+            $(
+                $(#[$field_attribute:meta])*
+                $scope:ident $name:ident $(: $value:ty $(= $default:literal)?)? $(as $other:ty)?,
+            )*
         }
     ) => {
         #[derive(clap::Args, Clone, Debug, Default, serde::Deserialize, serde::Serialize)]
@@ -39,6 +74,13 @@ macro_rules! settings {
         }
 
         impl $settings {
+            /// All settings, including nested ones.
+            pub fn declarations() -> Vec<$crate::settings::Declaration> {
+                let mut all = Vec::new();
+                $(all.extend($crate::settings!(@declare $scope $name [$($($default)?)?] $($other)?));)*
+                all
+            }
+
             /// Takes the settings that were not given from `fallback`.
             #[must_use]
             pub fn or(self, fallback: Self) -> Self {

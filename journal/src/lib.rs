@@ -73,6 +73,7 @@ pub mod fuzzing;
 mod holds;
 mod journal;
 mod layout;
+mod lost_segments;
 mod options;
 mod reader;
 mod recovery;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use tidemill_core::io::{Files, WriteBuffer};
 
@@ -68,6 +68,8 @@ pub(crate) struct SegmentView {
     pub(crate) last_index: AtomicU64,
     pub(crate) sealed: std::sync::atomic::AtomicBool,
     pub(crate) sparse: Mutex<SparseIndex>,
+    /// The inode that [`JournalHandle::lost_segment`] first saw.
+    pub(crate) inode: OnceLock<u64>,
     /// Number of readers, or [`RETIRED`] when the segment was removed from the log.
     users: AtomicU64,
 }
@@ -103,6 +105,7 @@ impl SegmentView {
             last_index: AtomicU64::new(base_index),
             sealed: false.into(),
             sparse: Mutex::default(),
+            inode: OnceLock::new(),
             users: AtomicU64::new(0),
         }
     }

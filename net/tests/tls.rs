@@ -287,7 +287,7 @@ fn an_unsuitable_certificate_is_reported_at_the_start() {
     let check = |usages: &[ExtendedKeyUsagePurpose], expected: Option<&str>| {
         let tls = authority.tls_of(&name, |params| params.extended_key_usages = usages.to_vec());
         match (tls.check(BrokerId(1)), expected) {
-            (Ok(accepted), None) => assert!(accepted.is_believed_here && accepted.until_s.is_some()),
+            (Ok(accepted), None) => assert!(accepted.is_believed_here),
             (Err(error), Some(expected)) => assert!(error.to_string().contains(expected), "{error}"),
             (checked, expected) => panic!("{usages:?}: {checked:?}, not {expected:?}"),
         }
@@ -303,8 +303,7 @@ fn expiry_and_name_are_checked_at_the_start() {
     let authority = Authority::new();
     let name = certificate_name(BrokerId(1));
     let until = |year: i32| authority.tls_of(&name, |params| params.not_after = date_time_ymd(year, 1, 1));
-    // 2100-01-01T00:00:00Z.
-    assert_eq!(until(2100).check(BrokerId(1)).expect("it is good").until_s, Some(4_102_444_800));
+    until(2100).check(BrokerId(1)).expect("it is good");
     let error = until(2020).check(BrokerId(1)).expect_err("it has expired").to_string();
     assert!(error.contains("expired"), "{error}");
     let error = until(2100).check(BrokerId(2)).expect_err("it is another broker's").to_string();

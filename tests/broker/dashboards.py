@@ -14,8 +14,8 @@ import yaml
 from tests.harness import ORDER, ROOT, Broker, Suite, eventually, expect, temporary_directory
 
 DASHBOARDS = ROOT / "dashboards"
-# Of Prometheus itself, or only where there are several brokers.
-ELSEWHERE = {"up", "tidemill_partition_replication_lag"}
+# Of Prometheus itself, or only where there are several brokers or certificates.
+ELSEWHERE = {"up", "tidemill_partition_replication_lag", "tidemill_certificate_expiry_timestamp_seconds"}
 # What a scraper adds.
 SCRAPED_LABELS = {"job", "instance"}
 SERIES = re.compile(r"^([a-zA-Z_:][\w:]*)(?:\{(.*)\})? \S+$")

@@ -235,6 +235,7 @@ def zones():
         eventually("one replica in each zone", is_spread)
         witness.fails("no broker is in the zone 'south'", "cluster", "change", "--prefer-zones", "south")
         witness.run(*documented("zones.md", "cluster change --replication-factor"))
+        eventually("working replicas", lambda: not any(it["notFollowing"] for it in witness.get("/cluster")["partitions"]))
         plan = witness.json(*documented("zones.md", "cluster plan"))["partitions"]
         for planned, actual in zip(plan, witness.get("/cluster")["partitions"], strict=True):
             expect([planned["leader"], *planned["followers"]] == actual["replicas"], (planned, actual))

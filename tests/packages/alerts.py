@@ -37,6 +37,7 @@ def standby(**faults):
 HEALTHY = {
     **standby(),
     "tidemill_backup_last_success_timestamp_seconds{}": constant(0),
+    'tidemill_certificate_expiry_timestamp_seconds{certificate="peer"}': constant(15 * 86400),
     "up{}": constant(1),
     'atomix_role{partition="1"}': constant(3),
     'atomix_role{partition="2"}': constant(3),
@@ -105,6 +106,7 @@ FAULTS = [
     ("NotRecoverable", {'tidemill_problem{kind="backups"}': constant(1)}),
     # The clock of promtool starts at 0.
     ("BackupOutdated", {"tidemill_backup_last_success_timestamp_seconds{}": constant(-2 * 86400)}),
+    ("CertificateExpiring", {'tidemill_certificate_expiry_timestamp_seconds{certificate="peer"}': constant(13 * 86400)}),
     ("StandbyNotPromotable", standby(problems=1)),
     ("StandbyNotPromotable", standby(initialized=0, required_brokers=0)),
     ("StandbyNotPromotable", standby(required_brokers=2)),

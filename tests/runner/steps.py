@@ -218,6 +218,8 @@ def broker_suites() -> Iterator[Step]:
     yield suite("cluster/job-limits", "cluster.job_limits", "--kills", "4", cores=0.6)
     yield slow(suite("cluster/job-limits-long", "cluster.job_limits", "--kills", "50", cores=0.6))
     yield suite("cluster/metadata", "cluster.metadata", cores=0.3)
+    yield suite("cluster/history-settings", "cluster.history_settings", cores=0.3)
+    yield suite("cluster/self-checks", "cluster.self_checks", needs=["openssl"], cores=0.3)
     yield suite("cluster/joining", "cluster.joining", cores=0.3)
     yield suite("cluster/recoverability", "cluster.recoverability", cores=0.3)
     yield suite("cluster/identities", "cluster.identities")

@@ -2,6 +2,7 @@
 
 use clap::{Arg, Args, Command};
 use tidemill_broker::config::Settings;
+use tidemill_core::settings::Scope;
 
 use super::{GROUPS, examples, split_default};
 use crate::{connection, json, login};
@@ -43,7 +44,12 @@ A size is a whole number with an optional unit. `2G`, `2Gi`, `2GiB` and `2GB` al
 `T` work in the same way. A number without a unit counts bytes, unless the name of the setting specifies another unit.
 
 The first start stores `partitions`, `node-id`, `cluster-size`, `replication-factor` and `cluster-name` in the data
-directory. After that, the broker refuses to start with a different value.";
+directory. After that, the broker refuses to start with a different value.
+
+## Scope
+
+Brokers can differ in a setting with the scope `machine`. A setting with the scope `cluster` must be the same on all of them. See
+[Compare and change settings](../operate/cluster.md#compare-and-change-settings).";
 
 /// The file names and contents of the pages.
 pub fn pages(command: Command) -> [(&'static str, String); 2] {
@@ -67,10 +73,24 @@ fn configuration_blocks(settings: &Command) -> Vec<String> {
         if !headings.contains(&heading) {
             headings.push(heading);
             blocks.push(format!("## {}", heading.unwrap_or("General")));
-            blocks.extend(table(under(settings, heading)));
+            blocks.push(settings_table(under(settings, heading)));
         }
     }
     blocks
+}
+
+fn settings_table<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
+    let declarations = Settings::declarations();
+    let with_scope = |argument: &Arg| {
+        let declaration = declarations.iter().find(|it| argument.get_long() == Some(&it.name));
+        let scope = match declaration.expect("each flag is declared").scope {
+            Scope::Machine => "machine",
+            Scope::Cluster => "cluster",
+        };
+        format!("{} {scope} |", row(argument))
+    };
+    let rows: Vec<String> = arguments.filter(|argument| !argument.is_hide_set()).map(with_scope).collect();
+    format!("| Option | Default | Description | Scope |\n|---|---|---|---|\n{}", rows.join("\n"))
 }
 
 fn cli_blocks(root: &Command, settings: &Command) -> Vec<String> {

@@ -15,7 +15,7 @@ pub use own_certificate::Accepted;
 pub use session::Session;
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rustls::crypto::{CryptoProvider, ring};
@@ -25,6 +25,7 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::time_provider::TimeProvider;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig, ServerConnection};
+use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
 
 use own_certificate::OwnCertificate;
@@ -77,7 +78,10 @@ pub fn certificate_name(broker: BrokerId) -> String {
 
 /// The TLS configuration of a broker. Clones share it.
 #[derive(Clone)]
-pub struct PeerTls {
+pub struct PeerTls(Arc<Mutex<Configs>>);
+
+#[derive(Clone)]
+struct Configs {
     client: Arc<ClientConfig>,
     server: Arc<ServerConfig>,
     own: Arc<OwnCertificate>,
@@ -85,7 +89,7 @@ pub struct PeerTls {
 
 impl PeerTls {
     /// Reads PEM files: the broker's certificate with intermediate ones, its private key, and the authority's
-    /// certificates. They are not read again later.
+    /// certificates.
     ///
     /// # Errors
     /// A file cannot be used, or key and certificate do not match.
@@ -106,7 +110,18 @@ impl PeerTls {
         let server = server(&provider, clients.clone(), chain.clone(), secret).map_err(unfit)?;
         let algorithms = provider.signature_verification_algorithms;
         let own = OwnCertificate { path: certificate.into(), chain, roots, algorithms, clients };
-        Ok(Self { client: Arc::new(client), server: Arc::new(server), own: Arc::new(own) })
+        let configs = Configs { client: Arc::new(client), server: Arc::new(server), own: Arc::new(own) };
+        Ok(Self(Arc::new(Mutex::new(configs))))
+    }
+
+    /// Makes all clones use the certificates of `other` for new connections.
+    pub fn replace(&self, other: &Self) {
+        let configs = other.configs();
+        *locked(&self.0) = configs;
+    }
+
+    fn configs(&self) -> Configs {
+        locked(&self.0).clone()
     }
 
     /// Checks that other brokers will accept this certificate from `broker`: it has the broker's name, is
@@ -117,7 +132,7 @@ impl PeerTls {
     pub fn check(&self, broker: BrokerId) -> Result<Accepted, TlsError> {
         // Before 1970 no certificate is valid.
         let now = ClockTime.current_time().unwrap_or(UnixTime::since_unix_epoch(Duration::ZERO));
-        self.own.check(broker, now)
+        self.configs().own.check(broker, now)
     }
 
     /// A session for an outbound connection.
@@ -128,12 +143,12 @@ impl PeerTls {
     pub(crate) fn client_connection(&self) -> ClientConnection {
         // The name is checked after the welcome. This one is only a placeholder that the library requires.
         let name = ServerName::try_from("tidemill").expect("a name");
-        ClientConnection::new(self.client.clone(), name).expect("a configuration that was checked")
+        ClientConnection::new(self.configs().client, name).expect("a configuration that was checked")
     }
 
     /// A session for an inbound connection.
     pub fn accept(&self) -> Session {
-        let made = ServerConnection::new(self.server.clone());
+        let made = ServerConnection::new(self.configs().server);
         Session::new(made.expect("a configuration that was checked").into())
     }
 }

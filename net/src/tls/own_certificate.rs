@@ -1,10 +1,9 @@
-//! Checks the broker's own certificate at the start. Otherwise each peer would reject it at each connection attempt.
+//! Checks the broker's own certificate when it is loaded. Otherwise each peer would reject it at each connection attempt.
 //!
 //! A broker is client and server, so the certificate must be valid for both. One without an extended key usage is.
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::WebPkiSupportedAlgorithms;
@@ -15,9 +14,6 @@ use rustls::{CertificateError, Error, RootCertStore};
 use tidemill_core::ids::BrokerId;
 
 use super::{TlsError, certificate_name};
-
-/// The latest possible end of a certificate: the year 9999.
-const LAST_SECOND: u64 = 253_402_300_800;
 
 /// The broker's own certificate, and the authorities that it trusts.
 pub(super) struct OwnCertificate {
@@ -31,8 +27,6 @@ pub(super) struct OwnCertificate {
 /// A certificate that other brokers will accept now, if they trust its authority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Accepted {
-    /// Last second of its validity, since 1970; `None` without an end.
-    pub until_s: Option<u64>,
     /// Whether this broker trusts its authority.
     pub is_believed_here: bool,
 }
@@ -92,17 +86,6 @@ impl OwnCertificate {
                  DNS:*.peers.tidemill for all brokers"
             )));
         }
-        Ok(Accepted { until_s: self.end_s(), is_believed_here })
-    }
-
-    /// The end of validity. A check far in the future fails, and its error contains the date.
-    fn end_s(&self) -> Option<u64> {
-        let far = UnixTime::since_unix_epoch(Duration::from_secs(LAST_SECOND));
-        match self.verify(Use::Server, far) {
-            Err(Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. })) => {
-                Some(not_after.as_secs())
-            }
-            _ => None,
-        }
+        Ok(Accepted { is_believed_here })
     }
 }

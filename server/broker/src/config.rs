@@ -20,10 +20,10 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
+use tidemill_cluster::DAYS_MAX;
 use tidemill_core::address::Address;
 use tidemill_core::limits;
 use tidemill_gateway::{HandedSockets, PlacementSettings, RestAddress};
-use tidemill_history::Masks;
 use tidemill_recovery::StoreSettings;
 use tidemill_secrets::Secrets;
 
@@ -44,9 +44,6 @@ pub use tidemill_core::size::{ByteCount, KibCount, MibCount, Size};
 pub use tidemill_directory::HistoryChoice;
 pub use tidemill_documents::limits::DOCUMENT_BYTES_MAX;
 pub use time_zone::TimeZone;
-
-/// The longest retention of documents and the history: a hundred years.
-const DAYS_MAX: usize = 36_500;
 
 /// The validated settings, and the values that are derived from them.
 #[derive(Clone, Debug)]
@@ -79,8 +76,6 @@ pub struct Config {
     pub security: SecurityConfig,
     /// The memory budget.
     pub memory_bytes: u64,
-    /// The variables that are hidden from the history, sinks and people.
-    pub masks: Masks,
     /// The store of the secrets that models refer to.
     pub secrets: Secrets,
     /// The built-in connectors.
@@ -183,6 +178,7 @@ impl Settings {
     pub fn resolve(self) -> Result<Config, ConfigError> {
         let settings = self.with_file()?;
         settings.check_ranges()?;
+        history::check(&settings)?;
         let grpc_addr = listen_address("grpc-addr", &settings.grpc_addr())?;
         let http_addr = listen_address("http-addr", &settings.http_addr())?;
         let cluster = ClusterConfig::resolve(&settings, grpc_addr)?;
@@ -217,7 +213,6 @@ impl Settings {
             security: SecurityConfig::resolve(&settings)?,
             memory_bytes,
             host,
-            masks: history::masks(&settings)?,
             secrets: settings.secrets.open()?,
             checks_webhooks: settings.check_webhooks.unwrap_or(connectors.has(ConnectorKind::Webhook)),
             connectors,

@@ -18,7 +18,7 @@ use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_net::gossip::MemberState;
 use tidemill_net::limits::{BACK_OFF_NS_MAX, CONNECT_NS_MAX, SILENCE_NS_MAX};
 
-use crate::{ClusterView, Distribution, Lineage, Release, SettingValues, joined};
+use crate::{ClusterView, Distribution, Lineage, Release, SettingValues, SettingsRecord, joined};
 
 /// How long a majority waits for the other initial brokers, any of which may have the data of an existing cluster.
 pub const CANDIDATE_GRACE_NS: u64 = 10_000_000_000;
@@ -55,6 +55,9 @@ pub struct BootstrapRecord {
     /// The overrides of settings, which must apply before the catalog is known.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub overrides: SettingValues,
+    /// Present once the broker has received the cluster's settings of the history.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub settings: Option<SettingsRecord>,
 }
 
 impl BootstrapRecord {

@@ -129,7 +129,12 @@ pub struct Tolerance {
 impl Tolerance {
     /// The tolerance of a partition, given the zone of each replica.
     pub fn of(zones: &[Option<&str>]) -> Self {
-        let brokers = zones.len().saturating_sub(1) / 2;
+        Self::of_working(zones, zones.len())
+    }
+
+    /// The tolerance of a partition with `replica_count` replicas, given the zone of each one that works.
+    pub fn of_working(zones: &[Option<&str>], replica_count: usize) -> Self {
+        let brokers = zones.len().saturating_sub(replica_count / 2 + 1);
         let known: Option<Vec<&str>> = zones.iter().copied().collect();
         let critical_zones = known.map(|known| {
             let mut counts = BTreeMap::<&str, usize>::new();
@@ -233,5 +238,15 @@ mod tests {
             [(0, "a"), (1, ""), (1, "a"), (1, "ab"), (2, "")].map(|(count, zones)| (count, zones.to_owned()));
         assert_eq!(["a", "abc", "aab", "aabb", "aabbc"].map(critical), expected);
         assert_eq!(Tolerance::of(&[None; 3]), Tolerance { brokers: 1, critical_zones: None });
+    }
+
+    #[test]
+    fn replicas_that_do_not_work_still_count_toward_the_quorum() {
+        let tolerances = [(2, 3), (1, 3), (4, 5), (3, 5), (3, 4)];
+        let brokers =
+            tolerances.map(|(working, all)| Tolerance::of_working(&vec![None; working], all).brokers);
+        assert_eq!(brokers, [0, 0, 1, 0, 0]);
+        let zones = Tolerance::of_working(&["a", "a", "b", "c"].map(Some), 5).critical_zones;
+        assert_eq!(zones, Some(vec!["a".to_owned()]));
     }
 }

@@ -20,6 +20,7 @@ mod following;
 mod foreign_brokers;
 mod gossip;
 mod growth;
+mod history_settings;
 mod host_names;
 mod hub_metrics;
 mod layout;
@@ -48,6 +49,9 @@ pub use changes::{ChangeError, ChangeRequest};
 pub use distribution::{BROKER_COUNT_MAX, Distribution, DistributionError};
 pub use following::{LaggingReplica, ReplicaNotFollowing};
 pub use gossip::{GossipDriver, GossipSettings};
+pub use history_settings::{
+    DAYS_MAX, HISTORY_MODES, HistorySettings, INHERITS_KEY, SettingsRecord, pattern_list,
+};
 pub use host_names::HostNames;
 pub use hub_metrics::HubMetrics;
 pub use layout::{Layout, Tolerance};

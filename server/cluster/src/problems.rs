@@ -22,11 +22,17 @@ pub enum Problem {
     LogArchive,
     /// The document store belongs to another cluster.
     DocumentStore,
+    /// A TLS certificate expires soon or has expired, or its replacement is invalid.
+    Certificates,
+    /// The snapshots that a partition needs for its recovery were deleted.
+    LostSnapshots,
+    /// The host name that the broker advertises to its peers does not resolve.
+    AdvertisedName,
 }
 
 impl Problem {
     /// All kinds.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 10] = [
         Self::Bootstrap,
         Self::ForeignBrokers,
         Self::LostPartitions,
@@ -34,6 +40,9 @@ impl Problem {
         Self::Backups,
         Self::LogArchive,
         Self::DocumentStore,
+        Self::Certificates,
+        Self::LostSnapshots,
+        Self::AdvertisedName,
     ];
 
     /// The name in JSON and in metric labels.
@@ -46,6 +55,9 @@ impl Problem {
             Self::Backups => "backups",
             Self::LogArchive => "log-archive",
             Self::DocumentStore => "document-store",
+            Self::Certificates => "certificates",
+            Self::LostSnapshots => "lost-snapshots",
+            Self::AdvertisedName => "advertised-name",
         }
     }
 }

@@ -1,17 +1,19 @@
 //! Settings that must be the same on all brokers.
 //!
 //! Each broker registers its own values in the metadata store, so every broker can compare them, even with those of a broker
-//! that is down. An [`OnlineSetting`] can also have an *override* there, which takes precedence on all brokers.
+//! that is down. An [`OnlineSetting`] can also have an *override* there, which takes precedence on all brokers. The
+//! settings of the history are also [inherited](crate::history_settings).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
 use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
 use tidemill_record::value::JOB_POLICY_ENTRIES;
 
-use crate::{ClusterView, Metadata};
+use crate::history_settings::Inheritance;
+use crate::{ClusterView, HistorySettings, INHERITS_KEY, Metadata};
 
 /// The metadata entry with the entries of all sinks. A single one makes the import from earlier releases atomic.
 pub const SINKS_ENTRY: &str = "sinks";
@@ -26,6 +28,10 @@ pub enum OnlineSetting {
     BackupIntervalSeconds,
     BackupLog,
     BackupRetentionSeconds,
+    History,
+    HistoryDays,
+    HistoryLeaveOut,
+    HistoryMask,
     IdempotencySeconds,
     LogJobVariables,
     TimeZone,
@@ -34,10 +40,14 @@ pub enum OnlineSetting {
 
 impl OnlineSetting {
     /// All of them.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 11] = [
         Self::BackupIntervalSeconds,
         Self::BackupLog,
         Self::BackupRetentionSeconds,
+        Self::History,
+        Self::HistoryDays,
+        Self::HistoryLeaveOut,
+        Self::HistoryMask,
         Self::IdempotencySeconds,
         Self::LogJobVariables,
         Self::TimeZone,
@@ -50,6 +60,10 @@ impl OnlineSetting {
             Self::BackupIntervalSeconds => "backup-interval-seconds",
             Self::BackupLog => "backup-log",
             Self::BackupRetentionSeconds => "backup-retention-seconds",
+            Self::History => "history",
+            Self::HistoryDays => "history-days",
+            Self::HistoryLeaveOut => "history-leave-out",
+            Self::HistoryMask => "history-mask",
             Self::IdempotencySeconds => "idempotency-seconds",
             Self::LogJobVariables => "log-job-variables",
             Self::TimeZone => "time-zone",
@@ -66,7 +80,10 @@ impl OnlineSetting {
 /// One broker's values and the cluster's overrides. All threads of the broker share them.
 #[derive(Debug, Default)]
 pub struct SharedSettings {
-    own: Mutex<SettingValues>,
+    pub(crate) own: Mutex<SettingValues>,
+    pub(crate) inheritance: Mutex<Inheritance>,
+    /// The effective settings of the history.
+    pub(crate) history: Mutex<Arc<HistorySettings>>,
     overrides: Mutex<SettingValues>,
     version: AtomicU64,
     has_job_policies: AtomicBool,
@@ -93,6 +110,7 @@ impl SharedSettings {
     fn update_switches(&self) {
         let is_on = self.get(OnlineSetting::LogJobVariables).is_some_and(|value| value == "true");
         self.logs_job_variables.store(is_on, Ordering::Relaxed);
+        self.update_history();
     }
 
     /// Records whether a sink exports job activations, as of a revision of [`SINKS_ENTRY`].
@@ -117,7 +135,10 @@ impl SharedSettings {
     }
 
     pub(crate) fn learn(&self, metadata: &Metadata) {
-        let value = |it: OnlineSetting| Some((it.name().to_owned(), metadata.get(&it.entry())?.to_owned()));
+        // An entry cannot be empty, so an empty list is stored as a comma.
+        let value = |it: OnlineSetting| {
+            Some((it.name().to_owned(), metadata.get(&it.entry())?.trim_end_matches(',').to_owned()))
+        };
         self.set_overrides(OnlineSetting::ALL.into_iter().filter_map(value).collect());
         self.sinks_revision.store(metadata.revision_of(SINKS_ENTRY), Ordering::Relaxed);
         let has_job_policies = metadata.values().any(|entry| entry.name.starts_with(JOB_POLICY_ENTRIES));
@@ -146,7 +167,26 @@ impl SharedSettings {
 
     /// The effective value of a setting.
     pub fn get(&self, setting: OnlineSetting) -> Option<String> {
-        self.override_of(setting).or_else(|| locked(&self.own).get(setting.name()).cloned())
+        self.value_with(setting, self.override_of(setting))
+    }
+
+    /// The effective value that a setting would have with this override.
+    pub fn value_with(&self, setting: OnlineSetting, forced: Option<String>) -> Option<String> {
+        if setting.is_inherited() {
+            let own = self.own();
+            return locked(&self.inheritance).resolve(setting, &own, forced);
+        }
+        forced.or_else(|| locked(&self.own).get(setting.name()).cloned())
+    }
+
+    /// The effective values of all settings that this broker registers, and the overrides.
+    pub fn effective(&self) -> SettingValues {
+        let mut values = self.own();
+        values.remove(INHERITS_KEY);
+        values.extend(
+            OnlineSetting::ALL.into_iter().filter_map(|it| Some((it.name().to_owned(), self.get(it)?))),
+        );
+        values
     }
 
     /// The effective value of a number of seconds; `None` for 0, which turns its feature off.
@@ -195,14 +235,17 @@ impl ClusterView {
         self.catalog().placement().brokers().iter().map(|broker| self.settings_of(*broker)).collect()
     }
 
-    /// The settings without an override in which a member differs from this broker.
+    /// The settings without an override in which a member differs from this broker, or from the inherited value.
     pub fn differing_settings(&self) -> BTreeSet<String> {
         let (members, overrides) = (self.settings_of_members(), self.settings().overrides());
         let differs = |(name, value): &(String, String)| {
             !overrides.contains_key(name)
+                && name != INHERITS_KEY
+                && OnlineSetting::INHERITED.iter().all(|it| it.name() != name)
                 && members.iter().flatten().any(|other| other.get(name).is_some_and(|other| other != value))
         };
-        self.settings().own().into_iter().filter(differs).map(|(name, _)| name).collect()
+        let compared = self.settings().own().into_iter().filter(differs).map(|(name, _)| name);
+        compared.chain(self.settings().disputed().map(str::to_owned)).collect()
     }
 
     /// Whether all members are known to use the same value.

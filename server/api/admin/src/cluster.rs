@@ -18,7 +18,7 @@ use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
 use super::routes::{add_change, bind, body};
 
-use tidemill_cluster::{ChangeRequest, ClusterView, ViewTopology};
+use tidemill_cluster::{ChangeRequest, ClusterView, Tolerance, ViewTopology};
 
 /// Timeout of a leader transfer.
 const TRANSFER_TIME: Duration = Duration::from_secs(5);
@@ -120,12 +120,17 @@ impl ClusterRoutes {
             let topic = topics.iter().find(|topic| topic.contains(partition));
             let leaving: Vec<_> =
                 placement.former(partition).iter().filter(|it| !members.contains(it)).collect();
+            let not_following = not_following_in(partition);
+            let working = members
+                .iter()
+                .filter(|it| self.view.is_reachable_broker(**it) && !not_following.contains(it));
+            let zones = Vec::from_iter(working.map(|broker| placement.zone_of(*broker)));
             json!({
                 "partition": partition, "topic": topic.map(|topic| topic.name.as_str()),
                 "leader": leader.map(|(broker, _)| *broker),
                 "term": leader.map(|(_, term)| term), "preferredLeader": members[0], "replicas": members,
-                "leaving": leaving, "survives": placement.tolerance(&members),
-                "notFollowing": not_following_in(partition),
+                "leaving": leaving, "survives": Tolerance::of_working(&zones, members.len()),
+                "notFollowing": not_following,
             })
         });
         json!({

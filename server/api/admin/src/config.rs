@@ -8,7 +8,8 @@ use tidemill_dispatch::auth::declare::*;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
 use crate::ClusterSettings;
-use crate::routes::add_change;
+use crate::routes::{add_change, bind};
+use crate::settings::Report;
 
 /// The response to a change of the metadata store that has failed.
 pub(super) fn refusal(error: MetadataError) -> HttpResponse {
@@ -23,33 +24,64 @@ pub(super) fn refusal(error: MetadataError) -> HttpResponse {
 
 /// Declares the routes.
 pub fn declare(routes: &mut Routes, settings: &Arc<ClusterSettings>) {
-    // Every route responds with the report.
-    let with = |change: fn(&ClusterSettings, &AdminRequest) -> Result<(), MetadataError>| {
-        let settings = Arc::clone(settings);
-        move |request: &AdminRequest| -> HttpResult {
-            change(&settings, request).map_err(refusal)?;
-            if !settings.has_overrides() {
-                return Err(HttpResponse::error(
-                    503,
-                    "this broker has not received the cluster's settings yet",
-                ));
-            }
-            Ok(HttpResponse::json(&settings.report()))
-        }
-    };
-    let report = with(|_, _| Ok(()));
-    let unset = with(|settings, request| settings.set(&request.parameter, None));
-    routes.add_blocking("GET /config", Full(SystemRead), report, "List the settings of all brokers");
-    add_change(routes, "PUT /config/{name}", Update, with(set), "Override a setting on all brokers");
+    let list = bind(settings, |settings, _| Ok(HttpResponse::json(&report(settings)?)));
+    let unset = bind(settings, |settings, request| change(settings, request, None));
+    routes.add_blocking("GET /config", Full(SystemRead), list, "List the settings of all brokers");
+    add_change(
+        routes,
+        "PUT /config/{name}",
+        Update,
+        bind(settings, set),
+        "Override a setting on all brokers",
+    );
     add_change(routes, "DELETE /config/{name}", Delete, unset, "Remove the override of a setting");
 }
 
-fn set(settings: &ClusterSettings, request: &AdminRequest) -> Result<(), MetadataError> {
-    let body: Value = serde_json::from_slice(&request.body)
-        .map_err(|error| format!("the body is not valid JSON: {error}"))?;
-    match &body["value"] {
-        Value::Null => Err("the body has no value".to_owned().into()),
-        Value::String(text) => settings.set(&request.parameter, Some(text)),
-        other => settings.set(&request.parameter, Some(&other.to_string())),
+fn check_overrides(settings: &ClusterSettings) -> Result<(), HttpResponse> {
+    match settings.has_overrides() {
+        true => Ok(()),
+        false => Err(HttpResponse::error(503, "this broker has not received the cluster's settings yet")),
     }
+}
+
+fn report(settings: &ClusterSettings) -> Result<Report, HttpResponse> {
+    check_overrides(settings).map(|()| settings.report())
+}
+
+fn set(settings: &Arc<ClusterSettings>, request: &AdminRequest) -> HttpResult {
+    let body: Value = serde_json::from_slice(&request.body)
+        .map_err(|error| HttpResponse::error(400, format_args!("the body is not valid JSON: {error}")))?;
+    match &body["value"] {
+        Value::Null => Err(HttpResponse::error(400, "the body has no value")),
+        Value::String(text) => change(settings, request, Some(text)),
+        Value::Array(items) if items.iter().all(Value::is_string) => {
+            change(settings, request, Some(&Vec::from_iter(items.iter().filter_map(Value::as_str)).join(",")))
+        }
+        other => change(settings, request, Some(&other.to_string())),
+    }
+}
+
+/// Sets or removes an override, and responds with the report.
+fn change(settings: &ClusterSettings, request: &AdminRequest, value: Option<&str>) -> HttpResult {
+    let (is_dry_run, is_confirmed) = (request.query.flag("dry_run")?, request.query.flag("confirm")?);
+    let change = settings.validate(&request.parameter, value).map_err(refusal)?;
+    check_overrides(settings)?;
+    if settings.needs_upgrade(&change) {
+        let message = "this change needs the formats of release 0.5; run `tidemill cluster upgrade --finish`";
+        return Err(HttpResponse::error(409, message));
+    }
+    let (deletes, notes) = (settings.deletions(&change), settings.notes(&change));
+    match &deletes {
+        _ if is_dry_run => {}
+        Some(data) if !is_confirmed => {
+            let message = format!(
+                "nothing was changed, because this would delete {data}; repeat it with --yes (confirm=true)"
+            );
+            return Err(HttpResponse::error(409, message));
+        }
+        _ => settings.apply(&change).map_err(refusal)?,
+    }
+    let mut report = report(settings)?;
+    (report.deletes, report.notes) = (deletes, notes);
+    Ok(HttpResponse::json(&report))
 }

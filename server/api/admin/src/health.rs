@@ -13,12 +13,27 @@ use tidemill_rest::{HealthStatus, TextSource};
 use tidemill_shard::disk_space::{DiskGauges, journal_lacks_space};
 use tidemill_shard::memory::MemoryGauges;
 
+use crate::Certificates;
+
 /// The parts of the health document that do not change while the broker runs.
 pub struct BrokerFacts {
     /// Fields of the document.
     pub fields: Value,
     /// Whether the broker has started with an empty data directory, and so knows no topics.
     pub needs_catalog: bool,
+    /// Whether the broker was started without `--replication-factor`.
+    pub has_default_replication: bool,
+}
+
+/// Warns if several brokers keep only one copy of the data, although the operator has not asked for that.
+fn replication_warning(view: &ClusterView, has_default_replication: bool) -> Option<&'static str> {
+    let (placement, initial) = (view.catalog().placement(), view.map().distribution().replication_factor());
+    let is_single =
+        placement.brokers().len() > 1 && placement.layout().factor(PartitionId::FIRST, initial) == 1;
+    (has_default_replication && is_single).then_some(
+        "the replication factor is 1, so each partition has only one replica, which is lost with its broker's disk; run \
+         `tidemill cluster change --replication-factor N`, or confirm it with --replication-factor 1",
+    )
 }
 
 /// The partitions without a leader, and the number of all partitions. This includes topics that the catalog has
@@ -66,13 +81,20 @@ pub fn metrics(view: Arc<ClusterView>, registry: Registry) -> TextSource<()> {
 
 /// The source of `/health` and `/health/ready`. `loading` returns the partitions that are being loaded, with percentages.
 pub fn health(
-    BrokerFacts { fields, needs_catalog }: BrokerFacts,
+    BrokerFacts { fields, needs_catalog, has_default_replication }: BrokerFacts,
     topology: ViewTopology,
     registry: Registry,
     loading: impl Fn() -> Vec<(PartitionId, u64)> + Send + Sync + 'static,
-    (history, coordinator): (Option<tidemill_history::History>, Arc<Coordinator>),
+    (history, coordinator, certificates): (
+        Option<tidemill_history::History>,
+        Arc<Coordinator>,
+        Arc<Certificates>,
+    ),
 ) -> TextSource<HealthStatus> {
     let (disk, memory) = (DiskGauges::register(&registry), MemoryGauges::register(&registry));
+    if let Some(warning) = replication_warning(&topology.0, has_default_replication) {
+        tracing::warn!("{warning}");
+    }
     Arc::new(move |out| {
         let lacking = without_disk_space(&topology.0, &registry);
         let refuses = disk.is_full.get() != 0;
@@ -83,8 +105,10 @@ pub fn health(
         let lacks_disk = refuses || !lacking.is_empty() || !full_brokers.is_empty();
         let copying = history.as_ref().map(|history| history.copying()).unwrap_or_default();
         let problems = topology.0.problems().list();
-        // Scripts wait for `UP` before they send requests, which a failing backup store does not affect.
-        let has_problem = problems.keys().any(|kind| !matches!(kind, Problem::Backups | Problem::LogArchive));
+        // Scripts wait for `UP` before they send requests, which backups and expiring certificates do not affect.
+        let has_problem = problems
+            .keys()
+            .any(|kind| !matches!(kind, Problem::Backups | Problem::LogArchive | Problem::Certificates));
         let problems: Vec<_> = problems
             .into_iter()
             .map(|(kind, message)| json!({"kind": kind.name(), "message": message}))
@@ -116,7 +140,8 @@ pub fn health(
             "memory_budget_bytes": memory.budget.get(), "memory_use_bytes": memory.uses().collect::<BTreeMap<_, _>>(),
             "rows_on_disk_bytes": memory.cold().collect::<BTreeMap<_, _>>(),
             "cluster_id": lineage.map(|it| format!("{:016x}", it.id)), "cluster_ancestors": ancestors,
-            "problems": problems, "backups": coordinator.recoverability(),
+            "problems": problems, "backups": coordinator.recoverability(), "certificates": certificates.describe(),
+            "warnings": Vec::from_iter(replication_warning(&topology.0, has_default_replication)),
         });
         for (name, value) in fields.as_object().into_iter().flatten() {
             json[name] = value.clone();

@@ -1,8 +1,10 @@
 //! The routes for operators, such as `/cluster`, and the backends of health checks, metrics and record searches.
 
 pub mod backups;
+mod certificates;
 mod cluster;
 pub mod config;
+mod deletion_preview;
 mod failover;
 pub mod health;
 mod members;
@@ -20,7 +22,9 @@ mod tests;
 mod trail;
 mod upgrade;
 
+pub use certificates::Certificates;
 pub use cluster::{ClusterRoutes, ShardControl};
+pub use deletion_preview::DeletionPreview;
 pub use records::Records;
 pub use search::BrokerHistory;
 pub use settings::ClusterSettings;

@@ -51,7 +51,8 @@ impl BrokerHistory {
             return Err(SearchError::not_found(&PROCESS_INSTANCES, query.instance));
         };
         let processes = scope.visibility.as_ref().map(Visibility::patterns);
-        let instance = Instance { partition, span, masks: history.masks(), processes, clock: &self.clock };
+        let masks = &history.confirmed_policy().map_err(SearchError::storage)?.masks;
+        let instance = Instance { partition, span, masks, processes, clock: &self.clock };
         Ok(Response::json(&trail::read(&journal, query, &instance).map_err(SearchError::storage)?))
     }
 }

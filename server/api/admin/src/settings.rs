@@ -7,12 +7,20 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use tidemill_cluster::peer_rpc::{PeerRequest, PeerRpc, ServiceId};
-use tidemill_cluster::{ClusterView, MetadataError, MetadataWriter, OnlineSetting, SettingValues};
+use tidemill_cluster::{
+    ClusterView, DAYS_MAX, HISTORY_MODES, MetadataError, MetadataWriter, OnlineSetting, SettingValues,
+    pattern_list,
+};
 use tidemill_core::ids::BrokerId;
 use tidemill_core::level::Level;
 use tidemill_feel::Zone;
 
+use crate::DeletionPreview;
+use crate::deletion_preview::{HistoryCounts, HistoryLoss};
+
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+/// The size limit of a list of masks.
+const PATTERN_BYTES_MAX: usize = 16 << 10;
 
 /// The settings of one broker.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -23,6 +31,16 @@ pub(crate) struct BrokerSettings {
     settings: SettingValues,
     /// The effective values that must be the same on all brokers.
     shared: SettingValues,
+    /// The response to a request with a [`HistoryLoss`].
+    #[serde(default, skip_serializing_if = "HistoryCounts::is_empty")]
+    history_counts: HistoryCounts,
+}
+
+/// A validated change of an override.
+pub(crate) struct Change {
+    setting: OnlineSetting,
+    /// `None` removes the override.
+    value: Option<String>,
 }
 
 /// The response of `GET /config`.
@@ -36,10 +54,15 @@ pub(crate) struct Report {
     unreachable: Vec<BrokerId>,
     /// The shared settings on which the brokers disagree.
     differences: BTreeSet<String>,
+    /// The data that the requested change deletes.
+    pub(crate) deletes: Option<String>,
+    /// The limits of the requested change.
+    pub(crate) notes: Vec<String>,
 }
 
+/// Without a loss, it has the encoding of release 0.4.
 #[derive(Serialize, Deserialize)]
-struct SettingsRequest;
+struct SettingsRequest(Option<HistoryLoss>);
 
 impl PeerRequest for SettingsRequest {
     const SERVICE: ServiceId = ServiceId::Settings;
@@ -55,6 +78,7 @@ pub struct ClusterSettings {
     view: Arc<ClusterView>,
     rpc: Option<Arc<PeerRpc>>,
     metadata: MetadataWriter,
+    preview: DeletionPreview,
 }
 
 /// Validates the value of an override. Returns it as it is stored, and whether it needs a backup store.
@@ -69,6 +93,20 @@ fn parse(setting: OnlineSetting, text: &str) -> Result<(String, bool), String> {
             let is_on: bool =
                 text.to_lowercase().parse().map_err(|_| format!("{name} must be true or false"))?;
             Ok((is_on.to_string(), is_on && setting == OnlineSetting::BackupLog))
+        }
+        OnlineSetting::History => match HISTORY_MODES.contains(&text) {
+            true => Ok((text.to_owned(), false)),
+            false => Err(format!("{name} must be one of: {}", HISTORY_MODES.join(", "))),
+        },
+        OnlineSetting::HistoryDays => match text.parse::<usize>() {
+            Ok(days @ 1..=DAYS_MAX) => Ok((days.to_string(), false)),
+            _ => Err(format!("{name} must be a number of days between 1 and {DAYS_MAX}")),
+        },
+        OnlineSetting::HistoryLeaveOut | OnlineSetting::HistoryMask => {
+            match text.len() <= PATTERN_BYTES_MAX {
+                true => Ok((pattern_list(text), false)),
+                false => Err(format!("{name} can have at most {PATTERN_BYTES_MAX} bytes")),
+            }
         }
         OnlineSetting::IdempotencySeconds => match text.parse::<std::num::NonZeroU32>() {
             Ok(seconds) => Ok((seconds.to_string(), false)),
@@ -92,11 +130,12 @@ impl ClusterSettings {
         (given, needs_catalog): (SettingValues, bool),
         (view, rpc): (Arc<ClusterView>, Option<Arc<PeerRpc>>),
         metadata: MetadataWriter,
+        preview: DeletionPreview,
     ) -> std::io::Result<Arc<Self>> {
-        let settings = Arc::new(Self { given, needs_catalog, view, rpc, metadata });
+        let settings = Arc::new(Self { given, needs_catalog, view, rpc, metadata, preview });
         if let Some(rpc) = &settings.rpc {
             let weak = Arc::downgrade(&settings);
-            rpc.serve(1, move |SettingsRequest| Some(weak.upgrade()?.own()))?;
+            rpc.serve(1, move |SettingsRequest(loss)| Some(weak.upgrade()?.own(loss)))?;
         }
         Ok(settings)
     }
@@ -106,33 +145,99 @@ impl ClusterSettings {
         !self.needs_catalog || self.view.topic_directory().is_complete()
     }
 
-    /// Stores a value for all brokers. Without one, their flags apply again.
-    pub(crate) fn set(&self, name: &str, value: Option<&str>) -> Result<(), MetadataError> {
+    /// Validates a value for all brokers. Without one, their flags apply again.
+    pub(crate) fn validate(&self, name: &str, value: Option<&str>) -> Result<Change, MetadataError> {
         let setting = OnlineSetting::ALL.into_iter().find(|it| it.name() == name).ok_or_else(|| {
             let names = OnlineSetting::ALL.map(OnlineSetting::name).join(", ");
             format!("'{name}' cannot be changed while the cluster runs; the settings that can are: {names}")
         })?;
-        let (value, needs_store) = value.map(|text| parse(setting, text)).transpose()?.unwrap_or_default();
-        if needs_store && !self.given.contains_key("backup-store") {
+        let (value, needs_store) = value.map(|text| parse(setting, text)).transpose()?.unzip();
+        if needs_store == Some(true) && !self.given.contains_key("backup-store") {
             return Err(format!("{name} needs a backup store; start the brokers with --backup-store").into());
         }
-        self.metadata.update(&setting.entry(), |_| Ok(value.clone()))
+        Ok(Change { setting, value })
     }
 
-    fn own(&self) -> BrokerSettings {
-        let (mut settings, mut shared) = (self.given.clone(), self.view.settings().own());
-        settings.extend(self.view.settings().overrides());
-        shared.extend(self.view.settings().overrides());
-        BrokerSettings { node_id: self.view.broker_id(), settings, shared }
+    /// Whether brokers of release 0.4, which would ignore the change, may be running or may return.
+    pub(crate) fn needs_upgrade(&self, change: &Change) -> bool {
+        change.setting.is_inherited() && self.view.level().get() < Level::RELEASE_0_5
     }
 
-    /// Requests the settings of all members.
-    pub(crate) fn report(&self) -> Report {
-        let (view, own) = (&self.view, self.own());
+    /// Commits a change.
+    pub(crate) fn apply(&self, Change { setting, value }: &Change) -> Result<(), MetadataError> {
+        // An empty content would delete the entry.
+        let content = value.as_deref().map_or("", |value| if value.is_empty() { "," } else { value });
+        self.metadata.update(&setting.entry(), |_| Ok(content.to_owned()))
+    }
+
+    /// The effective values before and after a change.
+    fn values(&self, Change { setting, value }: &Change) -> [String; 2] {
+        let settings = self.view.settings();
+        [settings.get(*setting), settings.value_with(*setting, value.clone())].map(Option::unwrap_or_default)
+    }
+
+    /// Describes the data that a change would delete now.
+    pub(crate) fn deletions(&self, change: &Change) -> Option<String> {
+        let (setting, [old, new]) = (change.setting, self.values(change));
+        let number = |text: &str| text.parse::<u32>().ok().filter(|number| *number > 0);
+        match setting {
+            OnlineSetting::BackupRetentionSeconds => {
+                // Nothing is deleted while the brokers disagree.
+                let (old, new) = (number(&old).filter(|_| self.view.is_agreed(setting)), number(&new)?);
+                old.is_none_or(|old| new < old).then(|| self.preview.describe_backups(new))?
+            }
+            OnlineSetting::History | OnlineSetting::HistoryDays => {
+                let loss = HistoryLoss { days: number(&new) };
+                if self.view.settings().history().is_off() || setting.safer(old, new.clone()) == new {
+                    return None;
+                }
+                let counts =
+                    Vec::from_iter(self.gather(Some(loss)).0.into_iter().map(|it| it.history_counts));
+                loss.describe(&Vec::from_iter(self.view.map().partitions()), &counts)
+            }
+            _ => None,
+        }
+    }
+
+    /// Describes the parts of a change that do not take effect at once.
+    pub(crate) fn notes(&self, change: &Change) -> Vec<String> {
+        let [old, new] = self.values(change);
+        let note = match change.setting {
+            OnlineSetting::History if new != "off" && (old == "off" || self.preview.history.is_none()) => {
+                "brokers that were started without a history get one at their next restart".to_owned()
+            }
+            OnlineSetting::History if new != "off" && (old == "full") != (new == "full") => {
+                "the mode applies now, but its backpressure policy only after a restart of each broker"
+                    .to_owned()
+            }
+            setting if setting.is_list() && change.value.as_ref().is_some_and(|value| *value != new) => {
+                format!(
+                    "the patterns in the brokers' own settings still apply, so the effective value is {new}"
+                )
+            }
+            setting if setting.is_list() && old != new => {
+                "values that are already stored do not change".to_owned()
+            }
+            _ => return Vec::new(),
+        };
+        vec![note]
+    }
+
+    fn own(&self, loss: Option<HistoryLoss>) -> BrokerSettings {
+        let (mut settings, shared) = (self.given.clone(), self.view.settings().effective());
+        let overridden = self.view.settings().overrides().into_keys();
+        settings.extend(overridden.filter_map(|name| Some((name.clone(), shared.get(&name)?.clone()))));
+        let history_counts = loss.map(|loss| self.preview.count(loss)).unwrap_or_default();
+        BrokerSettings { node_id: self.view.broker_id(), settings, shared, history_counts }
+    }
+
+    /// Sends a request to all members. Returns the responses, and the members without one.
+    fn gather(&self, loss: Option<HistoryLoss>) -> (Vec<BrokerSettings>, Vec<BrokerId>) {
+        let (view, own) = (&self.view, self.own(loss));
         let members = view.map().placement().brokers().to_vec();
         let call = |broker: BrokerId| {
             let is_able = view.is_reachable_broker(broker) && view.known_level(broker) >= Level::RELEASE_0_4;
-            Some(self.rpc.as_ref().filter(|_| is_able)?.call(broker, &SettingsRequest))
+            Some(self.rpc.as_ref().filter(|_| is_able)?.call(broker, &SettingsRequest(loss)))
         };
         let calls =
             Vec::from_iter(members.into_iter().filter(|it| *it != own.node_id).map(|it| (it, call(it))));
@@ -144,9 +249,22 @@ impl ClusterSettings {
             }
         }
         brokers.sort_by_key(|broker| broker.node_id);
+        (brokers, unreachable)
+    }
+
+    /// Requests the settings of all members.
+    pub(crate) fn report(&self) -> Report {
+        let (view, (brokers, unreachable)) = (&self.view, self.gather(None));
         // Numbers and switches keep their types.
         let typed = |(name, text): (String, String)| (name, text.parse().unwrap_or(Value::String(text)));
         let cluster = view.settings().overrides().into_iter().map(typed).collect();
-        Report { cluster, brokers, unreachable, differences: view.differing_settings() }
+        Report {
+            cluster,
+            brokers,
+            unreachable,
+            differences: view.differing_settings(),
+            deletes: None,
+            notes: Vec::new(),
+        }
     }
 }

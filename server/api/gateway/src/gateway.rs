@@ -26,7 +26,6 @@ use tidemill_dispatch::{
 };
 use tidemill_feel::Zone;
 use tidemill_identity::{EndpointTls, Identity};
-use tidemill_record::masks::Masks;
 use tidemill_rest::{Backends, RestConfig, Routers, Routes, helper_thread_count, routers};
 use tokio::sync::watch;
 
@@ -99,8 +98,6 @@ pub struct GatewayConfig {
     pub allows_purge: bool,
     /// Whether the MCP server is enabled.
     pub has_mcp: bool,
-    /// The variables that routes for people hide.
-    pub masks: Masks,
     /// The secrets that are put into activated jobs.
     pub secrets: tidemill_secrets::Secrets,
     /// The time zone of expressions.
@@ -143,7 +140,6 @@ impl GatewayConfig {
             is_clock_controlled: false,
             allows_purge: false,
             has_mcp: false,
-            masks: Masks::default(),
             secrets: Default::default(),
             zone: Zone::UTC,
             memory_bytes: u64::MAX,
@@ -294,7 +290,7 @@ fn rest_config(
         is_clock_controlled: config.is_clock_controlled,
         allows_purge: config.allows_purge,
         has_mcp: config.has_mcp,
-        masks: config.masks.clone(),
+        topics: config.topics.clone(),
         secrets: config.secrets.clone(),
         zone: config.zone,
         clock: config.clock.clone(),

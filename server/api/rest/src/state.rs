@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tidemill_cluster::topology::TopologySource;
+use tidemill_cluster::{HistorySettings, TopicDirectory};
 use tidemill_core::time::Clock;
-use tidemill_dispatch::OpenStreams;
 use tidemill_dispatch::auth::Operation;
 use tidemill_dispatch::auth::TrustedProxies;
+use tidemill_dispatch::{ApiError, ErrorCode, OpenStreams};
 use tidemill_documents::{DocumentError, Documents};
 use tidemill_feel::Zone;
 use tidemill_identity::Identity;
@@ -72,8 +73,8 @@ pub struct RestConfig {
     pub allows_purge: bool,
     /// Whether the MCP server is enabled.
     pub has_mcp: bool,
-    /// The variables that routes for people hide.
-    pub masks: Masks,
+    /// The source of the cluster's settings.
+    pub topics: Arc<TopicDirectory>,
     /// The secret store.
     pub secrets: tidemill_secrets::Secrets,
     /// The time zone of expressions.
@@ -97,6 +98,25 @@ pub(crate) struct RestState {
     pub(crate) openapi: Bytes,
     /// The permission table, as JSON.
     pub(crate) operations: Bytes,
+}
+
+impl RestState {
+    /// The variables that routes for people hide. A broker that has just started may have to wait for them.
+    pub(crate) async fn masks(&self) -> Result<Masks, ApiError> {
+        for _ in 0..HistorySettings::POLL_COUNT_MAX {
+            let settings = self.config.topics.settings().history();
+            if !settings.is_pending {
+                return Ok(settings.masks.clone());
+            }
+            tokio::time::sleep(HistorySettings::POLL_INTERVAL).await;
+        }
+        Err(ApiError::new(ErrorCode::Unavailable, HistorySettings::PENDING))
+    }
+
+    /// The history, unless it is off.
+    pub(crate) fn history(&self) -> Option<Arc<dyn Searcher>> {
+        self.backends.history.clone().filter(|_| !self.config.topics.settings().history().is_off())
+    }
 }
 
 pub(crate) type AppState = axum::extract::State<Arc<RestState>>;

@@ -28,6 +28,11 @@ pub enum HistoryChoice {
 }
 
 impl HistoryChoice {
+    /// The value of `--history`.
+    pub fn name(self) -> String {
+        self.to_possible_value().expect("no mode is hidden").get_name().to_owned()
+    }
+
     /// `None` if the history is off.
     pub fn mode(self) -> Option<Mode> {
         match self {
@@ -67,6 +72,6 @@ pub fn choose_mode(
 
 /// Stores the mode durably.
 pub fn store_mode(data_dir: &Path, mode: HistoryChoice) -> io::Result<()> {
-    let text = format!("{}\n", mode.to_possible_value().expect("no mode is hidden").get_name());
+    let text = format!("{}\n", mode.name());
     Ok(replace_file(&RealFiles, &data_dir.join(FILE), text.as_bytes())?)
 }

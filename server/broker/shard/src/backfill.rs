@@ -10,7 +10,7 @@ use tidemill_core::io::Files;
 use tidemill_journal::Identity;
 use tidemill_partition::SpillSettings;
 use tidemill_partition::snapshot::{StoredState, next_on_disk};
-use tidemill_sinks::{BackfillSource, Failure, OpenSink, Sink, SinkPosition, TakeRecord};
+use tidemill_sinks::{BackfillSource, Duty, Failure, OpenSink, Sink, SinkPosition, TakeRecord};
 
 use crate::partition_path;
 
@@ -62,6 +62,10 @@ impl BackfillSource for AsOf<'_> {
 }
 
 impl OpenSink for BackfillingSink {
+    fn duty(&self, partition: PartitionId) -> Duty {
+        self.sink.duty(partition)
+    }
+
     fn open(&self, partition: PartitionId) -> Result<Box<dyn Sink>, Failure> {
         self.sink.open(partition)
     }

@@ -1,18 +1,14 @@
 //! Settings of TLS between brokers.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::BrokerId;
-use tidemill_core::time::Clock;
-use tidemill_feel::temporal::LocalDateTime;
-use tidemill_net::{Accepted, PeerTls, TlsError};
+use tidemill_identity::CertificateWatch;
+use tidemill_net::{PeerTls, TlsError};
 
 use super::{ConfigError, Settings, out_of_range};
-
-const DAY_SECONDS: i64 = 86_400;
-/// Who runs a cluster hears so long before that a certificate ends; a broker reads it at its start only.
-const WARNING_DAYS: i64 = 30;
 
 /// The files of TLS between brokers, PEM.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,15 +47,35 @@ impl PeerTlsFiles {
         }
     }
 
-    /// Reads the files of `broker`, and says until when they are good.
+    /// Reads the files of `broker`, and reloads them until the watch is dropped.
     ///
     /// # Errors
     /// One cannot be used, or the other brokers would refuse the certificate.
-    pub fn load(&self, broker: BrokerId) -> Result<PeerTls, Fatal> {
+    pub fn load(&self, broker: BrokerId) -> Result<(PeerTls, Arc<CertificateWatch>), Fatal> {
         let tls = self.read()?;
-        let accepted = tls.check(broker).map_err(unusable)?;
-        self.tell(accepted);
-        Ok(tls)
+        let was_trusted = tls.check(broker).map_err(unusable)?.is_believed_here;
+        let certificate = self.certificate.display();
+        if was_trusted {
+            tracing::info!(%certificate, "certificate for other brokers");
+        } else {
+            tracing::warn!(
+                %certificate,
+                "the certificate for other brokers is of no authority in --peer-tls-ca: those with the same file \
+                 refuse it"
+            );
+        }
+        let (files, shared) = (self.clone(), tls.clone());
+        let reload = move || {
+            let next = PeerTls::load(&files.certificate, &files.key, &files.authority)?;
+            if !next.check(broker)?.is_believed_here && was_trusted {
+                let message = "the certificate was not issued by an authority in --peer-tls-ca".to_owned();
+                return Err(TlsError::Refused { path: files.certificate.clone(), message });
+            }
+            shared.replace(&next);
+            Ok(())
+        };
+        let watch = CertificateWatch::start(&self.certificate, &[&self.key, &self.authority], reload);
+        Ok((tls, watch.map_err(|error| Fatal::new(ExitCode::Machine, error))?))
     }
 
     /// Reads the files of a broker that may not have its node ID yet.
@@ -70,26 +86,5 @@ impl PeerTlsFiles {
     /// Fails if the other brokers would refuse the certificate from `broker`.
     pub(crate) fn check(&self, broker: BrokerId) -> Result<(), Fatal> {
         self.read()?.check(broker).map(drop).map_err(unusable)
-    }
-
-    fn tell(&self, accepted: Accepted) {
-        let certificate = self.certificate.display();
-        if !accepted.is_believed_here {
-            tracing::warn!(
-                %certificate,
-                "the certificate for other brokers is of no authority in --peer-tls-ca: those with the same file \
-                 refuse it"
-            );
-        }
-        let Some(until_s) = accepted.until_s else { return };
-        let until = LocalDateTime::from_epoch_nanos(i128::from(until_s) * 1_000_000_000);
-        let until = until.map_or_else(|| until_s.to_string(), |time| format!("{time} UTC"));
-        let now_s = Clock::system().wall().ms() / 1000;
-        let days_left = (i64::try_from(until_s).unwrap_or(i64::MAX) - now_s) / DAY_SECONDS;
-        if days_left < WARNING_DAYS {
-            tracing::warn!(%certificate, %until, days_left, "the certificate for other brokers expires soon");
-        } else {
-            tracing::info!(%certificate, %until, "certificate for other brokers");
-        }
     }
 }

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use tidemill_cluster::{INHERITS_KEY, OnlineSetting, pattern_list};
+use tidemill_core::settings::{Declaration, Scope};
 
-use super::{Config, Settings};
+use super::{Config, HistoryChoice, Settings};
 
 /// The settings from flags, the environment and the file. Tables contribute only their names, because a URL in them can
 /// contain a token.
@@ -34,36 +36,80 @@ fn without_credentials(text: &str) -> String {
 }
 
 impl Config {
-    /// The settings that must be the same on all brokers. Only the presence of a store counts, because a shared directory
-    /// may be mounted at different paths.
-    pub(crate) fn shared(&self) -> BTreeMap<String, String> {
-        let settings = &self.settings;
-        let presence = |is_set: bool| if is_set { "set" } else { "not set" }.to_owned();
-        let listeners = twox_hash::XxHash3_64::oneshot(&self.global_listeners);
-        let values = [
-            ("auth", self.security.method().name().to_owned()),
-            ("backup-interval-seconds", settings.backup_interval_seconds.map_or(0, u32::from).to_string()),
-            ("backup-retention-seconds", settings.backup_retention_seconds.map_or(0, u32::from).to_string()),
-            ("backup-log", settings.backup_log().to_string()),
-            ("backup-store", presence(self.backup.is_some())),
-            ("document-store", presence(settings.document_store.is_some())),
-            ("global-task-listeners", format!("checksum {listeners:016x}")),
-            ("idempotency-seconds", settings.idempotency_seconds().to_string()),
-            ("log-job-variables", settings.log_job_variables().to_string()),
-            (
-                "sinks",
-                Vec::from_iter(settings.sinks.iter().flat_map(BTreeMap::keys).map(String::as_str)).join(","),
-            ),
-            ("time-zone", self.time_zone.zone.to_string()),
-            ("unique-business-ids", self.placement.has_unique_business_ids.to_string()),
-        ];
-        values.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+    /// The values that this broker registers for its settings with the scope `cluster`. `mode` is that of the data directory.
+    pub(crate) fn shared(&self, mode: HistoryChoice) -> BTreeMap<String, String> {
+        let (settings, given) = (&self.settings, given(&self.settings));
+        let patterns =
+            |list: &Option<Vec<String>>| pattern_list(&list.as_deref().unwrap_or_default().join(","));
+        let value = |Declaration { name, default, .. }| {
+            let text = given.get(&name).map(String::as_str);
+            let value = match name.as_str() {
+                // Brokers that differ in these do not connect to each other.
+                "cluster-name" | "cluster-size" | "partitions" | "replication-factor" => return None,
+                // A shared directory may be mounted at different paths.
+                "backup-store" | "document-store" => text.map_or("not set", |_| "set").to_owned(),
+                "backup-interval-seconds" | "backup-retention-seconds" => text.unwrap_or("0").to_owned(),
+                "global-task-listeners" => {
+                    format!("checksum {:016x}", twox_hash::XxHash3_64::oneshot(&self.global_listeners))
+                }
+                "history" => mode.name(),
+                "history-leave-out" => patterns(&settings.history_leave_out),
+                "history-mask" => patterns(&settings.history_mask),
+                "time-zone" => self.time_zone.zone.to_string(),
+                _ => text.unwrap_or(default).to_owned(),
+            };
+            Some((name, value))
+        };
+        let inherits = OnlineSetting::INHERITED
+            .map(OnlineSetting::name)
+            .into_iter()
+            .filter(|it| !given.contains_key(*it));
+        let inherits = (INHERITS_KEY.to_owned(), Vec::from_iter(inherits).join(","));
+        let declarations = Settings::declarations().into_iter().filter(|it| it.scope == Scope::Cluster);
+        declarations.filter_map(value).chain([inherits]).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use tidemill_cluster::{HistorySettings, SharedSettings};
+
     use super::*;
+
+    fn shared(file: &str) -> BTreeMap<String, String> {
+        toml::from_str::<Settings>(file).unwrap().resolve().unwrap().shared(HistoryChoice::Full)
+    }
+
+    /// A different spelling would be reported as a difference during a rolling upgrade.
+    #[test]
+    fn the_values_that_release_0_4_compares_keep_their_spelling() {
+        let values = shared("time-zone = '+01:00'");
+        let expected = [
+            ("auth", "none"),
+            ("backup-interval-seconds", "0"),
+            ("backup-log", "false"),
+            ("backup-retention-seconds", "0"),
+            ("backup-store", "not set"),
+            ("document-store", "not set"),
+            ("idempotency-seconds", "86400"),
+            ("log-job-variables", "false"),
+            ("sinks", ""),
+            ("unique-business-ids", "false"),
+        ];
+        assert_eq!(expected.map(|(name, _)| (name, values[name].as_str())), expected);
+        assert!(!values.contains_key("data-dir") && !values.contains_key("secrets-dir"));
+    }
+
+    #[test]
+    fn online_settings_have_the_scope_cluster_and_the_same_defaults() {
+        let values = shared("");
+        assert!(OnlineSetting::ALL.iter().all(|it| values.contains_key(it.name())), "{values:?}");
+        let settings = SharedSettings::default();
+        settings.set_own(values);
+        assert_eq!(*settings.history(), HistorySettings::default());
+        let values = shared("history-mask = ['b, a', 'a']\nhistory-days = 30");
+        assert_eq!((&*values["history-mask"], &*values[INHERITS_KEY]), ("a,b", "history,history-leave-out"));
+    }
 
     #[test]
     fn flags_override_the_file_and_credentials_are_hidden() {

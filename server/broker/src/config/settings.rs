@@ -1,4 +1,5 @@
-//! The settings of a broker. Each entry declares a flag, an environment variable, a key in the file, a default and a help text.
+//! The settings of a broker. Each entry declares a scope, a flag, an environment variable, a key in the file, a default and a
+//! help text.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -73,330 +74,331 @@ tidemill_core::settings! {
         /// TOML configuration file. Its keys are the names of these options, without the leading dashes
         #[arg(value_name = "FILE")]
         #[serde(skip)]
-        config: PathBuf,
+        machine config: PathBuf,
         /// Directory in which the broker stores its data
         #[arg(value_name = "DIR")]
-        data_dir: PathBuf = "tidemill-data",
+        machine data_dir: PathBuf = "tidemill-data",
         /// Listen address of the gRPC API
         #[arg(value_name = "ADDR", help_heading = NETWORK)]
-        grpc_addr: Address = "127.0.0.1:26500",
+        machine grpc_addr: Address = "127.0.0.1:26500",
         /// Listen address of the web console, the REST API, health checks and metrics
         #[arg(value_name = "ADDR", help_heading = NETWORK)]
-        http_addr: Address = "127.0.0.1:9600",
+        machine http_addr: Address = "127.0.0.1:9600",
         /// Second listen address for the HTTP endpoints, on the port that Camunda 8 REST clients expect. If the default address
         /// is in use, the broker starts without it
         #[arg(value_name = "ADDR", help_heading = NETWORK)]
-        rest_addr: Address = "127.0.0.1:8080",
+        machine rest_addr: Address = "127.0.0.1:8080",
         /// Separate listen address that serves only metrics and health checks [default: disabled]
         #[arg(value_name = "ADDR", help_heading = NETWORK)]
-        metrics_addr: Address,
+        machine metrics_addr: Address,
         /// Serve the Model Context Protocol (MCP) for AI agents at `/mcp/cluster` on the HTTP addresses
         #[arg(help_heading = NETWORK)]
-        mcp: bool = false,
+        machine mcp: bool = false,
         /// Number of cores for which the default numbers of partitions and threads are chosen [default: the cores within the CPU
         /// set and the CPU quota]
         #[arg(value_name = "N", help_heading = RESOURCES)]
-        cores: usize,
+        machine cores: usize,
         /// Initial number of partitions in the default topic. To add more later, use `tidemill cluster change`
         /// [default: one per three or four cores, and two on 2 to 6 cores]
         #[arg(value_name = "N", help_heading = RESOURCES)]
-        partitions: u32,
+        cluster partitions: u32,
         /// Maximum number of shard threads. The leaders and replicas of all topics are spread evenly across them, and each one
         /// starts with its first partition [default: one per core]
         #[arg(value_name = "N", help_heading = RESOURCES)]
-        shards: usize,
+        machine shards: usize,
         /// Number of threads that handle client connections [default: one per three cores, up to 16]
         #[arg(value_name = "N", help_heading = RESOURCES)]
-        gateway_threads: usize,
+        machine gateway_threads: usize,
         /// How new process instances are assigned to partitions, unless the topic overrides it
         ///
         /// With `by-key`, the key comes from the `tidemill-placement-key` header or from --placement-variable, and instances
         /// without a key are assigned round-robin. A string key selects the same partition as messages with that correlation
         /// key. If that partition refuses the instance, no other partition is tried.
         #[arg(help_heading = RESOURCES)]
-        placement: PlacementChoice = "round-robin",
+        machine placement: PlacementChoice = "round-robin",
         /// Process variable whose value is the key for `--placement by-key`
         #[arg(value_name = "NAME", help_heading = RESOURCES)]
-        placement_variable: String,
+        machine placement_variable: String,
         /// Reject a process instance whose business ID an active instance of the same process has. Use the same value on all
         /// brokers
         #[arg(help_heading = RESOURCES)]
-        unique_business_ids: bool = false,
+        cluster unique_business_ids: bool = false,
         /// Write the variables of polled jobs to JOB_BATCH ACTIVATED records, even if no sink exports them. Use the same value on
         /// all brokers
         #[arg(help_heading = RESOURCES)]
-        log_job_variables: bool = false,
+        cluster log_job_variables: bool = false,
         /// How long a repeated request with the same idempotency key returns the first process instance. Use the same value
         /// on all brokers
         #[arg(value_name = "SECONDS", help_heading = RESOURCES)]
-        idempotency_seconds: NonZeroU32 = 86400,
+        cluster idempotency_seconds: NonZeroU32 = 86400,
         /// I/O backend for the disk and the network
         #[arg(help_heading = STORAGE)]
-        io: IoChoice = "auto",
+        machine io: IoChoice = "auto",
         /// Acknowledge commands up to this many milliseconds before they are flushed to disk. With 0, every command is durable
         /// before it is acknowledged
         ///
         /// If the machine crashes, commands acknowledged during this period may be lost. The setting is allowed only for a
         /// single broker, because replication relies on acknowledged data being durable.
         #[arg(value_name = "MS", help_heading = STORAGE)]
-        flush_may_lose_ms: u64 = 0,
+        machine flush_may_lose_ms: u64 = 0,
         /// With --flush-may-lose-ms, also flush a partition's log whenever this much data is unflushed. This limits how much a
         /// crash can lose
         #[arg(value_name = "KIB", help_heading = STORAGE)]
-        flush_may_lose_kib: KibCount = "16MiB",
+        machine flush_may_lose_kib: KibCount = "16MiB",
         /// ID of this broker in the cluster, starting at 0. It cannot be changed after the first start [default: assigned by
         /// the cluster that the broker joins, else 0]
         #[arg(value_name = "N", help_heading = CLUSTER)]
-        node_id: u32,
+        machine node_id: u32,
         /// Join the cluster at the contact points, and never create a new one
         ///
         /// The broker gets the cluster's initial settings from there. It hosts no partitions until you run
         /// `tidemill cluster change --add`.
         #[arg(help_heading = CLUSTER)]
-        join: bool = false,
+        machine join: bool = false,
         /// Open the peer port of a single broker, so that other brokers can join it. After the first one was added, the port is
         /// always open
         #[arg(help_heading = CLUSTER)]
-        accept_peers: bool = false,
+        machine accept_peers: bool = false,
         /// Availability zone or data center of this broker. If all brokers have one, the replicas of each partition are spread
         /// across the zones
         #[arg(value_name = "NAME", help_heading = CLUSTER)]
-        zone: String,
+        machine zone: String,
         /// Number of initial members of the cluster. It must be the same on all brokers, and does not change when you add or
         /// remove brokers later [default: 1]
         #[arg(value_name = "N", help_heading = CLUSTER)]
-        cluster_size: u32,
+        cluster cluster_size: u32,
         /// Initial number of replicas of each partition. It must be the same on all brokers, and stays the same when you run
         /// `tidemill cluster change` [default: 1]
         #[arg(value_name = "N", help_heading = CLUSTER)]
-        replication_factor: u32,
+        cluster replication_factor: u32,
         /// Name of the cluster. Brokers with a different name are ignored. It cannot be changed after the first start
         /// [default: tidemill]
         #[arg(value_name = "NAME", help_heading = CLUSTER)]
-        cluster_name: String,
+        cluster cluster_name: String,
         /// Listen address for connections from other brokers. A single broker opens it only with --accept-peers
         #[arg(value_name = "ADDR", help_heading = CLUSTER)]
-        peer_addr: Address = "127.0.0.1:26502",
+        machine peer_addr: Address = "127.0.0.1:26502",
         /// Address at which other brokers reach this broker [default: the value of --peer-addr]
         ///
         /// If --peer-addr is a wildcard address, the default is the local address on the route to --contact-points.
         #[arg(value_name = "HOST:PORT", help_heading = CLUSTER)]
-        advertised_peer_addr: String,
+        machine advertised_peer_addr: String,
         /// Address at which clients reach this broker's gRPC API [default: the value of --grpc-addr]
         ///
         /// If --grpc-addr is a wildcard address, the default is the local address on the default route.
         #[arg(value_name = "HOST:PORT", help_heading = CLUSTER)]
-        advertised_grpc_addr: String,
+        machine advertised_grpc_addr: String,
         /// Peer addresses through which this broker discovers the cluster. The list can include this broker. After the first
         /// start, a broker remembers the other members
         #[arg(value_name = "HOST:PORT,...", help_heading = CLUSTER)]
-        contact_points: Vec<String>,
+        machine contact_points: Vec<String>,
         /// PEM certificate chain, leaf first, for mutual TLS between brokers [default: disabled]
         ///
         /// The certificate must be valid for `broker-N.peers.tidemill`, where N is the node ID, or for `*.peers.tidemill`. Set
         /// this option together with --peer-tls-key and --peer-tls-ca on all brokers.
         #[arg(value_name = "FILE", help_heading = CLUSTER)]
-        peer_tls_cert: PathBuf,
+        machine peer_tls_cert: PathBuf,
         /// PEM private key for --peer-tls-cert
         #[arg(value_name = "FILE", help_heading = CLUSTER)]
-        peer_tls_key: PathBuf,
+        machine peer_tls_key: PathBuf,
         /// PEM CA certificates for verifying other brokers. A broker without a valid certificate is refused
         #[arg(value_name = "FILE", help_heading = CLUSTER)]
-        peer_tls_ca: PathBuf,
+        machine peer_tls_ca: PathBuf,
         // Half of the default must exceed the time of the most expensive command, about 250 ms, during which no heartbeat
         // is sent.
         /// Election timeout in milliseconds. Each timeout is randomized between 50% and 100% of this value
         #[arg(value_name = "MS", help_heading = CLUSTER)]
-        election_timeout_ms: u64 = 1000,
+        machine election_timeout_ms: u64 = 1000,
         /// Heartbeat interval in milliseconds. It can be at most a quarter of the election timeout
         #[arg(value_name = "MS", help_heading = CLUSTER)]
-        heartbeat_ms: u64 = 50,
+        machine heartbeat_ms: u64 = 50,
         /// Authentication method for clients
         #[arg(help_heading = SECURITY)]
-        auth: AuthChoice = "none",
+        cluster auth: AuthChoice = "none",
         /// File that defines users, groups, roles and tenants. Create it with `tidemill user add`. Changes take effect
         /// immediately
         ///
         /// With `--auth oidc`, the file assigns roles to the users, groups and claims in tokens.
         #[arg(value_name = "FILE", help_heading = SECURITY)]
-        users_file: PathBuf,
+        machine users_file: PathBuf,
         /// Refuse new passwords that have fewer characters. Without a minimum, fewer than 8 cause a warning [default: none]
         #[arg(value_name = "N", help_heading = SECURITY)]
-        password_min_length: usize,
+        machine password_min_length: usize,
         /// PEM certificate chain, leaf first, that enables TLS for gRPC and HTTP clients. The file is reloaded when it changes
         /// [default: disabled]
         #[arg(value_name = "FILE", help_heading = SECURITY)]
-        tls_cert: PathBuf,
+        machine tls_cert: PathBuf,
         /// PEM private key for --tls-cert
         #[arg(value_name = "FILE", help_heading = SECURITY)]
-        tls_key: PathBuf,
+        machine tls_key: PathBuf,
         /// PEM CA certificates for verifying client certificates. A certificate's common name identifies a user in --users-file
         #[arg(value_name = "FILE", help_heading = SECURITY)]
-        tls_client_ca: PathBuf,
+        machine tls_client_ca: PathBuf,
         /// Whether clients must present a certificate
         #[arg(help_heading = SECURITY)]
-        tls_client_auth: ClientAuthChoice = "optional",
+        machine tls_client_auth: ClientAuthChoice = "optional",
         /// Issuer URL of the OpenID Connect provider. The broker appends `/.well-known/openid-configuration` to discover its
         /// endpoints
         #[arg(value_name = "URL", help_heading = SECURITY)]
-        oidc_issuer: String,
+        machine oidc_issuer: String,
         /// Accepted token audiences. A token must contain at least one of them
         #[arg(value_name = "NAME,...", help_heading = SECURITY)]
-        oidc_audience: Vec<String>,
+        machine oidc_audience: Vec<String>,
         /// URL of the provider's signing keys [default: taken from the discovery document]
         #[arg(value_name = "URL", help_heading = SECURITY)]
-        oidc_jwks_url: String,
+        machine oidc_jwks_url: String,
         /// Claim that contains the user name
         #[arg(value_name = "CLAIM", help_heading = SECURITY)]
-        oidc_user_claim: String = "sub",
+        machine oidc_user_claim: String = "sub",
         /// Claim that identifies an application, such as `client_id`. If a token has this claim, it takes precedence
         /// over the user claim
         #[arg(value_name = "CLAIM", help_heading = SECURITY)]
-        oidc_client_claim: String,
+        machine oidc_client_claim: String,
         /// Claim that contains the list of groups, such as `groups` or `realm_access.roles`
         #[arg(value_name = "CLAIM", help_heading = SECURITY)]
-        oidc_groups_claim: String,
+        machine oidc_groups_claim: String,
         /// Accept ID tokens as access tokens. Enable this only if the provider's access tokens look like ID tokens
         #[arg(help_heading = SECURITY)]
-        oidc_accept_id_tokens: bool = false,
+        machine oidc_accept_id_tokens: bool = false,
         /// PEM CA certificates for verifying the provider, in addition to the system's CA certificates
         #[arg(value_name = "FILE", help_heading = SECURITY)]
-        oidc_ca: PathBuf,
+        machine oidc_ca: PathBuf,
         /// OAuth client ID of the web console
         #[arg(value_name = "ID", help_heading = SECURITY)]
-        oidc_console_client: String = "tidemill",
+        machine oidc_console_client: String = "tidemill",
         /// File that contains the client secret of the web console, if it is a confidential client
         #[arg(value_name = "FILE", help_heading = SECURITY)]
-        oidc_console_secret_file: PathBuf,
+        machine oidc_console_secret_file: PathBuf,
         /// Space-separated scopes that the web console requests. Some providers need an additional scope to issue a refresh
         /// token, or a token for --oidc-audience
         #[arg(value_name = "WORDS", help_heading = SECURITY)]
-        oidc_console_scope: String = "openid",
+        machine oidc_console_scope: String = "openid",
         /// Additional host names at which browsers may open the web console, or `*` for any name
         ///
         /// Without TLS and authentication, the broker accepts only IP addresses, `localhost` and the machine's own name, to
         /// prevent DNS rebinding. If the console is behind a proxy without TLS, add the name that appears in the browser.
         #[arg(value_name = "NAME,...", help_heading = SECURITY)]
-        console_host: Vec<String>,
+        machine console_host: Vec<String>,
         /// IP addresses or CIDR ranges of reverse proxies whose `X-Forwarded-For` header is trusted. This keeps one client's
         /// failed logins from delaying other clients
         #[arg(value_name = "CIDR,...", help_heading = SECURITY)]
-        trusted_proxies: Vec<String>,
+        machine trusted_proxies: Vec<String>,
         /// Take a snapshot of a partition after this much log data has been written
         ///
         /// At startup, the broker loads the latest snapshot and replays the log after it, so this setting limits the startup
         /// time. If the state is larger than this value, snapshots are less frequent. If it consists mostly of waiting
         /// instances, the broker starts from checkpoints instead.
         #[arg(value_name = "BYTES", help_heading = STORAGE)]
-        snapshot_log_bytes: ByteCount = "64MiB",
+        machine snapshot_log_bytes: ByteCount = "64MiB",
         /// When many instances are waiting, take a checkpoint each time the log has grown by this multiple of the checkpoint
         /// size (1 to 100). A lower value speeds up crash recovery, but uses more CPU and disk bandwidth
         #[arg(value_name = "FACTOR", help_heading = STORAGE)]
-        checkpoint_log_factor: u64 = 20,
+        machine checkpoint_log_factor: u64 = 20,
         /// Minimum amount of log data to retain per partition for `tidemill records` and other readers
         /// [default: 1GiB; at most an eighth of the disk for all partitions together]
         ///
         /// Older entries are deleted after a snapshot. A reader that falls further behind gets an error with the oldest available
         /// position. While the disk is nearly full, the broker retains only the entries needed for recovery.
         #[arg(value_name = "BYTES", help_heading = STORAGE)]
-        log_retention_bytes: ByteCount,
+        machine log_retention_bytes: ByteCount,
         /// Memory budget of the broker, such as 2G. At 90% of the budget, new instances are refused while running instances
         /// continue [default: half of the memory of the machine, container or service]
         #[arg(value_name = "BYTES", help_heading = RESOURCES)]
-        memory: ByteCount,
-        /// What the history stores. If this is not set, an existing data directory keeps its previous mode [default: full]
+        machine memory: ByteCount,
+        /// What the history stores. If this is not set, the broker keeps its previous mode, or inherits that of its cluster
+        /// [default: full]
         #[arg(help_heading = HISTORY)]
-        history: HistoryChoice,
+        cluster history: HistoryChoice,
         /// Disk space for the history of all partitions. The oldest data is deleted first [default: a fifth of the disk]
         #[arg(value_name = "BYTES", help_heading = HISTORY)]
-        history_bytes: ByteCount,
+        machine history_bytes: ByteCount,
         /// Number of days for which the history is retained
         #[arg(value_name = "DAYS", help_heading = HISTORY)]
-        history_days: u32 = 30,
+        cluster history_days: u32 = 30,
         /// Variables whose values are hidden from the history, sinks and people. `*` matches any text
         #[arg(value_name = "NAME,...", help_heading = HISTORY)]
-        history_mask: Vec<String>,
+        cluster history_mask: Vec<String>,
         /// Variables that are omitted from the history entirely, including their names. `*` matches any text
         #[arg(value_name = "NAME,...", help_heading = HISTORY)]
-        history_leave_out: Vec<String>,
+        cluster history_leave_out: Vec<String>,
         /// Location of documents: `file:///DIRECTORY` or `s3://BUCKET/PREFIX` (also `gs://` and `az://`). A cluster needs the
         /// same shared location on all brokers. S3 credentials are read as for --backup-store [default: in the data directory of
         /// a single broker]
         #[arg(value_name = "URL", help_heading = DOCUMENTS)]
-        document_store: Location,
+        cluster document_store: Location,
         /// Size limit of one document, at most 48MiB
         #[arg(value_name = "BYTES", help_heading = DOCUMENTS)]
-        document_bytes: ByteCount = "10MiB",
+        machine document_bytes: ByteCount = "10MiB",
         /// Size limit of all documents together. Further uploads are refused [default: a tenth of the disk, or 100GiB in S3]
         #[arg(value_name = "BYTES", help_heading = DOCUMENTS)]
-        document_store_bytes: ByteCount,
+        machine document_store_bytes: ByteCount,
         /// Number of days after which a new document is deleted, unless it specifies its own expiry [default: no limit]
         #[arg(value_name = "DAYS", help_heading = DOCUMENTS)]
-        document_days: u32,
+        machine document_days: u32,
         /// The options of the secret store.
         #[command(flatten)]
         #[serde(flatten)]
-        secrets as SecretSettings,
+        nested secrets as SecretSettings,
         /// The options of the built-in connectors.
         #[command(flatten)]
         #[serde(flatten)]
-        connectors as tidemill_connectors::Settings,
+        nested connectors as tidemill_connectors::Settings,
         /// Reject deployments with invalid or clashing webhooks. Set it if `tidemill connectors` receives the webhooks
         /// [default: true if this broker runs the webhook connector]
         #[arg(help_heading = CONNECTORS)]
-        check_webhooks: bool,
+        machine check_webhooks: bool,
         /// Location of backups: `file:///DIRECTORY` on shared storage, or `s3://BUCKET/PREFIX` (also `gs://` and `az://`). It
         /// must be the same on all brokers. S3 credentials are read from environment variables such as `AWS_ACCESS_KEY_ID`
         /// [default: disabled]
         #[arg(value_name = "URL", help_heading = BACKUP)]
-        backup_store: Location,
+        cluster backup_store: Location,
         /// Encrypt backups with the key in this file. Create it with `tidemill backup new-key` [default: no encryption]
         #[arg(value_name = "FILE", help_heading = BACKUP)]
-        backup_key_file: PathBuf,
+        machine backup_key_file: PathBuf,
         /// Archive the log to the backup store every few seconds, which enables point-in-time recovery. It must be the same on
         /// all brokers
         #[arg(help_heading = BACKUP)]
-        backup_log: bool = false,
+        cluster backup_log: bool = false,
         /// Create a backup whenever the newest one is this old. It must be the same on all brokers [default: never]
         #[arg(value_name = "N", help_heading = BACKUP)]
-        backup_interval_seconds: NonZeroU32,
+        cluster backup_interval_seconds: NonZeroU32,
         /// Delete the backups and the archived log that no restore to this many seconds ago or later needs. It must be the same
         /// on all brokers [default: never]
         #[arg(value_name = "N", help_heading = BACKUP)]
-        backup_retention_seconds: NonZeroU32,
+        cluster backup_retention_seconds: NonZeroU32,
         /// Run as a standby of the cluster that archives its log to this backup store. The broker serves no clients until
         /// `tidemill standby promote`. It reads an encrypted store with --backup-key-file [default: not a standby]
         #[arg(value_name = "URL", help_heading = BACKUP)]
-        standby_of: Location,
+        machine standby_of: Location,
         /// Time zone for `now()`, `today()` and timers: a region such as `Europe/Berlin`, or a UTC offset. Use the same value
         /// on all brokers, or times will depend on which broker is the leader
         /// [default: the system time zone, from TZ or /etc/localtime]
         #[arg(value_name = "ZONE", allow_hyphen_values = true)]
-        time_zone: String,
+        cluster time_zone: String,
         /// Allow clients to control the engine's clock with `PUT /v2/clock`. Use it only for tests
         #[arg(help_heading = TESTING)]
-        controlled_clock: bool = false,
+        machine controlled_clock: bool = false,
         /// Allow clients to delete all process data with `POST /actuator/cluster/purge`. Use it only for tests
         #[arg(help_heading = TESTING)]
-        allow_purge: bool = false,
+        machine allow_purge: bool = false,
         /// Comma-separated directories that sinks added with `tidemill sinks add` can access
         #[arg(value_name = "DIR")]
-        sink_dir: Vec<PathBuf>,
+        machine sink_dir: Vec<PathBuf>,
         /// The `[sinks.NAME]` tables. They exist only in the configuration file.
         #[arg(skip)]
-        sinks as Option<BTreeMap<String, serde_json::Value>>,
+        cluster sinks as Option<BTreeMap<String, serde_json::Value>>,
         /// The `[global-task-listeners.ID]` tables. They exist only in the configuration file.
         #[arg(skip)]
-        global_task_listeners as Option<BTreeMap<String, ListenerSettings>>,
+        cluster global_task_listeners as Option<BTreeMap<String, ListenerSettings>>,
         /// Set by `tidemill dev`.
         #[arg(skip)]
         #[serde(skip)]
-        development as Option<Development>,
+        machine development as Option<Development>,
         /// Format of log messages
-        log_format: LogFormat = "text",
+        machine log_format: LogFormat = "text",
         /// Log level: off, error, warn, info, debug or trace. You can add levels for modules, as in
         /// `info,tidemill_journal=debug` [default: info]
         #[arg(value_name = "FILTER")]
-        log: String,
+        machine log: String,
     }
 }

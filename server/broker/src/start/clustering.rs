@@ -48,6 +48,8 @@ pub struct Clustering {
     handoffs: Vec<Handoff>,
     to_shards: Vec<ShardControl>,
     tls: Option<PeerTls>,
+    /// Reloads `tls`.
+    pub certificate: Option<Arc<tidemill_identity::CertificateWatch>>,
     /// `None` for a standalone broker.
     pub rpc: Option<Arc<PeerRpc>>,
 }
@@ -80,16 +82,18 @@ impl Clustering {
         let view = Arc::new(
             view.with_cluster_id(identity.cluster_id, discovery).in_zone(config.settings.zone.clone()),
         );
-        view.settings().set_own(config.shared());
+        view.settings().set_own(config.shared(super::sinks::history_mode(config, directory)?));
         view.catalog().learn(directory.topics().iter().cloned());
         let (parts, handoffs, to_shards) = (Vec::new(), Vec::new(), Vec::new());
         let tls = config.cluster.peer_tls.as_ref().map(|files| files.load(identity.node_id)).transpose()?;
-        let mut clustering = Self { view, parts, handoffs, to_shards, tls, rpc: None };
+        let (tls, certificate) = tls.unzip();
+        let mut clustering = Self { view, parts, handoffs, to_shards, tls, certificate, rpc: None };
         if !directory.has_peers() {
             return Ok(clustering);
         }
         let machine = |error| Fatal::new(ExitCode::Machine, error);
-        let host_names = HostNames::start().map_err(machine)?;
+        let host_names = HostNames::start(&config.cluster.advertised_peer_addr, clustering.view.clone())
+            .map_err(machine)?;
         let started_ms = clock.wall().ms() as u64;
         let seed = identity.cluster_id ^ started_ms << 16 ^ u64::from(node);
         let me = Member {

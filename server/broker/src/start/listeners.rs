@@ -4,7 +4,9 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
 use tidemill_admin::health::{self, BrokerFacts};
-use tidemill_admin::{BrokerHistory, ClusterSettings, backups, sinks, stages, standby};
+use tidemill_admin::{
+    BrokerHistory, Certificates, ClusterSettings, DeletionPreview, backups, sinks, stages, standby,
+};
 use tidemill_cluster::{ClusterView, ViewTopology};
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
@@ -134,6 +136,7 @@ pub(super) fn open(
         records,
         consumers,
         rpc,
+        peer_certificate,
         loading,
         backup,
         documents,
@@ -153,7 +156,6 @@ pub(super) fn open(
     setup.is_clock_controlled = config.settings.controlled_clock();
     setup.allows_purge = config.settings.allow_purge();
     setup.has_mcp = config.settings.mcp();
-    setup.masks = config.masks.clone();
     setup.secrets = config.secrets.clone();
     let files = config.host.files;
     setup.client_count_max = config.host.clients(map.held_count());
@@ -171,13 +173,20 @@ pub(super) fn open(
     if let Some(rpc) = &rpc {
         backup.serve_peers(rpc).map_err(|error| no_thread("rpc-backup", &error))?;
     }
+    let coordinator = Coordinator::new(backup, view.clone(), rpc.clone(), registry);
+    let (history, sinks) = (consumers.history.clone(), consumers.sinks.clone());
     let settings = ClusterSettings::start(
         (crate::config::given(&config.settings), directory.identity().is_candidate()),
         (view.clone(), rpc.clone()),
         consumers.metadata.clone(),
+        DeletionPreview { history, sinks, backups: coordinator.clone() },
     )
     .map_err(|error| no_thread("settings", &error))?;
-    let coordinator = Coordinator::new(backup, view.clone(), rpc.clone(), registry);
+    let client_certificate = setup.security.tls.as_ref().map(|tls| tls.watch().clone());
+    let certificates = [("client", client_certificate), ("peer", peer_certificate)];
+    let certificates = certificates.into_iter().filter_map(|(name, watch)| Some((name, watch?))).collect();
+    let certificates = Certificates::start(certificates, view.clone(), (clock, registry))
+        .map_err(|error| no_thread("expiry", &error))?;
     if config.backup.is_some() {
         coordinator
             .start_automatic(consumers.archive_gaps.clone())
@@ -213,7 +222,7 @@ pub(super) fn open(
             topology.clone(),
             registry.clone(),
             move || loading.percents(),
-            (copying, coordinator),
+            (copying, coordinator, certificates),
         ),
         records: Arc::new(records),
         documents,
@@ -234,7 +243,8 @@ fn facts(config: &Config, machine: &Machine, directory: &DataDirectory) -> Broke
         "flush_may_lose_ms": config.may_lose.time_ms, "flush_may_lose_kib": config.may_lose.kib,
         "auth": config.security.method().name(), "tls": config.security.tls.is_some(), "open_to_network": open,
     });
-    BrokerFacts { fields, needs_catalog: directory.identity().is_candidate() }
+    let has_default_replication = config.settings.replication_factor.is_none();
+    BrokerFacts { fields, needs_catalog: directory.identity().is_candidate(), has_default_replication }
 }
 
 fn thread(side: GatewaySide, partitions: &[Vec<PartitionId>]) -> GatewayThread {

@@ -14,6 +14,7 @@ use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
 use tidemill_directory::DataDirectory;
 use tidemill_gateway::GatewayHandle;
+use tidemill_identity::CertificateWatch;
 use tidemill_net::ListenerThread;
 use tidemill_recovery::HistoryPeers;
 use tidemill_recovery::coordinator::{HistoryBackup, Participant};
@@ -32,7 +33,7 @@ use super::plan::{Plan, settings};
 use super::shards::Shards;
 use super::sinks::LogConsumers;
 use super::topics::start_reconciler;
-use super::{bootstrap, listeners};
+use super::{bootstrap, listeners, lost_files};
 use crate::config::Config;
 
 /// All threads of a broker.
@@ -60,6 +61,7 @@ pub(super) struct Wiring {
     pub(super) records: Records,
     pub(super) consumers: LogConsumers,
     pub(super) rpc: Option<Arc<PeerRpc>>,
+    pub(super) peer_certificate: Option<Arc<CertificateWatch>>,
     pub(super) loading: Loading,
     pub(super) backup: Arc<Participant>,
     pub(super) documents: tidemill_recovery::documents::MaybeDocuments,
@@ -164,9 +166,21 @@ impl Running {
         let reconciler = start_reconciler(reconciler, plan, receivers, shards.clone())?;
         let peer_port = clustering.open_peer_port(config, directory.identity(), submit)?;
         let routes = ClusterRoutes::new(view.clone(), clustering.take_controls());
-        let rpc = clustering.rpc.take();
-        let parts =
-            Wiring { gateways, routes, clock, registry, records, consumers, rpc, loading, backup, documents };
+        let (rpc, peer_certificate) = (clustering.rpc.take(), clustering.certificate.take());
+        let files = lost_files::start(directory.clone(), view.clone(), records.clone(), shards.clone())?;
+        let parts = Wiring {
+            gateways,
+            routes,
+            clock,
+            registry,
+            records,
+            consumers,
+            rpc,
+            peer_certificate,
+            loading,
+            backup,
+            documents,
+        };
         let running = Self {
             registry: parts.registry.clone(),
             shards,
@@ -174,7 +188,7 @@ impl Running {
             connectors: None,
             view,
             peer_port,
-            tasks: [reconciler].into_iter().chain(sink_tasks).chain(monitors).collect(),
+            tasks: [reconciler, files].into_iter().chain(sink_tasks).chain(monitors).collect(),
             consumers: parts.consumers.clone(),
         };
         Ok((running, parts))

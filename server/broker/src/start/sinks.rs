@@ -17,7 +17,7 @@ use tidemill_directory::{AUDIT, DataDirectory, HISTORY, choose_mode};
 use tidemill_exporters::Exporters;
 use tidemill_history::audit::{AuditLog, AuditReplication};
 use tidemill_history::limits::HISTORY_DISK_DIVISOR;
-use tidemill_history::{History, ProcessMetrics, Settings};
+use tidemill_history::{History, Mode, PolicySource, ProcessMetrics, Settings};
 use tidemill_journal::JournalHandle;
 use tidemill_recovery::coordinator::Archiving;
 use tidemill_recovery::{HistoryPeers, serve_copies};
@@ -28,6 +28,7 @@ use tidemill_sinks::limits::SINK_LOG_BYTES_MAX;
 use tidemill_sinks::{OnLag, Setup, Sinks};
 
 use super::errors::no_thread;
+use super::history_policy::ClusterPolicy;
 use crate::config::{Config, HISTORY_BYTES_MIN, HistoryChoice};
 
 /// How often the history publishes its changes while there are no searches.
@@ -53,7 +54,7 @@ fn log_share(config: &Config, held_count: usize) -> u64 {
     disk_bytes(&config.data_dir) / LOG_DISK_DIVISOR / held_count.max(1) as u64
 }
 
-/// Determines and stores the mode of the history.
+/// Determines and stores the mode of the history for which this broker votes.
 pub(super) fn history_mode(config: &Config, directory: &DataDirectory) -> Result<HistoryChoice, Fatal> {
     choose_mode(&config.data_dir, directory.is_new(), config.settings.history).map_err(|error| {
         Fatal::new(ExitCode::DataDirectory, format!("cannot determine the history mode: {error}"))
@@ -83,29 +84,32 @@ impl LogConsumers {
         (clock, registry): (&Clock, &Registry),
     ) -> Result<(Self, Vec<Task>), Fatal> {
         let (options, held_count) = (&config.settings, peers.view.map().held_count());
-        let choice = history_mode(config, directory)?;
+        let source = Arc::new(ClusterPolicy(peers.view.clone()));
+        let policy = source.current();
+        if policy.mode.is_none() {
+            peers.view.settings().set_lacks_history();
+        }
         for name in [HISTORY, AUDIT] {
             restrict(&config.data_dir.join(name));
         }
         let is_doubtful = |mask: &&String| mask.contains(['.', '?', '[', '^', '$', '|', ';', ' ', '"', '\'']);
-        for mask in config.masks.masked.iter().chain(&config.masks.left_out).filter(is_doubtful) {
+        for mask in policy.masks.masked.iter().chain(&policy.masks.left_out).filter(is_doubtful) {
             tracing::warn!(
                 "the mask '{mask}' may hide nothing: it must match the whole name of a variable, and only * is a wildcard"
             );
         }
-        let history = choice.mode().map(|mode| {
+        let history = policy.mode.map(|mode| {
             let default_bytes = (disk_bytes(&config.data_dir) / HISTORY_DISK_DIVISOR).max(HISTORY_BYTES_MIN);
             let (path, bytes) =
                 (config.data_dir.join(HISTORY), options.history_bytes.map_or(default_bytes, |size| size.0));
-            let mut settings =
-                Settings::new(&path, mode, bytes, options.history_days(), config.masks.clone());
+            let mut settings = Settings::new(&path, mode, bytes, policy.days, policy.masks.clone());
             settings.memory_bytes = config.memory_bytes;
             settings.is_tiny = std::env::var_os("TEST_TINY_HISTORY").is_some();
             if settings.is_tiny {
                 tracing::warn!("TEST_TINY_HISTORY is set, so the history is very slow");
             }
             settings.set_partition_count(held_count as u64);
-            History::new(settings, clock.clone()).with_cluster(Arc::new(peers.clone()))
+            History::new(settings, clock.clone()).with_cluster(Arc::new(peers.clone())).with_policy(source)
         });
         let share = log_share(config, held_count);
         let with_states = |history: &History| {
@@ -116,7 +120,7 @@ impl LogConsumers {
             name: HISTORY.into(),
             sink: Arc::new(with_states(history)),
             log_bytes: share.min(SINK_LOG_BYTES_MAX),
-            on_lag: if choice == HistoryChoice::Full { OnLag::Refuse } else { OnLag::Skip },
+            on_lag: if policy.mode == Some(Mode::Full) { OnLag::Refuse } else { OnLag::Skip },
             flush_after: HISTORY_FLUSH_AFTER,
         };
         let sinks = Sinks::start(history.iter().map(setup).collect(), clock.clone(), registry.clone());
@@ -154,7 +158,6 @@ impl LogConsumers {
             directory: config.data_dir.join("sinks"),
             configured: config.settings.sinks.clone().unwrap_or_default(),
             allowed_directories: config.sink_directories.clone(),
-            masks: config.masks.clone(),
             history: history.clone(),
             is_promoted: super::standby::is_promoted(&config.data_dir)?,
             metadata: metadata.clone(),

@@ -27,6 +27,7 @@
 pub mod access;
 pub mod audit;
 mod caller;
+mod certificate_watch;
 mod credentials;
 mod effective_permissions;
 mod expiring_map;
@@ -47,6 +48,7 @@ pub mod tls;
 
 pub use access::{AccessError, AccessFile};
 pub use caller::{Caller, CallerKind};
+pub use certificate_watch::{CertificateStatus, CertificateWatch};
 pub use credentials::Credentials;
 pub use effective_permissions::{EffectivePermissions, IdPatterns};
 pub use identity::{Identity, IdentityError, IdentitySettings, LoginMethod};

@@ -2,7 +2,7 @@
 //! Open connections are not affected.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use rustls::crypto::ring::default_provider;
@@ -12,17 +12,12 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::time_provider::TimeProvider;
 use rustls::{RootCertStore, ServerConfig, ServerConnection};
 use thiserror::Error;
-use tidemill_core::background::locked;
 use tidemill_core::time::Clock;
 use tidemill_net::tls::{TlsError, read_private_key};
 use tokio_rustls::TlsAcceptor;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
-use crate::files::{Stamp, watch};
-
-const DAY_SECONDS: i64 = 86_400;
-/// A warning is logged if a certificate expires within this many days of being loaded.
-const WARNING_DAYS: i64 = 14;
+use crate::CertificateWatch;
 
 /// Whether clients must present a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,8 +52,8 @@ pub struct EndpointTlsError {
 /// The current TLS configuration of the client endpoints.
 pub struct EndpointTls {
     files: EndpointTlsFiles,
-    stamp: Mutex<Stamp>,
-    current: RwLock<Configs>,
+    watch: Arc<CertificateWatch>,
+    current: Arc<RwLock<Configs>>,
 }
 
 #[derive(Clone)]
@@ -85,11 +80,6 @@ impl std::fmt::Debug for EndpointTls {
 }
 
 impl EndpointTlsFiles {
-    fn paths(&self) -> impl Iterator<Item = &Path> {
-        let authority = self.clients.as_ref().map(|(authority, _)| authority);
-        [Some(&self.certificate), Some(&self.key), authority].into_iter().flatten().map(PathBuf::as_path)
-    }
-
     /// Validates the current contents of the files.
     ///
     /// # Errors
@@ -134,21 +124,6 @@ impl EndpointTlsFiles {
         };
         Ok(Configs { grpc: with_alpn(b"h2"), http: with_alpn(b"http/1.1") })
     }
-
-    /// Logs when the certificate expires.
-    fn log_expiry(&self) {
-        let chain = certificates(&self.certificate).unwrap_or_default();
-        let parsed = chain.first().and_then(|own| X509Certificate::from_der(own).ok());
-        let Some((_, parsed)) = parsed else { return };
-        let until = parsed.validity().not_after;
-        let days_left = (until.timestamp() - Clock::system().wall().ms() / 1000) / DAY_SECONDS;
-        let certificate = self.certificate.display();
-        if days_left < WARNING_DAYS {
-            tracing::warn!(%certificate, %until, days_left, "the TLS certificate of the client endpoints expires soon");
-        } else {
-            tracing::info!(%certificate, %until, "loaded the TLS certificate of the client endpoints");
-        }
-    }
 }
 
 /// Reads the certificates in a PEM file, which must contain at least one.
@@ -165,34 +140,24 @@ impl EndpointTls {
     /// # Errors
     /// A file is unreadable or invalid, or the key does not match the certificate.
     pub fn start(files: EndpointTlsFiles) -> Result<Arc<Self>, EndpointTlsError> {
-        let stamp = Stamp::of(files.paths());
-        let current = files.load()?;
-        files.log_expiry();
-        let tls = Arc::new(Self { files, stamp: Mutex::new(stamp), current: RwLock::new(current) });
-        watch("identity-tls", &tls, Self::reload).map_err(|error| EndpointTlsError {
-            path: tls.files.certificate.clone(),
-            message: format!("cannot start a thread to watch the file: {error}"),
+        let current = Arc::new(RwLock::new(files.load()?));
+        let (source, target) = (files.clone(), Arc::clone(&current));
+        let reload =
+            move || source.load().map(|it| *target.write().unwrap_or_else(PoisonError::into_inner) = it);
+        let authority = files.clients.as_ref().map(|(authority, _)| authority.as_path());
+        let others = Vec::from_iter(authority.into_iter().chain([files.key.as_path()]));
+        let watch = CertificateWatch::start(&files.certificate, &others, reload).map_err(|error| {
+            EndpointTlsError {
+                path: files.certificate.clone(),
+                message: format!("cannot start a thread to watch the file: {error}"),
+            }
         })?;
-        Ok(tls)
+        Ok(Arc::new(Self { files, watch, current }))
     }
 
-    fn reload(&self) {
-        let now = Stamp::of(self.files.paths());
-        let mut stamp = locked(&self.stamp);
-        if *stamp == now {
-            return;
-        }
-        *stamp = now;
-        match self.files.load() {
-            Ok(configs) => {
-                self.files.log_expiry();
-                *self.current.write().unwrap_or_else(PoisonError::into_inner) = configs;
-            }
-            // The certificate and the key are rarely replaced at the same instant, so a mismatch may be temporary.
-            Err(error) => tracing::warn!(
-                "cannot load the changed TLS files yet, so the previous ones remain in use: {error}"
-            ),
-        }
+    /// The source of the certificate's status.
+    pub fn watch(&self) -> &Arc<CertificateWatch> {
+        &self.watch
     }
 
     fn configs(&self) -> Configs {

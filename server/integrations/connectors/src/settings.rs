@@ -31,38 +31,38 @@ tidemill_core::settings! {
     pub struct Settings {
         /// Built-in connectors to run. Leave them off if another connector runtime handles the same types [default: none]
         #[arg(value_name = "NAME,...", help_heading = HEADING)]
-        connectors: Vec<Kind>,
+        machine connectors: Vec<Kind>,
         /// Destinations that connectors may call: host names such as `api.example.com` or `*.example.com:443`, IP addresses,
         /// CIDR ranges, or the words `public`, `private` and `loopback`. The REST connector requires this setting
         #[arg(value_name = "HOST,...", help_heading = HEADING)]
-        connector_allow: Vec<String>,
+        machine connector_allow: Vec<String>,
         /// Maximum number of REST connector jobs in progress in this process
         #[arg(value_name = "N", help_heading = HEADING)]
-        connector_concurrency: usize = 512,
+        machine connector_concurrency: usize = 512,
         /// Maximum number of concurrent calls to one host and port [default: an eighth of --connector-concurrency]
         #[arg(value_name = "N", help_heading = HEADING)]
-        connector_host_concurrency: usize,
+        machine connector_host_concurrency: usize,
         /// Size limit of a response to the REST connector, at most 48MiB
         #[arg(value_name = "BYTES", help_heading = HEADING)]
-        connector_response_bytes: ByteCount = "10MiB",
+        machine connector_response_bytes: ByteCount = "10MiB",
         /// Listen address of the webhook connector
         #[arg(value_name = "ADDR", help_heading = HEADING)]
-        webhook_addr: String = "127.0.0.1:8086",
+        machine webhook_addr: String = "127.0.0.1:8086",
         /// Public URL of the webhook connector, for signatures that include the URL [default: from the Host header]
         #[arg(value_name = "URL", help_heading = HEADING)]
-        webhook_url: String,
+        machine webhook_url: String,
         /// Size limit of the body of a webhook request, at most 16MiB
         #[arg(value_name = "BYTES", help_heading = HEADING)]
-        webhook_body_bytes: ByteCount = "1MiB",
+        machine webhook_body_bytes: ByteCount = "1MiB",
         /// Maximum number of requests per second to one webhook
         #[arg(value_name = "N", help_heading = HEADING)]
-        webhook_rate: usize = 1000,
+        machine webhook_rate: usize = 1000,
         /// Certificate chain (PEM) with which the webhook connector serves HTTPS
         #[arg(value_name = "FILE", help_heading = HEADING)]
-        webhook_tls_cert: PathBuf,
+        machine webhook_tls_cert: PathBuf,
         /// Private key (PEM) for --webhook-tls-cert
         #[arg(value_name = "FILE", help_heading = HEADING)]
-        webhook_tls_key: PathBuf,
+        machine webhook_tls_key: PathBuf,
     }
 }
 

@@ -6,6 +6,7 @@ use std::ops::Range;
 use serde::Deserialize;
 use serde_json::Value;
 use tidemill_core::size::ByteCount;
+use tidemill_record::masks::Masks;
 use tidemill_record::print::print_record;
 use tidemill_record::{Field as _, RecordView, ValueType, compose_key};
 use tidemill_sinks::{Batch, Failure, SinkPosition};
@@ -152,12 +153,12 @@ impl DocumentExporter {
         Ok(Box::new(Self { context, pipeline, size, counts, buffer: Buffer::default(), json: String::new() }))
     }
 
-    fn add(&mut self, record: &RecordView<'_>) -> Result<(), Failure> {
+    fn add(&mut self, record: &RecordView<'_>, masks: &Masks) -> Result<(), Failure> {
         let (header, partition) = (record.header, self.context.partition);
         self.json.clear();
         print_record(partition, record, &mut self.json).map_err(Failure::of)?;
-        if !self.context.masks.is_empty() {
-            let masked = tidemill_record::masks::apply(&self.context.masks, header.value_type, &self.json);
+        if !masks.is_empty() {
+            let masked = tidemill_record::masks::apply(masks, header.value_type, &self.json);
             let Some(masked) = masked.map_err(Failure::of)? else { return Ok(()) };
             self.json = masked;
         }
@@ -199,10 +200,11 @@ impl DocumentExporter {
 
 impl Exporter for DocumentExporter {
     fn export(&mut self, batch: &Batch) -> Result<(), Failure> {
+        let settings = self.context.settings.history();
         for record in batch.records() {
             let record = record.map_err(Failure::of)?;
             if self.context.filter.matches(&record) {
-                self.add(&record)?;
+                self.add(&record, &settings.masks)?;
             }
         }
         Ok(())

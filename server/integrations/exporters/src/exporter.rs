@@ -1,12 +1,13 @@
 //! The interfaces that each type of sink implements.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use serde_json::Value;
-use tidemill_cluster::Topic;
+use tidemill_cluster::{SharedSettings, Topic};
 use tidemill_core::ids::PartitionId;
+use tidemill_history::History;
 use tidemill_history::external::{Inventory, Sample, Scan, ScanPage};
-use tidemill_history::{History, Masks};
 use tidemill_search::SearchError;
 use tidemill_sinks::{Batch, Failure, SinkPosition, Sinks};
 
@@ -127,8 +128,8 @@ pub struct Context {
     pub state: Value,
     /// The records to export.
     pub filter: Filter,
-    /// The variables to hide.
-    pub masks: Masks,
+    /// The source of the variables to hide.
+    pub settings: Arc<SharedSettings>,
     /// Where rejected records go.
     pub dead_letters: DeadLetters,
 }

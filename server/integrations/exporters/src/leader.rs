@@ -4,11 +4,11 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
-use tidemill_cluster::{ClusterView, Topic};
+use tidemill_cluster::{ClusterView, HistorySettings, Topic};
 use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::time::Clock;
-use tidemill_history::{History, Masks};
+use tidemill_history::History;
 use tidemill_sinks::{Batch, Duty, Failure, Gap, OpenSink, Sink, SinkPosition, Sinks, oldest_position};
 
 use crate::dead_letters::{DeadLetterStore, DeadLetters};
@@ -25,7 +25,6 @@ pub struct Broker {
     pub state: Arc<SharedState>,
     pub peers: Peers,
     pub clock: Clock,
-    pub masks: Masks,
     pub history: Option<History>,
     pub dead_letters: DeadLetterStore,
 }
@@ -111,7 +110,7 @@ impl LeaderOnly {
             place: checkpoint.place,
             state: checkpoint.state.clone(),
             filter: self.definition.filter.clone(),
-            masks: self.broker.masks.clone(),
+            settings: Arc::clone(self.broker.view.catalog().settings()),
             dead_letters: dead_letters.clone(),
         })
     }
@@ -196,6 +195,11 @@ impl Sink for LeaderSink {
     }
 
     fn deliver(&mut self, batch: &Batch) -> Result<(), Failure> {
+        self.of
+            .broker
+            .view
+            .wait_for_history_settings()
+            .ok_or_else(|| Failure::of(HistorySettings::PENDING))?;
         self.place = batch.position();
         let rest;
         let batch = match self.checkpoint.since_ms {

@@ -15,7 +15,7 @@ use tidemill_core::io::RealFiles;
 use tidemill_core::level::Level;
 use tidemill_core::task::{Next, Task};
 use tidemill_core::time::Clock;
-use tidemill_history::{History, Masks};
+use tidemill_history::History;
 use tidemill_sinks::limits::SINK_PAUSE_MAX;
 use tidemill_sinks::{Failure, OnLag, Setup, SinkState, SinkStatus, Sinks, UnknownSink};
 
@@ -46,8 +46,6 @@ pub struct Settings {
     pub configured: BTreeMap<String, Value>,
     /// The directories that sinks from the API may also use.
     pub allowed_directories: Vec<PathBuf>,
-    /// The variables to hide.
-    pub masks: Masks,
     /// The history, unless it is off.
     pub history: Option<History>,
     /// Whether this broker was a standby. Its cluster has replaced the primary, and therefore takes over its sinks.
@@ -137,15 +135,13 @@ impl Exporters {
         );
         let peers = Peers::start(view.clone(), rpc, (state.clone(), sinks.clone()), clock.clone())
             .map_err(no_thread)?;
-        let (masks, dead_letters) =
-            (settings.masks.clone(), DeadLetterStore::new(settings.directory.join("dead-letters")));
+        let dead_letters = DeadLetterStore::new(settings.directory.join("dead-letters"));
         let broker = Arc::new(Broker {
             view,
             sinks,
             state,
             peers,
             clock,
-            masks,
             history: settings.history.clone(),
             dead_letters,
         });

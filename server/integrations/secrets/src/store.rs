@@ -25,10 +25,10 @@ tidemill_core::settings! {
         /// Directory with one file per secret. The secrets of a tenant are in a subdirectory with the tenant's ID
         /// [default: disabled]
         #[arg(value_name = "DIR", help_heading = "Secrets")]
-        secrets_dir: PathBuf,
+        machine secrets_dir: PathBuf,
         /// Prefix of the environment variables that hold secrets. With an empty prefix, no variables are read
         #[arg(value_name = "PREFIX", help_heading = "Secrets")]
-        secrets_env_prefix: String = "SECRET_",
+        machine secrets_env_prefix: String = "SECRET_",
     }
 }
 

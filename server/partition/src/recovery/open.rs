@@ -4,7 +4,7 @@
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::{Index, Term};
 use tidemill_core::io::{Io, IoError, Token};
-use tidemill_journal::{Journal, LogPosition, Options, RecoveryReport, chain_start};
+use tidemill_journal::{FlushPolicy, Journal, LogPosition, Options, RecoveryReport, chain_start};
 use tidemill_raft::{Boot, Chain, Configuration, EntryId, MemberSet, Raft, SuspectTail};
 
 use super::quarantine::DirectoryReader;
@@ -178,6 +178,7 @@ fn open_hard_state(
     };
     let (mut file, found) = reader.open_hard_state(&*files).map_err(failed)?;
     let last = journal.last_index().max(Index::new(applied));
+    check_sole_log(reader, &found, last)?;
     let status = status_at_start(&found, last, reader.consensus);
     if !matches!(found, Found::State(_)) || file.status() != status {
         file.establish(&*files, status).map_err(failed)?;
@@ -188,6 +189,27 @@ fn open_hard_state(
         file.store_suspect_tail(&*files, suspect_tail).map_err(failed)?;
     }
     Ok((file, known, status))
+}
+
+/// Keeps the only replica of a partition from starting without the entries that it has committed.
+fn check_sole_log(reader: &DirectoryReader<'_>, found: &Found, last: Index) -> Result<(), Fatal> {
+    let Found::State(StoredState { committed, status, .. }) = *found else { return Ok(()) };
+    if !reader.consensus.is_alone() || status.state != ReplicaState::Member || committed <= last {
+        return Ok(());
+    }
+    let (id, directory) = (reader.engine.partition_id, reader.directory.display());
+    let loss = format!(
+        "the journal in {directory} ends at entry {}, but {} were committed",
+        last.get(),
+        committed.get()
+    );
+    // A delayed flush may lose the end of the log, and a torn write may look like such a loss.
+    if last > Index::ZERO || reader.journal.flush != FlushPolicy::EveryBatch {
+        tracing::error!(partition = id.get(), "{loss}; continuing without the others");
+        return Ok(());
+    }
+    let reason = format!("partition {id}: {loss}; bring back the deleted files, or restore a backup");
+    Err(Fatal::new(ExitCode::Damage, reason))
 }
 
 /// Combines the suspect tail that this recovery found with the one that an earlier startup recorded.

@@ -11,15 +11,15 @@ use tidemill_core::level::Level;
 use tidemill_core::time::Clock;
 use tidemill_record::DEFAULT_TENANT;
 use tidemill_search::{Completeness, Part, Query, SearchError, Statistic, Visibility};
-use tidemill_sinks::{Failure, OpenSink, Sink};
+use tidemill_sinks::{Duty, Failure, OpenSink, Sink};
 
-use crate::Masks;
 use crate::external::ExternalStore;
 use crate::gate::Gate;
 use crate::query::{Limits, Sources, View};
 use crate::replication::{Export, Replica};
-use crate::settings::{Mode, Settings};
+use crate::settings::Settings;
 use crate::store::Store;
+use crate::{Policy, PolicySource};
 
 /// The history's interface to its cluster.
 pub trait Cluster: Send + Sync {
@@ -37,6 +37,7 @@ pub struct History {
     pub(crate) settings: Settings,
     pub(crate) clock: Clock,
     cluster: Option<Arc<dyn Cluster>>,
+    policy: Option<Arc<dyn PolicySource>>,
     /// The reference is weak, because exporters refer to the history.
     external: Arc<OnceLock<Weak<dyn ExternalStore>>>,
     partitions: Arc<Mutex<BTreeMap<PartitionId, Arc<Gate>>>>,
@@ -56,6 +57,7 @@ impl History {
             settings,
             clock,
             cluster: None,
+            policy: None,
             external: Arc::default(),
             partitions: Arc::default(),
             selected,
@@ -67,6 +69,25 @@ impl History {
     /// Connects it to its cluster.
     pub fn with_cluster(self, cluster: Arc<dyn Cluster>) -> Self {
         Self { cluster: Some(cluster), ..self }
+    }
+
+    /// Makes it follow a changing policy.
+    pub fn with_policy(self, policy: Arc<dyn PolicySource>) -> Self {
+        Self { policy: Some(policy), ..self }
+    }
+
+    pub(crate) fn policy(&self) -> Policy {
+        let Settings { mode, days, masks, .. } = &self.settings;
+        let fixed = || Policy { mode: Some(*mode), days: *days, masks: masks.clone(), is_pending: false };
+        self.policy.as_ref().map_or_else(fixed, |source| source.current())
+    }
+
+    /// Waits until the policy is known.
+    ///
+    /// # Errors
+    /// It has not arrived in time.
+    pub fn confirmed_policy(&self) -> Result<Policy, Failure> {
+        self.policy.as_ref().map_or_else(|| Ok(self.policy()), |source| source.wait())
     }
 
     pub(crate) fn cluster(&self) -> Option<&dyn Cluster> {
@@ -137,7 +158,7 @@ impl History {
     pub fn completeness(&self) -> Completeness {
         let since_ms =
             self.gates().iter().map(|(_, gate)| gate.read().marks.complete_since_ms()).max().unwrap_or(0);
-        Completeness { since_ms, is_sampled: self.settings.mode != Mode::Full }
+        Completeness { since_ms, is_sampled: !self.is_full() }
     }
 
     /// The work of all searches so far, in steps of SQLite's virtual machine. It does not depend on the machine's speed.
@@ -185,7 +206,7 @@ impl History {
         let part = self.check_corruption(match statistic {
             None => sources.find(query).map(Part::Found),
             Some(Statistic::Analytics(request)) => match &request.group_by {
-                Some(name) if !matches!(self.masks().of(name), crate::Shown::Whole) => {
+                Some(name) if !matches!(self.policy().masks.of(name), crate::Shown::Whole) => {
                     Err(SearchError::Invalid(format!(
                         "Cannot group by the variable '{name:.100}', because the history masks or omits it."
                     )))
@@ -213,11 +234,6 @@ impl History {
         result
     }
 
-    /// The variables that it does not show.
-    pub fn masks(&self) -> &Masks {
-        &self.settings.masks
-    }
-
     /// Starts a copy of a partition's history. Returns `None` if this broker has none.
     ///
     /// # Errors
@@ -241,6 +257,10 @@ impl History {
 }
 
 impl OpenSink for History {
+    fn duty(&self, _partition: PartitionId) -> Duty {
+        if self.policy().mode.is_some() { Duty::Run { term: 0 } } else { Duty::Excluded }
+    }
+
     fn open(&self, partition: PartitionId) -> Result<Box<dyn Sink>, Failure> {
         let gate = {
             let mut partitions = self.lock();

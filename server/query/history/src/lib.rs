@@ -35,6 +35,7 @@ mod gate;
 mod history;
 pub mod limits;
 mod list_items;
+mod policy;
 mod process_metrics;
 mod projector;
 mod query;
@@ -52,6 +53,7 @@ mod values;
 
 pub use contents::{ContentRow, Contents};
 pub use history::{Cluster, History};
+pub use policy::{Policy, PolicySource};
 pub use process_metrics::ProcessMetrics;
 pub use query::{ElementIncident, ElementSummary, Span};
 pub use replication::{Export, HistoryFile, Import, Replica, Status};

@@ -48,6 +48,6 @@ impl History {
             bytes += paths.map(|path| file_bytes(&path)).sum::<u64>();
         }
         let bytes_max = self.settings.share() * partitions.len().max(1) as u64;
-        Ok(Usage { bytes, bytes_max, days, days_max: self.settings.days })
+        Ok(Usage { bytes, bytes_max, days, days_max: self.policy().days })
     }
 }

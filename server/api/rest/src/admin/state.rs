@@ -69,7 +69,7 @@ async fn instance(
         ..HttpResponse::error(404, format_args!("no process instance has the key {key}"))
     };
     let response = query_key(&principal, &GetInstance { key }).await?;
-    let (ids, masks) = (principal.allowed_ids(), &state.config.masks);
+    let (ids, masks) = (principal.allowed_ids(), state.masks().await?);
     if ids.is_none() && masks.is_empty() {
         return response.json.map(HttpResponse::raw_json).ok_or_else(not_found);
     }

@@ -87,7 +87,7 @@ async fn of_instance(
     };
     let partition =
         topics::of_key(&context.principal, key).and(Key::from_raw(key).partition()).ok_or_else(not_found)?;
-    let (source, masks) = (state.backends.records.clone(), state.config.masks.clone());
+    let (source, masks) = (state.backends.records.clone(), state.masks().await?);
     let convert = move || {
         let (mut recorder, mut outcome) = (Recorder::of_instance(key), Ok(None));
         let scanned = source.scan(partition, 0, &mut |record| {

@@ -82,7 +82,7 @@ async fn evaluate(
     let variables = match request.scope_key {
         None => request.variables.0,
         Some(Key(scope_key)) => {
-            merge_scope(&context.principal, &state.config.masks, scope_key, &request.variables.0).await?
+            merge_scope(&context.principal, &state.masks().await?, scope_key, &request.variables.0).await?
         }
     };
     read_document(&variables, &mut document)?;

@@ -108,7 +108,7 @@ pub(super) fn searched_partitions(context: &RequestContext, keys: &[i64]) -> Api
 
 /// The history, unless it is off.
 pub(super) fn history(state: &RestState) -> ApiResult<Arc<dyn Searcher>> {
-    state.backends.history.clone().ok_or_else(|| Problem::disabled(Reason::HistoryDisabled, NO_HISTORY))
+    state.history().ok_or_else(|| Problem::disabled(Reason::HistoryDisabled, NO_HISTORY))
 }
 
 /// The part of the history that the caller's permission for the route covers.

@@ -186,7 +186,7 @@ struct CloudResponse {
 async fn configuration(State(state): AppState) -> Json<ConfigurationResponse> {
     Json(ConfigurationResponse {
         job_metrics: JobMetricsResponse {
-            enabled: state.backends.history.is_some(),
+            enabled: state.history().is_some(),
             export_interval: "PT0S",
             max_worker_name_length: NAME_BYTES_MAX,
             max_job_type_length: NAME_BYTES_MAX,

@@ -173,7 +173,7 @@ impl Reconciler {
             tenants,
             has_changed_replicas: false,
         };
-        view.settings().set_overrides(reconciler.bootstrap.record.overrides.clone());
+        reconciler.restore_settings();
         reconciler.publish_lineage();
         reconciler.publish_topics(reconciler.topics.len());
         let replicas = reconciler.open.iter().map(|it| reconciler.spec(*it)).collect();

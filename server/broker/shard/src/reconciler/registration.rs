@@ -1,6 +1,6 @@
 //! Writes this broker's facts to the metadata store, and copies those that it needs at its next start from there.
 
-use tidemill_cluster::bootstrap::{BootstrapRecord, storable};
+use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS, storable};
 use tidemill_cluster::{LINEAGE_ENTRY, Lineage, METADATA_RESEND_INTERVAL, Metadata, Problem, Release};
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
@@ -50,25 +50,61 @@ impl Reconciler {
         lineage.into_iter().for_each(|it| view.set_lineage(it));
     }
 
-    /// Copies the lineage and the overrides to the data directory, and compares the members' settings.
+    /// Applies the data directory's copy of the cluster's settings, at the start.
+    pub(super) fn restore_settings(&self) {
+        let (bootstrap, settings) = (&self.bootstrap, self.view.settings());
+        let record = &bootstrap.record;
+        let is_standalone = !bootstrap.has_peers && (!bootstrap.restored || record.settings.is_some());
+        let has_no_store = self.view.level().get() < Level::RELEASE_0_4 && !bootstrap.existing.is_empty();
+        settings.set_overrides(record.overrides.clone());
+        settings.stop_inheriting(|_| record.is_initial);
+        let stored = record.settings.clone().unwrap_or_default();
+        settings.restore(&stored, bootstrap.has_peers, is_standalone || has_no_store);
+    }
+
+    /// Updates the inherited settings, and decides when the broker knows enough to use them. While partition 1 is
+    /// unavailable, only a broker with a copy of them continues.
+    fn inherit_settings(&mut self, environment: &impl Environment) {
+        let (view, record) = (self.view.clone(), &self.bootstrap.record);
+        let has_store = view.catalog().has_metadata();
+        view.settings().stop_inheriting(|_| record.is_initial);
+        let is_complete = match has_store {
+            true => view.count_votes(),
+            // A new cluster gets its store a moment after its first leader.
+            false => !record.is_initial && (self.is_confirmed || self.has_leader_without_broadcasts()),
+        };
+        let has_copy = record.settings.is_some() || self.is_confirmed;
+        if view.settings().history().is_pending
+            && (is_complete || has_copy && self.elapsed_ns(environment) >= CANDIDATE_GRACE_NS)
+        {
+            view.settings().confirm_history();
+        }
+    }
+
+    /// Copies the lineage and the settings to the data directory, and compares the members' settings.
     pub(super) fn store_metadata(
         &mut self,
         metadata: &Metadata,
         environment: &mut impl Environment,
     ) -> Result<(), ShardError> {
-        if !self.view.catalog().has_metadata() {
+        let has_store = self.view.catalog().has_metadata();
+        self.inherit_settings(environment);
+        if !has_store {
             return Ok(());
         }
         let record = self.bootstrap.record.clone();
         let (lineage, overrides) =
             (self.committed_lineage(metadata).or(record.lineage), self.view.settings().overrides());
-        self.store_bootstrap(BootstrapRecord { lineage, overrides, ..record }, environment)?;
+        let settings = self.view.settings().record().or(record.settings);
+        self.store_bootstrap(BootstrapRecord { lineage, overrides, settings, ..record }, environment)?;
         self.publish_lineage();
         let names = Vec::from_iter(self.view.differing_settings()).join(", ");
         let message = format!(
             "these settings must be the same on all brokers, but are not: {names}; see `tidemill config`"
         );
-        self.view.problems().set(Problem::Settings, (!names.is_empty()).then_some(message));
+        let restart = "the cluster's history is enabled, but this broker was started without one; restart it";
+        let restart = || self.view.settings().needs_restart().then(|| restart.to_owned());
+        self.view.problems().set(Problem::Settings, (!names.is_empty()).then_some(message).or_else(restart));
         Ok(())
     }
 
@@ -93,7 +129,10 @@ impl Reconciler {
             metadata.put_command(LINEAGE_ENTRY, &serde_json::to_string(&it).expect("plain data"))
         };
         let settings = || self.view.register_settings(metadata).filter(|_| self.bootstrap.has_peers);
-        match lineage.map(put).or_else(settings) {
+        // The settings of a standalone broker can be inherited only through a backup.
+        let has_backups = || self.view.settings().own().get("backup-store").is_some_and(|it| it == "set");
+        let votes = || self.view.store_votes(metadata, self.bootstrap.has_peers || has_backups());
+        match lineage.map(put).or_else(settings).or_else(votes) {
             Some(command) => self.put_metadata(command, environment).map(|()| false),
             None => Ok(true),
         }

@@ -30,7 +30,6 @@ fn start(broker: u32, directory: PathBuf) -> (Arc<Exporters>, PeerRpcPort) {
         directory,
         configured: BTreeMap::new(),
         allowed_directories: Vec::new(),
-        masks: Masks::default(),
         history: None,
         is_promoted: false,
         metadata: MetadataWriter::new(Arc::clone(&view), commit, clock.clone()),

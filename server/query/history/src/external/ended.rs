@@ -67,7 +67,7 @@ fn failure(error: rusqlite::Error) -> Failure {
 impl History {
     /// Whether every finished instance is stored.
     pub fn is_full(&self) -> bool {
-        self.settings.mode == Mode::Full
+        self.policy().mode == Some(Mode::Full)
     }
 
     /// Starts to read the finished instances of a partition.

@@ -66,6 +66,11 @@ impl Projector {
         Self { partition, masks, mode, budget, draft: Draft::default(), pending_bytes: 0, key_max: 0 }
     }
 
+    /// Sets what is stored of the next records.
+    pub fn configure(&mut self, mode: Mode, masks: Masks) {
+        (self.mode, self.masks) = (mode, masks);
+    }
+
     /// Whether the draft should be written to free its memory.
     pub fn is_full(&self, bytes_max: usize) -> bool {
         self.draft.row_count() > HISTORY_ROWS_PENDING_MAX || self.pending_bytes > bytes_max

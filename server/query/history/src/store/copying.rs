@@ -7,7 +7,6 @@ use tidemill_core::background::Backoff;
 
 use super::Store;
 use crate::replication::{self, Status};
-use crate::settings::Mode;
 
 /// The delays between attempts. Other replicas may be down, or have the same gap.
 pub(super) const COPY_BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(60));
@@ -33,7 +32,7 @@ impl Store {
             &self.marks,
             self.archive.segments.first().and_then(|it| it.times()).map(|(first_ms, _)| first_ms),
         );
-        let is_full = self.history.settings.mode == Mode::Full;
+        let is_full = self.history.is_full();
         let replicas =
             self.history.cluster().map(|cluster| cluster.replicas(self.partition)).unwrap_or_default();
         let (mut better, mut is_unknown) = (Vec::new(), false);

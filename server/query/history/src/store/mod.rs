@@ -271,6 +271,14 @@ impl Store {
         DELETIONS.iter().try_for_each(|sql| self.running.prepare_cached(sql)?.execute([key]).map(drop))
     }
 
+    /// Must precede the projection of records, because a value that was stored without its mask would stay.
+    fn apply_policy(&mut self) -> Result<(), Failure> {
+        let policy = self.history.confirmed_policy()?;
+        let mode = policy.mode.ok_or_else(|| Failure::of("the history was turned off"))?;
+        self.projector.configure(mode, policy.masks);
+        Ok(())
+    }
+
     fn project(&mut self, batch: &Batch) -> rusqlite::Result<()> {
         let (gate, mut recent) = (Arc::clone(&self.gate), None);
         self.checkpoints.delivered_ns = self.now_ns();
@@ -347,6 +355,7 @@ impl Sink for Store {
     }
 
     fn deliver(&mut self, batch: &Batch) -> Result<(), Failure> {
+        self.apply_policy()?;
         self.project(batch).and_then(|()| self.limit_memory()).map_err(|error| self.failed(&error))
     }
 
@@ -424,6 +433,7 @@ impl Sink for Store {
     }
 
     fn backfill(&mut self, state: &mut dyn BackfillSource) -> Result<(), Failure> {
+        self.apply_policy()?;
         self.fill(state)
     }
 }

@@ -1,20 +1,74 @@
 //! Removes the oldest segments when the history is too old or too large.
 
+use std::collections::BTreeMap;
+
+use tidemill_core::ids::PartitionId;
+use tidemill_pages::Database;
+use tidemill_sinks::Failure;
+
 use super::Store;
+use super::marks::Marks;
+use crate::History;
 use crate::archive::DAY_MS;
 use crate::counts::Counts;
 use crate::database::{self, io_error};
+use crate::gate::Catalog;
+use crate::row::Row;
+use crate::tables::{DecisionInstance, Instance, table_number};
 
 /// The segments and the large instances that one step removes.
 const REMOVED_MAX: (usize, usize) = (64, 1);
 
+impl History {
+    /// The time from which ages are measured. Neither a test that moves the controlled clock ahead nor a wrong system clock
+    /// alone removes anything.
+    fn retention_time_ms(&self, marks: &Marks) -> i64 {
+        (marks.last_ms + marks.idle_ms).min(self.clock.wall().ms())
+    }
+
+    /// For each open partition, the number of instances and decision evaluations that a retention of `days` would remove now.
+    /// Without `days`, it is a lower bound for the number of all of them.
+    ///
+    /// # Errors
+    /// The history cannot be read.
+    pub fn preview_retention(&self, days: Option<u32>) -> Result<BTreeMap<PartitionId, u64>, Failure> {
+        let mut counts = BTreeMap::new();
+        for (partition, gate) in self.gates() {
+            let catalog: Catalog = gate.read().clone();
+            let Some(databases) = catalog.databases.clone() else { continue };
+            let oldest_ms = days
+                .map_or(i64::MAX, |days| self.retention_time_ms(&catalog.marks) - i64::from(days) * DAY_MS);
+            let old = catalog
+                .segments
+                .iter()
+                .take_while(|it| it.times().is_none_or(|(_, last_ms)| last_ms < oldest_ms));
+            let tables =
+                [Instance::TABLE, DecisionInstance::TABLE].map(|name| table_number(name).expect("it exists"));
+            let archived: u64 =
+                old.flat_map(|it| tables.map(|table| it.bounds[table].row_count as u64)).sum();
+            let in_tail = catalog.finished().filter(|(_, document)| document.ended_ms() < oldest_ms).count();
+            let sql = "SELECT count(*) FROM main.instance WHERE ended > 0 AND ended < ?";
+            let large: i64 = Database::fork(databases.running, self.settings.sizes().page_bytes)
+                .and_then(|running| running.query_row(sql, [oldest_ms], |row| row.get(0)))
+                .map_err(Failure::of)?;
+            let running = u64::from(
+                days.is_none() && (catalog.has_running || gate.recent().documents().next().is_some()),
+            );
+            counts.insert(partition, archived + in_tail as u64 + large as u64 + running);
+        }
+        Ok(counts)
+    }
+}
+
 impl Store {
     /// Applies the limits. No job may be running.
     pub(super) fn expire(&mut self) -> rusqlite::Result<()> {
-        let settings = &self.history.settings;
-        // Neither a test that moves the controlled clock ahead nor a wrong system clock alone removes anything.
-        let now_ms = (self.marks.last_ms + self.marks.idle_ms).min(self.history.clock.wall().ms());
-        let oldest_ms = now_ms - i64::from(settings.days) * DAY_MS;
+        let (settings, policy) = (&self.history.settings, self.history.policy());
+        if policy.is_pending {
+            return Ok(());
+        }
+        let now_ms = self.history.retention_time_ms(&self.marks);
+        let oldest_ms = now_ms - i64::from(policy.days) * DAY_MS;
         // Running instances cannot be removed, so they must not displace everything else.
         let share = settings.share();
         let open_bytes = database::used_bytes(&self.running)?;

@@ -1,0 +1,139 @@
+"""The masks, the mode and the retention of the history belong to the cluster.
+
+  python -m tests.cluster.history_settings [WORD...]
+
+WORDs select checks by title.
+"""
+
+import sys
+
+from tests.cluster.metadata import PROCESS, wait_for_problems, wipe
+from tests.harness import TIMEOUT_SECONDS, Broker, Cluster, Suite, contains, eventually, expect, same, temporary_directory
+from tests.sinks.exports import add, wait_until_exported
+
+suite = Suite("history settings")
+MASK, DAY_MS = ["--history-mask", "card"], 86_400_000
+
+
+def create(broker, **variables):
+    return broker.create(PROCESS.stem, {"type": "work", **variables})
+
+
+def values(broker, name):
+    return [item["value"] for item in broker.search_page("variables", {"filter": {"name": name}})["items"]]
+
+
+def effective(broker, name):
+    return {it["shared"][name] for it in broker.get("/config")["brokers"]}
+
+
+def restart(broker, flags):
+    broker.stop()
+    broker.flags = list(flags)
+    broker.start()
+    broker.run("status", "--wait", TIMEOUT_SECONDS)
+
+
+@suite.check("a mask on any broker holds on all, and a rolling restart changes the flags")
+def differing_flags():
+    with Cluster(partitions=1, start=False) as cluster:
+        first, second, third = cluster.brokers
+        first.flags += ["--history-days", 1]
+        third.flags += MASK
+        cluster.start()
+        first.run("status", "--wait", TIMEOUT_SECONDS)
+        cluster.transfer(1, first)
+        first.run("deploy", PROCESS)
+        add(first, "out", {"type": "file", "path": "out"})
+        create(first, card="SECRET")
+        same((values(first, "card"), list(first.records("SECRET"))), (['"***"'], []))
+        wait_until_exported(first, "out", 1)
+        exported = "".join(path.read_text() for path in first.data_dir.glob("sinks/files/out/*/*.jsonl"))
+        expect('"card"' in exported and "SECRET" not in exported, exported[-500:])
+        wait_for_problems(second, "settings")
+        second.fails(["history-days", "history-mask"], "status")
+        same(effective(first, "history-days"), {"30"})
+
+        for broker in cluster.brokers:
+            restart(broker, ["--history-days", 7, "--history", "off"])
+        wait_for_problems(first)
+        eventually("the new flags", lambda: (effective(first, "history-days"), effective(first, "history-mask")) == ({"7"}, {""}))
+        same(first.request("POST", "/v2/variables/search", {}).status, 403)
+
+
+@suite.check("replaced disks inherit the settings, and `config set` adds a mask")
+def replaced_disks():
+    with Cluster(partitions=1, flags=[*MASK, "--history-days", 365, "--history", "sampled"]) as cluster:
+        first = cluster.brokers[0]
+        first.run("deploy", PROCESS)
+        create(first, card="SECRET")
+        for broker in cluster.brokers:
+            wipe(broker)
+            broker.flags = []
+            broker.start()
+            cluster.wait_until_healthy()
+        cluster.transfer(1, first)
+        same(values(first, "card"), ['"***"'])
+        same((effective(first, "history-days"), effective(first, "history")), ({"365"}, {"sampled"}))
+        wait_for_problems(first)
+        cluster.brokers[1].run("config", "set", "history-mask", "card,iban")
+        eventually("the new mask", lambda: effective(first, "history-mask") == {"card,iban"})
+        create(first, iban="SECRET")
+        same(values(first, "iban"), ['"***"'])
+
+
+@suite.check("a restored broker inherits the masks, also after a restart")
+def restored():
+    with temporary_directory() as directory:
+        store = ["--backup-store", f"file://{directory}"]
+        with Broker(partitions=2, flags=[*store, *MASK, "--history-leave-out", "pin"]) as broker:
+            broker.run("deploy", PROCESS)
+            create(broker, card="SECRET")
+            broker.run("backup", "create", 1)
+            broker.kill()
+            broker.data_dir, broker.flags = broker.directory / "restored", store
+            broker.run("backup", "restore", 1, *store, "--data-dir", broker.data_dir)
+            for count in (3, 5):
+                broker.start()
+                for _ in range(2):
+                    create(broker, card="SECRET", pin="SECRET")
+                same((values(broker, "card"), values(broker, "pin")), (['"***"'] * count, []))
+                same(list(broker.records("SECRET")), [])
+                broker.stop()
+
+
+@suite.check("a change that deletes history needs confirmation")
+def confirmation():
+    def count():
+        return broker.search_page("process-instances", {})["page"]["totalItems"]
+
+    with Broker(partitions=1, flags=["--controlled-clock"]) as broker:
+        broker.fails("between 1 and", "config", "set", "history-days", 0)
+        broker.fails("sampled", "config", "set", "history", "none")
+        broker.run("config", "set", "history", "counts")
+        broker.run("config", "unset", "history")
+        broker.run("deploy", PROCESS)
+        for day in (0, 10):
+            broker.call("PUT", "clock", {"timestamp": 1_700_000_000_000 + day * DAY_MS})
+            broker.run("cancel", create(broker))
+        broker.run("config", "set", "history-days", 20)
+        contains(broker.run("config", "set", "history-days", 5, "--dry-run").stdout, "would delete 1 instance(s)")
+        broker.fails(["1 instance(s)", "--yes"], "config", "set", "history-days", 5)
+        broker.fails("--yes", "config", "set", "history", "off")
+        same((count(), broker.json("config")["cluster"]), (2, {"history-days": 20}))
+        broker.run("config", "set", "history-days", 5, "--yes")
+        eventually("the expiry", lambda: count() == 1)
+
+        broker.run("config", "set", "history", "off", "--yes")
+        same(broker.request("POST", "/v2/variables/search", {}).status, 403)
+        broker.stop()
+        broker.start()
+        contains(broker.run("config", "set", "history", "full").stderr, "restart")
+        wait_for_problems(broker, "settings")
+        broker.stop()
+        broker.start()
+        same((count(), broker.health()["problems"]), (1, []))
+
+
+if __name__ == "__main__":
+    sys.exit(suite.main())
