@@ -18,7 +18,7 @@ import urllib.parse
 from unittest import mock
 from xml.sax.saxutils import escape
 
-from tests.harness import PROCESSES, TIMEOUT_SECONDS, Broker, Suite, eventually, expect, require, tidemill
+from tests.harness import PROCESSES, TIMEOUT_SECONDS, Broker, Suite, eventually, expect, require, same, tidemill
 from tests.harness.certificates import server_certificate
 
 suite = Suite("backup_stores")
@@ -32,6 +32,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         key = urllib.parse.unquote(url.path).removeprefix("/bucket").removeprefix("/")
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
         with self.server.lock:
+            self.server.requests.append((self.command, key))
             fault = self.server.next_fault(self.command, key)
             if fault == DROP_REQUEST:
                 return
@@ -87,7 +88,7 @@ class Bucket(http.server.ThreadingHTTPServer):
         self.objects, self.lock, self.allowed_prefix, self.connection_count = {}, threading.Lock(), "", 0
         # Faults for the next requests, by method and key.
         self.faults = {}
-        self.tls = None
+        self.tls, self.requests = None, []
 
     def next_fault(self, method, key):
         pending = self.faults.get((method, key))
@@ -165,6 +166,40 @@ def prefixes():
         broker.run("backup", "verify", "1", *broker.flags)
         broker.run("backup", "create", "2")
         expect(all(key.startswith(doubly_encoded) for key in list(s3.objects)), list(s3.objects))
+
+
+@suite.check("the requests for a deletion do not grow with the number of backups")
+def deletion():
+    counts = []
+    with bucket() as s3:
+        for count in (7, 14):
+            store = ["--backup-store", f"s3://bucket/{count}"]
+            with Broker(partitions=2, flags=store) as broker:
+                for number in range(1, count + 1):
+                    start_backup(broker, number)
+                eventually("the release of the lock", lambda: not any(key.endswith("/lock") for key in list(s3.objects)))
+            s3.requests.clear()
+            tidemill("backup", "delete", 1, *store)
+            counts.append(len(s3.requests))
+        same(counts[0], counts[1])
+
+
+def start_backup(broker, number):
+    body = {"backupId": number}
+    eventually("the start of a backup", lambda: broker.request("POST", "/actuator/backups", body).status == 202, pause=0.05)
+
+
+@suite.check("backups need no permission to delete, and a deletion names the missing permission")
+def without_deletions():
+    store = ["--backup-store", "s3://bucket/p"]
+    with bucket() as s3, Broker(partitions=1, flags=store) as broker:
+        s3.faults = {("POST", ""): [403] * 1000}
+        s3.objects["p/backups/9/begun"] = b"left by an interrupted backup"
+        for number in (1, 2):
+            start_backup(broker, number)
+        eventually("the second backup", lambda: "p/backups/2/complete" in s3.objects)
+        broker.run("backup", "verify", 2, *store)
+        eventually("the refusal", lambda: "permission to delete" in backup("delete", 1, *store).stderr)
 
 
 @suite.check("a directory store needs no hard links")

@@ -406,6 +406,8 @@ def refusals():
             place = ["--backup-store", store, "--backup-key-file", key]
             broker.fails(["not empty"], "backup", "restore", made, *place, "--data-dir", broker.data_dir)
             broker.run("backup", "verify", made, *place)
+            # A running broker would repair the store.
+            broker.stop()
             stored = pathlib.Path(folder) / "store" / "chunks"
             (chunk, *_) = [path for path in stored.rglob("*") if path.is_file()]
             text = chunk.read_bytes()

@@ -7,20 +7,25 @@ WORDs select checks by title.
 
 import os
 import pty
+import struct
+import subprocess
 import sys
 import tarfile
 import time
 
+from tests.broker.small_disk import SmallDisk
 from tests.broker.standby import Site, catch_up, command
 from tests.harness import (
     PROCESSES,
     Broker,
     Cluster,
+    Skipped,
     Suite,
     contains,
     eventually,
     expect,
     free_address,
+    require,
     same,
     temporary_directory,
 )
@@ -28,6 +33,24 @@ from tests.sinks.exports import add, statuses
 
 suite = Suite("recoverability")
 PROCESS = PROCESSES / "one_task.bpmn"
+# Adds the seconds in the file $CLOCK_OFFSET to the wall clock of a dynamically linked program.
+CLOCK_LIBRARY = """
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+static volatile long long *offset;
+__attribute__((constructor)) static void map(void) {
+    offset = mmap(0, 8, PROT_READ, MAP_SHARED, open(getenv("CLOCK_OFFSET"), O_RDONLY), 0);
+}
+int clock_gettime(clockid_t clock, struct timespec *time) {
+    int result = syscall(SYS_clock_gettime, clock, time);
+    if (clock == CLOCK_REALTIME && offset) time->tv_sec += *offset;
+    return result;
+}
+"""
 
 
 def status(broker, *words):
@@ -150,6 +173,112 @@ def only_backup():
         broker.run("backup", "restore", "--to", "latest", "--backup-store", site.store, "--data-dir", restored.data_dir)
         restored.start()
         expect(restored.is_active(key), "the instance is lost")
+
+
+def restore_latest(site, *words):
+    broker = site.broker(partitions=1)
+    broker.run("backup", "restore", *words, "--to", "latest", "--backup-store", site.store, "--data-dir", broker.data_dir)
+    return broker
+
+
+@suite.check("lost and corrupt chunks are reported and repaired")
+def scrubbing():
+    with Site() as site:
+        broker = site.broker("--backup-store", site.store, partitions=1)
+        broker.start()
+        broker.run("backup", "create", 1)
+        broker.stop()
+        for chunk in site.folder.glob("store/chunks/*/*"):
+            chunk.unlink()
+        contains(broker.run("backup", "list", "--backup-store", site.store).stdout, "failed", "is missing")
+        broker.start()
+        repair = eventually("the repair", lambda: broker.health()["backups"]["last_backup"])
+        expect(repair != 1 and broker.log_lines("backup 1 is unusable"), broker.log())
+
+        for chunk in site.folder.glob("store/chunks/*/*"):
+            chunk.write_bytes(bytes(chunk.stat().st_size))
+        second = eventually("another repair", lambda: [it for it in backup_ids(broker) if it > repair])[0]
+        eventually("its end", lambda: broker.health()["backups"]["last_backup"] == second)
+        broker.run("backup", "verify", second, "--backup-store", site.store)
+        eventually("the end of the problem", lambda: not broker.health()["problems"])
+
+
+@suite.check("a drill that writes to the store of production is reported, and `latest` needs a choice")
+def drill():
+    with Site() as site:
+        production = site.primary(partitions=1)
+        production.run("deploy", PROCESS)
+        production.run("backup", "create", 1)
+        copy = restore_latest(site)
+        copy.flags = ["--backup-store", site.store]
+        copy.start()
+        copy.run("backup", "create", 2)
+        copy_id = copy.health()["cluster_id"]
+        copy.stop()
+        key = production.create(PROCESS.stem, {"type": "work"})
+        wait_until_restorable(production)
+        production.fails(f"cluster {copy_id} also writes", "status")
+        production.stop()
+        refused = ["backup", "restore", "--to", "latest", "--backup-store", site.store, "--data-dir", site.folder / "refused"]
+        production.fails(["have forked", copy_id], *refused)
+        restored = restore_latest(site, 1)
+        restored.start()
+        expect(restored.is_active(key), "the instance is lost")
+
+
+@suite.check("a clock that is ten years ahead for a moment neither stops nor deletes backups")
+def clock_error():
+    require("cc")
+    with Site() as site, open(site.folder / "offset", "wb", buffering=0) as offset:
+        library = site.folder / "clock.so"
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, "-x", "c", "-"], input=CLOCK_LIBRARY, text=True, check=True)
+
+        def set_clock(seconds):
+            os.pwrite(offset.fileno(), struct.pack("q", seconds), 0)
+
+        set_clock(0)
+        flags = ["--backup-store", site.store, "--backup-log", "--backup-interval-seconds", 3600, "--backup-retention-seconds", 600]
+        broker = site.broker(*flags, partitions=1, environment={"LD_PRELOAD": str(library), "CLOCK_OFFSET": offset.name})
+        broker.start()
+        with open(f"/proc/{broker.process.pid}/maps") as maps:
+            if "clock.so" not in maps.read():
+                raise Skipped("needs a dynamically linked broker")
+        broker.run("deploy", PROCESS)
+
+        def next_backup(previous):
+            return eventually("a backup", lambda: {broker.health()["backups"]["last_backup"]} - {previous, None}).pop()
+
+        first = next_backup(None)
+        set_clock(10 * 365 * 86_400)
+        misdated = next_backup(first)
+        keys = [broker.create(PROCESS.stem, {"type": "work"})]
+        # Retention is checked once per second.
+        time.sleep(2)
+        set_clock(0)
+        later = next_backup(misdated)
+        same(backup_ids(broker), [first, later, misdated])
+        keys.append(broker.create(PROCESS.stem, {"type": "work"}))
+        time.sleep(1.2)
+        broker.stop()
+        restored = restore_latest(site)
+        restored.start()
+        same([key for key in keys if not restored.is_active(key)], [])
+
+
+@suite.check("a backup works on a nearly full disk, and names a full one")
+def full_disk():
+    with SmallDisk() as disk, Site() as site:
+        broker = site.broker("--backup-store", site.store, partitions=1, data_dir=disk.path / "data")
+        broker.start()
+        disk.ballast(leave_bytes=8 << 20)
+        eventually("the report of the full disk", lambda: broker.health()["disk_nearly_full"])
+        broker.run("backup", "create", 1)
+
+        def refusal():
+            disk.ballast(leave_bytes=0)
+            return broker.run("backup", "create", check=False).stderr
+
+        eventually("the reason", lambda: "the disks of the brokers [0] are full" in refusal())
 
 
 @suite.check("a diagnostics bundle is written while the broker hangs")

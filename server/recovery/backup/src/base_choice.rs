@@ -13,6 +13,8 @@ pub(crate) struct Candidate {
     pub(crate) complete: Complete,
     /// The latest time that its archived log can restore, epoch ms.
     pub(crate) log_to_ms: Option<i64>,
+    /// Whether the log that was archived last does not contain its cut.
+    pub(crate) has_diverged: bool,
 }
 
 /// A backup, and the time up to which its archived log is replayed.
@@ -73,10 +75,23 @@ pub(crate) fn bases_for(backups: &mut [Candidate], time_ms: i64) -> Result<Vec<C
     })
 }
 
-/// The newest of one cluster's backups, followed by the older ones whose archived log reaches the same state.
-pub(crate) fn newest(backups: &mut [Candidate]) -> Result<Vec<Choice>, String> {
+/// The newest of one cluster's backups, followed by the older ones whose archived log reaches the same state. If two
+/// copies of that cluster have used the store, only the `chosen` backup shows which one is meant.
+pub(crate) fn newest(backups: &mut [Candidate], chosen: Option<BackupId>) -> Result<Vec<Choice>, String> {
     sort(backups);
     let (newest, older) = backups.split_last().ok_or("there is no backup to restore")?;
+    if newest.has_diverged {
+        if let Some(chosen) = backups.iter().find(|backup| Some(backup.id) == chosen) {
+            return Ok(vec![(chosen.id, chosen.log_to_ms)]);
+        }
+        let other = older.iter().rfind(|backup| !backup.has_diverged);
+        return Err(format!(
+            "the histories in the backup store have forked, as after the start of a copied disk: backup {} is the newest, \
+             but the log that was archived later continues {}; choose one, as in `tidemill backup restore ID --to latest`",
+            newest.id,
+            other.map_or_else(|| "none of the backups".to_owned(), |backup| format!("backup {}", backup.id))
+        ));
+    }
     let time_ms = newest.log_to_ms.unwrap_or(newest.complete.began_ms);
     let substitutes = older.iter().rev().filter(|backup| backup.log_to_ms >= Some(time_ms));
     Ok(std::iter::once(newest).chain(substitutes).map(|backup| (backup.id, backup.log_to_ms)).collect())
@@ -112,7 +127,7 @@ mod tests {
     fn backup(id: u64, began_ms: i64, log_to_ms: Option<i64>) -> Candidate {
         let cuts = vec![Cut { partition: PartitionId::FIRST, index: id, term: 1, chain: 0 }];
         let complete = Complete { began_ms, cuts, ..Complete::default() };
-        Candidate { id: BackupId::new(id).unwrap(), complete, log_to_ms }
+        Candidate { id: BackupId::new(id).unwrap(), complete, log_to_ms, has_diverged: false }
     }
 
     fn best(backups: &mut [Candidate], time_ms: i64) -> Result<u64, String> {

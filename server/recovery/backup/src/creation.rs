@@ -134,11 +134,20 @@ pub fn write_manifest(store: &Store, id: BackupId, manifest: &PartitionManifest)
     write(store, &id.partition(manifest.cut.partition), manifest)
 }
 
-/// The partition's manifest in the newest backup of a cluster, or else in the one with the highest ID. It is used to skip
-/// unchanged data.
-pub fn earlier_manifest(store: &Store, cluster_id: u64, partition: PartitionId) -> Option<PartitionManifest> {
-    let readable = complete_backups(store).ok()?.into_iter().filter_map(|(id, it)| Some((id, it.ok()?)));
-    let (id, complete) =
-        readable.max_by_key(|(id, it)| ((it.cluster_id == cluster_id).then(|| it.order()), *id))?;
-    manifest_of(store, id, &complete, partition).ok()
+/// The backup with which a new one is compared, to skip unchanged data.
+pub struct EarlierBackup(Option<(BackupId, Complete)>);
+
+impl EarlierBackup {
+    /// The newest backup of a cluster, or else the one with the highest ID.
+    pub fn find(store: &Store, cluster_id: u64) -> Self {
+        let backups = complete_backups(store).unwrap_or_default();
+        let readable = backups.into_iter().filter_map(|(id, it)| Some((id, it.ok()?)));
+        Self(readable.max_by_key(|(id, it)| ((it.cluster_id == cluster_id).then(|| it.order()), *id)))
+    }
+
+    /// Its manifest of a partition, if that can be read.
+    pub fn manifest(&self, store: &Store, partition: PartitionId) -> Option<PartitionManifest> {
+        let (id, complete) = self.0.as_ref()?;
+        manifest_of(store, *id, complete, partition).ok()
+    }
 }

@@ -60,11 +60,11 @@ mod upload;
 mod verify;
 
 pub use archive::{
-    ARCHIVE_INTERVAL, ArchiveGaps, LogStream, Mark, StoreContents, load_marks, log_archiver,
+    ARCHIVE_INTERVAL, ArchiveGaps, DivergenceCheck, LogStream, Mark, StoreContents, load_marks, log_archiver,
     read_archived_records, save_marks,
 };
 pub use copies::{join_copy, restore_token};
-pub use creation::{Completed, Creation, earlier_manifest, read_metadata, write_manifest};
+pub use creation::{Completed, Creation, EarlierBackup, read_metadata, write_manifest};
 pub use deletion::{delete, delete_all, remove_unfinished};
 pub use error::BackupError;
 pub use histories::record_restore;

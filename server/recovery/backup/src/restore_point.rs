@@ -167,8 +167,10 @@ impl RestorePoint {
             match complete {
                 Ok(complete) if cluster_id.is_some_and(|chosen| chosen != complete.cluster_id) => {}
                 Ok(complete) => {
-                    let log_to_ms = archives.of(store, complete.cluster_id)?.reach(&complete, i64::MAX);
-                    candidates.push(Candidate { id, complete, log_to_ms });
+                    let archive = archives.of(store, complete.cluster_id)?;
+                    let (log_to_ms, has_diverged) =
+                        (archive.reach(&complete, i64::MAX), archive.has_diverged_from(&complete));
+                    candidates.push(Candidate { id, complete, log_to_ms, has_diverged });
                 }
                 Err(error) => warnings.push(format!("backup {id} is ignored: {error}")),
             }
@@ -178,7 +180,8 @@ impl RestorePoint {
             .extend(corrupt_marks.map(|error| format!("the archived log may appear to end early: {error}")));
         let choices = match wanted {
             RestoreTarget::Time(time_ms, _) => bases_for(&mut candidates, time_ms),
-            _ => newest(&mut candidates),
+            RestoreTarget::LatestOf(id) => newest(&mut candidates, Some(id)),
+            _ => newest(&mut candidates, None),
         };
         let choices = choices.map_err(|error| {
             BackupError::Unusable(warnings.iter().fold(error, |text, warning| format!("{text}; {warning}")))

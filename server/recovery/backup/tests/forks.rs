@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use tidemill_backup::{BackupId, RestorePoint, RestoreTarget, record_restore};
+use tidemill_backup::{
+    BackupId, DivergenceCheck, RestorePoint, RestoreTarget, StoreContents, record_restore,
+};
 use tidemill_cluster::Lineage;
 
 use crate::archive::Site;
@@ -82,4 +84,32 @@ fn a_backup_after_the_rollback_of_a_disk_is_the_newest_although_its_position_is_
         rolled_back.back_up(id);
         assert_eq!(latest_backup(&site), Ok(id));
     }
+}
+
+#[test]
+fn a_copy_of_a_disk_that_writes_to_the_store_is_noticed_and_forks_the_history() {
+    let (mut production, mut copy) = (Site::new("copied"), Site::new("copy"));
+    let mut check = DivergenceCheck::default();
+    let mut has_foreign_write = |site: &Site| {
+        let stored = StoreContents::read(&site.store, CLUSTER).unwrap();
+        check.has_foreign_write(&stored, Some(&site.journal.handle()), true)
+    };
+    assert!(!has_foreign_write(&production));
+    production.back_up(1);
+    archive_pieces(&mut production);
+    assert!(!has_foreign_write(&production));
+
+    copy.store = Arc::clone(&production.store);
+    copy.write(40);
+    copy.now_ms = production.now_ms;
+    copy.back_up(2);
+    assert!(has_foreign_write(&production) && !has_foreign_write(&production));
+    archive_pieces(&mut production);
+    let refused = latest_backup(&production).unwrap_err();
+    assert!(
+        refused.contains("backup 2 is the newest") && refused.contains("continues backup 1"),
+        "{refused}"
+    );
+    let latest_of = |id| restore(&production, RestoreTarget::LatestOf(BackupId::new(id).unwrap()));
+    assert_eq!((latest_of(1), latest_of(2)), (Ok(25), Ok(41)));
 }

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tidemill_backup::{
-    BackupError, BackupId, BackupMetadata, Creation, Cut, FORMAT, Progress, Source, Store, Verified,
-    earlier_manifest, read_metadata, upload, write_manifest,
+    BackupError, BackupId, BackupMetadata, Creation, Cut, EarlierBackup, FORMAT, Progress, Source, Store,
+    Verified, read_metadata, upload, write_manifest,
 };
 use tidemill_cluster::Lineage;
 use tidemill_core::ids::{BrokerId, PartitionId, Term};
@@ -176,7 +176,7 @@ pub fn back_up_as(
     let manifest = upload(
         store,
         &source,
-        earlier_manifest(store, cluster, PartitionId::FIRST).as_ref(),
+        EarlierBackup::find(store, cluster).manifest(store, PartitionId::FIRST).as_ref(),
         &Progress::default(),
     )?;
     write_manifest(store, id, &manifest)?;

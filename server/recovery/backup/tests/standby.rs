@@ -264,8 +264,8 @@ fn a_standby_has_the_entries_after_a_clock_error() {
     site.send(&mut site.stream().unwrap());
     (site.frozen_ms, site.now_ms) = (site.now_ms, site.now_ms - TWO_HOURS_MS);
     let status = standby.update(&site).unwrap();
-    assert!(status.problems.concat().contains("in the future"), "{:?}", status.problems);
-    assert_eq!(standby.restored(), 6);
+    assert!(status.problems.concat().contains("clock is ahead"), "{:?}", status.problems);
+    assert_eq!(status.latest().unwrap().time_ms, 6500);
     advance(&mut site);
     standby.update(&site).unwrap();
     assert_eq!(standby.restored(), 12);

@@ -45,16 +45,21 @@ struct Schedule {
     repairs: (Backoff, u64),
 }
 
+/// Whether a time comes from a clock that was ahead.
+fn is_future(ms: i64, now_ms: i64) -> bool {
+    ms > now_ms + CLOCK_ERROR_MS_MIN
+}
+
 /// Whether the schedule needs a backup. The age of one that is dated in the future is unknown.
 fn is_due(newest_ms: i64, interval_seconds: u32, now_ms: i64) -> bool {
-    !(-CLOCK_ERROR_MS_MIN..i64::from(interval_seconds) * 1000).contains(&(now_ms - newest_ms))
+    now_ms - newest_ms >= i64::from(interval_seconds) * 1000 || is_future(newest_ms, now_ms)
 }
 
 impl Schedule {
     /// Whether the archiver has seen a gap since the newest backup. A paused one no longer checks.
     fn has_gap(&self, now_ms: i64) -> bool {
-        let seen_ms = self.gaps.last_seen_ms().filter(|ms| *ms <= now_ms + CLOCK_ERROR_MS_MIN);
-        seen_ms.is_some_and(|ms| ms - self.newest_ms >= GAP_SETTLE_MS)
+        let seen_ms = self.gaps.last_seen_ms().filter(|ms| !is_future(*ms, now_ms));
+        seen_ms.is_some_and(|ms| ms - self.newest_ms >= GAP_SETTLE_MS || is_future(self.newest_ms, now_ms))
     }
 
     /// Why a backup is needed now, if one is.
@@ -64,7 +69,7 @@ impl Schedule {
             Some("a backup, because the archived log has a gap")
         } else if self.may_lack_base && settings.archives_log() {
             Some("the first backup after a restore, so that the log can be archived")
-        } else if self.newest_ms > now_ms + CLOCK_ERROR_MS_MIN && settings.archives_log() {
+        } else if is_future(self.newest_ms, now_ms) && settings.archives_log() {
             Some("a backup, because the newest one is dated in the future")
         } else {
             let interval = settings.seconds(OnlineSetting::BackupIntervalSeconds);
@@ -138,6 +143,9 @@ impl Coordinator {
         let (corrupt, now_ns) = (self.monitor.corrupt_backup(), self.local.clock.monotonic_ns());
         if self.monitor.newest().is_none() && corrupt.is_none() {
             schedule.newest_ms = 0;
+        }
+        if let Some(ms) = self.monitor.newest_ms().filter(|ms| is_future(*ms, now_ms)) {
+            schedule.newest_ms = ms;
         }
         let corrupt = corrupt.filter(|_| now_ns >= schedule.repairs.1);
         let leads = self.view.own_term(PartitionId::CATALOG).is_some();

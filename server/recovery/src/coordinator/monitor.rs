@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use serde::Serialize;
-use tidemill_backup::{BackupError, BackupId, Findings, Scrubber, StoreContents, time_text};
+use tidemill_backup::{BackupError, BackupId, DivergenceCheck, Findings, Scrubber, StoreContents, time_text};
 use tidemill_cluster::{OnlineSetting, Problem};
 use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
@@ -24,7 +24,8 @@ const REFRESH_NS: u64 = 15_000_000_000;
 const CONFIRMATION_NS: u64 = 1_000_000_000;
 /// A backup or the archived log may be this late before it is a problem.
 const LATE_MS: i64 = 60_000;
-const REPAIR_ADVICE: &str = "a new backup starts automatically; check that no lifecycle rule or other program changes objects in the store";
+const REPAIR_ADVICE: &str =
+    "a new backup starts automatically; check that no lifecycle rule or other program changes the store";
 
 /// The contents of the store at the last successful read. Times are epoch milliseconds.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -64,6 +65,10 @@ impl Monitor {
         *locked(&self.recoverability)
     }
 
+    pub(super) fn newest_ms(&self) -> Option<i64> {
+        self.recoverability().last_backup_ms
+    }
+
     pub(super) fn newest(&self) -> Option<BackupId> {
         self.recoverability().last_backup
     }
@@ -99,6 +104,7 @@ struct Watch {
     scrub_ns: u64,
     scrubber: Scrubber,
     other_writers: OtherWriters,
+    divergence: DivergenceCheck,
 }
 
 impl Coordinator {
@@ -156,8 +162,13 @@ impl Coordinator {
         if !stored.has_base() || self.lineage().id != self.view.cluster_id() {
             self.check_owner(&store)?;
         }
-        let other_writer = watch.other_writers.observe(stored.other_writers(&store)?, now_ns);
         let leads = self.view.own_term(PartitionId::CATALOG).is_some();
+        let is_alone = leads && self.view.map().members(PartitionId::CATALOG).len() == 1;
+        let journal = (self.local.journals)(PartitionId::CATALOG);
+        if watch.divergence.has_foreign_write(&stored, journal.as_ref(), is_alone) {
+            watch.other_writers.note_copy(now_ns);
+        }
+        let other_writer = watch.other_writers.observe(stored.other_writers(&store)?, now_ns);
         let reads_content = leads && stored.has_base() && now_ns >= watch.scrub_ns;
         if reads_content || !stored.has_base() {
             watch.scrub_ns = now_ns + REFRESH_NS;

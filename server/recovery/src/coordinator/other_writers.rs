@@ -12,9 +12,16 @@ pub(super) struct OtherWriters {
     known: Option<BTreeMap<u64, i64>>,
     /// When each of them was last seen to write, monotonic ns.
     seen_ns: BTreeMap<u64, u64>,
+    /// The same for a copy of this cluster's disks.
+    copy_seen_ns: Option<u64>,
 }
 
 impl OtherWriters {
+    /// Notes a write of a cluster that has the same ID.
+    pub(super) fn note_copy(&mut self, now_ns: u64) {
+        self.copy_seen_ns = Some(now_ns);
+    }
+
     /// Takes the result of a read, and returns the problem, if there is one.
     pub(super) fn observe(&mut self, writers: BTreeMap<u64, i64>, now_ns: u64) -> Option<String> {
         if let Some(known) = &self.known {
@@ -23,12 +30,13 @@ impl OtherWriters {
         }
         self.seen_ns.retain(|cluster, ns| writers.contains_key(cluster) && now_ns - *ns < LIVE_NS);
         self.known = Some(writers);
-        self.seen_ns.keys().next().map(|cluster| {
-            format!(
-                "cluster {cluster:016x} also writes to this backup store, so `restore --to latest` cannot choose between \
-                 the two; give one of them another --backup-store, and delete its backups from this one"
-            )
-        })
+        let copy =
+            self.copy_seen_ns.filter(|ns| now_ns - ns < LIVE_NS).map(|_| "a copy of this cluster".to_owned());
+        let writer = self.seen_ns.keys().next().map(|cluster| format!("cluster {cluster:016x}")).or(copy)?;
+        Some(format!(
+            "{writer} also writes to this backup store, so `restore --to latest` cannot choose between the two; give one \
+             of them another --backup-store, and delete its backups from this one"
+        ))
     }
 }
 
@@ -47,5 +55,8 @@ mod tests {
         assert!(!has_problem(&[(1, 60)], 2 + LIVE_NS));
         assert!(has_problem(&[(1, 60), (2, 10)], 3 + LIVE_NS), "a new cluster");
         assert!(!has_problem(&[(1, 40)], 4 + LIVE_NS), "their backups were deleted");
+        others.note_copy(LIVE_NS);
+        assert!(others.observe(BTreeMap::new(), 5 + LIVE_NS).is_some());
+        assert!(others.observe(BTreeMap::new(), 2 * LIVE_NS).is_none());
     }
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tidemill_backup::{
-    BackupError, BackupId, Cut, Progress, Source, Store, earlier_manifest, read_metadata, write_manifest,
+    BackupError, BackupId, Cut, EarlierBackup, Progress, Source, Store, read_metadata, write_manifest,
 };
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::cut::{CutStep, LeaderStatus};
@@ -190,8 +190,9 @@ impl Participant {
             }
             std::thread::sleep(POLL_INTERVAL);
         }
+        let earlier_backup = EarlierBackup::find(&store, self.view.cluster_id());
         for (source, copy) in sources.into_iter().zip(copies) {
-            let earlier = earlier_manifest(&store, self.view.cluster_id(), source.partition());
+            let earlier = earlier_backup.manifest(&store, source.partition());
             let mut manifest = tidemill_backup::upload(&store, &source, earlier.as_ref(), &upload.progress)?;
             drop(source);
             self.history.upload(&mut manifest, copy, (&store, earlier.as_ref()), &upload.progress)?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidemill_backup::cut::{Brokers, Cuts, cut};
 use tidemill_backup::{
-    BackupError, BackupId, BackupMetadata, Creation, FORMAT, Progress, Source, earlier_manifest, upload,
+    BackupError, BackupId, BackupMetadata, Creation, EarlierBackup, FORMAT, Progress, Source, upload,
     write_manifest,
 };
 use tidemill_cluster::ClusterView;
@@ -144,7 +144,8 @@ impl Backups {
                 let snapshots = directory_of(cut.partition).join("snapshots");
                 let journal = replica.journal().handle();
                 let source = Source::open(host.disk.files(), &snapshots, journal, world.cluster_id, *cut)?;
-                let earlier = earlier_manifest(&self.store, world.cluster_id, cut.partition);
+                let earlier =
+                    EarlierBackup::find(&self.store, world.cluster_id).manifest(&self.store, cut.partition);
                 upload(&self.store, &source, earlier.as_ref(), &Progress::default())
             })?;
             write_manifest(&self.store, id, &manifest)?;

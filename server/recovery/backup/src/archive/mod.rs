@@ -20,6 +20,7 @@
 
 mod archiver;
 mod clock_error;
+mod divergence;
 mod follow;
 mod piece;
 mod prune;
@@ -30,6 +31,7 @@ mod topic_change;
 
 pub use archiver::{ARCHIVE_INTERVAL, ArchiveGaps, log_archiver};
 pub(crate) use clock_error::ClockError;
+pub use divergence::DivergenceCheck;
 pub(crate) use follow::{Until, decode, follow};
 pub(crate) use piece::Piece;
 pub(crate) use prune::{prune, unneeded_log};

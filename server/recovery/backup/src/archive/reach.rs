@@ -13,7 +13,7 @@ use super::topic_change::{Coverage, TopicChange, latest_covered_ms};
 use super::{ClockError, Piece, Until};
 use crate::content::STORED_HEADER_BYTES;
 use crate::inventory::Inventory;
-use crate::limits::{LOG_PIECE_BYTES_MAX, MARK_DELAY_MS_MAX};
+use crate::limits::{CLOCK_ERROR_MS_MIN, LOG_PIECE_BYTES_MAX, MARK_DELAY_MS_MAX};
 use crate::manifest::{Complete, read, write};
 use crate::{BackupError, Cut, Store};
 
@@ -203,6 +203,17 @@ impl Archive {
         };
         let partitions: BTreeSet<PartitionId> = self.marks.iter().map(|mark| mark.partition).collect();
         partitions.into_iter().filter_map(gap).collect()
+    }
+
+    /// Whether a leader has archived a log without the backup's cut after the backup was taken. Two copies of the
+    /// cluster's disks have then used the store.
+    pub(crate) fn has_diverged_from(&self, backup: &Complete) -> bool {
+        backup.cuts.iter().any(|cut| {
+            self.mark(cut.partition).is_some_and(|mark| {
+                let lacks_cut = mark.term < cut.term || mark.index < cut.index;
+                lacks_cut && mark.covered_ms > backup.began_ms.saturating_add(CLOCK_ERROR_MS_MIN)
+            })
+        })
     }
 
     /// Whether the log shows that a backup was taken long before its date.

@@ -26,7 +26,7 @@ const OTHER_CLUSTER_COUNT_MAX: usize = 8;
 /// A cluster's backups and archived log, as read from the store.
 #[derive(Debug)]
 pub struct StoreContents {
-    cluster_id: u64,
+    pub(super) cluster_id: u64,
     /// The most recent backups, newest first. The log after each of them is needed.
     pub(crate) bases: Vec<(BackupId, Complete)>,
     /// When the newest of them was taken, epoch ms.
@@ -103,10 +103,10 @@ impl StoreContents {
 }
 
 /// An entry, and its chain value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Point {
-    index: u64,
-    chain: u64,
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Point {
+    pub(super) index: u64,
+    pub(super) chain: u64,
 }
 
 /// Entries that were read from the journal and encoded for the store.
@@ -136,7 +136,11 @@ pub struct LogStream {
 }
 
 /// Whether the journal's entry at this index has this chain value; `None` if it was compacted or is not readable yet.
-fn in_journal(journal: &JournalHandle, identity: Identity, point: Point) -> Result<Option<bool>, ReadError> {
+pub(super) fn in_journal(
+    journal: &JournalHandle,
+    identity: Identity,
+    point: Point,
+) -> Result<Option<bool>, ReadError> {
     let Point { index, chain } = point;
     let (first, last) = (journal.first_index(), journal.readable_index());
     if index == 0 && first == 1 {
