@@ -12,13 +12,12 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tidemill_backup::BackupError::{Local, Setting, Unusable};
 use tidemill_backup::standby::Layout;
 use tidemill_backup::{
     BackupError, BackupId, BackupMetadata, Location, Progress, RestorePoint, RestoreTarget, Store,
-    StoredTopic, Verified, join_copy, record_restore, restore_token,
+    StoredTopic, Verified, in_parallel, join_copy, record_restore, restore_token,
 };
 use tidemill_cluster::bootstrap::BootstrapRecord;
 use tidemill_cluster::{
@@ -347,7 +346,8 @@ impl Restore {
             }
             with_data.push(partition);
         }
-        in_parallel(&with_data, |partition| {
+        let core_count = std::thread::available_parallelism().map_or(1, usize::from);
+        in_parallel(&with_data, ("restore", core_count.min(THREAD_COUNT_MAX)), |&partition| {
             let directory = broker_data.directory();
             let (path, cluster_id) = (directory.partition_path(partition), directory.identity().cluster_id);
             restore_point.restore_partition(store, partition, &path, cluster_id, progress)?;
@@ -441,31 +441,6 @@ fn layout(identity: &Identity, metadata: &BackupMetadata) -> Result<Layout, Back
         brokers,
         replication_factor: identity.replication_factor,
         partition_count: map.partitions().count() as u32,
-    })
-}
-
-/// Calls `work` for each partition on several threads. After a failure, no more partitions are started.
-fn in_parallel(
-    partitions: &[PartitionId],
-    work: impl Fn(PartitionId) -> Result<(), BackupError> + Sync,
-) -> Result<(), BackupError> {
-    let (next, core_count) =
-        (AtomicUsize::new(0), std::thread::available_parallelism().map_or(1, usize::from));
-    let run = || {
-        while let Some(partition) = partitions.get(next.fetch_add(1, Ordering::Relaxed)) {
-            work(*partition).inspect_err(|_| next.store(partitions.len(), Ordering::Relaxed))?;
-        }
-        Ok(())
-    };
-    std::thread::scope(|scope| {
-        // This thread does the work of those that cannot be started.
-        let spawn = |_| std::thread::Builder::new().name("restore".to_owned()).spawn_scoped(scope, run).ok();
-        let threads: Vec<_> =
-            (1..partitions.len().min(core_count).min(THREAD_COUNT_MAX)).filter_map(spawn).collect();
-        run()?;
-        threads
-            .into_iter()
-            .try_for_each(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     })
 }
 

@@ -72,6 +72,7 @@ pub use key::Key;
 pub use lock::{Holder, StoreLock};
 pub use manifest::{BackupId, BackupMetadata, Cut, FORMAT, PartitionManifest, StoredTopic};
 pub use overview::{Overview, State, clusters, find, is_only_backup, list, list_unchecked};
+pub use parallel::in_parallel;
 pub use restore_point::{RestorePoint, RestoreTarget, time_text};
 pub use retention::{RetentionPreview, preview_retention};
 pub use scrub::{Findings, ScrubRate, Scrubber};

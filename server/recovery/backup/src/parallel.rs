@@ -1,13 +1,25 @@
-//! Sends independent requests to the store at the same time.
+//! Works on several objects or partitions at the same time.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::BackupError;
 use crate::limits::READER_COUNT;
 
-/// Returns the results of `work` in the order of `items`. After an error, no more items are started.
+/// Runs [`in_parallel`] with the number of threads for small requests.
 pub(crate) fn map<T: Sync, R: Send>(
     items: &[T],
+    work: impl Fn(&T) -> Result<R, BackupError> + Sync,
+) -> Result<Vec<R>, BackupError> {
+    in_parallel(items, ("backup-read", READER_COUNT), work)
+}
+
+/// Returns the results of `work` in the order of `items`.
+///
+/// # Errors
+/// An error of `work`. No more items are started after it.
+pub fn in_parallel<T: Sync, R: Send>(
+    items: &[T],
+    (thread_name, thread_count): (&str, usize),
     work: impl Fn(&T) -> Result<R, BackupError> + Sync,
 ) -> Result<Vec<R>, BackupError> {
     let next = AtomicUsize::new(0);
@@ -22,8 +34,8 @@ pub(crate) fn map<T: Sync, R: Send>(
     std::thread::scope(|scope| {
         // This thread does the work of those that cannot be started.
         let spawn =
-            |_| std::thread::Builder::new().name("backup-read".to_owned()).spawn_scoped(scope, run).ok();
-        let threads: Vec<_> = (1..items.len().min(READER_COUNT)).filter_map(spawn).collect();
+            |_| std::thread::Builder::new().name(thread_name.to_owned()).spawn_scoped(scope, run).ok();
+        let threads: Vec<_> = (1..items.len().min(thread_count)).filter_map(spawn).collect();
         let mut done = run()?;
         for thread in threads {
             done.extend(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?);

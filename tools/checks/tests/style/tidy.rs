@@ -195,7 +195,7 @@ fn threads_are_supervised_and_files_are_replaced_in_one_way() {
             &[
                 "core/src/io/read_ahead.rs",
                 "journal/src/calibrate/cpu_load.rs",
-                "server/recovery/src/restore.rs",
+                "server/recovery/backup/src/parallel.rs",
                 "server/integrations/exporters/src/pipeline.rs",
                 "server/partition/src/snapshot/part_reader.rs",
                 "server/partition/sinks/src/runner.rs",
