@@ -8,7 +8,17 @@ WORDs select checks by title.
 import sys
 
 from tests.cluster.metadata import PROCESS, wait_for_problems, wipe
-from tests.harness import TIMEOUT_SECONDS, Broker, Cluster, Suite, contains, eventually, expect, same, temporary_directory
+from tests.harness import (
+    TIMEOUT_SECONDS,
+    Broker,
+    Cluster,
+    Suite,
+    contains,
+    eventually,
+    expect,
+    same,
+    temporary_directory,
+)
 from tests.sinks.exports import add, wait_until_exported
 
 suite = Suite("history settings")

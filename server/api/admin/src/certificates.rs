@@ -62,7 +62,10 @@ impl Certificates {
 
     /// The field `certificates` of `/health`.
     pub(crate) fn describe(&self) -> Value {
-        let describe = |(name, watch): &(&str, Arc<CertificateWatch>)| json!({"certificate": name, "expires_ms": watch.status().validity_ms.map(|(_, end_ms)| end_ms)});
+        let describe = |(name, watch): &(&str, Arc<CertificateWatch>)| {
+            let expires_ms = watch.status().validity_ms.map(|(_, end_ms)| end_ms);
+            json!({"certificate": name, "expires_ms": expires_ms})
+        };
         self.0.iter().map(describe).collect()
     }
 }
