@@ -196,7 +196,7 @@ groups:
           summary: A request on {{ $labels.instance }} failed with an internal error
           runbook: docs/operate/runbook.md#questionsfail
       - alert: BrokerProblem
-        expr: tidemill_problem{kind!~"backups|log-archive"} > 0
+        expr: tidemill_problem{kind!~"backups|log-archive|data-loss|log-ahead"} > 0
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -210,6 +210,19 @@ groups:
         annotations:
           summary: The {{ $labels.certificate }} TLS certificate of {{ $labels.instance }} has expired or expires within 14 days
           runbook: docs/operate/runbook.md#certificateexpiring
+      - alert: DataLost
+        expr: max by (cluster, namespace, service, job) (tidemill_problem{kind="data-loss"}) > 0
+        labels: {severity: page}
+        annotations:
+          summary: Acknowledged commands may have been lost
+          runbook: docs/operate/runbook.md#datalost
+      - alert: LogAheadOfClock
+        expr: tidemill_problem{kind="log-ahead"} > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: Timers do not fire, because a log of broker {{ $labels.instance }} is ahead of its clock
+          runbook: docs/operate/runbook.md#logaheadofclock
       - alert: NotRecoverable
         expr: max by (cluster, namespace, service, job, kind) (tidemill_problem{kind=~"backups|log-archive"}) > 0
         for: 5m

@@ -14,7 +14,7 @@ use tidemill_journal::calibrate::{Calibration, FILE_NAME};
 
 use super::connection::Connection;
 use super::{CliError, files, json, output};
-use tidemill_broker::config::{IoChoice, Settings, core_count};
+use tidemill_broker::config::{Config, IoChoice, Settings, core_count};
 
 /// The result of one look, and what to change.
 #[derive(Debug, PartialEq, Eq)]
@@ -53,8 +53,11 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         output::note(&format!("{wanted} does not exist yet, so the disk is measured in {place}"));
     }
     let kept = Kept::read(&config.data_dir)?;
-    let findings: Vec<Finding> =
-        machine::examine(&place).into_iter().chain(ports::examine(&config)).collect();
+    let findings: Vec<Finding> = machine::examine(&place)
+        .into_iter()
+        .chain(ports::examine(&config))
+        .chain(bootstrap(&config))
+        .collect();
     let mut diagnosis =
         tidemill_journal::doctor::examine(&place, choice).map_err(files::failed("examine", &place))?;
     if let Some(lack) = lack {
@@ -79,6 +82,23 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         output::line(diagnosis.to_text().trim_end());
     }
     Ok(())
+}
+
+/// What a broker with peers does after it has lost its disk.
+fn bootstrap(config: &Config) -> Option<Finding> {
+    let (found, advice) = match (config.settings.join(), config.settings.await_bootstrap()) {
+        _ if !config.cluster.has_peers() => return None,
+        (true, _) => ("never; this broker only joins", None),
+        (false, true) => ("only by `tidemill cluster bootstrap`", None),
+        (false, false) => (
+            "automatic",
+            Some(
+                "if a majority of the brokers starts with empty disks, it creates a new cluster that serves clients and \
+                 reuses keys; set --await-bootstrap on all brokers",
+            ),
+        ),
+    };
+    Some(Finding { subject: "bootstrap", found: found.to_owned(), advice: advice.map(str::to_owned) })
 }
 
 /// Advice if segments use copy-on-write. New files disable it where the filesystem allows that, but segments of an

@@ -27,6 +27,10 @@ pub struct HubCounters {
     pub untrusted: u64,
     /// Connections on which another broker answered than expected.
     pub wrong_node: u64,
+    /// Introductions that the gatekeeper refused.
+    pub fenced: u64,
+    /// Frames passed on between two other brokers.
+    pub relayed: u64,
     /// Frames queued for sending.
     pub frames_sent: u64,
     /// Bytes of these frames, including headers.

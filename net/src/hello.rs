@@ -42,7 +42,8 @@ pub struct Hello {
     pub shard: u16,
     /// Number of the newest level that the sender knows.
     pub level: u16,
-    /// Number of the connection at the sender. A later connection with the same number replaces it.
+    /// Number of the connection at the sender. A later connection with the same number replaces it. It may have the
+    /// flag [`crate::gatekeeper::HELLO_INTRODUCES`].
     pub link: u32,
     /// Hash of the cluster's name and settings; 0 for none.
     pub name_id: u64,

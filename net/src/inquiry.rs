@@ -42,7 +42,7 @@ pub(crate) fn encode_response(body: &[u8]) -> Vec<u8> {
 /// Sends an inquiry to a peer port, and returns the body of the response. It blocks.
 ///
 /// # Errors
-/// The broker is unreachable, is not trusted, or does not respond.
+/// The broker is unreachable, is not trusted, or does not respond. The kind is `InvalidData` if it has sent anything else.
 pub fn inquire(address: SocketAddr, tls: Option<&PeerTls>, inquiry: &Inquiry) -> io::Result<Vec<u8>> {
     let timeout = Duration::from_nanos(CONNECT_NS_MAX);
     let stream = TcpStream::connect_timeout(&address, timeout)?;
@@ -58,8 +58,12 @@ fn exchange(mut stream: impl Read + Write, inquiry: &Inquiry) -> io::Result<Vec<
     stream.write_all(&encode(KIND_INQUIRY, inquiry))?;
     stream.flush()?;
     let mut header = [0; HEADER_BYTES];
-    stream.read_exact(&mut header)?;
-    let FrameHeader { kind, length, .. } = FrameHeader::decode(&header).map_err(io::Error::other)?;
+    stream.read_exact(&mut header[..1])?;
+    // A listener with TLS responds to plain text with a short alert.
+    let invalid = |error: String| io::Error::new(io::ErrorKind::InvalidData, error);
+    stream.read_exact(&mut header[1..]).map_err(|error| invalid(error.to_string()))?;
+    let FrameHeader { kind, length, .. } =
+        FrameHeader::decode(&header).map_err(|error| invalid(error.to_string()))?;
     if kind != KIND_RESPONSE || length as usize > INQUIRY_RESPONSE_BYTES_MAX {
         return Err(io::Error::other(format!("unexpected frame of kind {kind} with {length} bytes")));
     }

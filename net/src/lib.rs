@@ -16,6 +16,8 @@
 //! [`Hello`]. The listener passes the socket to the owning shard, and the [`Welcome`] identifies that shard. As a
 //! result, brokers can have different numbers of shards, and each pair of shards shares one stream.
 //!
+//! A [`Gatekeeper`] can refuse a process after the welcome, and a [`Relay`] carries frames around a broken link.
+//!
 //! # Invariants
 //!
 //! - Queues, frame sizes, connections, pending handshakes and the retry rate are all bounded.
@@ -27,6 +29,7 @@
 pub mod counters;
 pub mod discovery;
 pub mod frame;
+pub mod gatekeeper;
 pub mod gossip;
 pub mod hello;
 pub mod hub;
@@ -38,8 +41,9 @@ pub mod tls;
 pub use counters::{HubCounters, ListenerCounters};
 pub use discovery::Discovery;
 pub use frame::{Frame, FrameError, FrameHeader, FrameReader};
+pub use gatekeeper::{Gatekeeper, Lease};
 pub use hello::{Hello, HelloError, Welcome};
-pub use hub::{AdoptError, HubSettings, PeerFrame, PeerHub, SendError};
+pub use hub::{AdoptError, HubSettings, PeerFrame, PeerHub, Relay, SendError};
 pub use listener::{
     Adoption, Handoff, ListenerError, ListenerSettings, ListenerThread, PeerListener, Responder, ShardOf,
 };

@@ -29,8 +29,8 @@
 //! that majority, because it acknowledges only entries that it has compared. The group therefore loses no copy of the
 //! log that it continues with. It had already lost the entries that only this replica has, whose files are kept.
 //!
-//! A single old copy can cause this if it forms a majority with a lagging replica. A disk must therefore be replaced
-//! with an empty one, never with an old copy.
+//! A single old copy can cause this if it forms a majority with a lagging replica. The driver prevents that where it
+//! recognizes the copy ([`Raft::note_rollback`]).
 
 use tidemill_core::ids::{Index, Term};
 

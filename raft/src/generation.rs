@@ -32,6 +32,11 @@ pub fn generation_of(term: Term) -> u64 {
     term.get() / TERM_COUNT
 }
 
+/// The number of terms of its generation up to `term`.
+pub fn terms_in_generation(term: Term) -> u64 {
+    term.get() % TERM_COUNT
+}
+
 /// The term just before the first term of the next generation.
 pub fn next_generation(term: Term) -> Term {
     Term::new((generation_of(term) + 1) * TERM_COUNT)

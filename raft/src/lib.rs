@@ -88,7 +88,7 @@ mod validate;
 pub use confchange::{ChangeError, Changer, fresh_progress};
 pub use configuration::{Change, Configuration, ConfigurationChange, Transition};
 pub use entry::{EntryId, EntryKind, EntryMeta, HardState};
-pub use generation::{generation_of, next_generation};
+pub use generation::{generation_of, next_generation, terms_in_generation};
 pub use ids::{Chain, NodeId, RequestId};
 pub use inflights::Inflights;
 pub use log::Log;

@@ -232,6 +232,17 @@ impl Log {
         self.slot(index).map(|slot| slot.length)
     }
 
+    /// The last committed entry that is neither a configuration change nor as short as `empty_length`. An entry that is too
+    /// old to tell counts as such an entry.
+    pub fn last_committed_with_data(&self, empty_length: u32) -> Index {
+        let has_data = |index: &Index| {
+            self.slot(*index)
+                .is_none_or(|slot| slot.kind != EntryKind::Configuration && slot.length > empty_length)
+        };
+        let base = self.base().index;
+        (base.get() + 1..=self.commit.get()).rev().map(Index::new).find(has_data).unwrap_or(base)
+    }
+
     /// Whether `(from, to]` may contain a configuration change. Any entry that is not cached may be one.
     pub(crate) fn may_change_configuration(&self, from: Index, to: Index) -> bool {
         self.first_change(from, to).is_some()

@@ -153,6 +153,9 @@ pub enum Alarm {
     },
     /// This disk is an old copy: the leader knows of a later incarnation. The replica has amnesia until it rejoins.
     DiskOutdated,
+    /// This disk was rolled back, and so many others have lost data that committed entries may be missing from all of them. The
+    /// group continues with the most recent log.
+    RollbackAccepted,
     /// The end of the log may have lost entries, and no other replica can have them. The log is used as it is.
     SuspectTailDismissed {
         /// Entries up to this index may have been acknowledged, and are lost.

@@ -29,10 +29,15 @@
 //! **Old copy**: a lost disk that is restored from an old copy has an earlier incarnation and shows no loss. The leader
 //! waits for the later incarnation and ignores the copy. A replica therefore assumes amnesia if several consecutive
 //! heartbeats invite another incarnation to rejoin. This costs nothing, as the leader ignores its responses anyway.
+//!
+//! **Rollback**: the driver may learn in another way that the disk is an old copy. It has then lost an unknown number of entries
+//! and votes, which is a suspect tail without an end, in a term above any that the group has reached. Unlike amnesia, this
+//! lets a group whose disks were all rolled back continue with the newest of them.
 
 use tidemill_core::ids::{Index, Term};
 
 use crate::entry::EntryId;
+use crate::generation::terms_in_generation;
 use crate::ids::NodeId;
 use crate::limits::CORRUPT_RANGE_COUNT_MAX;
 use crate::log::Log;
@@ -46,6 +51,15 @@ use crate::raft::Raft;
 
 /// The number of consecutive heartbeats that must name another incarnation. A single one may just be delayed.
 const MISMATCH_COUNT_MAX: u32 = 8;
+
+/// The end of the suspect tail after a rollback.
+const UNKNOWN_END: Index = Index::new(1 << 62);
+/// The number of elections that may have happened without the knowledge of the peer which has detected a rollback.
+const ROLLBACK_TERM_MARGIN: u64 = 10_000;
+
+fn dismissal(last: Index) -> Alarm {
+    if last == UNKNOWN_END { Alarm::RollbackAccepted } else { Alarm::SuspectTailDismissed { last } }
+}
 
 /// A peer's response to a query about lost entries, which shows where its log ends.
 #[derive(Debug, Clone, Copy)]
@@ -124,6 +138,21 @@ impl Raft {
         self.recovery.suspect_tail
     }
 
+    /// Reports that the disk is an old copy. `term_count` is the highest [`terms_in_generation`] that a peer knows. The term
+    /// advances beyond it, so that no lost vote is cast again, and the next leader's first entry resolves the suspect tail.
+    pub fn note_rollback(&mut self, term_count: u64) {
+        if self.health.is_silent() {
+            return;
+        }
+        let term = self.hard_state.term;
+        let last_term = Term::new(
+            term.get() + term_count.saturating_sub(terms_in_generation(term)) + ROLLBACK_TERM_MARGIN,
+        );
+        self.become_follower(last_term.next(), NodeId::NONE);
+        self.note_suspect_tail(SuspectTail { last_term, last_index: UNKNOWN_END });
+        self.finish_input();
+    }
+
     /// Whether this replica lost its disk and has not rejoined.
     pub fn is_amnesiac(&self) -> bool {
         self.recovery.amnesia
@@ -189,7 +218,7 @@ impl Raft {
     pub(crate) fn dismiss_suspect_tail_alone(&mut self) {
         if self.can_dismiss_suspect_tail() {
             let last = self.recovery.suspect_tail.take().expect("checked above").last_index;
-            self.output.alarms.push(Alarm::SuspectTailDismissed { last });
+            self.output.alarms.push(dismissal(last));
         }
     }
 
@@ -315,7 +344,7 @@ impl Raft {
         if best_log >= (suspect_tail.last_term, last_index) {
             return Some((suspect_tail.last_term, last_index));
         }
-        self.output.alarms.push(Alarm::SuspectTailDismissed { last: last_index });
+        self.output.alarms.push(dismissal(last_index));
         Some(best_log)
     }
 

@@ -103,6 +103,8 @@ FAULTS = [
     ("InstanceBanned", {'zeebe_banned_instances_total{partition="1"}': growing(1)}),
     ("QuestionsFail", {"tidemill_queries_failed_total{}": growing(1)}),
     ("BrokerProblem", {'tidemill_problem{kind="settings"}': constant(1)}),
+    ("DataLost", {'tidemill_problem{kind="data-loss"}': constant(1)}),
+    ("LogAheadOfClock", {'tidemill_problem{kind="log-ahead"}': constant(1)}),
     ("NotRecoverable", {'tidemill_problem{kind="backups"}': constant(1)}),
     # The clock of promtool starts at 0.
     ("BackupOutdated", {"tidemill_backup_last_success_timestamp_seconds{}": constant(-2 * 86400)}),

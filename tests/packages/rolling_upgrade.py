@@ -10,6 +10,7 @@ import argparse
 import pathlib
 import random
 import signal
+import subprocess
 import sys
 import types
 
@@ -28,6 +29,7 @@ class StatefulSet(Cluster):
         documents = chart.rendered()
         (self.stateful_set,) = (it for it in documents if it["kind"] == "StatefulSet")
         (settings,) = (it for it in documents if it["kind"] == "ConfigMap")
+        (self.job,) = (it for it in documents if it["kind"] == "Job")
         services = {it["metadata"]["name"]: it["spec"] for it in documents if it["kind"] == "Service"}
         self.set_name = self.stateful_set["spec"]["serviceName"]
         (self.service_name,) = services.keys() - {self.set_name}
@@ -52,6 +54,12 @@ class StatefulSet(Cluster):
             return [self.network.address(random.choice(ready).node)] if ready else []
         return [self.network.address(pod.node) for pod in self.brokers if host == f"{pod.name}.{self.set_name}"]
 
+    def bootstrap(self, prefix):
+        """Runs the command of the chart's job."""
+        (container,) = self.job["spec"]["template"]["spec"]["containers"]
+        words = [word.replace("/etc/tidemill", str(self.directory)) for word in container["args"]]
+        subprocess.run([*prefix, TIDEMILL, *words], check=True, timeout=120, stdout=subprocess.DEVNULL)
+
     def upgrade(self, binary):
         for pod in reversed(self.brokers):
             pod.stop()
@@ -65,13 +73,19 @@ def run(options):
     with StatefulSet(size, network=Network(size), start=False) as cluster:
         names = NameServer(f"{cluster.network.net}.1", cluster.look_up)
         try:
+            prefix = ["unshare", "--mount", "/bin/sh", "-euc", WITH_NAMES, "-", str(cluster.resolver)]
             for pod in cluster.brokers:
+                if options.before:
+                    # Earlier releases bootstrap by themselves, and do not know the setting.
+                    settings = pod.root / "etc/tidemill/tidemill.toml"
+                    settings.write_text(settings.read_text().replace("await-bootstrap = true", ""))
                 pod.binary = options.before or TIDEMILL
                 pod.launch()
+            if not options.before:
+                cluster.bootstrap(prefix)
             for pod in cluster.brokers:
                 pod.wait_until_ready()
             service = types.SimpleNamespace(grpc=f"{cluster.service_name}:26500")
-            prefix = ["unshare", "--mount", "/bin/sh", "-euc", WITH_NAMES, "-", str(cluster.resolver)]
             load = Load(cluster, 3600, brokers=[service] * size, prefix=prefix)
             load.wait_until_started()
             cluster.upgrade(TIDEMILL)

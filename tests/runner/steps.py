@@ -220,6 +220,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("cluster/metadata", "cluster.metadata", cores=0.3)
     yield suite("cluster/history-settings", "cluster.history_settings", cores=0.3)
     yield suite("cluster/self-checks", "cluster.self_checks", needs=["openssl"], cores=0.3)
+    yield suite("cluster/surroundings", "cluster.surroundings", needs=["strace"], cores=0.4)
     yield suite("cluster/joining", "cluster.joining", cores=0.3)
     yield suite("cluster/recoverability", "cluster.recoverability", cores=0.3)
     yield suite("cluster/identities", "cluster.identities")
@@ -266,6 +267,7 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/schedules", "released.schedules", cores=0.3)
     yield suite("compat/polls", "released.polls", cores=0.3)
     yield suite("compat/segments", "released.segments", cores=0.3)
+    yield suite("compat/epochs", "released.epochs", cores=0.3)
     yield suite("compat/slots", "released.slots", cores=0.3)
     yield suite("compat/redo", "released.redo", cores=0.3)
     yield shared("compat/data", "compat/check.py")
@@ -289,7 +291,7 @@ def compatibility() -> Iterator[Step]:
     yield optimised(shared("findings/limits", "findings/run.py", timed.parent / "limits"))
     integrations = shared("findings/integrations", "findings/run.py", timed.parent / "integrations")
     yield slow(replace(integrations, after=["build", "install/helm"]))
-    for name in ("safety", "history", "cluster"):
+    for name in ("safety", "history", "cluster", "operations"):
         step = shared(f"findings/{name}", "findings/run.py", timed.parent / name)
         # One case gives the history a fixed time to catch up, and the history's threads yield to other programs.
         yield slow(replace(step, after=["build", "install/helm"], is_exclusive=name == "history"))
@@ -308,6 +310,7 @@ def simulations() -> Iterator[Step]:
         "checkpoints": "--scenario checkpoints --seeds 9..12 --seconds 30",
         "crash-in-checkpoints": "--scenario crash-in-checkpoints --seed 1",
         "job-policies": "--scenario job-policies --seeds 1..9 --seconds 8",
+        "surroundings": "--scenario surroundings --seeds 1..9 --seconds 15",
         "waiting-polls": "--scenario waiting-polls --seeds 1..5 --seconds 8",
     }
     for number, line in enumerate((ROOT / "tests" / "seeds").read_text().splitlines(), 1):
@@ -323,6 +326,7 @@ def simulations() -> Iterator[Step]:
         ("cluster-changes", "--scenario cluster-changes --seconds 10", range(1, 201), 4),
         ("zone-failover", "--scenario zone-failover --seconds 6", range(1, 101), 2),
         ("careless-operator", "--scenario careless-operator --seconds 10", range(1, 301), 2),
+        ("surroundings", "--scenario surroundings --seconds 15", range(9, 301), 4),
         ("backup-restore", "--scenario backup-restore --seconds 8", range(1, 251), 4),
         ("job-policies", "--scenario job-policies --seconds 8", range(1, 2001), 20),
         ("waiting-polls", "--scenario waiting-polls --seconds 8", range(5, 65), 4),
@@ -336,6 +340,9 @@ def simulations() -> Iterator[Step]:
         yield Step(f"sabotage/{fault}", ALL, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"])
     arguments = "--sabotage skip-invalidation --scenario waiting-polls --seeds 1..21 --seconds 8"
     yield Step("sabotage/skip-invalidation", ALL, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"])
+    for fault in ("admit-outdated-disk", "admit-duplicate", "hide-loss", "keep-lost-catalog", "trust-own-clock", "skip-rewind", "skip-relay"):
+        arguments = f"--sabotage {fault} --scenario surroundings --seeds 1..61 --seconds 15"
+        yield slow(Step(f"sabotage/{fault}", ALL, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"]))
     raft = ["nice", *module("cargo", "run", "raft", "--test", "raft", "simulation::seeds")]
     yield Step("seeds/raft", ALL, raft, ["build-tests"], environment={"SEEDS": "5000"})
     engine = ["nice", *module("cargo", "run", "engine", "--test", "engine", "properties::")]

@@ -11,8 +11,10 @@ use serde_json::{Value, json};
 use tidemill_core::ids::BrokerId;
 use tidemill_feel::temporal::LocalDateTime;
 
+use super::peer_port::{InquiryError, PeerTlsArguments, send};
 use crate::{CliError, json, output};
-use tidemill_cluster::joined;
+use tidemill_cluster::admission::inquiry;
+use tidemill_cluster::{joined, members_file};
 use tidemill_directory::StoppedBroker;
 use tidemill_partition::{BrokerSurvey, Verdict, judge};
 
@@ -34,6 +36,8 @@ pub struct Arguments {
     /// Schedule the recovery. Without this option, nothing is changed
     #[arg(long)]
     yes: bool,
+    #[command(flatten)]
+    tls: PeerTlsArguments,
 }
 
 /// One partition of the plan.
@@ -90,6 +94,34 @@ fn read_others(arguments: &Arguments, own: &BrokerSurvey) -> Result<Vec<BrokerSu
     arguments.survivor.iter().map(read).collect()
 }
 
+/// Fails if a broker that is declared lost still votes in one of the partitions. A replacement with an empty disk does not.
+fn probe_lost(arguments: &Arguments, cluster_id: u64, partitions: &[u32]) -> Result<(), CliError> {
+    let tls = arguments.tls.load()?;
+    for member in members_file::load(&arguments.data_dir).into_iter().filter(|_| !partitions.is_empty()) {
+        let Some(broker) = member.broker().filter(|it| arguments.lost.contains(&it.get())) else { continue };
+        let address = &member.peer_address;
+        let finding = match send(address, tls.as_ref(), &inquiry(None)) {
+            Ok(Ok(it))
+                if it.lineage.log_id == cluster_id
+                    && it.responder.is_none_or(|responder| arguments.lost.contains(&responder.get()))
+                    && it
+                        .votes_in
+                        .as_ref()
+                        .is_none_or(|votes| votes.iter().any(|it| partitions.contains(it))) =>
+            {
+                "it is running with its data".to_owned()
+            }
+            Err(error @ InquiryError::Unreadable(_)) => error.to_string(),
+            _ => continue,
+        };
+        return Err(CliError::Other(format!(
+            "broker {broker} is declared lost, but responds at {address}: {finding}. A forced recovery would discard the \
+             commands that only it has. Start this broker normally, or stop that one first"
+        )));
+    }
+    Ok(())
+}
+
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let survivor = StoppedBroker::open(&arguments.data_dir).map_err(CliError::other)?;
@@ -115,6 +147,8 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     if plan.is_empty() {
         return Err(CliError::other("there is no such partition"));
     }
+    let forced = plan.iter().filter(|item| item.verdict == Verdict::Force(own.broker));
+    probe_lost(arguments, own.cluster_id, &Vec::from_iter(forced.map(|item| item.partition)))?;
     let mut ordered = Vec::new();
     for item in plan.iter_mut().filter(|item| arguments.yes && item.verdict == Verdict::Force(own.broker)) {
         let survey =

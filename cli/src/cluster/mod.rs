@@ -1,11 +1,15 @@
 //! `tidemill cluster`: plans, shows and changes a cluster.
 
+mod bootstrap;
 mod certificates;
 mod change;
 mod failover;
 mod force;
+mod isolate;
 mod members;
+mod peer_port;
 mod plan;
+mod repairs;
 mod status;
 mod upgrade;
 
@@ -22,6 +26,11 @@ const MOVE_COLUMNS: [(&str, &str); 3] = [("PARTITION", "partition"), ("FROM", "f
 pub enum Verb {
     /// Preview how partitions would be distributed in a cluster of a given size
     Plan(plan::Arguments),
+    /// Create a cluster from brokers that were started with --await-bootstrap
+    ///
+    /// Run this command once, after you have started all initial brokers. It changes nothing if one of them does not respond
+    /// or belongs to a cluster already.
+    Bootstrap(bootstrap::Arguments),
     /// Show the brokers and the leader of each partition
     Status(Connection),
     /// Transfer the leadership of a partition to another replica
@@ -87,10 +96,22 @@ pub enum Verb {
     /// If several brokers survive, the command needs the state of each one. Run it on each of them with `--output json`, and
     /// pass the other brokers' output with --survivor.
     ///
-    /// Make sure that the lost brokers are shut down, because the command cannot check this. If a majority of them is
-    /// running and can reach clients but no survivor, they continue independently. Everything they process is discarded when
-    /// they reconnect to a survivor.
+    /// The command is refused if a lost broker responds at its last known address and still has its data. Make sure that
+    /// brokers which this machine cannot reach are shut down. If a majority of them is running and can reach clients, they
+    /// continue independently. Everything they process is discarded when they reconnect to a survivor.
     Force(force::Arguments),
+    /// Make a copied or restored data directory safe to start for a test or a restore drill
+    ///
+    /// From then on, the broker on this directory runs alone. Whatever its configuration says, it contacts no other brokers,
+    /// runs no sinks or connectors, and uses no store for backups, documents or secrets. This cannot be undone.
+    Isolate(isolate::Arguments),
+    /// Set back partitions whose logs are ahead of the clock
+    ///
+    /// After a leader's clock was ahead, the time of its partition stands still, and timers do not fire. Check the clocks of
+    /// the brokers before you run this command.
+    ResetClock(Connection),
+    /// Stop reporting the losses of data that `tidemill status` lists
+    AcknowledgeLoss(Connection),
 }
 
 /// Runs the subcommand.
@@ -108,5 +129,9 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
         Verb::Certificates(arguments) => certificates::run(arguments),
         Verb::Upgrade(arguments) => upgrade::run(arguments),
         Verb::Force(arguments) => force::run(arguments),
+        Verb::Bootstrap(arguments) => bootstrap::run(arguments),
+        Verb::Isolate(arguments) => isolate::run(arguments),
+        Verb::ResetClock(connection) => repairs::reset_clock(connection),
+        Verb::AcknowledgeLoss(connection) => repairs::acknowledge_loss(connection),
     }
 }

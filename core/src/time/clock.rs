@@ -4,17 +4,39 @@
 //! milliseconds are the engine's time. Operators may change the wall clock. In the simulator both come from a
 //! [`SimulatedTime`].
 //!
-//! All clones of a clock show the same time.
+//! All clones of a clock show the same time. In a cluster, a wall clock that leaves the [`TrustedRange`] is replaced with
+//! the time of the other brokers.
 
 use super::Timestamp;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 /// A clock.
 #[derive(Debug, Clone)]
 pub struct Clock {
     source: Source,
+    trusted: Arc<SharedRange>,
+}
+
+/// The plausible wall times, as offsets from the monotonic clock in milliseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TrustedRange {
+    /// The earliest one.
+    pub min_ms: i64,
+    /// The latest one.
+    pub max_ms: i64,
+    /// The offset that replaces one outside the range.
+    pub substitute_ms: i64,
+}
+
+/// A [`TrustedRange`]. A reader may combine the fields of two consecutive ones, each of which is plausible.
+#[derive(Debug, Default)]
+struct SharedRange {
+    is_set: AtomicBool,
+    min_ms: AtomicI64,
+    max_ms: AtomicI64,
+    substitute_ms: AtomicI64,
 }
 
 #[derive(Debug, Clone)]
@@ -47,18 +69,34 @@ pub struct SimulatedTime {
 impl Clock {
     /// The machine's clock.
     pub fn system() -> Self {
-        Self { source: Source::System { born: Instant::now() } }
+        Self { source: Source::System { born: Instant::now() }, trusted: Arc::default() }
     }
 
     /// A simulated clock that starts at `wall` and 0 ns.
     pub fn simulated(wall: Timestamp) -> (Self, SimulatedTime) {
         let time =
             Arc::new(Simulated { monotonic_ns: AtomicU64::new(0), wall_ms: AtomicI64::new(wall.ms()) });
-        (Self { source: Source::Simulated(time.clone()) }, SimulatedTime { time })
+        (Self { source: Source::Simulated(time.clone()), trusted: Arc::default() }, SimulatedTime { time })
     }
 
     /// Wall time.
     pub fn wall(&self) -> Timestamp {
+        if self.trusted.is_set.load(Ordering::Acquire) { self.now().wall } else { self.machine_wall() }
+    }
+
+    /// Limits the wall time of this clock and its clones. `None` trusts the machine.
+    pub fn set_trusted_range(&self, range: Option<TrustedRange>) {
+        if let Some(TrustedRange { min_ms, max_ms, substitute_ms }) = range {
+            assert!((min_ms..=max_ms).contains(&substitute_ms), "the substitute is plausible");
+            self.trusted.substitute_ms.store(substitute_ms, Ordering::Relaxed);
+            self.trusted.min_ms.store(min_ms, Ordering::Relaxed);
+            self.trusted.max_ms.store(max_ms, Ordering::Relaxed);
+        }
+        self.trusted.is_set.store(range.is_some(), Ordering::Release);
+    }
+
+    /// The machine's wall time, even if it is outside the trusted range.
+    pub fn machine_wall(&self) -> Timestamp {
         match &self.source {
             Source::System { .. } => Timestamp(epoch_ms(SystemTime::now())),
             Source::Simulated(time) => Timestamp(time.wall_ms.load(Ordering::Acquire)),
@@ -77,7 +115,15 @@ impl Clock {
 
     /// Both times.
     pub fn now(&self) -> Now {
-        Now { wall: self.wall(), monotonic_ns: self.monotonic_ns() }
+        let (mut wall, monotonic_ns, trusted) = (self.machine_wall(), self.monotonic_ns(), &*self.trusted);
+        if trusted.is_set.load(Ordering::Acquire) {
+            let monotonic_ms = (monotonic_ns / 1_000_000) as i64;
+            let range = trusted.min_ms.load(Ordering::Relaxed)..=trusted.max_ms.load(Ordering::Relaxed);
+            if !range.contains(&wall.ms().saturating_sub(monotonic_ms)) {
+                wall = Timestamp(monotonic_ms.saturating_add(trusted.substitute_ms.load(Ordering::Relaxed)));
+            }
+        }
+        Now { wall, monotonic_ns }
     }
 
     /// The monotonic time at which the wall clock will show `due`, if the wall clock is not set meanwhile.

@@ -4,6 +4,6 @@ mod clock;
 mod timers;
 mod timestamp;
 
-pub use clock::{Clock, Now, SimulatedTime};
+pub use clock::{Clock, Now, SimulatedTime, TrustedRange};
 pub use timers::{TimerId, Timers, TimersFull};
 pub use timestamp::Timestamp;

@@ -1,11 +1,14 @@
 //! Handles completions of a hub.
 
 use tidemill_core::io::{Completion, Io, IoError, Outcome};
+use tidemill_core::level::Level;
 
 use super::drive::{CLOSE, CONNECT, RECEIVE, SEND, split};
-use super::link::{Role, Sending, State};
+use super::link::{Handshake, Role, Sending, State};
+use super::relay::KIND_RELAYED;
 use super::{PeerFrame, PeerHub};
 use crate::frame::CONTROL_KIND_FIRST;
+use crate::gatekeeper::KIND_INTRODUCTION;
 use crate::hello::{KIND_KEEP_ALIVE, KIND_WELCOME, Welcome};
 use crate::limits::{CONGESTION_NS, CONTACT_NODE_FIRST};
 
@@ -18,6 +21,10 @@ enum Event {
     Welcomed(Welcome),
     /// The welcome of a cluster with the same name and another id.
     OtherCluster(Welcome),
+    /// An introduction, whose body was copied.
+    Introduction,
+    /// A frame to or from a relay with this partition, whose body was copied.
+    Relayed(u32),
     /// The frame violates the protocol.
     Broken,
 }
@@ -114,7 +121,13 @@ impl PeerHub {
                     self.on_other_cluster(slot, &welcome);
                     return false;
                 }
-                Event::Broken => {
+                Event::Introduction => {
+                    if !self.on_introduction(slot) {
+                        return false;
+                    }
+                }
+                Event::Relayed(partition) if self.on_relayed(partition, deliver) => {}
+                Event::Broken | Event::Relayed(_) => {
                     self.counters.corrupted += 1;
                     self.fail(slot);
                     return false;
@@ -147,7 +160,7 @@ impl PeerHub {
         if header.receiver != self.settings.node && header.receiver != 0 {
             return Event::Broken;
         }
-        if link.state == State::Greeting {
+        if link.state == State::Greeting && link.handshake == Handshake::Done {
             // The first frame must be a welcome.
             return match Welcome::decode(&frame) {
                 Some(welcome) if welcome.cluster_id == self.settings.cluster_id => Event::Welcomed(welcome),
@@ -160,6 +173,15 @@ impl PeerHub {
         }
         match header.kind {
             KIND_KEEP_ALIVE if frame.body.is_empty() => Event::Handled,
+            KIND_INTRODUCTION => {
+                frame.body.clone_into(&mut self.received);
+                Event::Introduction
+            }
+            _ if link.handshake != Handshake::Done => Event::Broken,
+            KIND_RELAYED => {
+                frame.body.clone_into(&mut self.received);
+                Event::Relayed(header.partition)
+            }
             KIND_WELCOME => Event::Broken,
             kind if kind >= CONTROL_KIND_FIRST => Event::Broken,
             kind => {
@@ -185,7 +207,6 @@ impl PeerHub {
 
     /// Handles the welcome. Returns whether the connection stays open.
     fn on_welcome(&mut self, slot: u16, welcome: Welcome) -> bool {
-        let now_ns = self.now_ns;
         let link = self.links[usize::from(slot)].as_mut().expect("a greeting link");
         let Role::Outbound { node, .. } = link.role else { unreachable!("only ours are welcomed") };
         let is_right = if node >= CONTACT_NODE_FIRST {
@@ -207,12 +228,23 @@ impl PeerHub {
             return false;
         }
         let link = self.links[usize::from(slot)].as_mut().expect("a greeting link");
+        (link.answered_by, link.incarnation) = (welcome.node, welcome.incarnation);
+        if self.gatekeeper.is_some() && welcome.level >= u16::from(Level::RELEASE_0_5.number()) {
+            link.handshake = Handshake::AfterWelcome(welcome);
+            return true;
+        }
+        self.establish(slot, &welcome)
+    }
+
+    /// Opens an outbound link. Returns `false` if it was merged into another one.
+    pub(super) fn establish(&mut self, slot: u16, welcome: &Welcome) -> bool {
+        let now_ns = self.now_ns;
+        let link = self.links[usize::from(slot)].as_mut().expect("a greeting link");
         link.state = State::Open;
-        link.answered_by = welcome.node;
         link.attempts = 0;
         (link.last_received_ns, link.last_sent_ns) = (now_ns, now_ns);
         self.counters.connected += 1;
-        self.on_answering_process(slot, &welcome);
+        self.on_answering_process(slot, welcome);
         self.on_shard_known(slot, welcome.shard);
         self.links[usize::from(slot)].as_ref().is_some_and(|link| link.state == State::Open)
     }

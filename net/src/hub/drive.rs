@@ -6,7 +6,8 @@ use tidemill_core::io::{Io, Operation, Token};
 use tidemill_core::level::Level;
 
 use super::PeerHub;
-use super::link::{Link, Role, Sending, State};
+use super::link::{Handshake, Link, Role, Sending, State};
+use crate::gatekeeper::HELLO_INTRODUCES;
 use crate::hello::Hello;
 use crate::hub::peers::receiver;
 use crate::limits::BACK_OFF_NS_MIN;
@@ -100,7 +101,7 @@ impl PeerHub {
             incarnation: self.incarnation,
             shard: self.settings.shard,
             level: u16::from(Level::LATEST.number()),
-            link: u32::from(slot),
+            link: u32::from(slot) | if self.gatekeeper.is_some() { HELLO_INTRODUCES } else { 0 },
             name_id: self.settings.discovery.name_id(),
         };
         link.control.put(&hello.encode());
@@ -195,10 +196,15 @@ impl PeerHub {
     pub(super) fn close(&mut self, slot: u16) {
         let Some(link) = &mut self.links[usize::from(slot)] else { return };
         let was_open = std::mem::replace(&mut link.state, State::Closing) == State::Open;
-        let role = link.role;
+        let was_admitted = std::mem::replace(&mut link.handshake, Handshake::Done) == Handshake::Done;
+        let (role, is_removed) = (link.role, link.is_removed);
+        link.lease = None;
         self.schedule(slot);
-        if let (true, Role::Inbound { node, shard, .. }) = (was_open, role) {
-            self.on_inbound_end(node, shard);
+        match role {
+            _ if !was_open || !was_admitted => {}
+            Role::Inbound { node, shard, .. } => self.on_inbound_end(node, shard),
+            Role::Outbound { node, .. } if !is_removed => self.on_relay_failure(node),
+            Role::Outbound { .. } => {}
         }
     }
 

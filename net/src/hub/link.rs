@@ -14,6 +14,8 @@ use tidemill_core::io::{AlignedBuffer, Socket, WriteBuffer};
 
 use super::queue::SendQueue;
 use crate::frame::FrameReader;
+use crate::gatekeeper::Lease;
+use crate::hello::Welcome;
 use crate::limits::RECEIVE_BYTES;
 use crate::tls::Session;
 
@@ -47,6 +49,17 @@ pub(super) enum State {
     Greeting,
     Open,
     Closing,
+}
+
+/// The introduction that a link waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Handshake {
+    /// That of the peer which has connected.
+    AfterHello,
+    /// That of the peer which has sent this welcome.
+    AfterWelcome(Welcome),
+    /// None.
+    Done,
 }
 
 /// The data that the kernel is sending.
@@ -98,6 +111,11 @@ pub(super) struct Link {
     pub(super) is_dirty: bool,
     /// Node id of the broker that has answered.
     pub(super) answered_by: u32,
+    /// Incarnation of the peer's process on the current connection.
+    pub(super) incarnation: u64,
+    pub(super) handshake: Handshake,
+    /// Present while the connection is open, if the peer has introduced itself.
+    pub(super) lease: Option<Lease>,
     /// Incarnation and number of shards of the process that answered last.
     pub(super) process: Option<(u64, u16)>,
     pub(super) attempts: u32,
@@ -132,6 +150,9 @@ impl Link {
             is_removed: false,
             is_dirty: false,
             answered_by: 0,
+            incarnation: 0,
+            handshake: Handshake::Done,
+            lease: None,
             process: None,
             attempts: 0,
             until_ns: 0,

@@ -10,12 +10,17 @@ mod complete;
 mod deadlines;
 mod drive;
 mod encrypted;
+mod introductions;
 mod link;
 mod peers;
 mod queue;
+mod relay;
 mod settings;
 
+pub use relay::Relay;
 pub use settings::HubSettings;
+
+use std::sync::Arc;
 
 use tidemill_core::ids::BrokerId;
 use tidemill_core::io::{Socket, Token};
@@ -24,10 +29,11 @@ use tidemill_core::random::Random;
 
 use crate::counters::HubCounters;
 use crate::frame::{CONTROL_KIND_FIRST, FrameHeader};
+use crate::gatekeeper::{Gatekeeper, HELLO_INTRODUCES};
 use crate::hello::{Hello, Welcome};
 use crate::limits::{BODY_BYTES_MAX, LINK_COUNT_MAX};
 use crate::tls::{PeerTls, Session};
-use link::{Link, Role, State};
+use link::{Handshake, Link, Role, State};
 use peers::Peer;
 use queue::ChunkPool;
 
@@ -89,6 +95,11 @@ pub struct PeerHub {
     congested: Vec<u32>,
     pool: ChunkPool,
     tls: Option<PeerTls>,
+    gatekeeper: Option<Arc<dyn Gatekeeper>>,
+    /// Whether any peer has a relay.
+    has_relays: bool,
+    /// The body of the last introduction or relayed frame.
+    received: Vec<u8>,
     /// The formats that other brokers have to know.
     level: AgreedLevel,
     next_release_warning_ns: u64,
@@ -117,6 +128,9 @@ impl PeerHub {
             congested: Vec::new(),
             pool: ChunkPool::new(),
             tls: None,
+            gatekeeper: None,
+            has_relays: false,
+            received: Vec::new(),
             level: AgreedLevel::new(Level::RELEASE_0_1),
             next_release_warning_ns: 0,
             random: Random::new(incarnation ^ u64::from(settings.shard) << 48),
@@ -165,11 +179,28 @@ impl PeerHub {
     /// When `kind` is reserved for the hub.
     pub fn send(&mut self, node: u32, partition: u32, kind: u16, parts: &[&[u8]]) -> Result<(), SendError> {
         assert!(kind < CONTROL_KIND_FIRST, "kind {kind:#x} is reserved for the hub");
+        match self.relay_for(node) {
+            Some(relay) => self.send_through(relay, (node, partition, kind), parts),
+            None => self.enqueue(node, partition, kind, parts),
+        }
+    }
+
+    /// Queues a frame for the direct connection.
+    fn enqueue(&mut self, node: u32, partition: u32, kind: u16, parts: &[&[u8]]) -> Result<(), SendError> {
+        let slot = self.route(node, partition)?;
+        self.enqueue_on(slot, (node, partition, kind), parts)
+    }
+
+    fn enqueue_on(
+        &mut self,
+        slot: u16,
+        (node, partition, kind): (u32, u32, u16),
+        parts: &[&[u8]],
+    ) -> Result<(), SendError> {
         let body_bytes: usize = parts.iter().map(|part| part.len()).sum();
         if body_bytes > BODY_BYTES_MAX {
             return Err(SendError::TooLarge);
         }
-        let slot = self.route(node, partition)?;
         let (sender, receiver) = (self.settings.node, peers::receiver(node));
         let header = FrameHeader { kind, partition, sender, receiver, length: body_bytes as u32 };
         let link = self.links[usize::from(slot)].as_mut().expect("a routed link");
@@ -203,15 +234,7 @@ impl PeerHub {
             return Err(AdoptError::Release);
         }
         let role = Role::Inbound { node: hello.node, shard: hello.shard, link: hello.link };
-        for slot in 0..self.links.len() {
-            if self.links[slot].as_ref().is_some_and(|link| link.role == role && link.state != State::Closing)
-            {
-                self.counters.replaced += 1;
-                self.close(slot as u16);
-            }
-        }
         let slot = self.add_link(role).ok_or(AdoptError::Full)?;
-        self.on_peer_process(hello.node, hello.incarnation);
         let welcome = Welcome {
             cluster_id: self.settings.cluster_id,
             node: self.settings.node,
@@ -224,10 +247,19 @@ impl PeerHub {
         let now_ns = self.now_ns;
         let link = self.links[usize::from(slot)].as_mut().expect("just added");
         (link.socket, link.session) = (Some(socket), session);
-        link.answered_by = hello.node;
+        (link.answered_by, link.incarnation) = (hello.node, hello.incarnation);
         link.state = State::Open;
         (link.last_received_ns, link.last_sent_ns, link.has_received) = (now_ns, now_ns, true);
         link.control.put(&welcome.encode());
+        let introduces = hello.link & HELLO_INTRODUCES != 0;
+        if introduces && self.gatekeeper.is_some() {
+            link.handshake = Handshake::AfterHello;
+        } else {
+            self.on_caller_known(slot);
+        }
+        if introduces {
+            self.send_first_introduction(slot);
+        }
         self.counters.adopted += 1;
         self.schedule(slot);
         Ok(())
@@ -284,8 +316,8 @@ impl PeerHub {
         links.map(|link| link.queue.bytes() + link.sending_bytes).sum()
     }
 
-    /// A counter of connection losses, which grows when frames from the broker may have been lost. `None` without an
-    /// established outbound connection to the broker.
+    /// A counter of connection losses, which grows when frames from the broker may have been lost. `None` unless it
+    /// [is connected](Self::is_connected).
     pub fn losses(&self, node: u32) -> Option<u64> {
         let peer = self.peers.binary_search_by_key(&node, |peer| peer.node).ok()?;
         self.is_connected(node).then(|| self.peers[peer].losses)
@@ -296,8 +328,13 @@ impl PeerHub {
         self.peers.binary_search_by_key(&node, |peer| peer.node).map_or(0, |at| self.peers[at].send_failures)
     }
 
-    /// Whether an outbound connection to the broker is established.
+    /// Whether frames can be sent to the broker, directly or through its relay.
     pub fn is_connected(&self, node: u32) -> bool {
+        self.is_directly_connected(node) || self.relay_for(node).is_some()
+    }
+
+    /// Whether an outbound connection to the broker is established.
+    pub fn is_directly_connected(&self, node: u32) -> bool {
         self.links.iter().flatten().any(|link| link.is_to(node) && link.state == State::Open)
     }
 

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use super::link::{Link, Role, State};
-use super::{PeerHub, SendError};
+use super::link::{Handshake, Link, Role, State};
+use super::{PeerHub, Relay, SendError};
 use crate::hello::Welcome;
 use crate::limits::{ADDRESS_COUNT_MAX, CONTACT_NODE_FIRST, PEER_COUNT_MAX, UNRESOLVED_COUNT_MAX};
 
@@ -23,6 +23,7 @@ pub(super) struct Peer {
     pub(super) losses: u64,
     /// See [`PeerHub::send_failures`].
     pub(super) send_failures: u64,
+    pub(super) relay: Option<Relay>,
 }
 
 /// The receiver in frames for `node`; 0 for a contact point, whose broker is unknown.
@@ -58,6 +59,7 @@ impl PeerHub {
                     process: None,
                     losses: 0,
                     send_failures: 0,
+                    relay: None,
                 };
                 self.peers.insert(at, peer);
             }
@@ -169,7 +171,11 @@ impl PeerHub {
             Role::Inbound { node: from, shard: of, .. } => (from, of) == (node, shard),
             Role::Outbound { .. } => false,
         };
-        let has_other = self.links.iter().flatten().any(|link| is_same(link) && link.state == State::Open);
+        let is_open = |link: &Link| link.state == State::Open && link.handshake == Handshake::Done;
+        let has_other = self.links.iter().flatten().any(|link| is_same(link) && is_open(link));
+        if !has_other {
+            self.on_relay_failure(node);
+        }
         if let Some(peer) = self.peer_mut(node).filter(|_| !has_other) {
             peer.losses += 1;
         }

@@ -16,6 +16,9 @@
 {{- if get (.Values.settings | default dict) "oidc-issuer" }}
 {{- $_ := set $all "auth" "oidc" }}
 {{- end }}
+{{- if gt (int .Values.brokers) 1 }}
+{{- $_ := set $all "await-bootstrap" true }}
+{{- end }}
 {{- /* Added pods must join, and the others no longer need to bootstrap a cluster. */ -}}
 {{- if .Values.pods }}
 {{- if and .Release.IsInstall (not (get (.Values.settings | default dict) "join")) }}

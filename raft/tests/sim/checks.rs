@@ -35,7 +35,9 @@ impl Checks {
             Alarm::PeerLostDisk { .. } => "lost disks noticed",
             Alarm::SuspectTailDismissed { .. } => panic!("no simulated group has a single voter"),
             Alarm::Superseded { .. } => panic!("forced recovery is not simulated"),
-            Alarm::DiskOutdated => panic!("restoring old disk copies is not simulated"),
+            Alarm::DiskOutdated | Alarm::RollbackAccepted => {
+                panic!("restoring old disk copies is not simulated")
+            }
             Alarm::Outvoted { index } => panic!("a majority replaced entry {index}, which was committed"),
         });
     }

@@ -4,6 +4,7 @@ mod cluster;
 mod file;
 mod global_listeners;
 mod history;
+mod isolation;
 mod log_filter;
 mod may_lose;
 pub mod memory;
@@ -176,7 +177,7 @@ impl Settings {
     /// # Errors
     /// [`ConfigError`] naming the file or the setting.
     pub fn resolve(self) -> Result<Config, ConfigError> {
-        let settings = self.with_file()?;
+        let settings = self.with_file()?.isolated_if_marked();
         settings.check_ranges()?;
         history::check(&settings)?;
         let grpc_addr = listen_address("grpc-addr", &settings.grpc_addr())?;

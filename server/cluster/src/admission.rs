@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use tidemill_core::ids::BrokerId;
+use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_net::gossip::MemberState;
 use tidemill_net::inquiry::Inquiry;
 
-use crate::{BROKER_COUNT_MAX, ClusterView, Lineage};
+use crate::{BROKER_COUNT_MAX, ClusterView, Lineage, Problem};
 
 /// The metadata entry with the hash of the address to which each node ID was assigned.
 const NODE_IDS_ENTRY: &str = "node-ids";
@@ -34,6 +34,12 @@ pub struct Admission {
     pub lineage: Lineage,
     /// Whether every partition has had a leader. Until then, a restored cluster may need the data of the new broker's restore.
     pub has_started: bool,
+    /// The responding broker. Release 0.4 omits this and the next field.
+    #[serde(default)]
+    pub responder: Option<BrokerId>,
+    /// The partitions in which its replicas vote.
+    #[serde(default)]
+    pub votes_in: Option<Vec<u32>>,
 }
 
 /// The response to an inquiry. An error is the reason to repeat it later.
@@ -62,6 +68,13 @@ pub fn inquiry(request: Option<NodeIdRequest<'_>>) -> Inquiry {
     inquiry
 }
 
+/// The inquiry of `tidemill cluster bootstrap`. Only a broker that was started with `--await-bootstrap` acts on it.
+pub fn bootstrap_order() -> Inquiry {
+    let mut inquiry = Inquiry::default();
+    inquiry[9] = 1;
+    inquiry
+}
+
 impl ClusterView {
     /// Responds to an inquiry without blocking. It may pass a METADATA PUT command to `submit`.
     ///
@@ -73,7 +86,13 @@ impl ClusterView {
         cluster_name: &str,
         submit: impl FnOnce(Vec<u8>),
     ) -> AdmissionResponse {
-        let lineage = self.lineage().ok_or("it belongs to no cluster yet")?;
+        let Some(lineage) = self.lineage() else {
+            if *inquiry == bootstrap_order() {
+                self.order_bootstrap();
+            }
+            let problem = self.problems().list().remove(&Problem::Bootstrap);
+            return Err(problem.unwrap_or_else(|| "it belongs to no cluster yet".to_owned()));
+        };
         let address = u64::from_le_bytes(*inquiry.first_chunk().expect("an inquiry has 32 bytes"));
         let (map, initial) = (self.map(), self.map().distribution());
         Ok(Admission {
@@ -86,6 +105,8 @@ impl ClusterView {
             replication_factor: initial.replication_factor(),
             lineage,
             has_started: map.partitions().all(|partition| self.leaders().leader(partition).is_some()),
+            responder: Some(self.broker_id()),
+            votes_in: Some(map.partitions().filter(|it| self.is_voting(*it)).map(PartitionId::get).collect()),
         })
     }
 
@@ -162,7 +183,7 @@ mod tests {
             let value = MetadataValue::take(&command).unwrap();
             let revision = value.revision + 1;
             let metadata = Some(Metadata::new(revision, [MetadataValue { revision, ..value }]));
-            view.catalog().learn_contents(CatalogContents { metadata, ..CatalogContents::default() });
+            view.catalog().learn_contents(CatalogContents { metadata, ..CatalogContents::default() }, false);
         };
         let request = |peer_address| {
             let inquiry = inquiry(Some(NodeIdRequest { peer_address, defaults_to_first: true }));

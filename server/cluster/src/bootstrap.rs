@@ -58,6 +58,16 @@ pub struct BootstrapRecord {
     /// Present once the broker has received the cluster's settings of the history.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub settings: Option<SettingsRecord>,
+    /// The term of partition 1 from which the stored topics and placement are known.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub catalog_term: u64,
+    /// The topics that were discarded with a log, until the metadata store has that loss.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lost_topics: Vec<String>,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 impl BootstrapRecord {
@@ -95,6 +105,13 @@ pub struct Candidate {
     brokers: Vec<BrokerId>,
     /// The oldest one first.
     proposals: Vec<u64>,
+}
+
+impl Candidate {
+    /// Whether it has taken part in a bootstrap, which other brokers may have completed.
+    pub fn has_proposed(&self) -> bool {
+        !self.proposals.is_empty()
+    }
 }
 
 /// The state that a candidate announces through gossip.
@@ -156,6 +173,12 @@ impl Candidacy {
             "only initial brokers bootstrap a cluster"
         );
         Self { broker, initial, default_id, refusal, refused_by: BTreeMap::new(), first_heard_ns: None }
+    }
+
+    /// Lets an initial broker bootstrap the cluster after all.
+    pub fn permit(&mut self) {
+        assert!(self.broker.get() < self.initial.broker_count(), "only initial brokers bootstrap a cluster");
+        self.refusal = None;
     }
 
     /// The announcement for a stored state.

@@ -4,6 +4,9 @@
 //!
 //! Invariant: only committed rows are added. The list therefore only grows, and the lists of all brokers share a
 //! prefix. Only the stage of a row changes, and it never decreases.
+//!
+//! A forced recovery or a rollback of disks can discard committed rows. A broker therefore compares its knowledge from earlier
+//! terms with the catalog of each new leader. If rows are missing there, it takes that catalog as a *replacement*, and restarts.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -22,6 +25,9 @@ const CLUSTER_CHANGE_FLAG: u32 = 1 << 31;
 /// Flag in the length of an encoded row: the row is a metadata entry. One without a name has the store's revision.
 const METADATA_FLAG: u32 = 1 << 30;
 
+/// Flags in the length of an encoded row: the row is the term of the sender.
+const TERM_FLAGS: u32 = CLUSTER_CHANGE_FLAG | METADATA_FLAG;
+
 /// The committed rows of the catalog at one time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CatalogContents {
@@ -31,6 +37,33 @@ pub struct CatalogContents {
     pub topics: Vec<Topic>,
     /// `None` in a frame from a leader that does not use the formats of release 0.4.
     pub metadata: Option<Metadata>,
+    /// A term of partition 1 in which all rows were committed already; 0 if it is unknown.
+    pub term: u64,
+}
+
+impl CatalogContents {
+    /// The number of leading topics that were created in both.
+    pub fn common_topic_count(&self, topics: &[Topic]) -> usize {
+        let is_same =
+            |(own, other): &(&Topic, &Topic)| **own == Topic { stage: own.stage, ..(*other).clone() };
+        self.topics.iter().zip(topics).take_while(is_same).count()
+    }
+
+    /// Whether these contents have all rows of `earlier`, or rows that have replaced them.
+    fn continues(&self, earlier: &Self) -> bool {
+        let last_change = self.changes.iter().map(|row| row.change).max().unwrap_or(0);
+        let has_change = |row: &ClusterRow| {
+            let is_replaced = |it: &ClusterRow| {
+                row.partition != 0 && it.partition == row.partition && it.change > row.change
+            };
+            row.change <= last_change && self.changes.iter().any(|it| it == row || is_replaced(it))
+        };
+        let revision = |contents: &Self| contents.metadata.as_ref().map_or(0, Metadata::revision);
+        earlier.changes.iter().all(has_change)
+            && self.common_topic_count(&earlier.topics) == earlier.topics.len()
+            && self.topics.iter().zip(&earlier.topics).all(|(own, other)| own.stage >= other.stage)
+            && revision(self) >= revision(earlier)
+    }
 }
 
 /// The catalog. Threads of a broker share it.
@@ -55,6 +88,11 @@ struct Known {
     /// Number after the last partition.
     end: u32,
     is_closed: bool,
+    /// The latest term of any source.
+    term: u64,
+    /// The knowledge from an earlier term, until a later log is known to have it.
+    unverified: Option<CatalogContents>,
+    replacement: Option<CatalogContents>,
 }
 
 impl Catalog {
@@ -62,7 +100,16 @@ impl Catalog {
     pub fn new(default_partition_count: u32, placement: ReplicaPlacement) -> Self {
         let change = AtomicU64::new(placement.change());
         let (metadata, end) = (Arc::default(), default_partition_count + 1);
-        let known = Known { topics: Vec::new(), placement, metadata, end, is_closed: false };
+        let known = Known {
+            topics: Vec::new(),
+            placement,
+            metadata,
+            end,
+            is_closed: false,
+            term: 0,
+            unverified: None,
+            replacement: None,
+        };
         Self {
             known: Mutex::new(known),
             grown: Condvar::new(),
@@ -118,7 +165,13 @@ impl Catalog {
 
     /// Adds committed rows. A reader that gets the topics, the metadata and the placement in this order therefore finds
     /// each of them at least as recent as the previous one.
-    pub fn learn_contents(&self, contents: CatalogContents) {
+    ///
+    /// `is_complete` means that they come from a leader that serves. Returns `false` if the broker needs a replacement.
+    pub fn learn_contents(&self, contents: CatalogContents, is_complete: bool) -> bool {
+        if !self.verify(&contents, is_complete) {
+            self.grown.notify_all();
+            return false;
+        }
         self.learn_changes(contents.changes);
         if let Some(metadata) = contents.metadata {
             let mut known = locked(&self.known);
@@ -132,6 +185,45 @@ impl Catalog {
         }
         self.learn(contents.topics.into_iter());
         self.grown.notify_all();
+        true
+    }
+
+    fn verify(&self, contents: &CatalogContents, is_complete: bool) -> bool {
+        let known = &mut *locked(&self.known);
+        if contents.term > known.term {
+            known.unverified.get_or_insert_with(|| CatalogContents {
+                changes: known.placement.rows().cloned().collect(),
+                topics: known.topics.clone(),
+                metadata: Some(Metadata::clone(&known.metadata)),
+                term: known.term,
+            });
+            known.term = contents.term;
+        }
+        known.unverified.take_if(|earlier| contents.term > earlier.term && contents.continues(earlier));
+        if is_complete && known.unverified.as_ref().is_some_and(|earlier| contents.term > earlier.term) {
+            known.replacement.get_or_insert_with(|| contents.clone());
+        }
+        known.replacement.is_none()
+    }
+
+    /// The latest term from which rows are known.
+    pub fn term(&self) -> u64 {
+        locked(&self.known).term
+    }
+
+    /// Sets the term of the rows from the data directory.
+    pub fn set_stored_term(&self, term: u64) {
+        locked(&self.known).term = term;
+    }
+
+    /// The term of knowledge that no later log is known to have.
+    pub fn unverified_term(&self) -> Option<u64> {
+        locked(&self.known).unverified.as_ref().map(|it| it.term)
+    }
+
+    /// The catalog of the current leader, if this one has rows of a discarded log. It learns nothing more then.
+    pub fn replacement(&self) -> Option<CatalogContents> {
+        locked(&self.known).replacement.clone()
     }
 
     /// Whether [`Catalog::confirm`] was called. Until then, the catalog may have a topic but lack its later moves.
@@ -247,6 +339,7 @@ impl Catalog {
     ) -> bool {
         let is_idle = |known: &mut Known| {
             !known.is_closed
+                && known.replacement.is_none()
                 && known.topics == topics
                 && known.placement == *placement
                 && (self.is_confirmed(), known.metadata.revision()) == state
@@ -267,7 +360,7 @@ impl Catalog {
     }
 
     /// Encodes the catalog for another broker: changes of the cluster, topics and metadata, each row after its length.
-    pub fn encode(&self, level: Level) -> Vec<u8> {
+    pub fn encode(&self, level: Level, term: u64) -> Vec<u8> {
         let mut bytes = Vec::new();
         let known = locked(&self.known);
         for row in known.placement.rows() {
@@ -283,12 +376,15 @@ impl Catalog {
                 put_behind_length(&mut bytes, METADATA_FLAG, |bytes| value.put(bytes));
             }
         }
+        if level >= Level::RELEASE_0_5 {
+            put_behind_length(&mut bytes, TERM_FLAGS, |bytes| bytes.extend_from_slice(&term.to_le_bytes()));
+        }
         bytes
     }
 
     /// Decodes the catalog of another broker; `None` for invalid bytes.
     pub fn decode(mut bytes: &[u8]) -> Option<CatalogContents> {
-        let (mut changes, mut topics, mut values) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut changes, mut topics, mut values, mut term) = (Vec::new(), Vec::new(), Vec::new(), 0);
         while !bytes.is_empty() {
             let (length, rest) = bytes.split_first_chunk::<4>()?;
             let length = u32::from_le_bytes(*length);
@@ -300,13 +396,13 @@ impl Catalog {
                     changes.push(ClusterRow::of_record(&ClusterValue::take(record).ok()?)?)
                 }
                 METADATA_FLAG => values.push(MetadataValue::take(record).ok().filter(|it| it.revision >= 0)?),
-                _ => return None,
+                _ => term = u64::from_le_bytes(record.try_into().ok()?),
             }
             bytes = rest;
         }
         let mut values = values.into_iter();
         let metadata = values.next().map(|store| Metadata::new(store.revision, values));
-        Some(CatalogContents { changes, topics, metadata })
+        Some(CatalogContents { changes, topics, metadata, term })
     }
 }
 
@@ -377,8 +473,9 @@ mod tests {
         let rows = vec![roster, moved];
         catalog.learn_changes(rows.clone());
         assert_eq!(catalog.change(), 2);
-        let bytes = catalog.encode(Level::RELEASE_0_3);
-        let mut contents = CatalogContents { changes: rows, topics: catalog.topics(), metadata: None };
+        let bytes = catalog.encode(Level::RELEASE_0_3, 0);
+        let mut contents =
+            CatalogContents { changes: rows, topics: catalog.topics(), metadata: None, term: 0 };
         assert_eq!(Catalog::decode(&bytes).as_ref(), Some(&contents));
         assert_eq!(Catalog::decode(&[]), Some(CatalogContents::default()));
         for length in 1..bytes.len() {
@@ -386,10 +483,13 @@ mod tests {
             assert!(cut.is_none_or(|it| it.changes.len() + it.topics.len() < 4), "cut at {length}");
         }
         contents.metadata = Some(Metadata::new(9, [MetadataValue { name: "a", revision: 4, content: "b" }]));
-        catalog.learn_contents(contents.clone());
-        catalog.learn_contents(CatalogContents { metadata: Some(Metadata::new(8, [])), ..contents.clone() });
+        catalog.learn_contents(contents.clone(), false);
+        catalog.learn_contents(
+            CatalogContents { metadata: Some(Metadata::new(8, [])), ..contents.clone() },
+            false,
+        );
         assert_eq!(
-            Catalog::decode(&catalog.encode(Level::RELEASE_0_4)),
+            Catalog::decode(&catalog.encode(Level::RELEASE_0_4, 0)),
             Some(contents),
             "the newer one stays"
         );

@@ -15,6 +15,7 @@ use tidemill_net::limits::CONTACT_NODE_FIRST;
 use super::bootstrap::Announcement;
 use super::foreign_brokers::ForeignBrokers;
 use super::peer_frames::PeerFrameKind;
+use super::reports::REPORT_INTERVAL_MS;
 use super::{BROKER_COUNT_MAX, ClusterView, HostNames, Peer};
 
 /// Interval for checking this broker's own status.
@@ -54,6 +55,7 @@ pub struct GossipDriver {
     announced: (Level, bool, Option<Announcement>),
     has_unsaved_members: bool,
     next_status_ms: u64,
+    next_report_ms: u64,
     next_addresses_ms: u64,
     bytes: Vec<u8>,
 }
@@ -82,6 +84,7 @@ impl GossipDriver {
             told_version: None,
             has_unsaved_members: false,
             next_status_ms: 0,
+            next_report_ms: 0,
             next_addresses_ms: 0,
             bytes: Vec::new(),
         }
@@ -95,6 +98,10 @@ impl GossipDriver {
         if now_ms >= self.next_status_ms {
             self.next_status_ms = now_ms + STATUS_MS;
             self.publish_status();
+            if now_ms >= self.next_report_ms {
+                self.next_report_ms = now_ms + REPORT_INTERVAL_MS;
+                self.view.exchange_reports(hub);
+            }
         }
         self.gossip.tick(now_ms);
         self.deliver(hub, now_ms);

@@ -10,7 +10,7 @@ const UPDATE_INTERVAL_NS: u64 = 200_000_000;
 /// Reads one counter of the hub.
 type Figure = fn(&HubCounters) -> u64;
 
-const FIGURES: [(&str, &str, Figure); 14] = [
+const FIGURES: [(&str, &str, Figure); 16] = [
     ("frames_sent", "Frames queued for other brokers.", |it| it.frames_sent),
     ("sent_bytes", "Bytes queued for other brokers, including frame headers.", |it| it.bytes_sent),
     (
@@ -31,6 +31,8 @@ const FIGURES: [(&str, &str, Figure); 14] = [
     ("corrupted", "Connections closed because of a protocol violation.", |it| it.corrupted),
     ("silent", "Connections closed because of a read or write timeout.", |it| it.silent),
     ("untrusted", "Connections closed because a certificate was rejected.", |it| it.untrusted),
+    ("fenced", "Handshakes refused because of a duplicate node ID or an outdated disk.", |it| it.fenced),
+    ("frames_relayed", "Frames passed on between two brokers that cannot reach each other.", |it| it.relayed),
 ];
 
 /// The shared counters of one shard's hub.

@@ -3,7 +3,8 @@
 //! [`Distribution`] computes the initial placement of partitions, and the [`Catalog`] records topics, later
 //! placement changes and all other [`Metadata`]. The [`bootstrap`] module decides a cluster's ID. [`ClusterView`] holds
 //! the status of all brokers, and [`Leaders`] holds the current leader of each partition.
-//! The [`peer_rpc`] module sends typed requests to other brokers.
+//! The [`peer_rpc`] module sends typed requests to other brokers, and their [`reports`] fence duplicates, compare clocks
+//! and find relays.
 //!
 //! All threads of a broker share this state. Shards publish the roles of their replicas, gossip updates the status of
 //! other brokers, and the gateway reads both. This crate does not depend on the contents of partitions or on clients.
@@ -16,6 +17,7 @@ mod changes;
 pub mod cluster_file;
 pub mod cut;
 mod distribution;
+pub mod epochs_file;
 mod following;
 mod foreign_brokers;
 mod gossip;
@@ -27,6 +29,7 @@ mod layout;
 mod leaders;
 mod lineage;
 mod live_leaders;
+mod losses;
 mod map;
 pub mod members_file;
 mod metadata;
@@ -35,6 +38,7 @@ pub mod peer_rpc;
 mod placement;
 mod problems;
 mod release;
+pub mod reports;
 mod settings;
 mod shard_assignment;
 mod topics;
@@ -57,6 +61,7 @@ pub use hub_metrics::HubMetrics;
 pub use layout::{Layout, Tolerance};
 pub use leaders::Leaders;
 pub use lineage::{LINEAGE_ENTRY, Lineage};
+pub use losses::{LOSS_ENTRIES, loss_entry};
 pub use map::PartitionMap;
 pub use tidemill_net::frame::VERSION as PEER_PROTOCOL_VERSION;
 

@@ -29,6 +29,8 @@ pub struct PartitionMap {
     placement: RwLock<ReplicaPlacement>,
     placement_change: AtomicU64,
     broker: BrokerId,
+    /// See [`PartitionMap::isolated`].
+    is_isolated: bool,
     shard_count: usize,
     /// Flags, replication factor and shard of each partition; 0 for none.
     words: Vec<AtomicU64>,
@@ -59,6 +61,7 @@ impl PartitionMap {
             placement_change: AtomicU64::new(placement.change()),
             placement: RwLock::new(placement),
             broker,
+            is_isolated: false,
             shard_count,
             words: (0..=PARTITION_COUNT_MAX).map(|_| AtomicU64::new(0)).collect(),
             extended: (0..=PARTITION_COUNT_MAX).map(|_| AtomicU32::new(0)).collect(),
@@ -68,6 +71,17 @@ impl PartitionMap {
         };
         map.extend(1, distribution.partition_count(), distribution.replication_factor());
         map
+    }
+
+    /// Makes this broker the only member of the partitions that it holds, because it is an isolated copy.
+    #[must_use]
+    pub fn isolated(self, is_isolated: bool) -> Self {
+        Self { is_isolated, ..self }
+    }
+
+    /// See [`PartitionMap::isolated`].
+    pub fn is_isolated(&self) -> bool {
+        self.is_isolated
     }
 
     /// Adds a range, unless it is known or deleted. The shards share the partitions that this broker should
@@ -233,6 +247,7 @@ impl PartitionMap {
     pub fn members(&self, partition: PartitionId) -> Vec<BrokerId> {
         match self.word(partition) {
             0 => Vec::new(),
+            _ if self.is_isolated && self.should_hold(partition) => vec![self.broker],
             _ => self.placement().members(partition, self.factor(partition)),
         }
     }

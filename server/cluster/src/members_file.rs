@@ -58,6 +58,14 @@ pub fn load(directory: &Path) -> Vec<Member> {
         .collect()
 }
 
+/// Empties the file, so that the broker finds its cluster only through its contact points.
+///
+/// # Errors
+/// The disk failed.
+pub fn forget(directory: &Path) -> std::io::Result<()> {
+    save(directory, &[])
+}
+
 fn save(directory: &Path, members: &[Member]) -> std::io::Result<()> {
     let broker = members.iter().filter_map(|member| {
         Some(Known {

@@ -296,7 +296,7 @@ mod tests {
         metadata.revision += 1;
         metadata.entries.insert(name.to_owned(), (metadata.revision, content.to_owned()));
         let contents = CatalogContents { metadata: Some(metadata), ..CatalogContents::default() };
-        update.view.catalog().learn_contents(contents);
+        update.view.catalog().learn_contents(contents, false);
     }
 
     fn set(update: &mut MetadataUpdate, content: &str) -> Result<UpdateStep, MetadataError> {

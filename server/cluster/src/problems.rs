@@ -28,11 +28,21 @@ pub enum Problem {
     LostSnapshots,
     /// The host name that the broker advertises to its peers does not resolve.
     AdvertisedName,
+    /// The clocks of the brokers differ.
+    Clock,
+    /// A partition's log is ahead of the clock, so its timers do not fire.
+    LogAhead,
+    /// A broker is reachable only through a relay.
+    Links,
+    /// Another process has this broker's node ID.
+    DuplicateNode,
+    /// Committed data was lost.
+    DataLoss,
 }
 
 impl Problem {
     /// All kinds.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 15] = [
         Self::Bootstrap,
         Self::ForeignBrokers,
         Self::LostPartitions,
@@ -43,6 +53,11 @@ impl Problem {
         Self::Certificates,
         Self::LostSnapshots,
         Self::AdvertisedName,
+        Self::Clock,
+        Self::LogAhead,
+        Self::Links,
+        Self::DuplicateNode,
+        Self::DataLoss,
     ];
 
     /// The name in JSON and in metric labels.
@@ -58,6 +73,11 @@ impl Problem {
             Self::Certificates => "certificates",
             Self::LostSnapshots => "lost-snapshots",
             Self::AdvertisedName => "advertised-name",
+            Self::Clock => "clock",
+            Self::LogAhead => "log-ahead",
+            Self::Links => "links",
+            Self::DuplicateNode => "duplicate-node",
+            Self::DataLoss => "data-loss",
         }
     }
 }

@@ -274,7 +274,7 @@ mod tests {
         let commit = |revision, entries: &[(&str, &str)]| {
             let values = entries.iter().map(|(name, content)| MetadataValue { name, revision, content });
             let metadata = Some(Metadata::new(revision, values));
-            view.catalog().learn_contents(CatalogContents { metadata, ..CatalogContents::default() });
+            view.catalog().learn_contents(CatalogContents { metadata, ..CatalogContents::default() }, false);
             (view.is_agreed(setting), view.differing_settings().len(), view.settings().seconds(setting))
         };
         let [same, other] = [5, 7].map(|it| format!(r#"{{"backup-retention-seconds":"{it}"}}"#));

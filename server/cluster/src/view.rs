@@ -16,6 +16,7 @@ use tidemill_net::Discovery;
 use tidemill_net::gossip::{DiskHealth, Member, MemberState, PartitionRole, RoleKind, Status};
 
 use super::bootstrap::Announcement;
+use super::reports::Reports;
 use super::{Catalog, LaggingReplica, Leaders, Lineage, PartitionMap, Problems, Release, SharedSettings};
 
 /// Maximum number of partitions of one shard.
@@ -47,6 +48,13 @@ pub struct ClusterView {
     lineage: Mutex<Option<Lineage>>,
     discovery: Discovery,
     problems: Problems,
+    reports: Reports,
+    /// The local replicas whose logs are ahead of the clock, each with the time of its log.
+    logs_ahead: Mutex<BTreeMap<PartitionId, i64>>,
+    /// The losses that local replicas have recorded, each with its description.
+    local_losses: Mutex<BTreeMap<PartitionId, String>>,
+    /// Whether `tidemill cluster bootstrap` has reached this process.
+    is_bootstrap_ordered: AtomicBool,
     map: PartitionMap,
     /// The formats that this broker writes and sends.
     level: AgreedLevel,
@@ -59,6 +67,8 @@ pub struct ClusterView {
     peers_version: AtomicU64,
     /// Role and condition of each local replica, indexed by partition - 1; see [`pack`].
     roles: Vec<AtomicU8>,
+    /// Whether each local replica has its data and votes, indexed in the same way.
+    voting: Vec<AtomicBool>,
     /// Replicas that do not follow a leader here, by partition.
     pub(super) lagging_replicas: Mutex<BTreeMap<PartitionId, Vec<LaggingReplica>>>,
     roles_version: AtomicU64,
@@ -119,6 +129,10 @@ impl ClusterView {
             lineage: Mutex::default(),
             discovery: Discovery::default(),
             problems: Problems::default(),
+            reports: Reports::default(),
+            logs_ahead: Mutex::default(),
+            local_losses: Mutex::default(),
+            is_bootstrap_ordered: AtomicBool::new(false),
             level,
             catalog,
             topic_directory: Arc::new(topic_directory),
@@ -126,6 +140,7 @@ impl ClusterView {
             peers: Mutex::default(),
             peers_version: AtomicU64::new(0),
             roles: (0..PARTITION_COUNT_MAX).map(|_| AtomicU8::new(0)).collect(),
+            voting: (0..PARTITION_COUNT_MAX).map(|_| AtomicBool::new(false)).collect(),
             lagging_replicas: Mutex::default(),
             roles_version: AtomicU64::new(0),
             ready: AtomicBool::new(false),
@@ -215,6 +230,41 @@ impl ClusterView {
         &self.problems
     }
 
+    /// The knowledge from the reports of other brokers.
+    pub fn reports(&self) -> &Reports {
+        &self.reports
+    }
+
+    /// Sets whether the log of a local replica is ahead of the clock. Returns all that are.
+    pub fn set_log_ahead(&self, partition: PartitionId, log_ms: Option<i64>) -> BTreeMap<PartitionId, i64> {
+        let mut logs = locked(&self.logs_ahead);
+        logs.remove(&partition);
+        logs.extend(log_ms.map(|ms| (partition, ms)));
+        logs.clone()
+    }
+
+    /// Sets the description of a loss that a local replica has recorded.
+    pub fn set_local_loss(&self, partition: PartitionId, description: Option<String>) {
+        let mut losses = locked(&self.local_losses);
+        losses.remove(&partition);
+        losses.extend(description.map(|it| (partition, it)));
+    }
+
+    /// The losses that local replicas have recorded.
+    pub fn local_losses(&self) -> BTreeMap<PartitionId, String> {
+        locked(&self.local_losses).clone()
+    }
+
+    /// Lets a candidate that was started with `--await-bootstrap` take part in the bootstrap.
+    pub fn order_bootstrap(&self) {
+        self.is_bootstrap_ordered.store(true, Ordering::Release);
+    }
+
+    /// Whether [`ClusterView::order_bootstrap`] was called.
+    pub fn is_bootstrap_ordered(&self) -> bool {
+        self.is_bootstrap_ordered.load(Ordering::Acquire)
+    }
+
     /// This broker.
     pub fn broker_id(&self) -> BrokerId {
         self.map.broker_id()
@@ -287,6 +337,10 @@ impl ClusterView {
             }
         }
         *self.locked() = peers;
+        self.note_peers_changed();
+    }
+
+    pub(crate) fn note_peers_changed(&self) {
         self.peers_version.fetch_add(1, Ordering::AcqRel);
     }
 
@@ -303,6 +357,19 @@ impl ClusterView {
             slot.store(byte, Ordering::Release);
             self.roles_version.fetch_add(1, Ordering::AcqRel);
         }
+    }
+
+    /// Sets whether a local replica has its data and votes.
+    pub fn set_voting(&self, partition: PartitionId, is_voting: bool) {
+        let slot = &self.voting[partition.index()];
+        if slot.load(Ordering::Relaxed) != is_voting {
+            slot.store(is_voting, Ordering::Release);
+        }
+    }
+
+    /// Whether this broker has a replica of the partition that has its data and votes.
+    pub fn is_voting(&self, partition: PartitionId) -> bool {
+        self.map.is_held(partition) && self.voting[partition.index()].load(Ordering::Acquire)
     }
 
     /// A counter that grows with each change of the local replicas.

@@ -28,6 +28,7 @@ use crate::fairness::Fairness;
 use crate::log::{ReplicaLog, fatal};
 use crate::membership::{Membership, ReplicaState};
 use crate::pacing::Pacing;
+use crate::recovery::losses::LossFile;
 use crate::snapshot::{SnapshotDriver, SnapshotStatus, Snapshots};
 use crate::spill::Spill;
 use crate::state_machine::{EffectKind, MemoryHeadroom, Pressure, Refusal, StateMachine, refusal};
@@ -124,8 +125,9 @@ pub struct Partition {
     /// Metrics of the records that this replica writes as the leader.
     pub(crate) records: Option<Box<RecordMetrics>>,
     pub(crate) disk_full: bool,
-    /// Other brokers that report a nearly full disk.
-    pub(crate) full_peers: Vec<NodeId>,
+    /// Brokers that should not lead, because of a wrong clock or, unless it is this one, a nearly full disk.
+    pub(crate) unfit_brokers: Vec<NodeId>,
+    pub(crate) loss: LossFile,
     /// When it started to transfer leadership in order to stop, monotonic ns. It accepts no commands afterward.
     pub(crate) leaving_since_ns: Option<u64>,
     /// The index of the last entry of a forced recovery; 0 until it is appended.
@@ -367,9 +369,9 @@ impl Partition {
         self.spill.set_disk_full(full);
     }
 
-    /// Sets the other brokers whose disks are nearly full, so that leadership avoids them.
-    pub fn set_full_peers(&mut self, peers: &[NodeId]) {
-        peers.clone_into(&mut self.full_peers);
+    /// Sets the brokers that leadership avoids. The replica checks its own disk space.
+    pub fn set_unfit_brokers(&mut self, brokers: &[NodeId]) {
+        brokers.clone_into(&mut self.unfit_brokers);
     }
 
     /// Sets the desired voters. The broker must have stored this decision of the catalog durably.
@@ -473,6 +475,7 @@ impl Partition {
         if self.consensus.has_failed() {
             return Ok(());
         }
+        self.store_loss(|| io.files());
         if self.membership.is_superseded() {
             return self.restart(io);
         }
@@ -688,7 +691,7 @@ impl Partition {
         self.consensus.schedule_tick(now.monotonic_ns);
         let journal = self.log.journal();
         let log = (journal.last_index().get(), journal.durable_index().get());
-        self.consensus.watch_disk_space(self.is_disk_full(), &self.full_peers);
+        self.consensus.watch_fitness(self.is_disk_full(), &self.unfit_brokers);
         self.consensus.watch_disk(log, self.hard_state.requested_and_written());
         self.consensus.watch_replicas(self.log.committed(), now.monotonic_ns);
         if !self.consensus.is_leader() {

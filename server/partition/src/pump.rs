@@ -226,7 +226,9 @@ impl Partition {
 
     fn report_alarms(&mut self) {
         let (partition, mut is_superseded) = (self.id, false);
-        for alarm in self.consensus.raft.output().alarms.drain(..) {
+        for at in 0..self.consensus.raft.output().alarms.len() {
+            let alarm = self.consensus.raft.output().alarms[at];
+            self.note_loss(alarm);
             match alarm {
                 Alarm::Superseded { .. } | Alarm::Outvoted { .. } => {
                     is_superseded = true;
@@ -244,6 +246,7 @@ impl Partition {
                 other => tracing::error!(partition = partition.get(), "{}", alarm_text(&other)),
             }
         }
+        self.consensus.raft.output().alarms.clear();
         if is_superseded {
             self.membership.join.enter(ReplicaState::Superseded, &mut self.hard_state);
         }

@@ -20,10 +20,26 @@ pub enum InjectedFault {
     ApplyTwice,
     /// Waiting polls do not learn that notifications may have been lost.
     SkipInvalidation,
+    /// Brokers do not compare the epochs of disks.
+    AdmitOutdatedDisk,
+    /// A second process may connect with the node ID of a running one.
+    AdmitDuplicate,
+    /// A replica discards committed entries without reporting it.
+    HideLoss,
+    /// A broker keeps the topics of a discarded log.
+    KeepLostCatalog,
+    /// A broker uses its clock although the others disagree.
+    TrustOwnClock,
+    /// A log that is ahead of a confirmed clock stays ahead.
+    SkipRewind,
+    /// No frames are relayed around a broken link.
+    SkipRelay,
+    /// Messages expire while subscriptions are in transit.
+    ExpireEarly,
 }
 
 /// All faults with their names.
-pub const ALL: [(&str, InjectedFault); 7] = [
+pub const ALL: [(&str, InjectedFault); 15] = [
     ("skip-durable-vote", InjectedFault::SkipDurableVote),
     ("acknowledge-before-quorum", InjectedFault::AcknowledgeBeforeQuorum),
     ("drop-chain-check", InjectedFault::DropChainCheck),
@@ -31,6 +47,14 @@ pub const ALL: [(&str, InjectedFault); 7] = [
     ("retry-after-hand-over", InjectedFault::RetryAfterHandOver),
     ("apply-twice", InjectedFault::ApplyTwice),
     ("skip-invalidation", InjectedFault::SkipInvalidation),
+    ("admit-outdated-disk", InjectedFault::AdmitOutdatedDisk),
+    ("admit-duplicate", InjectedFault::AdmitDuplicate),
+    ("hide-loss", InjectedFault::HideLoss),
+    ("keep-lost-catalog", InjectedFault::KeepLostCatalog),
+    ("trust-own-clock", InjectedFault::TrustOwnClock),
+    ("skip-rewind", InjectedFault::SkipRewind),
+    ("skip-relay", InjectedFault::SkipRelay),
+    ("expire-early", InjectedFault::ExpireEarly),
 ];
 
 thread_local! {

@@ -166,6 +166,7 @@ impl Restore {
             joined: !metadata.changes.is_empty() && self.node_id.get() >= cluster_size,
             restored: true,
             promoted: false,
+            isolated: false,
             bootstrap: None,
         };
         identity.check().map_err(|error| Setting(error.to_string()))?;

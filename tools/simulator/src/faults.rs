@@ -24,6 +24,8 @@ pub struct FaultPlan {
     passes_ns: u64,
     /// When cut links are healed.
     mends_ns: u64,
+    /// Whether faults that are due are skipped.
+    pub is_paused: bool,
 }
 
 impl FaultPlan {
@@ -48,7 +50,7 @@ impl FaultPlan {
             times.members,
         ];
         let next_ns = means.map(|mean| if mean == 0 { u64::MAX } else { rng.around(mean) });
-        Self { means, next_ns, passes_ns: u64::MAX, mends_ns: u64::MAX }
+        Self { means, next_ns, passes_ns: u64::MAX, mends_ns: u64::MAX, is_paused: false }
     }
 
     /// Time of the next fault or of the end of one.
@@ -73,7 +75,7 @@ impl World {
         let mean = self.faults.means[due];
         self.faults.next_ns[due] = self.now_ns + self.rng.around(mean).max(1);
         let host = self.rng.below(self.hosts.len());
-        if self.hosts[host].process.is_none() {
+        if self.hosts[host].process.is_none() || self.faults.is_paused {
             return;
         }
         self.trace.event(self.now_ns, "fault", &[due as i64, host as i64], || NAMES[due].to_owned());
@@ -157,7 +159,8 @@ impl World {
         self.shift_wall(host, ms);
     }
 
-    fn shift_wall(&mut self, host: usize, ms: i64) {
+    /// Steps the wall clock of a machine.
+    pub fn shift_wall(&mut self, host: usize, ms: i64) {
         let place = &mut self.hosts[host];
         place.wall_off_ms += ms;
         if let Some(process) = &mut place.process {

@@ -53,6 +53,8 @@ pub struct Host {
     pub process: Option<Process>,
     /// The operator has switched it off, so no process starts.
     pub is_off: bool,
+    /// Its log has entries that are going to be discarded, so the oracle and the clients ignore it.
+    pub is_unobserved: bool,
     /// Other brokers that are stored for the next process.
     pub known: Vec<Member>,
     /// Number of processes so far.
@@ -87,6 +89,7 @@ impl Host {
             site,
             disk,
             process: None,
+            is_unobserved: false,
             known: Vec::new(),
             start_count: 0,
             restart_ns: 0,
@@ -152,6 +155,7 @@ impl Host {
             record: self.site.bootstrap.clone(),
             joined: self.site.joined,
             restored: false,
+            awaits_order: false,
             existing: view.map().partitions().filter(has_files).collect(),
             has_peers: self.site.has_peers,
             default_id: DEFAULT_CLUSTER_ID,
@@ -159,8 +163,7 @@ impl Host {
         };
         let (reconciler, mut replicas) = Reconciler::start(view.clone(), bootstrap);
         if self.site.has_peers {
-            let (joined, all) =
-                self.site.join(view.clone(), &self.disk, self.known.clone(), wall_ms as u64, seed);
+            let (joined, all) = self.site.join(view.clone(), &self.disk, self.known.clone(), &clock, seed);
             (membership, parts) = (Some(joined), all.into_iter());
         }
         let mut shards = Vec::new();

@@ -11,11 +11,15 @@ use tidemill_core::io::Io;
 use tidemill_core::io::sim::{SimDisk, SimIo, SimNetwork};
 use tidemill_core::level::Level;
 use tidemill_core::metrics::Registry;
+use tidemill_core::random::Random;
+use tidemill_core::time::Clock;
 use tidemill_net::gossip::{Member, MemberState};
 use tidemill_net::{Discovery, Handoff, HubSettings, ListenerSettings, PeerHub, PeerListener};
 
 use super::swarm::Swarm;
-use tidemill_cluster::bootstrap::BootstrapRecord;
+use tidemill_cluster::bootstrap::{BootstrapRecord, storable};
+use tidemill_cluster::reports::RemovedGuards;
+use tidemill_cluster::reports::epochs::EpochRecord;
 use tidemill_cluster::{
     ClusterView, Distribution, GossipSettings, HostNames, HubMetrics, PartitionMap, Release,
     ReplicaPlacement, SettingValues, Topic,
@@ -39,6 +43,10 @@ const TRANSFER_COUNT_MAX: usize = 16;
 pub struct Site {
     /// Which one, from 0.
     pub number: usize,
+    /// The machine whose node ID it has, because it runs a copy of that one's disk.
+    pub copy_of: Option<usize>,
+    /// Its `epochs.json`.
+    pub epochs: EpochRecord,
     /// The cluster id on its disk.
     pub cluster_id: u64,
     /// Shards of its processes.
@@ -102,6 +110,21 @@ pub fn address(number: usize) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::new(10, 0, 0, number as u8 + 1), 26_502))
 }
 
+fn removed_guards() -> RemovedGuards {
+    #[cfg(feature = "sabotage")]
+    {
+        use tidemill_partition::sabotage::{InjectedFault, is_injected};
+        RemovedGuards {
+            epochs: is_injected(InjectedFault::AdmitOutdatedDisk),
+            holders: is_injected(InjectedFault::AdmitDuplicate),
+            clocks: is_injected(InjectedFault::TrustOwnClock),
+            relays: is_injected(InjectedFault::SkipRelay),
+        }
+    }
+    #[cfg(not(feature = "sabotage"))]
+    RemovedGuards::default()
+}
+
 impl Site {
     /// The sites of all machines of a run.
     pub fn all(swarm: &Swarm, network: &SimNetwork) -> Vec<Self> {
@@ -112,6 +135,8 @@ impl Site {
         placement.raise_level(Level::LATEST);
         let site = |number: usize| Self {
             number,
+            copy_of: None,
+            epochs: EpochRecord::default(),
             cluster_id: CLUSTER_ID,
             shard_count: swarm.shard_counts[number],
             distribution,
@@ -135,7 +160,7 @@ impl Site {
 
     /// The broker's ID.
     pub fn broker_id(&self) -> BrokerId {
-        BrokerId(self.number as u32)
+        BrokerId(self.copy_of.unwrap_or(self.number) as u32)
     }
 
     /// Whether the data directory belongs to a cluster other than this one.
@@ -167,6 +192,7 @@ impl Site {
     pub fn empty_directory(&mut self, random: u64) {
         self.placement = ReplicaPlacement::with_initial_brokers(self.distribution.broker_count());
         self.topics.clear();
+        self.epochs = EpochRecord::default();
         (self.cluster_id, self.bootstrap) = (DEFAULT_CLUSTER_ID, BootstrapRecord::of_candidate(random));
     }
 
@@ -176,9 +202,12 @@ impl Site {
         view: Arc<ClusterView>,
         disk: &SimDisk,
         known: Vec<Member>,
-        started_ms: u64,
+        clock: &Clock,
         seed: u64,
     ) -> (Membership, Vec<ShardParts>) {
+        let epochs = EpochRecord { address: address(self.number).to_string(), ..self.epochs.clone() };
+        view.reports().start(clock.clone(), storable(Random::new(seed).next_u64()), epochs, removed_guards());
+        let started_ms = clock.wall().ms() as u64;
         let me = Member {
             node: self.broker_id().node(),
             incarnation: started_ms,
@@ -209,7 +238,7 @@ impl Site {
             let set = flag.clone();
             let (handoff, adoptions) = Handoff::new(move || set.store(true, Ordering::Relaxed));
             let (wish, wished) = sync_channel(TRANSFER_COUNT_MAX);
-            let remote = PeerRouting::new(PeerHub::new(hub), view.clone());
+            let remote = PeerRouting::new(PeerHub::new(hub).with_gatekeeper(view.clone()), view.clone());
             let metrics = HubMetrics::register(&Registry::default(), shard);
             let (change, change_queue) = sync_channel(TRANSFER_COUNT_MAX);
             parts.push((

@@ -183,7 +183,12 @@ impl World {
 
     /// Whether a machine belongs to another cluster. The oracle does not observe it, and clients do not call it.
     pub fn is_foreign(&self, host: usize) -> bool {
-        self.hosts[host].site.is_foreign(self.cluster_id)
+        self.hosts[host].is_unobserved || self.hosts[host].site.is_foreign(self.cluster_id)
+    }
+
+    /// A machine that the world does not drive.
+    pub fn outside_host(&mut self, site: Site) -> Host {
+        Host::new(self.rng.next(), &self.swarm, self.time.clone(), site)
     }
 
     /// An `Io` on the network that belongs to no broker.

@@ -47,6 +47,8 @@ pub struct EngineConfig {
     pub idempotency_ms: i64,
     /// Whether deployments with invalid webhooks or with clashing webhook addresses are rejected.
     pub checks_webhooks: bool,
+    /// Whether subscriptions of other partitions are known to be delayed. [`crate::Engine::set_arrived_until`] sets it.
+    pub has_delayed_subscriptions: bool,
     /// The global task listeners of the configuration file, as an encoded `GlobalListenerBatchValue`. Events contain the
     /// listeners that they use, so replicas can have different ones.
     pub global_listeners: Vec<u8>,
@@ -101,6 +103,7 @@ impl EngineConfig {
             logs_job_variables: false,
             idempotency_ms: limits::IDEMPOTENCY_MS,
             checks_webhooks: false,
+            has_delayed_subscriptions: false,
             global_listeners: Vec::new(),
             assumed_commands: 0,
             failing_on: None,

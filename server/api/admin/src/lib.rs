@@ -7,6 +7,7 @@ pub mod config;
 mod deletion_preview;
 mod failover;
 pub mod health;
+pub mod losses;
 mod members;
 mod records;
 mod routes;

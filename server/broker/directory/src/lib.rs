@@ -6,10 +6,13 @@
 //!                            first start, while the cluster and its partitions are bootstrapped, and for newer formats
 //!            cluster.toml    later changes of the membership and of the partition placement
 //!            topics.toml     the topics that the broker has started, except for the default one
+//!            epochs.json     the epochs of this disk and of the other brokers
+//!            deleted/        the files of deleted topics, for a grace period
 //!            io-method.toml  the durable write method that the journal's calibration chose
 //!            partitions/<id>/journal/...
 //! ```
 
+pub mod deleted_topics;
 mod durable_dirs;
 mod history_mode;
 mod inspect;
@@ -193,6 +196,9 @@ pub struct Identity {
     /// The directory has replaced that of a promoted standby, so `--standby-of` has no effect.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub promoted: bool,
+    /// The directory is a copy that must not contact anything which the original uses.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub isolated: bool,
     /// The facts that the broker needs before it has the catalog. Releases up to 0.3 do not write this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapRecord>,
@@ -231,6 +237,7 @@ impl Identity {
             joined: wanted.joins,
             restored: false,
             promoted: wanted.promoted,
+            isolated: false,
             bootstrap: Some(bootstrap),
         };
         identity.check()?;
@@ -376,6 +383,7 @@ impl DataDirectory {
         let broker_count_max = identity.cluster_size.max(placement.brokers_max());
         let topics = topics_file::load(path, identity.partitions, broker_count_max);
         let has_peers = identity.cluster_size > 1 || identity.joined || has_changed || wanted.accepts_peers;
+        let has_peers = has_peers && !identity.isolated;
         let (path, stored) = (path.to_path_buf(), Mutex::new(identity.clone()));
         let directory = Self { path, identity, stored, placement, topics, is_new, has_peers, _lock: lock };
         directory.remove_moved();

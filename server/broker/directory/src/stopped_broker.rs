@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::io::{Files, RealFiles};
+use tidemill_core::level::Level;
 use tidemill_journal::Identity;
 use tidemill_raft::{Configuration, MemberSet, NodeId};
 
@@ -68,6 +69,25 @@ impl StoppedBroker {
     /// The disk failed.
     pub fn order_force(&self, survey: &ReplicaSurvey) -> Result<(), DataDirectoryError> {
         Ok(self.with_replica(PartitionId::of(survey.partition), |replica| replica.order_force(survey))?)
+    }
+
+    /// Turns the directory into an isolated copy, whose replicas continue alone. Returns the partitions without data here.
+    ///
+    /// # Errors
+    /// The disk failed. The call can be repeated.
+    pub fn isolate(&self) -> Result<Vec<PartitionId>, DataDirectoryError> {
+        // Earlier releases would ignore the flag, so they must refuse the directory.
+        self.directory.update(|identity| (identity.isolated, identity.level) = (true, Level::LATEST))?;
+        let replicas = self.survey()?.replicas;
+        let mut missing = Vec::new();
+        for (partition, members) in self.partitions() {
+            match replicas.iter().find(|it| it.partition == partition.get() && it.last_index > 0) {
+                Some(survey) if members.len() > 1 => self.order_force(survey)?,
+                None if members != [self.broker()] => missing.push(partition),
+                _ => {}
+            }
+        }
+        Ok(missing)
     }
 
     /// Marks a restored replica, so that its group continues from the restored data at the next start.

@@ -30,6 +30,7 @@ fn identity(cluster_id: u64, partitions: u32) -> Identity {
         joined: false,
         restored: false,
         promoted: false,
+        isolated: false,
         bootstrap: Some(BootstrapRecord::of_initial_member()),
     }
 }

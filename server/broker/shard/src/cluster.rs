@@ -130,6 +130,10 @@ impl BrokerShard {
                 (false, false) => Condition::Unhealthy,
             };
             view.set_role(partition.id(), role, condition);
+            view.set_voting(
+                partition.id(),
+                partition.is_member() && partition.journal().last_index().get() > 0,
+            );
             view.topic_directory().set_load(partition.id(), partition.uncommitted_entry_count());
         }
     }
@@ -144,12 +148,14 @@ impl BrokerShard {
         if version != cluster.peers_version {
             cluster.peers_version = version;
             remote.reachable.clear();
-            let full = remote.view.brokers_with_full_disk().into_iter();
-            let full: Vec<NodeId> = full.map(NodeId::of).collect();
-            self.partitions.iter_mut().for_each(|partition| partition.set_full_peers(&full));
+            let (routes, own) = (remote.view.reports().routes(), remote.view.broker_id());
+            let full = remote.view.brokers_with_full_disk().into_iter().filter(|broker| *broker != own);
+            self.unfit_brokers = full.chain(routes.wrong_clocks).map(NodeId::of).collect();
+            self.partitions.iter_mut().for_each(|partition| partition.set_unfit_brokers(&self.unfit_brokers));
             let mut receivers = Vec::new();
             for peer in remote.view.peers() {
                 remote.hub.set_peer(peer.broker.node(), &peer.addresses);
+                remote.hub.set_relay(peer.broker.node(), routes.relays.get(&peer.broker).copied());
                 if peer.member.state.is_reachable() {
                     remote.reachable.push(peer.broker);
                     receivers.push((peer.broker, peer.member.incarnation));

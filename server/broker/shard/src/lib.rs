@@ -25,8 +25,10 @@ mod peer_inbox;
 mod peer_routing;
 mod preferred_leaders;
 pub mod reconciler;
+mod rollback;
 mod scratch;
 mod stream_credits;
+mod time_watch;
 mod topics;
 pub mod wiring;
 mod workload;
@@ -114,6 +116,10 @@ pub struct BrokerShard {
     /// Replicas that have moved away. They are inactive until they move back or the process exits.
     retired: Vec<Partition>,
     deletions: deletions::Deletions,
+    /// The brokers that leadership avoids.
+    unfit_brokers: Vec<tidemill_raft::NodeId>,
+    rollback: Option<rollback::Rollback>,
+    time_watch: time_watch::TimeWatch,
 }
 
 /// The partition that a frame names; `None` if its number is out of range.
@@ -153,6 +159,9 @@ impl BrokerShard {
             held: cut::HeldCommands::default(),
             retired: Vec::new(),
             deletions: deletions::Deletions::default(),
+            unfit_brokers: Vec::new(),
+            rollback: None,
+            time_watch: time_watch::TimeWatch::default(),
         }
     }
 
@@ -493,6 +502,7 @@ impl ShardApp for BrokerShard {
         self.move_partitions(context);
         let mut busy = self.has_orders;
         if !context.stopping {
+            self.watch_time(now);
             let first = self.first_to_work.min(self.partitions.len());
             for index in (first..self.partitions.len()).chain(0..first) {
                 busy |= self.partitions[index].work(context.now, &mut self.scratch);
@@ -502,6 +512,7 @@ impl ShardApp for BrokerShard {
         if context.stopping {
             self.partitions.iter_mut().for_each(Partition::prepare_stop);
         }
+        self.publish_transit(now);
         let has_handed_over = !context.stopping || self.hand_over(now);
         self.send_output(context)?;
         self.write_entries(context)?;

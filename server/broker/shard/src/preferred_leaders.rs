@@ -48,10 +48,11 @@ fn qualified(view: &ClusterView, partitions: impl Iterator<Item = PartitionId>) 
         partitions.filter(|it| is_led_from_worse_zone(*it) && placement.moving(*it).is_none()).collect()
     };
     if !partitions.is_empty() {
-        let (unhealthy, full) = (view.replicas_not_following(), view.brokers_with_full_disk());
+        let unhealthy = view.replicas_not_following();
+        let unfit = [view.brokers_with_full_disk(), view.reports().routes().wrong_clocks].concat();
         partitions.retain(|partition| {
             let can_lead = |broker: &BrokerId| {
-                !full.contains(broker)
+                !unfit.contains(broker)
                     && !unhealthy.iter().any(|it| (it.partition, it.broker) == (*partition, *broker))
             };
             view.map().members(*partition).into_iter().find(can_lead) == Some(own)

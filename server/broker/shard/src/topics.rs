@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, Sender};
 use tidemill_cluster::Topic;
 use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_core::exit::Fatal;
-use tidemill_core::ids::{BrokerId, PartitionId};
+use tidemill_core::ids::{BrokerId, PartitionId, Term};
 use tidemill_core::level::Level;
 use tidemill_core::shard::Context;
 use tidemill_core::wake::Waker;
@@ -19,6 +19,7 @@ use crate::ShardError;
 use tidemill_cluster::peer_frames::PeerFrameKind;
 use tidemill_cluster::{Catalog, CatalogContents, ClusterRow, Metadata, OnlineSetting};
 use tidemill_partition::{Partition, PartitionSettings};
+use tidemill_raft::{Leadership, Role, generation_of};
 
 /// The interval at which the leader of the catalog repeats it to all brokers.
 const BROADCAST_INTERVAL_NS: u64 = 5_000_000_000;
@@ -40,6 +41,9 @@ pub enum ShardOrder {
     },
     /// Pass the value of a METADATA PUT command to the leader of partition 1. It may be lost.
     PutMetadata(Vec<u8>),
+    /// Tell all replicas that the disk is an old copy, and report when they have stored that. See
+    /// [`Partition::note_rollback`].
+    Rollback(u64, Sender<()>),
     /// Run a step of a backup's cut, and report the status of the partitions that this shard leads.
     Cut(CutStep, Sender<Vec<LeaderStatus>>),
 }
@@ -96,6 +100,8 @@ struct CatalogCopy {
     /// The replica's term and applied index at the time of the copy.
     term: u64,
     index: u64,
+    /// Whether the replica was the serving leader, and so had all committed rows.
+    is_complete: bool,
     contents: CatalogContents,
 }
 
@@ -104,6 +110,10 @@ struct CatalogCopy {
 pub struct CatalogWatch {
     uncommitted: Option<CatalogCopy>,
     published: Revision,
+    /// The last term in which this replica has published its catalog as the serving leader.
+    served_term: u64,
+    /// Whether the broker has knowledge from a discarded log, and is about to restart.
+    is_replaced: bool,
     /// The revision and the formats of the last broadcast, if that was confirmed.
     broadcast: Option<(Revision, Level)>,
     /// The reachable brokers and their incarnations.
@@ -111,6 +121,16 @@ pub struct CatalogWatch {
     next_broadcast_ns: u64,
     /// The number of early broadcasts that are left.
     repeat_count: u32,
+}
+
+/// The term by which a catalog is compared with earlier knowledge.
+fn checked_term(term: u64) -> u64 {
+    #[cfg(feature = "sabotage")]
+    if tidemill_partition::sabotage::is_injected(tidemill_partition::sabotage::InjectedFault::KeepLostCatalog)
+    {
+        return 0;
+    }
+    term
 }
 
 impl CatalogWatch {
@@ -140,6 +160,9 @@ impl BrokerShard {
         if self.deletions.is_pending() {
             self.close_deleted(context);
         }
+        if self.rollback.is_some() {
+            self.advance_rollback(context.now.monotonic_ns);
+        }
         let Some(orders) = &self.orders else { return Ok(()) };
         // One order per turn: opening a partition takes milliseconds, and the others must be served in between.
         let Ok(order) = orders.try_recv() else { return Ok(()) };
@@ -159,6 +182,7 @@ impl BrokerShard {
                 self.deletions.begin(id, closed, context.now.monotonic_ns);
             }
             ShardOrder::PutMetadata(value) => self.put_metadata(context, &value),
+            ShardOrder::Rollback(term_count, done) => self.begin_rollback(term_count, done),
             ShardOrder::Cut(step, done) => {
                 // The requester may have timed out.
                 let _ = done.send(self.on_cut(context, step));
@@ -215,6 +239,7 @@ impl BrokerShard {
             return Ok(opened);
         }
         partition.set_disk_full(self.disk_space.is_full());
+        partition.set_unfit_brokers(&self.unfit_brokers);
         if let Some(memory) = &mut self.memory {
             memory.poll_soon();
         }
@@ -242,25 +267,31 @@ impl BrokerShard {
             (state.topic_change() as u64, state.cluster_change() as u64, state.metadata_revision() as u64);
         // The leader of another term may have replaced the entries.
         watch.uncommitted.take_if(|copy| copy.term != term);
-        while revision != watch.published {
+        let is_serving = partition.unavailable().is_none();
+        while revision != watch.published || is_serving && watch.served_term != term {
             watch.uncommitted.get_or_insert_with(|| CatalogCopy {
                 revision,
                 term,
                 index: partition.applied_index(),
+                is_complete: is_serving,
                 contents: CatalogContents {
                     changes: state.cluster_rows().filter_map(|row| ClusterRow::of_record(&row)).collect(),
                     topics: state.all_topics().filter_map(|topic| Topic::of_record(&topic)).collect(),
                     metadata: Some(Metadata::new(state.metadata_revision(), state.metadata_entries())),
+                    term: checked_term(term),
                 },
             });
             let Some(copy) = watch.uncommitted.take_if(|copy| copy.index <= partition.committed_index())
             else {
                 return;
             };
-            view.catalog().learn_contents(copy.contents);
+            watch.is_replaced = !view.catalog().learn_contents(copy.contents, copy.is_complete);
             watch.published = copy.revision;
+            if copy.is_complete {
+                watch.served_term = term;
+            }
         }
-        if partition.unavailable().is_none() {
+        if is_serving && !watch.is_replaced {
             view.catalog().confirm(view.level().get() >= Level::RELEASE_0_4);
         }
     }
@@ -271,22 +302,26 @@ impl BrokerShard {
     /// holds a replica. Its catalog may be outdated, so it is addressed to partition 0, which marks it as unconfirmed.
     pub(super) fn broadcast_topics(&mut self, now_ns: u64) {
         let Some(index) = self.index_of(PartitionId::CATALOG) else { return };
-        let is_leader = self.partitions[index].leadership().role == tidemill_raft::Role::Leader;
+        let Leadership { role, term, .. } = self.partitions[index].leadership();
+        let is_leader = role == Role::Leader && !self.catalog_watch.is_replaced;
         let is_confirmed = self.partitions[index].unavailable().is_none();
         let Some(remote) = self.outbound.remote().filter(|_| is_leader) else { return };
         let catalog = remote.view.catalog();
         let (level, watch) = (remote.view.level().get(), &mut self.catalog_watch);
         let current = ((catalog.topic_revision(), catalog.change(), catalog.metadata_revision()), level);
-        let is_confirmed = is_confirmed && catalog.is_confirmed();
+        let is_confirmed = is_confirmed && catalog.is_confirmed() && watch.served_term == term.get();
         let is_new = is_confirmed && Some(current) != watch.broadcast;
         if !is_new && now_ns < watch.next_broadcast_ns {
+            return;
+        }
+        if catalog.unverified_term().is_some_and(|it| generation_of(Term::new(it)) < generation_of(term)) {
             return;
         }
         watch.broadcast = is_confirmed.then_some(current);
         watch.next_broadcast_ns = now_ns + (BROADCAST_INTERVAL_NS >> watch.repeat_count);
         watch.repeat_count = watch.repeat_count.saturating_sub(1);
         let partition = if is_confirmed { PartitionId::CATALOG.get() } else { 0 };
-        let bytes = catalog.encode(level);
+        let bytes = catalog.encode(level, checked_term(term.get()));
         for broker in &remote.reachable {
             // The next broadcast replaces a lost frame.
             let _ = remote.hub.send(broker.node(), partition, PeerFrameKind::Topics.number(), &[&bytes]);
@@ -306,8 +341,8 @@ impl BrokerShard {
                 if has_metadata {
                     catalog.raise_level(Level::RELEASE_0_4);
                 }
-                catalog.learn_contents(contents);
-                if partition == PartitionId::CATALOG.get() {
+                let is_complete = partition == PartitionId::CATALOG.get();
+                if catalog.learn_contents(contents, is_complete) && is_complete {
                     catalog.confirm(has_metadata);
                 }
             }

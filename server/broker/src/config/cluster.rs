@@ -92,6 +92,15 @@ impl ClusterConfig {
                 format!("between 1 and {}: a quarter of the election timeout", election_timeout_ms / 4);
             return Err(out_of_range("heartbeat-ms", heartbeat_ms, range));
         }
+        let has_peer_port =
+            settings.join() || settings.accept_peers() || settings.cluster_size.is_some_and(|it| it > 1);
+        if settings.await_bootstrap() && !has_peer_port {
+            return Err(out_of_range(
+                "await-bootstrap",
+                true,
+                "combined with --cluster-size, --join or --accept-peers",
+            ));
+        }
         Ok(Self {
             requested: DirectorySettings {
                 partitions: settings.partitions,

@@ -79,7 +79,10 @@ impl PeerTlsFiles {
     }
 
     /// Reads the files of a broker that may not have its node ID yet.
-    pub(crate) fn read(&self) -> Result<PeerTls, Fatal> {
+    ///
+    /// # Errors
+    /// One cannot be used.
+    pub fn read(&self) -> Result<PeerTls, Fatal> {
         PeerTls::load(&self.certificate, &self.key, &self.authority).map_err(unusable)
     }
 

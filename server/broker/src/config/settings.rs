@@ -155,6 +155,11 @@ tidemill_core::settings! {
         /// `tidemill cluster change --add`.
         #[arg(help_heading = CLUSTER)]
         machine join: bool = false,
+        /// With an empty data directory, create a new cluster only after `tidemill cluster bootstrap`
+        ///
+        /// Without this option, a majority of brokers that have lost their disks creates a new, empty cluster.
+        #[arg(help_heading = CLUSTER)]
+        machine await_bootstrap: bool = false,
         /// Open the peer port of a single broker, so that other brokers can join it. After the first one was added, the port is
         /// always open
         #[arg(help_heading = CLUSTER)]
@@ -301,6 +306,9 @@ tidemill_core::settings! {
         /// position. While the disk is nearly full, the broker retains only the entries needed for recovery.
         #[arg(value_name = "BYTES", help_heading = STORAGE)]
         machine log_retention_bytes: ByteCount,
+        /// Number of hours for which the files of a deleted topic are kept. They are removed earlier if the disk is nearly full
+        #[arg(value_name = "HOURS", help_heading = STORAGE)]
+        machine deleted_topic_hours: u32 = 24,
         /// Memory budget of the broker, such as 2G. At 90% of the budget, new instances are refused while running instances
         /// continue [default: half of the memory of the machine, container or service]
         #[arg(value_name = "BYTES", help_heading = RESOURCES)]

@@ -68,6 +68,7 @@ pub(super) fn examine(config: &Config, directory: &DataDirectory) -> Result<Boot
     let partitions = entries.filter_map(|entry| PartitionId::new(entry.file_name().to_str()?.parse().ok()?));
     Ok(Bootstrap {
         refusal: (identity.is_candidate() && !identity.joined).then(|| refusal(config)).flatten(),
+        awaits_order: config.settings.await_bootstrap(),
         record,
         joined: identity.joined,
         restored: identity.restored,

@@ -4,9 +4,12 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, sync_channel};
 
 use tidemill_admin::ShardControl;
+use tidemill_cluster::bootstrap::storable;
 use tidemill_cluster::peer_rpc::PeerRpc;
+use tidemill_cluster::reports::epochs::{DiskEpochs, EpochRecord};
 use tidemill_cluster::{
-    ClusterView, GossipSettings, HostNames, HubMetrics, PartitionMap, Release, cluster_id_of, members_file,
+    ClusterView, GossipSettings, HostNames, HubMetrics, PartitionMap, Release, cluster_id_of, epochs_file,
+    members_file,
 };
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
@@ -61,6 +64,28 @@ fn shape_id(identity: &Identity) -> u64 {
     twox_hash::XxHash3_64::oneshot(&shape)
 }
 
+/// Reads the epochs, and adds the addresses of this start.
+///
+/// A directory that is started with another address and other contact points is probably a copy for a test. It must not
+/// find its way back to the original cluster through the members that it remembers.
+fn load_epochs(config: &Config, directory: &DataDirectory) -> std::io::Result<EpochRecord> {
+    let (address, contact_points) =
+        (config.cluster.advertised_peer_addr.clone(), config.cluster.contact_points.clone());
+    let has_replicas =
+        directory.hosted().iter().any(|it| directory.partition_path(*it).join("vote").exists());
+    let own = if has_replicas { DiskEpochs::of_earlier_release() } else { DiskEpochs::default() };
+    let Some(stored) = epochs_file::load(directory.path()) else {
+        return Ok(EpochRecord { own, address, contact_points, ..EpochRecord::default() });
+    };
+    if stored.address != address && !contact_points.is_empty() && stored.contact_points != contact_points {
+        tracing::warn!(
+            "the peer address and the contact points have changed, so the remembered brokers are not contacted"
+        );
+        members_file::forget(directory.path())?;
+    }
+    Ok(EpochRecord { address, contact_points, ..stored })
+}
+
 impl Clustering {
     /// Creates the components for the shards in `sides`.
     ///
@@ -75,7 +100,8 @@ impl Clustering {
         let identity = directory.identity();
         let (node, shard_count) = (identity.node_id.node(), sides.len());
         let (distribution, placement) = (identity.distribution(), directory.placement().clone());
-        let map = PartitionMap::with_placement(distribution, placement, identity.node_id, shard_count);
+        let map = PartitionMap::with_placement(distribution, placement, identity.node_id, shard_count)
+            .isolated(identity.isolated);
         directory.topics().iter().for_each(|topic| map.add(topic));
         let view = ClusterView::new(config.cluster.advertised_grpc_addr.clone(), map);
         let discovery = Discovery::new(cluster_id_of(&identity.cluster_name) ^ shape_id(identity));
@@ -96,6 +122,14 @@ impl Clustering {
             .map_err(machine)?;
         let started_ms = clock.wall().ms() as u64;
         let seed = identity.cluster_id ^ started_ms << 16 ^ u64::from(node);
+        let epochs =
+            load_epochs(config, directory).map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
+        clustering.view.reports().start(
+            clock.clone(),
+            storable(super::bootstrap::random()),
+            epochs,
+            Default::default(),
+        );
         let me = Member {
             node,
             // Higher than in any earlier run, unless the clock went back. Gossip recovers from that case.
@@ -123,7 +157,8 @@ impl Clustering {
             let (handoff, adoptions) = Handoff::new(move || wake.wake());
             let (transfers, transfer_queue) = sync_channel(TRANSFER_COUNT_MAX);
             let hub = PeerHub::new(hub).with_tls(clustering.tls.clone());
-            let hub = hub.with_level(clustering.view.level().clone());
+            let hub =
+                hub.with_level(clustering.view.level().clone()).with_gatekeeper(clustering.view.clone());
             let remote = PeerRouting::new(hub, clustering.view.clone());
             let part = ShardClusterState::new(
                 adoptions,

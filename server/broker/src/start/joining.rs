@@ -1,5 +1,6 @@
 //! Requests the cluster's settings and a node ID from the contact points, before a new data directory is created.
 
+use std::io::ErrorKind;
 use std::net::{TcpListener, ToSocketAddrs};
 use std::time::Duration;
 
@@ -51,7 +52,10 @@ pub(super) fn request_admission(
             match response.and_then(|body| Ok(serde_json::from_slice::<AdmissionResponse>(&body)?)) {
                 Ok(Ok(admission)) => return Ok(admission),
                 Ok(Err(later)) => (reason, has_cluster) = (later, true),
-                Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {
+                Err(error)
+                    if error.kind() == ErrorKind::UnexpectedEof
+                        || error.kind() == ErrorKind::InvalidData && tls.is_none() =>
+                {
                     reason = "it has closed the connection; check that both use TLS or neither does, and that it runs \
                               release 0.4 or later"
                         .to_owned();

@@ -200,6 +200,7 @@ pub(super) fn open(
         .map_err(unusable)?;
     loggers::declare(&mut routes);
     tidemill_admin::config::declare(&mut routes, &settings);
+    tidemill_admin::losses::declare(&mut routes, view.clone(), consumers.metadata.clone());
     sinks::declare(&mut routes, &consumers.exporters, &consumers.history);
     stages::declare(&mut routes, view.clone(), registry.clone());
 

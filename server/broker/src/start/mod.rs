@@ -111,6 +111,12 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     let config = &advertised_address::resolve(config, &directory)?;
     let directory = Arc::new(directory);
     exposed_endpoints::warn(config, is_clustered);
+    if directory.identity().isolated {
+        tracing::warn!(
+            "this data directory is an isolated copy: peers, sinks, connectors and the stores for backups, documents and \
+             secrets are turned off"
+        );
+    }
     warn_of_old_formats(&directory);
     warn_of_unknown_zone(config);
     supervisor.status("replaying the log");

@@ -222,9 +222,13 @@ impl Running {
 /// Starts the tasks that make blocking system calls for the shards.
 fn start_monitors(plan: &Plan) -> Result<[Task; 2], Fatal> {
     let (disk, memory) = (plan.disk.clone(), plan.memory.clone());
+    let mut purge_deleted = super::topics::purge_deleted(plan);
     Ok([
-        Task::start("disk-space", move || Next::After(disk.sample()))
-            .map_err(|error| no_thread("disk-space", &error))?,
+        Task::start("disk-space", move || {
+            purge_deleted();
+            Next::After(disk.sample())
+        })
+        .map_err(|error| no_thread("disk-space", &error))?,
         Task::start("allocator", move || Next::After(memory.trim_allocator()))
             .map_err(|error| no_thread("allocator", &error))?,
     ])

@@ -1,15 +1,18 @@
 //! The task that drives the [`Reconciler`] with the broker's data directory, shards and sinks.
 
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tidemill_cluster::bootstrap::BootstrapRecord;
-use tidemill_cluster::{ReplicaPlacement, Topic, cluster_file, topics_file};
+use tidemill_cluster::reports::epochs::EpochRecord;
+use tidemill_cluster::{ReplicaPlacement, Topic, cluster_file, epochs_file, topics_file};
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_core::task::{Next, Task};
-use tidemill_directory::{Identity, create_partition_dirs};
+use tidemill_directory::{Identity, create_partition_dirs, deleted_topics};
 use tidemill_journal::JournalHandle;
 use tidemill_partition::PartitionSettings;
 use tidemill_shard::reconciler::{Environment, Membership, Progress, Reconciler, ReplicaSpec};
@@ -21,6 +24,7 @@ use super::plan::{Plan, settings};
 use super::shards::Shards;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+const PURGE_INTERVAL_NS: u64 = 2_000_000_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Starts the task. It ends when the catalog is closed.
@@ -38,7 +42,10 @@ pub(super) fn start_reconciler(
         // The step that adds partitions to the map does nothing else with them.
         shards.start_needed(&broker.plan, &[]).unwrap_or_else(|fatal| fatal.exit());
         match reconciler.step(&mut broker) {
-            Ok(Progress::Idle) if !reconciler.wait() => Next::Done,
+            Ok(Progress::Idle) if !reconciler.wait() => {
+                reconciler.store_epochs(&mut broker);
+                Next::Done
+            }
             Ok(Progress::Idle | Progress::Advanced) => Next::After(Duration::ZERO),
             Ok(Progress::Waiting) => Next::After(POLL_INTERVAL),
             // The shards may have stopped already.
@@ -50,6 +57,20 @@ pub(super) fn start_reconciler(
         }
     });
     task.map_err(|error| no_thread("topics", &error))
+}
+
+/// Returns a step that removes the files of deleted topics after their grace period, or at once if the disk is nearly full.
+pub(super) fn purge_deleted(plan: &Plan) -> impl FnMut() + use<> {
+    let (path, view, clock) = (plan.path().to_owned(), plan.view.clone(), plan.clock.clone());
+    let grace_ms = i64::from(plan.config.settings.deleted_topic_hours()) * 3_600_000;
+    let mut next_ns = 0;
+    move || {
+        if clock.monotonic_ns() >= next_ns {
+            next_ns = clock.monotonic_ns() + PURGE_INTERVAL_NS;
+            let until_ms = if view.is_disk_full() { i64::MAX } else { clock.wall().ms() - grace_ms };
+            deleted_topics::purge(&path, until_ms);
+        }
+    }
 }
 
 struct Broker {
@@ -74,6 +95,28 @@ impl Environment for Broker {
 
     fn stop(&mut self, reason: String) {
         Fatal::new(ExitCode::DataDirectory, reason).exit()
+    }
+
+    fn restart(&mut self, reason: &str) {
+        // The sockets of a service manager would not be passed on, and it restarts the broker anyway.
+        let mut failure = String::new();
+        if std::env::var_os("LISTEN_FDS").is_none() {
+            tracing::warn!("{reason}; restarting without them");
+            let (mut arguments, program) = (std::env::args_os(), std::env::current_exe().unwrap_or_default());
+            let error =
+                Command::new(program).arg0(arguments.next().unwrap_or_default()).args(arguments).exec();
+            failure = format!(" ({error})");
+        }
+        Fatal::new(
+            ExitCode::Divergence,
+            format!("{reason}; it has dropped them, and must be restarted{failure}"),
+        )
+        .exit()
+    }
+
+    fn save_epochs(&mut self, record: &EpochRecord) -> Result<(), ShardError> {
+        epochs_file::save(self.plan.path(), record)
+            .map_err(|error| ShardError::Storage(format!("epochs.json: {error}")))
     }
 
     fn save_membership(&mut self, membership: &Membership) -> Result<(), ShardError> {
@@ -130,17 +173,9 @@ impl Environment for Broker {
     fn delete_files(&mut self, partition: PartitionId) -> Result<(), ShardError> {
         let id = partition.to_string();
         self.plan.registry.remove_labeled("partition", &id);
-        for path in [
-            self.plan.directory.partition_path(partition),
-            self.plan.path().join(tidemill_directory::HISTORY).join(&id),
-        ] {
-            match std::fs::remove_dir_all(&path) {
-                Ok(()) => {
-                    tracing::info!(partition = partition.get(), path = %path.display(), "removed the files of a deleted topic")
-                }
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-                Err(error) => return Err(ShardError::Storage(format!("{}: {error}", path.display()))),
-            }
+        let kept = deleted_topics::set_aside(self.plan.path(), partition, self.plan.clock.wall().ms());
+        if let Some(path) = kept.map_err(|error| ShardError::Storage(error.to_string()))? {
+            tracing::info!(partition = partition.get(), path = %path.display(), "set aside the files of a deleted topic");
         }
         Ok(())
     }

@@ -210,7 +210,9 @@ impl Exporters {
 
     /// Makes the running sinks match the configuration file and the shared state. The file wins if both have a name.
     fn reconcile(&self, running: &mut Option<BTreeMap<String, Running>>) {
-        let Some(running) = running else { return };
+        let Some(running) = running.as_mut().filter(|_| !self.broker.view.map().is_isolated()) else {
+            return;
+        };
         let catalog = self.broker.view.catalog();
         let revision = if catalog.is_confirmed() { catalog.metadata().revision_of(SINKS_ENTRY) } else { 0 };
         self.broker.state.follow(&self.broker.view);

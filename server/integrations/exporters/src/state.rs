@@ -385,7 +385,7 @@ mod tests {
         let content =
             &encode(&Entries::from([("a".to_owned(), Entry { generation: 2, ..Entry::default() })]));
         let metadata = Some(Metadata::new(1, [MetadataValue { name: SINKS_ENTRY, revision: 1, content }]));
-        view.catalog().learn_contents(CatalogContents { metadata, ..CatalogContents::default() });
+        view.catalog().learn_contents(CatalogContents { metadata, ..CatalogContents::default() }, false);
         view.catalog().confirm(true);
         state.follow(&view);
         assert_eq!([1, 2].map(|generation| state.may_export(&view, "a", generation)), [false, true]);

@@ -35,6 +35,11 @@ pub(crate) fn alarm_text(alarm: &Alarm) -> String {
             "this disk is an outdated copy of one that the group considers lost; the replica will not vote until it has rejoined"
                 .to_owned()
         }
+        Alarm::RollbackAccepted => {
+            "this disk is an old copy, and no majority of intact replicas remains; the partition continues with the most \
+             recent log, which may lack acknowledged commands"
+                .to_owned()
+        }
         Alarm::SuspectTailDismissed { last } => format!(
             "writes up to entry {last} were in progress at the last shutdown and are not on disk; if they were \
              acknowledged, the disk lost them"

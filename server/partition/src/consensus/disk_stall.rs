@@ -126,20 +126,22 @@ impl Consensus {
         }
     }
 
-    /// Called once per tick. A leader with a full disk refuses new work, so it transfers leadership to a follower that
-    /// has space. If there is none, it remains the leader and serves the commands that finish work.
-    pub(crate) fn watch_disk_space(&mut self, is_full: bool, full_peers: &[NodeId]) {
+    /// Called once per tick. A leader with a full disk or a wrong clock transfers leadership to a follower that has
+    /// neither. If there is none, it remains the leader and serves the commands that it can.
+    pub(crate) fn watch_fitness(&mut self, is_full: bool, unfit: &[NodeId]) {
         let own = self.raft.id();
-        self.raft.set_full_disks(|id| if id == own { is_full } else { full_peers.contains(&id) });
+        let is_unfit = |id| id == own && is_full || unfit.contains(&id);
+        self.raft.set_full_disks(is_unfit);
         let retry_ticks = &mut self.disk_stall.full_retry_ticks;
         *retry_ticks = retry_ticks.saturating_sub(1);
-        if is_full && self.is_leader && *retry_ticks == 0 && self.raft.transfer_to_follower_with(Index::ZERO)
+        if is_unfit(own)
+            && self.is_leader
+            && *retry_ticks == 0
+            && self.raft.transfer_to_follower_with(Index::ZERO)
         {
             *retry_ticks = RETRY_NS / self.tick_ns;
-            tracing::warn!(
-                partition = self.partition.get(),
-                "the disk is nearly full: transferring leadership"
-            );
+            let reason = if is_full { "the disk is nearly full" } else { "the clock is wrong" };
+            tracing::warn!(partition = self.partition.get(), "{reason}: transferring leadership");
         }
     }
 }

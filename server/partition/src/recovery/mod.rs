@@ -19,6 +19,7 @@ mod covered_log;
 mod error;
 mod failover;
 mod judge_survivors;
+pub(crate) mod losses;
 mod open;
 mod quarantine;
 mod replay;

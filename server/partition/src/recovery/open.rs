@@ -7,6 +7,7 @@ use tidemill_core::io::{Io, IoError, Token};
 use tidemill_journal::{FlushPolicy, Journal, LogPosition, Options, RecoveryReport, chain_start};
 use tidemill_raft::{Boot, Chain, Configuration, EntryId, MemberSet, Raft, SuspectTail};
 
+use super::losses::LossFile;
 use super::quarantine::DirectoryReader;
 use super::replay::{ReplayStart, Replayed, corrupt_ranges_after, replay};
 use crate::Partition;
@@ -146,7 +147,8 @@ impl Partition {
             consistency: ConsistencyCheck::new(id, consensus.compare_every, settings.comparisons),
             records: settings.records.map(Box::new),
             disk_full: false,
-            full_peers: Vec::new(),
+            unfit_brokers: Vec::new(),
+            loss: LossFile::read(&*files, &settings.directory),
             leaving_since_ns: None,
             forced_at: 0,
             recovery_due_ns: 0,

@@ -28,7 +28,7 @@ fn fill(world: &mut World, full: &[usize]) {
     for (node, replica) in world.replicas.iter_mut().enumerate() {
         if let Some(partition) = &mut replica.partition {
             partition.set_disk_full(full.contains(&node));
-            partition.set_full_peers(&ids);
+            partition.set_unfit_brokers(&ids);
         }
     }
 }

@@ -1,8 +1,7 @@
 //! The mistakes of the operator. Each starts in a healthy cluster, and concerns a random machine.
 //!
-//! An old copy of a disk looks like a broker that was down, so it votes. If it forms a majority with another old copy, or
-//! with a replica that lacks entries which it had acknowledged, these entries are lost and no broker can notice it. A stale
-//! volume is therefore attached only when the other replicas have stored everything.
+//! A copy of a disk from the current epoch looks like a broker that was down, so it votes. A stale volume is therefore attached
+//! here only when the other replicas have stored everything. `surroundings.rs` attaches older ones without that precaution.
 
 use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS};
 use tidemill_cluster::{OnlineSetting, Problem};
@@ -17,7 +16,7 @@ use crate::world::World;
 
 const FOREIGN_CLUSTER_ID: u64 = 1_000;
 /// Long enough for a leader to step down, and for the others to elect one if they can.
-const SHORT_NS: u64 = 3 * SECOND_NS;
+pub(super) const SHORT_NS: u64 = 3 * SECOND_NS;
 /// Longer than a broker with an empty disk waits for the initial members, even if it starts late.
 const LONG_NS: u64 = CANDIDATE_GRACE_NS + 3 * SECOND_NS;
 /// The time after which no message of a stopped broker is in transit.
@@ -42,24 +41,24 @@ pub const MISTAKES: [Mistake; 8] = [
     Mistake { name: "different setting", weight: 3, make: change_setting },
 ];
 
-fn others(host: usize) -> [usize; 2] {
+pub(super) fn others(host: usize) -> [usize; 2] {
     [1, 2].map(|distance| (host + distance) % BROKER_COUNT)
 }
 
-fn switch_off(world: &mut World, host: usize) {
+pub(super) fn switch_off(world: &mut World, host: usize) {
     if world.hosts[host].process.is_some() {
         world.stop_process(host, false);
     }
     world.hosts[host].is_off = true;
 }
 
-fn switch_all_on(world: &mut World) {
+pub(super) fn switch_all_on(world: &mut World) {
     for host in world.hosts.iter_mut().filter(|host| host.is_off) {
         (host.is_off, host.restart_ns) = (false, world.now_ns + world.rng.between(MS_NS, 500 * MS_NS));
     }
 }
 
-fn reports(world: &World, host: usize, problem: Problem) -> bool {
+pub(super) fn reports(world: &World, host: usize, problem: Problem) -> bool {
     world.hosts[host].process.as_ref().is_some_and(|it| it.view.problems().list().contains_key(&problem))
 }
 
@@ -215,7 +214,7 @@ fn change_setting(operator: &mut Operator<'_>, host: usize) -> Result<(), String
     operator.wait_for_settings(&[0, 1, 2], false)
 }
 
-fn restart(world: &mut World, host: usize) {
+pub(super) fn restart(world: &mut World, host: usize) {
     switch_off(world, host);
     switch_all_on(world);
 }
@@ -270,7 +269,7 @@ impl Operator<'_> {
 
     /// Stops all machines but one, which cannot catch up afterward. If it lacks a committed entry, this starts the others
     /// again and returns `false`.
-    fn stop_majority(&mut self, survivor: usize) -> Result<bool, String> {
+    pub(super) fn stop_majority(&mut self, survivor: usize) -> Result<bool, String> {
         others(survivor).into_iter().for_each(|host| switch_off(self.world, host));
         self.run_for(TRANSIT_NS)?;
         let is_complete = have_everything(self.world);
@@ -281,7 +280,7 @@ impl Operator<'_> {
     }
 
     /// Checks that nothing is committed for a time, and that `tidemill status` then shows no leader on any member.
-    fn expect_refusal(&mut self, time_ns: u64) -> Result<(), String> {
+    pub(super) fn expect_refusal(&mut self, time_ns: u64) -> Result<(), String> {
         self.run_for(TRANSIT_NS)?;
         let entry_count = self.world.oracle.entry_count();
         self.run_for(time_ns)?;
@@ -297,7 +296,7 @@ impl Operator<'_> {
         Ok(())
     }
 
-    fn force_survivor(&mut self, survivor: usize) -> Result<(), String> {
+    pub(super) fn force_survivor(&mut self, survivor: usize) -> Result<(), String> {
         (0..BROKER_COUNT).for_each(|host| switch_off(self.world, host));
         force(self.world, survivor)?;
         switch_all_on(self.world);

@@ -4,8 +4,11 @@
 //!
 //! After each mistake (`mistakes.rs`), the cluster must either recover with everything that it has acknowledged, or refuse
 //! to serve and report why until the operator follows the manual.
+//!
+//! The scenario `surroundings` has the same operator and workload, and other faults (`surroundings.rs`).
 
 mod mistakes;
+mod surroundings;
 mod volume;
 
 use tidemill_cluster::Topic;
@@ -20,7 +23,8 @@ use crate::swarm::{FaultTimes, MS_NS, SECOND_NS, Swarm};
 use crate::trace::Trace;
 use crate::world::World;
 use crate::{Outcome, Plan, run_world};
-use mistakes::MISTAKES;
+use mistakes::{MISTAKES, Mistake};
+use surroundings::SURROUNDINGS;
 use volume::Volume;
 
 const BROKER_COUNT: usize = 3;
@@ -47,7 +51,16 @@ struct Operator<'a> {
 
 /// Runs the scenario.
 pub fn run(plan: &Plan, trace: Trace) -> Outcome {
-    run_world(World::new(plan.seed, swarm_of(plan), trace), |world| world.run_with(operate))
+    run_world(World::new(plan.seed, swarm_of(plan), trace), |world| {
+        world.run_with(|it| operate(it, &MISTAKES))
+    })
+}
+
+/// Runs the scenario `surroundings`.
+pub fn run_surroundings(plan: &Plan, trace: Trace) -> Outcome {
+    run_world(World::new(plan.seed, swarm_of(plan), trace), |world| {
+        world.run_with(|it| operate(it, &SURROUNDINGS))
+    })
 }
 
 fn swarm_of(plan: &Plan) -> Swarm {
@@ -65,7 +78,7 @@ fn swarm_of(plan: &Plan) -> Swarm {
     swarm
 }
 
-fn operate(world: &mut World) -> Result<(), String> {
+fn operate(world: &mut World, mistakes: &[Mistake]) -> Result<(), String> {
     let mut operator = Operator {
         expected: Expected::new(&world.swarm),
         configuration: Configuration::new(),
@@ -80,7 +93,8 @@ fn operate(world: &mut World) -> Result<(), String> {
     operator.volumes = Volume::copy_all(operator.world);
     loop {
         operator.work()?;
-        let mistake = &MISTAKES[operator.world.rng.weighted(&MISTAKES.map(|mistake| mistake.weight))];
+        let mistake =
+            &mistakes[operator.world.rng.weighted(&Vec::from_iter(mistakes.iter().map(|it| it.weight)))];
         let world = &mut *operator.world;
         let host = world.rng.below(BROKER_COUNT);
         world.trace.event(world.now_ns, "mistake", &[host as i64], || mistake.name.to_owned());

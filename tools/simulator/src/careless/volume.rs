@@ -53,6 +53,23 @@ impl Volume {
         host.disk.inspect(|| self.write(&*host.disk.files())).map_err(|error| error.to_string())
     }
 
+    /// A machine with another address and this disk.
+    pub fn attach_elsewhere(&self, world: &mut World) -> Result<Host, String> {
+        let mut site = self.site.clone();
+        site.copy_of = Some(std::mem::replace(&mut site.number, world.hosts.len()));
+        let mut host = world.outside_host(site);
+        host.known.clone_from(&self.known);
+        host.disk.inspect(|| self.write(&*host.disk.files())).map_err(|error| error.to_string())?;
+        Ok(host)
+    }
+
+    /// Whether another machine has stored a later epoch of this disk.
+    pub fn is_known_to_be_old(&self, witness: &Host) -> bool {
+        let (own, remembered) =
+            (&self.site.epochs.own, witness.site.epochs.peers.get(&self.site.broker_id()));
+        remembered.is_some_and(|epoch| !own.includes(*epoch))
+    }
+
     fn write(&self, files: &dyn Files) -> Result<(), IoError> {
         for (path, content) in &self.files {
             let directory = path.parent().expect("a file is in a directory");

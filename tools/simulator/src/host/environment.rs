@@ -1,6 +1,7 @@
 //! Drives the broker's reconciler on a simulated machine.
 
 use tidemill_cluster::bootstrap::BootstrapRecord;
+use tidemill_cluster::reports::epochs::EpochRecord;
 use tidemill_cluster::{ReplicaPlacement, Topic};
 use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
@@ -17,6 +18,7 @@ use crate::swarm::{MS_NS, Swarm};
 use crate::world::World;
 
 const ADOPTED: &str = "cluster ID stored";
+const RESTARTED: &str = "catalog replaced";
 
 struct Machine<'a> {
     swarm: &'a Swarm,
@@ -72,6 +74,14 @@ impl World {
             let runs = folder.follow(pace, opened.into_iter(), (disk, &process.clock, &process.view), now_ns);
             process.sinks.extend(runs);
         }
+        if steps.iter().any(|(name, _)| *name == RESTARTED) {
+            if !self.hosts[host].is_unobserved {
+                return Err(format!("machine {host} has replaced its catalog, although no entry was lost"));
+            }
+            self.counts.add_named(RESTARTED.to_owned(), 1);
+            self.stop_process(host, false);
+            return Ok(());
+        }
         for (name, partition) in steps {
             self.counts.adopted_ids += u64::from(name == ADOPTED);
             if self.swarm.has_changes {
@@ -93,6 +103,15 @@ impl Environment for Machine<'_> {
 
     fn stop(&mut self, reason: String) {
         panic!("machine {} stops: {reason}", self.site.number);
+    }
+
+    fn restart(&mut self, _: &str) {
+        self.steps.push((RESTARTED, None));
+    }
+
+    fn save_epochs(&mut self, record: &EpochRecord) -> Result<(), ShardError> {
+        self.site.epochs = record.clone();
+        Ok(())
     }
 
     fn save_membership(&mut self, membership: &Membership) -> Result<(), ShardError> {

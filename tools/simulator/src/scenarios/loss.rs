@@ -11,7 +11,7 @@ use crate::world::World;
 use crate::{Counts, Outcome, Plan, run_world};
 
 /// Names and descriptions of the scenarios.
-pub const LOSS_SCENARIOS: [(&str, &str); 18] = [
+pub const LOSS_SCENARIOS: [(&str, &str); 19] = [
     (
         "snapshots",
         "a broker is partitioned until the log that it needs is compacted: it gets snapshots in small pieces",
@@ -65,6 +65,10 @@ pub const LOSS_SCENARIOS: [(&str, &str); 18] = [
     (
         "careless-operator",
         "brokers restart on wiped, stale and foreign volumes, while sinks, users and settings change and backups run",
+    ),
+    (
+        "surroundings",
+        "lasting cuts, wrong clocks, copied and rolled-back disks, and disks that return after a forced recovery",
     ),
 ];
 
@@ -149,6 +153,7 @@ pub fn run(name: &str, plan: &Plan, swarm: Swarm, trace: Trace) -> Option<Outcom
             proof = |counts| counts.new_term_crashes;
         }
         "careless-operator" => return Some(crate::careless::run(plan, trace)),
+        "surroundings" => return Some(crate::careless::run_surroundings(plan, trace)),
         _ => return None,
     }
     let world = World::new(plan.seed, swarm, trace);

@@ -43,9 +43,14 @@ pub fn next_for(
         let message = state.message(*key).expect("an indexed message exists");
         let deadline = message.deadline;
         let slot = || retention_slot(name, correlation_key, process_id, message.business_id);
+        let is_buffered = || state.message_deadlines.contains(&(deadline, *key));
+        let was_in_transit =
+            |it: &MessageSubscriptionValue<'_>| it.root_key < 0 && (0..deadline).contains(&it.reached_at);
         let is_in_time = match subscriber {
-            Subscriber::New => deadline > context.log.timestamp,
-            Subscriber::Returning => state.message_deadlines.contains(&(deadline, *key)),
+            Subscriber::New => {
+                deadline > context.log.timestamp || subscription.is_some_and(was_in_transit) && is_buffered()
+            }
+            Subscriber::Returning => is_buffered(),
         };
         let is_kept = |it: &MessageSubscriptionValue<'_>| {
             it.root_key >= 0

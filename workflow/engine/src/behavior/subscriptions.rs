@@ -32,7 +32,11 @@ pub fn open(
             .extend_from_slice(context.state.labels_of(instance.process_instance_key).business_id.as_bytes());
     }
     let former = former_process_ids(context, instance);
-    let (root_key, reached_at) = lag::position(context, instance.process_instance_key).unwrap_or((-1, -1));
+    // A subscription that is delayed on its way to another partition still gets the messages of its time.
+    let may_be_delayed = context.level >= Level::RELEASE_0_5 && !context.is_own_partition(partition);
+    let created_at = if may_be_delayed { context.now_ms() } else { -1 };
+    let (root_key, reached_at) =
+        lag::position(context, instance.process_instance_key).unwrap_or((-1, created_at));
     let value = ProcessMessageSubscriptionValue {
         former_process_ids: former.as_list(),
         root_key,

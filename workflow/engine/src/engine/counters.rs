@@ -25,6 +25,8 @@ impl Counters {
     pub fn store(&self, before: &Self, state: &mut State) {
         state.advance_counter(Counter::Key, before.key, self.key);
         state.advance_counter(Counter::Position, before.position, self.position);
-        state.advance_counter(Counter::Timestamp, before.timestamp, self.timestamp);
+        // The time goes back after a reset of the clock. It stays above 0, which would need no row.
+        let floor = if self.timestamp < before.timestamp { 0 } else { before.timestamp };
+        state.advance_counter(Counter::Timestamp, floor, self.timestamp);
     }
 }

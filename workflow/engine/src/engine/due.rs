@@ -62,8 +62,7 @@ impl Engine {
         };
         // Timers wait while the memory is exhausted.
         let own = own.into_iter().skip(usize::from(self.is_memory_exhausted()));
-        let firsts =
-            own.filter(|_| !self.has_unprocessed_due()).chain([state.message_deadlines.first()]).flatten();
+        let firsts = own.filter(|_| !self.has_unprocessed_due()).chain([self.next_expiry()]).flatten();
         let upkeep =
             self.next_upkeep().into_iter().filter_map(|(at_ms, _)| Some(at_ms?.max(self.upkeep_at_ms)));
         let next = firsts.map(|(at_ms, _)| at_ms).chain(upkeep).min();
@@ -343,8 +342,9 @@ impl Engine {
 
     fn expire_messages(&mut self, now_ms: i64, log: &mut Log<'_, '_>, effects: &mut Effects) {
         let due = self.state.message_deadlines.range_from((i64::MIN, i64::MIN));
-        let mut keys = tidemill_record::ListBuffer::default();
-        due.take_while(|(at_ms, _)| *at_ms <= now_ms)
+        let (mut keys, until_ms) =
+            (tidemill_record::ListBuffer::default(), now_ms.min(self.expiry_until_ms()));
+        due.take_while(|(at_ms, _)| *at_ms <= until_ms)
             .take(self.config.work.expirations_per_sweep)
             .for_each(|(_, key)| keys.push(&key));
         if keys.is_empty() || log.record_count as usize > self.config.work.batch_records {

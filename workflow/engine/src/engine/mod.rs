@@ -21,9 +21,11 @@ mod query;
 mod reopening;
 mod replay;
 mod resend;
+mod rewind;
 mod snapshot;
 mod spilling;
 mod timer_shares;
+mod transit;
 mod wanted_rows;
 
 pub use leftovers::Pending;
@@ -166,6 +168,7 @@ pub struct Engine {
     target: Option<Target>,
     /// The earliest time at which unanswered commands are sent again; `i64::MAX` if there are none. Not stored.
     resend_at_ms: i64,
+    transit: transit::Transit,
     /// Where the current round of resending continues. Not stored.
     resend_from: (i64, i64, u128, u8),
     /// Where the next round of resending distributions starts. Not stored.
@@ -241,6 +244,7 @@ impl Engine {
             current: Vec::new(),
             target: None,
             resend_at_ms: i64::MAX,
+            transit: transit::Transit::UNKNOWN,
             resend_from: resend::FIRST,
             redistribute_from: (0, 0),
             growth_at_ms: 0,
@@ -267,6 +271,9 @@ impl Engine {
     ) -> Processed {
         self.attempt(None, out, effects, |engine, out, effects| {
             let mut log = engine.begin_entry(entry_index, now_ms, out);
+            if rewind::is_reset(command.value_type, command.intent) {
+                engine.rewind(now_ms, &mut log);
+            }
             if !engine.holds(command, log.timestamp, effects) {
                 if is_recovery(command.value_type, command.intent) && engine.level >= Level::RELEASE_0_4 {
                     log.next_position += lost_positions(log.next_position, now_ms);

@@ -119,7 +119,9 @@ impl Progress {
         }
         counters.position = header.position;
         if !self.was_changed {
-            counters.timestamp = counters.timestamp.max(header.timestamp);
+            let may_go_back = super::rewind::is_reset(header.value_type, header.intent);
+            counters.timestamp =
+                if may_go_back { header.timestamp } else { counters.timestamp.max(header.timestamp) };
         }
         // A key in a record is not generated again.
         if has_generated_key(record) && partition_of_key(header.key) == i64::from(partition_id) {

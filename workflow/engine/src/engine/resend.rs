@@ -59,21 +59,32 @@ impl Engine {
             let next = pending.first_from(at).filter(|(sent_ms, ..)| *sent_ms <= before).or_else(in_future);
             let Some((sent_ms, instance, name, kind)) = next else {
                 self.resend_distributions(now_ms, effects);
+                let until_ms = std::mem::replace(&mut self.transit.round_until_ms, i64::MAX);
+                self.transit.checked_until_ms = until_ms.min(before);
                 (self.resend_from, self.resend_at_ms) =
                     (FIRST, now_ms.saturating_add(self.resend_interval_ms()));
                 return;
             };
-            self.resend_subscription((instance, name), kind, now_ms, effects);
+            if self.resend_subscription((instance, name), kind, now_ms, effects) {
+                self.transit.round_until_ms = self.transit.round_until_ms.min(sent_ms);
+            }
             at = (sent_ms, instance, name, kind + 1);
         }
         self.resend_from = at;
     }
 
-    fn resend_subscription(&mut self, key: (i64, u128), kind: u8, now_ms: i64, effects: &mut Effects) {
+    /// Returns whether it has sent the creation of a subscription.
+    fn resend_subscription(
+        &mut self,
+        key: (i64, u128),
+        kind: u8,
+        now_ms: i64,
+        effects: &mut Effects,
+    ) -> bool {
         let own = i32::from(self.config.partition_id);
         if kind == Pending::Correlating as u8 {
             let Some(row) = self.state.message_subscriptions.row::<MessageSubscriptionRow<'_>>(&key) else {
-                return;
+                return false;
             };
             let subscription = row.decoded();
             let partition = partition_of_key(subscription.process_instance_key) as i32;
@@ -83,15 +94,15 @@ impl Engine {
                 (self.config.level.get() >= Level::RELEASE_0_3).then(|| (key, self.next_position()));
             let command = messages::correlate_command(&subscription, own, progress);
             send(effects, partition, (-1, ValueType::ProcessMessageSubscription, intent), now_ms, &command);
-            return;
+            return false;
         }
         let row = self.state.process_subscriptions.row::<ProcessMessageSubscriptionRow<'_>>(&key);
-        let Some((key, value)) = row.map(|row| (row.key, row.decoded())) else { return };
+        let Some((key, value)) = row.map(|row| (row.key, row.decoded())) else { return false };
         let (intent, command) = if kind == Pending::Opening as u8 {
             if self.state.deferral(value.process_instance_key, key).is_some_and(|deferral| deferral.rank >= 0)
             {
                 // The response was a message, which is deferred.
-                return;
+                return false;
             }
             (MessageSubscriptionIntent::Create, subscriptions::create_command(&value))
         } else {
@@ -100,6 +111,7 @@ impl Engine {
         let what = (-1, ValueType::MessageSubscription, intent.into());
         let (partition, command) = subscriptions::addressed(&self.state, &self.config, &value, &command);
         send(effects, partition, what, now_ms, &command);
+        kind == Pending::Opening as u8
     }
 
     /// Each round continues after the previous one, so that partitions that do not respond cannot starve the others.

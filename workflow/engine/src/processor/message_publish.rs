@@ -34,7 +34,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let written = context.event(message_key, ValueType::Message, MessageIntent::Published, &published);
     context.respond(written);
     correlate_to_all(context, &published, message_key);
-    if value.time_to_live <= 0 && !messages::expire(context, message_key, &published) {
+    let awaits_subscriptions = value.time_to_live == 0 && context.config.has_delayed_subscriptions;
+    if value.time_to_live <= 0 && !awaits_subscriptions && !messages::expire(context, message_key, &published)
+    {
         let reason = format!(
             "Expected to publish a message for a subscription that is taking another one, but {RETAINED_MESSAGES_MAX} \
              messages are kept for such subscriptions already. Please publish it again later."

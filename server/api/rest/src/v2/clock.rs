@@ -1,4 +1,4 @@
-//! The engine's clock, which tests can pin and advance. Disabled by default.
+//! The engine's clock. Tests can pin and advance it, which is disabled by default, and operators can reset it.
 //!
 //! Camunda Process Test uses `/actuator/clock`.
 
@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
+use tidemill_core::level::{Level, UPGRADE_UNFINISHED};
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::SetClock;
 use tidemill_dispatch::tenant::Tenants;
@@ -32,6 +33,8 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Clock";
     routes.add("PUT /v2/clock", Full(SystemChange), pin, "Pin the clock at a time").audit(AuditKind::admin(Update));
     routes.add("POST /v2/clock/reset", Full(SystemChange), reset, "Reset the clock to the system time")
+        .audit(AuditKind::admin(Update));
+    routes.add_undocumented("POST /cluster/reset-clock", Full(SystemChange), rewind, "Set back logs that are ahead of the clock")
         .audit(AuditKind::admin(Update));
     routes.add_undocumented("GET /actuator/clock", Full(SystemRead), show, "The engine's time");
     routes.add_undocumented("DELETE /actuator/clock", Full(SystemChange), release, "Reset the clock")
@@ -72,6 +75,19 @@ async fn pin(
 async fn reset(State(state): AppState, Context(context): Context) -> ApiResult<Done> {
     check(&state)?;
     call(SetClock::Reset, &context).await?;
+    Ok(Done)
+}
+
+/// Resets the clock of every topic. This repairs a clock error, so it needs no controlled clock.
+async fn rewind(Context(mut context): Context) -> ApiResult<Done> {
+    if topics::agreed_level() < Level::RELEASE_0_5 {
+        return Err(Problem::new(409, "INVALID_STATE", UPGRADE_UNFINISHED));
+    }
+    topics::require_catalog()?;
+    for topic in topics::visible(&context.principal) {
+        context.options.topic = Some(topic.name);
+        call(SetClock::Reset, &context).await?;
+    }
     Ok(Done)
 }
 

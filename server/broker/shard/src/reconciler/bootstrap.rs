@@ -36,6 +36,8 @@ pub struct Bootstrap {
     pub default_id: u64,
     /// Why a candidate must not bootstrap a cluster, although it was not started with `--join`.
     pub refusal: Option<String>,
+    /// Whether a candidate bootstraps a cluster only after `tidemill cluster bootstrap`.
+    pub awaits_order: bool,
 }
 
 impl Bootstrap {
@@ -102,7 +104,7 @@ impl Bootstrap {
         // Only the initial partitions are opened without the catalog. A broker that has joined is still an initial
         // member of later ones.
         let may_have_moved = self.joined && partition.get() <= map.distribution().partition_count();
-        let has_moved = may_have_moved || map.placement().has_moved(partition);
+        let has_moved = may_have_moved || map.placement().has_moved(partition) || members != initial_members;
         if has_moved { settings.moved_to(&members) } else { settings }
     }
 }

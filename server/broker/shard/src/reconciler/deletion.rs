@@ -20,8 +20,16 @@ pub(super) fn interrupted(topics: &[Topic]) -> BTreeMap<PartitionId, Receiver<()
 
 impl Reconciler {
     pub(super) fn delete_replicas(&mut self, environment: &mut impl Environment) -> Result<(), ShardError> {
+        self.delete_partitions(deleted_partitions(&self.topics).collect(), environment)
+    }
+
+    pub(super) fn delete_partitions(
+        &mut self,
+        partitions: Vec<PartitionId>,
+        environment: &mut impl Environment,
+    ) -> Result<(), ShardError> {
         let map = self.view.map();
-        for partition in deleted_partitions(&self.topics).filter(|partition| map.contains(*partition)) {
+        for partition in partitions.into_iter().filter(|partition| map.contains(*partition)) {
             map.remove(partition);
             self.open.remove(&partition);
             self.has_changed_replicas = true;

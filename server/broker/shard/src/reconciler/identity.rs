@@ -48,6 +48,10 @@ pub(super) fn start_candidacy(view: &ClusterView, bootstrap: &Bootstrap) -> Opti
     let candidate = bootstrap.record.candidate.as_ref()?;
     let joining = "it was started with --join, and no broker of a running cluster has responded; check --contact-points";
     let refusal = if bootstrap.joined { Some(joining.to_owned()) } else { bootstrap.refusal.clone() };
+    let waiting = "it was started with --await-bootstrap; start the brokers that have the cluster's data, or if the cluster \
+                   is new, run `tidemill cluster bootstrap`";
+    let refusal =
+        refusal.or_else(|| (bootstrap.awaits_order && !candidate.has_proposed()).then(|| waiting.to_owned()));
     let candidacy =
         Candidacy::new(view.broker_id(), *view.map().distribution(), bootstrap.default_id, refusal);
     view.announce(candidacy.announcement(candidate));
@@ -65,6 +69,11 @@ impl Reconciler {
             candidacy.note_cluster(broker, cluster_id);
         }
         let candidate = self.bootstrap.record.candidate.as_ref().expect("the directory is a candidate");
+        let Bootstrap { awaits_order, joined, refusal, .. } = &self.bootstrap;
+        if *awaits_order && !joined && refusal.is_none() && view.is_bootstrap_ordered() {
+            candidacy.permit();
+            view.announce(candidacy.announcement(candidate));
+        }
         let membership = match candidacy.decide(candidate, &view.announcements(), elapsed_ns) {
             Decision::Wait(reason) => {
                 if elapsed_ns >= CANDIDATE_GRACE_NS {
@@ -140,7 +149,8 @@ impl Reconciler {
         let message = self.foreign.values().next().map(|(other, _)| {
             format!(
                 "this broker belongs to cluster {:016x}, but these brokers belong to another cluster ({other:016x}) and are \
-                 refused: {}; start whichever has the wrong data directory with the right one, or with an empty one{hint}",
+                 refused: {}; find out which side has your data, \
+                 which may be the smaller one, before you empty a data directory of the other{hint}",
                 view.lineage().map_or(0, |it| it.id),
                 joined(&Vec::from_iter(self.foreign.keys().copied()))
             )

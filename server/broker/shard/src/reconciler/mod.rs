@@ -9,7 +9,9 @@
 
 mod bootstrap;
 mod deletion;
+mod fencing;
 mod identity;
+mod losses;
 mod registration;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,6 +20,7 @@ use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::time::Duration;
 
 use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS, Candidacy};
+use tidemill_cluster::reports::epochs::EpochRecord;
 use tidemill_cluster::{ClusterView, PartitionMap, ReplicaPlacement, SHARD_PARTITION_COUNT_MAX, Topic};
 use tidemill_core::exit::Fatal;
 use tidemill_core::ids::{BrokerId, PartitionId, Term};
@@ -43,6 +46,10 @@ pub trait Environment {
     fn random(&mut self) -> u64;
     /// Ends the process, because it must not serve clients.
     fn stop(&mut self, reason: String);
+    /// Replaces the process with a new one.
+    fn restart(&mut self, reason: &str);
+    /// Durably records the epochs of this disk and of its peers.
+    fn save_epochs(&mut self, record: &EpochRecord) -> Result<(), ShardError>;
     /// Durably and atomically records the cluster of a former candidate.
     fn save_membership(&mut self, membership: &Membership) -> Result<(), ShardError>;
     /// Durably records the facts that the broker needs before it has the catalog.
@@ -61,7 +68,7 @@ pub trait Environment {
     fn attach(&mut self, partition: PartitionId, journal: JournalHandle);
     /// Disconnects sinks and record readers from a replica that is about to be retired.
     fn detach(&mut self, partition: PartitionId);
-    /// Removes the files of a partition whose topic was deleted, if there are any.
+    /// Removes the files of a partition whose topic was deleted or lost, if there are any. They may be kept elsewhere for a time.
     fn delete_files(&mut self, partition: PartitionId) -> Result<(), ShardError>;
     /// The disk space that the journals of the current replicas need, in bytes.
     fn reserved_bytes(&self) -> u64;
@@ -99,6 +106,7 @@ pub struct Reconciler {
     /// Present until the directory belongs to a cluster.
     candidacy: Option<Candidacy>,
     foreign: identity::ForeignBrokers,
+    fencing: fencing::Fencing,
     started_ns: Option<u64>,
     /// When this process bootstrapped the cluster.
     bootstrapped_ns: Option<u64>,
@@ -159,6 +167,7 @@ impl Reconciler {
             candidacy: identity::start_candidacy(&view, &bootstrap),
             bootstrap,
             foreign: BTreeMap::new(),
+            fencing: fencing::Fencing::default(),
             started_ns: None,
             bootstrapped_ns: None,
             next_put_ns: 0,
@@ -174,6 +183,7 @@ impl Reconciler {
             has_changed_replicas: false,
         };
         reconciler.restore_settings();
+        view.catalog().set_stored_term(reconciler.bootstrap.record.catalog_term);
         reconciler.publish_lineage();
         reconciler.publish_topics(reconciler.topics.len());
         let replicas = reconciler.open.iter().map(|it| reconciler.spec(*it)).collect();
@@ -186,13 +196,18 @@ impl Reconciler {
     /// # Errors
     /// The reason why the step failed. Call this again after a pause.
     pub fn step(&mut self, environment: &mut impl Environment) -> Result<Progress, ShardError> {
+        self.watch_rival(environment);
         if self.candidacy.is_some() {
             return self.step_candidacy(environment);
         }
         self.watch_foreign_brokers(environment)?;
         self.take_opened(environment)?;
-        if !self.opening.is_empty() {
+        if !self.opening.is_empty() || !self.handle_rollback(environment)? {
             return Ok(Progress::Waiting);
+        }
+        self.store_epochs(environment);
+        if let Some(replacement) = self.view.catalog().replacement() {
+            return self.replace_catalog(&replacement, environment);
         }
         // Read in this order, the placement and the metadata are at least as recent as the topics, whose initial
         // members they determine.
@@ -200,6 +215,10 @@ impl Reconciler {
         self.is_confirmed = catalog.is_confirmed();
         let (mut topics, metadata, placement) = (catalog.topics(), catalog.metadata(), catalog.placement());
         self.metadata_revision = metadata.revision();
+        if placement != self.placement || topics != self.topics {
+            self.store_catalog_term(environment)?;
+        }
+        let has_losses = !self.report_losses(&metadata, environment)?;
         if placement != self.placement {
             self.store_placement(placement, environment)?;
             return Ok(Progress::Advanced);
@@ -235,7 +254,7 @@ impl Reconciler {
             }
             // A broker with peers checks again after `WATCH_INTERVAL` anyway.
             let is_registered = self.register(&metadata, environment)? || self.bootstrap.has_peers;
-            return Ok(if is_registered && self.deleting.is_empty() {
+            return Ok(if is_registered && self.deleting.is_empty() && !has_losses {
                 Progress::Idle
             } else {
                 Progress::Waiting

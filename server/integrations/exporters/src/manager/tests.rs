@@ -22,9 +22,10 @@ fn start(broker: u32, directory: PathBuf) -> (Arc<Exporters>, PeerRpcPort) {
         let revision = shared.catalog().metadata_revision() as i64 + 1;
         let metadata =
             Metadata::new(revision, [MetadataValue { revision, ..MetadataValue::take(&command).unwrap() }]);
-        shared
-            .catalog()
-            .learn_contents(CatalogContents { metadata: Some(metadata), ..CatalogContents::default() });
+        shared.catalog().learn_contents(
+            CatalogContents { metadata: Some(metadata), ..CatalogContents::default() },
+            false,
+        );
     };
     let settings = Settings {
         directory,

@@ -150,11 +150,28 @@ impl<H: LocalHistory> HistorySearch<H> {
     ) -> Result<Response, SearchError> {
         let (mut replicas, deadline_ns) = (self.replicas(), self.peers.deadline_ns());
         let partition = request.key.and_then(|key| Key::from_raw(key).partition());
-        let partition =
-            partition.filter(|it| scope.partitions.contains(it) && self.peers.view.map().contains(*it));
+        // Without the catalog, the key may belong to a topic that this broker has not heard of.
+        let may_be_new = |it: &PartitionId| {
+            it.get() > self.peers.view.map().last_partition()
+                && replicas.leader(PartitionId::CATALOG).is_none()
+        };
+        let partition = partition.filter(|it| {
+            scope.partitions.contains(it) && self.peers.view.map().contains(*it) || may_be_new(it)
+        });
         while let Some((partition, broker)) = partition.and_then(|it| Some((it, replicas.choose(it)?))) {
+            // Only the leader has everything that was acknowledged.
+            let qualify = |result| match result {
+                Err(SearchError::NotFound(_)) if replicas.leader(partition) != Some(broker) => {
+                    Err(SearchError::Unavailable(format!(
+                        "The leader of partition {partition} is not reachable, and a replica does not have this key"
+                    )))
+                }
+                result => result,
+            };
             if broker == self.peers.view.broker_id() {
-                return self.local.lookup(lookup, &Scope { partitions: vec![partition], ..scope.clone() });
+                return qualify(
+                    self.local.lookup(lookup, &Scope { partitions: vec![partition], ..scope.clone() }),
+                );
             }
             let message = HistoryRequest::new(request, &[partition], scope.visibility.as_ref());
             let response = if request.is_by_key() && self.peers.view.level().get() >= Level::RELEASE_0_5 {
@@ -163,7 +180,7 @@ impl<H: LocalHistory> HistorySearch<H> {
                 self.peers.send(broker, &message, deadline_ns)()
             };
             match response {
-                Some(response) => return response.into_result(),
+                Some(response) => return qualify(response.into_result()),
                 None => replicas.failed.push((partition, broker)),
             }
         }

@@ -1,0 +1,29 @@
+//! `tidemill cluster reset-clock` and `acknowledge-loss`, which end the problems that only an operator can judge.
+
+use serde_json::json;
+
+use crate::connection::Connection;
+use crate::{CliError, json, output};
+
+pub(super) fn reset_clock(connection: &Connection) -> Result<(), CliError> {
+    connection.post_command("/cluster/reset-clock", &json!({}))?;
+    match json::is_requested() {
+        true => json::print(json!({"reset": true})),
+        false => output::line("All partitions continue with the time of their brokers."),
+    }
+    Ok(())
+}
+
+pub(super) fn acknowledge_loss(connection: &Connection) -> Result<(), CliError> {
+    let response = connection.post_json("/cluster/acknowledge-loss")?;
+    if json::is_requested() {
+        json::print(response);
+        return Ok(());
+    }
+    let losses = json::items(&response["acknowledged"]);
+    if losses.is_empty() {
+        output::line("No loss is recorded.");
+    }
+    losses.iter().for_each(|loss| output::line(&format!("acknowledged: {}", output::cell(loss))));
+    Ok(())
+}

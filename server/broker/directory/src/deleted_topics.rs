@@ -1,0 +1,54 @@
+//! The files of deleted topics. They are kept for a grace period, in case the deletion was a mistake.
+//!
+//! ```text
+//! deleted/<epoch ms>-<partition>/partition    was partitions/<partition>
+//!                                history      was history/<partition>
+//! ```
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use tidemill_core::ids::PartitionId;
+use tidemill_shard::partition_path;
+
+use crate::HISTORY;
+use crate::durable_dirs::sync_directory;
+
+const DELETED: &str = "deleted";
+
+/// Moves the files of a partition out of the way. Returns their new directory, unless there were none.
+///
+/// # Errors
+/// The disk failed.
+pub fn set_aside(data_dir: &Path, partition: PartitionId, now_ms: i64) -> io::Result<Option<PathBuf>> {
+    let target = data_dir.join(DELETED).join(format!("{now_ms}-{partition}"));
+    let history = data_dir.join(HISTORY).join(partition.to_string());
+    let mut moved = None;
+    for (source, name) in [(history, HISTORY), (partition_path(data_dir, partition), "partition")] {
+        if source.exists() {
+            // A full disk has no space for a directory, and the history may be on another file system.
+            match fs::create_dir_all(&target).and_then(|()| fs::rename(&source, target.join(name))) {
+                Ok(()) => moved = Some(target.clone()),
+                Err(_) => fs::remove_dir_all(&source)?,
+            }
+            // The number of the partition may be used again if its topic was lost.
+            sync_directory(source.parent().expect("it is in the data directory"))?;
+        }
+    }
+    Ok(moved)
+}
+
+/// Removes the files that were set aside up to this time.
+pub fn purge(data_dir: &Path, until_ms: i64) {
+    for entry in fs::read_dir(data_dir.join(DELETED)).into_iter().flatten().flatten() {
+        let deleted_ms =
+            entry.file_name().to_str().and_then(|name| name.rsplit_once('-')?.0.parse::<i64>().ok());
+        if deleted_ms.is_some_and(|ms| ms <= until_ms) {
+            let path = entry.path();
+            match fs::remove_dir_all(&path) {
+                Ok(()) => tracing::info!(path = %path.display(), "removed the files of a deleted topic"),
+                Err(error) => tracing::debug!("cannot remove {}: {error}", path.display()),
+            }
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Watches the times of a shard's partitions: logs that are ahead of the clock, and subscriptions in transit.
+
+use std::collections::BTreeSet;
+
+use tidemill_cluster::{ClusterView, Problem, joined};
+use tidemill_core::ids::PartitionId;
+use tidemill_core::level::Level;
+use tidemill_core::time::Now;
+use tidemill_engine::Command;
+use tidemill_partition::Partition;
+use tidemill_record::frame::encoded;
+use tidemill_record::value::ClockValue;
+use tidemill_record::{ClockIntent, ValueType};
+
+use super::BrokerShard;
+
+const POLL_INTERVAL_NS: u64 = 250_000_000;
+/// A log that is less far ahead merely waits for the clock, ms.
+const LEAD_MS_MAX: i64 = 5_000;
+/// Two offsets of the wall clock from the monotonic one differ by more than this after a step, ms.
+const STEP_MS_MIN: i64 = 1_000;
+const OFFSET_COUNT_MAX: usize = 4;
+
+/// The state of one shard.
+#[derive(Debug, Default)]
+pub(super) struct TimeWatch {
+    next_poll_ns: u64,
+    /// The first offsets of the wall clock at which no log was ahead. A clock that returns to one of them has been corrected.
+    plausible_offsets: Vec<i64>,
+    /// The partitions that are reported as ahead.
+    ahead: BTreeSet<PartitionId>,
+    /// The partitions whose subscriptions this shard reports, because it leads them.
+    led: Vec<PartitionId>,
+}
+
+fn is_removed(_guard: &str) -> bool {
+    #[cfg(feature = "sabotage")]
+    return tidemill_partition::sabotage::ALL
+        .iter()
+        .any(|(name, fault)| *name == _guard && tidemill_partition::sabotage::is_injected(*fault));
+    #[cfg(not(feature = "sabotage"))]
+    false
+}
+
+impl BrokerShard {
+    /// Call this in each turn, before the partitions work.
+    pub(super) fn watch_time(&mut self, now: Now) {
+        let (view, now_ms) = (&self.view, now.wall.ms());
+        let is_due = now.monotonic_ns >= self.time_watch.next_poll_ns;
+        for partition in self.partitions.iter_mut().filter(|it| it.is_serving()) {
+            if is_due || partition.engine().has_overdue_message(now_ms) {
+                hold_messages(view, partition, now_ms);
+            }
+        }
+        if is_due {
+            self.time_watch.next_poll_ns = now.monotonic_ns + POLL_INTERVAL_NS;
+            self.check_logs(now);
+            for partition in &mut self.partitions {
+                if let Some(loss) = partition.loss() {
+                    super::rollback::publish_loss(&self.view, partition, loss);
+                }
+            }
+        }
+    }
+
+    /// Publishes the oldest subscription in transit of each leader. Call it in each turn, after the partitions work.
+    pub(super) fn publish_transit(&mut self, now: Now) {
+        let (reports, led) = (self.view.reports(), &mut self.time_watch.led);
+        let mut serving_count = 0;
+        for partition in self.partitions.iter().filter(|it| it.is_serving()) {
+            reports.set_arrived_until(
+                partition.id(),
+                partition.engine().oldest_in_transit_ms().unwrap_or(i64::MAX),
+            );
+            if !led.contains(&partition.id()) {
+                led.push(partition.id());
+            }
+            serving_count += 1;
+        }
+        if led.len() > serving_count {
+            // The next leader may create subscriptions that only its own reports show.
+            let is_serving =
+                |id: PartitionId| self.partitions.iter().any(|it| it.id() == id && it.is_serving());
+            for id in led.extract_if(.., |id| !is_serving(*id)) {
+                reports.set_arrived_until(id, reports.arrived_until_ms(id).min(now.wall.ms()));
+            }
+        }
+    }
+
+    /// Sets back a log that is ahead of a clock which is known to be right, and reports any other.
+    fn check_logs(&mut self, now: Now) {
+        let offset_ms = now.wall.ms().saturating_sub((now.monotonic_ns / 1_000_000) as i64);
+        let watch = &mut self.time_watch;
+        let has_returned =
+            watch.plausible_offsets.iter().any(|it| it.abs_diff(offset_ms) <= STEP_MS_MIN as u64);
+        let is_alone = self.view.map().placement().brokers().len() == 1;
+        let may_rewind = (self.view.reports().is_clock_confirmed() || has_returned && is_alone)
+            && self.view.level().get() >= Level::RELEASE_0_5
+            && !is_removed("skip-rewind");
+        let (mut ahead, mut is_plausible) =
+            (Vec::new(), !self.partitions.is_empty() && self.awaited.is_empty());
+        for partition in &mut self.partitions {
+            let is_ahead = |log_ms: &i64| log_ms.saturating_sub(now.wall.ms()) > LEAD_MS_MAX;
+            let Some(log_ms) = partition.engine().log_time_ms().filter(is_ahead) else { continue };
+            is_plausible = false;
+            if !may_rewind {
+                ahead.push((partition.id(), log_ms));
+            } else if partition.unavailable().is_none() && partition.has_room() {
+                let seconds = (log_ms - now.wall.ms()) / 1_000;
+                tracing::warn!(
+                    partition = partition.id().get(),
+                    seconds,
+                    "the log is ahead of the clock; setting its time back"
+                );
+                let (intent, value) = (ClockIntent::Reset.into(), &encoded(&ClockValue::default()));
+                let command = Command {
+                    value_type: ValueType::Clock,
+                    intent,
+                    key: -1,
+                    operation_reference: -1,
+                    request_id: -1,
+                    value,
+                };
+                partition.process(&command, now, -1, &mut self.scratch);
+            }
+        }
+        if is_plausible && !has_returned && watch.plausible_offsets.len() < OFFSET_COUNT_MAX {
+            watch.plausible_offsets.push(offset_ms);
+        }
+        let before = std::mem::replace(&mut watch.ahead, ahead.iter().map(|(id, _)| *id).collect());
+        let resolved = before.difference(&watch.ahead).map(|id| (*id, None));
+        let added =
+            ahead.iter().filter(|(id, _)| !before.contains(id)).map(|(id, log_ms)| (*id, Some(*log_ms)));
+        for (partition, log_ms) in resolved.chain(added) {
+            report_logs_ahead(&self.view, partition, log_ms);
+        }
+    }
+}
+
+fn hold_messages(view: &ClusterView, partition: &mut Partition, now_ms: i64) {
+    // Earlier releases send no reports.
+    let is_reported = view.level().get() >= Level::RELEASE_0_5 && !is_removed("expire-early");
+    let (id, topics) = (partition.id(), view.topic_directory().topics());
+    let others = topics.iter().filter(|it| is_reported && it.contains(id)).flat_map(|it| it.partitions());
+    let until_ms = others.filter(|it| *it != id).map(|it| view.reports().arrived_until_ms(it)).min();
+    partition.engine_mut().set_arrived_until(until_ms.unwrap_or(i64::MAX), now_ms);
+}
+
+fn report_logs_ahead(view: &ClusterView, partition: PartitionId, log_ms: Option<i64>) {
+    let logs = view.set_log_ahead(partition, log_ms);
+    let message = logs.values().max().map(|log_ms| {
+        let time = jiff::Timestamp::from_millisecond(*log_ms).map_or_else(|_| log_ms.to_string(), |it| format!("{it:.0}"));
+        format!(
+            "the logs of these partitions are ahead of this broker's clock, so their timers and job timeouts wait until {time}: \
+             {}; correct the clock, or if it is right, run `tidemill cluster reset-clock`",
+            joined(&Vec::from_iter(logs.keys()))
+        )
+    });
+    view.problems().set(Problem::LogAhead, message);
+}

@@ -1,0 +1,295 @@
+"""Brokers check their disks, clocks and links, and a cluster is bootstrapped once.
+
+Usage: python -m tests.cluster.surroundings [WORD...]. The cut link needs root.
+"""
+
+import shutil
+import socket
+import sys
+import time
+
+from tests.harness import TIMEOUT_SECONDS, Broker, Cluster, Skipped, Suite, contains, eventually, expect, retry, same, tidemill
+from tests.harness.cli import is_optimised
+from tests.harness.clocks import SteppedClock
+from tests.harness.errors import OUTAGE
+from tests.harness.models import definitions, node
+from tests.harness.networks import Namespaces
+from tests.harness.ports import free_address
+
+suite = Suite("surroundings")
+# A topic or a deployment has not reached the broker yet.
+NOT_FOUND = {"NOT_FOUND": ""}
+MODELS = {
+    "task.bpmn": definitions("task", node("serviceTask", '<zeebe:taskDefinition type="work"/>')),
+    "pause.bpmn": definitions(
+        "pause", node("intermediateCatchEvent", "", "<timerEventDefinition><timeDuration>=duration(time)</timeDuration></timerEventDefinition>")
+    ),
+    "order.bpmn": definitions(
+        "order",
+        node("intermediateCatchEvent", "", '<messageEventDefinition messageRef="m"/>'),
+        after='<message id="m" name="paid"><extensionElements><zeebe:subscription correlationKey="=id"/></extensionElements></message>',
+    ),
+}
+
+
+def problems(broker):
+    return {it["kind"]: it["message"] for it in (broker.health() or {}).get("problems", [])}
+
+
+def wait_for_problem(kind, *brokers):
+    eventually(f"the problem {kind}", lambda: all(kind in problems(broker) for broker in brokers))
+    return problems(brokers[0])[kind]
+
+
+def create(broker, count=1, process="task", **options):
+    retry(OUTAGE | NOT_FOUND, broker.deploy, MODELS, topic=options.get("topic"))
+    return [retry(OUTAGE | NOT_FOUND, broker.create, process, **options) for _ in range(count)]
+
+
+def settle(broker):
+    broker.run("status", "--wait", TIMEOUT_SECONDS)
+
+
+def contact_points(cluster):
+    return cluster.brokers[0].membership["--contact-points"]
+
+
+def stepped(broker):
+    if is_optimised():
+        raise Skipped("a static binary loads no library")
+    return SteppedClock(broker)
+
+
+@suite.check("empty disks form a cluster only by a command, which changes nothing the second time")
+def bootstrap():
+    with Cluster(partitions=1, start=False, flags=["--await-bootstrap"]) as cluster:
+        first, second, third = cluster.brokers
+        command = ["cluster", "bootstrap", "--contact-points", contact_points(cluster)]
+        cluster.start([first, second])
+        first.fails("not all brokers have responded", *command, "--wait", 1)
+        contains(wait_for_problem("bootstrap", first, second), "tidemill cluster bootstrap")
+        cluster.start()
+        created = first.json(*command)
+        expect(created["created"], created)
+        settle(first)
+        (key,) = create(first)
+        same(first.json(*command), {**created, "created": False})
+        cluster.transfer(1, third)
+        for broker in cluster.brokers:
+            broker.kill()
+        for broker in (first, second):
+            shutil.rmtree(broker.data_dir)
+        cluster.start([first, second])
+        wait_for_problem("bootstrap", first, second)
+        time.sleep(1)
+        same([broker.health()["cluster_id"] for broker in (first, second)], [None, None])
+        # The replacements respond, but have no data.
+        cluster.start([third])
+        eventually("the replacements", lambda: first.health()["cluster_id"] == created["clusterId"])
+        third.stop()
+        tidemill("cluster", "force", "--data-dir", third.data_dir, "--lost", "0,1", "--yes")
+        cluster.start()
+        settle(first)
+        expect(first.is_active(key), "the instance is lost")
+
+
+@suite.check("a copy of a disk is refused while its original runs, and can be isolated")
+def copied_disk():
+    with socket.create_server(("127.0.0.1", 0)) as receiver, Cluster(partitions=2) as cluster:
+        first, _, original = cluster.brokers
+        keys = create(first, 4)
+        first.run("sinks", "add", "hook", "--type", "webhook", "--url", f"http://127.0.0.1:{receiver.getsockname()[1]}/")
+        settle(first)
+        original.stop()
+        store = cluster.directory / "store"
+        store.mkdir()
+        copy = Broker(partitions=2, start=False, flags=["--backup-store", f"file://{store}", "--backup-log"])
+        with copy:
+            shutil.copytree(original.data_dir, copy.data_dir)
+            original.start()
+            cluster.wait_until_healthy()
+            peer = free_address()
+            copy.membership = {**original.membership, "--peer-addr": peer, "--advertised-peer-addr": peer}
+            copy.fails_to_start("another process is running as broker 2", "cluster isolate")
+            same([problems(broker) for broker in cluster.brokers], [{}, {}, {}])
+
+            first.fails("--yes", "cluster", "isolate", "--data-dir", copy.data_dir)
+            first.fails("in use", "cluster", "isolate", "--data-dir", original.data_dir, "--yes")
+            same(first.json("cluster", "isolate", "--data-dir", copy.data_dir, "--yes")["missingPartitions"], [])
+            trace = cluster.directory / "trace"
+            shutil.rmtree(store)
+            store.mkdir()
+            copy.prefix, copy.flags = ["strace", "-D", "-f", "-o", trace, "-e", "trace=connect"], [*copy.flags, "--io", "portable"]
+            copy.start()
+            (own,) = create(copy)
+            same([key for key in keys if not copy.is_active(key)], [])
+            time.sleep(2)
+            copy.stop()
+            same([line for line in trace.read_text().splitlines() if "AF_INET" in line and "htons(9)" not in line], [])
+            same(list(store.iterdir()), [])
+            expect(not first.is_active(own), "the copy has reached its original")
+
+
+@suite.check("a rolled-back disk does not help a lagging replica to lead, and catches up without a report")
+def rolled_back_disk():
+    with Cluster(partitions=2) as cluster:
+        current, old, lagging = cluster.brokers
+        create(current)
+        settle(current)
+        old.stop()
+        shutil.copytree(old.data_dir, cluster.directory / "copy")
+        old.start()
+        settle(current)
+        time.sleep(1)
+        lagging.stop()
+        keys = create(current, 6)
+        current.kill()
+        old.kill()
+        shutil.rmtree(old.data_dir)
+        shutil.copytree(cluster.directory / "copy", old.data_dir)
+        cluster.start([old, lagging])
+        eventually("the detection", lambda: old.log_lines("this data directory is an old copy"))
+        time.sleep(4)
+        same(set(lagging.leaders().values()) - {None}, set())
+        cluster.start()
+        cluster.wait_until_healthy()
+        same([key for key in keys if not old.is_active(key)], [])
+
+
+@suite.check("a forced recovery probes the lost brokers, and one that returns drops its topics and reports the loss")
+def returning_disk():
+    with Cluster(partitions=1) as cluster:
+        wiped, returning, survivor = cluster.brokers
+        create(survivor)
+        settle(survivor)
+        survivor.stop()
+        force = ["cluster", "force", "--data-dir", survivor.data_dir, "--lost", "0,1", "--yes"]
+        survivor.fails("is declared lost, but responds", *force)
+        create(returning)
+        returning.run("topic", "create", "lost")
+        lost = create(returning, 2) + create(returning, 2, topic="lost")
+        wiped.kill()
+        returning.stop()
+        shutil.rmtree(wiped.data_dir)
+        tidemill(*force)
+        cluster.start([survivor, wiped])
+        create(survivor)
+        eventually("the replacement", lambda: wiped.health()["ready"])
+        survivor.run("topic", "create", "new")
+        keys = create(survivor, 3, topic="new")
+        returning.start()
+        eventually("both losses", lambda: all(word in problems(survivor).get("data-loss", "") for word in ("partition 1", "topics")))
+        eventually("the new topic", lambda: set(returning.topics()) == {"default", "new"}, retry_on=OUTAGE)
+        same(len(list((returning.data_dir / "deleted").glob("*-2/partition/journal"))), 1)
+        for broker in cluster.brokers:
+            broker.stop()
+        cluster.start()
+        wait_for_problem("data-loss", *cluster.brokers)
+        same(len(retry(OUTAGE, survivor.json, "cluster", "acknowledge-loss")["acknowledged"]), 2)
+        settle(survivor)
+        for partition in (1, 2):
+            cluster.transfer(partition, returning)
+        same([key for key in keys if not survivor.is_active(key)], [])
+        found = {it["processInstanceKey"] for it in returning.search("process-instances")}
+        same(found & set(lost[:2]), set())
+
+
+@suite.check("the files of a deleted topic are kept for the grace period")
+def grace_period():
+    with Broker(partitions=1) as broker:
+        broker.run("topic", "create", "orders")
+        create(broker, topic="orders")
+        broker.run("topic", "delete", "orders", "--yes", "--force")
+        eventually("the move", lambda: list(broker.data_dir.glob("deleted/*-2/partition/journal/*")))
+        broker.stop()
+        broker.start()
+        time.sleep(1)
+        expect(list(broker.data_dir.glob("deleted/*-2/partition")) and not (broker.data_dir / "partitions/2").exists(), "not kept")
+        broker.stop()
+        broker.flags += ["--deleted-topic-hours", 0]
+        broker.start()
+        eventually("the removal", lambda: not list(broker.data_dir.glob("deleted/*")))
+
+
+@suite.check("a leader whose clock jumps fires no timer early, hands over, and is reported")
+def wrong_clock():
+    with Cluster(partitions=1, start=False) as cluster:
+        wrong, other, _ = cluster.brokers
+        clock = stepped(wrong)
+        cluster.start()
+        settle(wrong)
+        cluster.transfer(1, wrong)
+        (hour,) = create(wrong, process="pause", variables={"time": "PT1H"})
+        for seconds in (7_200, -7_200):
+            clock.set_error(seconds)
+            create(wrong)
+            contains(wait_for_problem("clock", other, wrong), ": 0;")
+            eventually("another leader", lambda: other.leaders()[1] not in (0, None))
+            (short,) = create(other, process="pause", variables={"time": "PT1S"})
+            eventually("the timer", lambda short=short: not other.is_active(short))
+            clock.set_error(0)
+            cluster.wait_until_healthy()
+            cluster.transfer(1, wrong)
+        expect(other.is_active(hour), "the timer has fired early")
+
+
+@suite.check("a log that is ahead returns with its clock, or is reported until it is reset")
+def log_ahead():
+    broker = Broker(partitions=2)
+    clock = stepped(broker)
+    with broker:
+
+        def fires():
+            keys = create(broker, 2, process="pause", variables={"time": "PT1S"})
+            eventually("the timers", lambda: not any(map(broker.is_active, keys)))
+
+        fires()
+        clock.set_error(7_200)
+        create(broker, 2)
+        clock.set_error(0)
+        eventually("the reset", lambda: broker.log_lines("setting its time back"))
+        fires()
+        clock.set_error(7_200)
+        create(broker, 2)
+        broker.stop()
+        clock.set_error(0)
+        broker.start()
+        eventually("the report", lambda: ": 1, 2; correct the clock" in problems(broker).get("log-ahead", ""))
+        broker.run("cluster", "reset-clock")
+        settle(broker)
+        fires()
+        broker.kill()
+        broker.start()
+        fires()
+        same(problems(broker), {})
+
+
+@suite.check("a cut link is relayed, and messages wait for the subscriptions that it has delayed")
+def cut_link():
+    with Cluster(partitions=2, network=Namespaces(3)) as cluster:
+        first, second, third = cluster.brokers
+        settle(third)
+        create(third, 2)
+        cluster.transfer(1, first)
+        cluster.transfer(2, second)
+        cluster.network.cut(0, 1)
+        orders = {f"order-{number * number // 3}-{number}": "" for number in range(12)}
+        for name in orders:
+            orders[name] = third.create("order", {"id": name})
+            third.post("messages/publication", {"name": "paid", "correlationKey": name, "timeToLive": 500})
+        contains(wait_for_problem("links", first, second), ": 1;")
+        eventually("all payments", lambda: not any(map(third.is_active, orders.values())))
+        for broker in (first, second):
+            keys = create(broker, 4)
+            same(len({int(key) >> 51 for key in keys}), 2)
+            same([it["processInstanceKey"] for key in keys for it in broker.search("process-instances", processInstanceKey=key)], keys)
+        # An expired message does not reach a subscription that was created after its deadline.
+        third.post("messages/publication", {"name": "paid", "correlationKey": "late", "timeToLive": 1})
+        late = [third.create("order", {"id": "late"}) for _ in range(2)]
+        cluster.network.repair()
+        cluster.wait_until_healthy()
+        same([key for key in late if not third.is_active(key)], [])
+
+
+if __name__ == "__main__":
+    sys.exit(suite.main())
