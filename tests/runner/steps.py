@@ -340,7 +340,8 @@ def simulations() -> Iterator[Step]:
         yield Step(f"sabotage/{fault}", ALL, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"])
     arguments = "--sabotage skip-invalidation --scenario waiting-polls --seeds 1..21 --seconds 8"
     yield Step("sabotage/skip-invalidation", ALL, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"])
-    for fault in ("admit-outdated-disk", "admit-duplicate", "hide-loss", "keep-lost-catalog", "trust-own-clock", "skip-rewind", "skip-relay"):
+    fencing = ("admit-outdated-disk", "admit-duplicate", "hide-loss", "keep-lost-catalog")
+    for fault in (*fencing, "trust-own-clock", "skip-rewind", "skip-relay", "expire-early"):
         arguments = f"--sabotage {fault} --scenario surroundings --seeds 1..61 --seconds 15"
         yield slow(Step(f"sabotage/{fault}", ALL, ["nice", DEVELOPMENT_BINARY, "sim", *arguments.split()], ["build"]))
     raft = ["nice", *module("cargo", "run", "raft", "--test", "raft", "simulation::seeds")]

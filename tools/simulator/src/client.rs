@@ -19,7 +19,7 @@ use super::rng::Rng;
 use super::swarm::{MS_NS, Swarm};
 
 /// A call, and its description for the history.
-type Call = (ClientCall, ClientRequest);
+pub type Call = (ClientCall, ClientRequest);
 
 /// A job that a worker has received.
 #[derive(Clone, Debug)]
@@ -75,11 +75,25 @@ pub struct Common {
     pub draining: bool,
     /// Whether clients start no calls.
     pub is_paused: bool,
+    /// Calls that the first client makes in order, even during a pause.
+    pub script: VecDeque<Call>,
     /// Number of deployments, which makes each one a new version.
     pub version: u32,
 }
 
 impl Common {
+    /// Adds the creation of an instance and the message that it waits for to the script. Returns both operations.
+    pub fn script_paid_order(&mut self, time_to_live: i64) -> (i64, i64) {
+        let operation = self.next_operation;
+        self.next_operation += 1;
+        let order = order_key(PartitionId::FIRST, operation);
+        let request = creation(Model::Message, format!("{{\"op\":{operation},\"order\":\"{order}\"}}"));
+        let payment = publish(self, order, Model::Message, time_to_live);
+        let operations = (operation, payment.1.subject());
+        self.script.extend([(request.into(), ClientRequest::Create { operation }), payment]);
+        operations
+    }
+
     /// The publication of a message with this id, as the next operation.
     pub fn publish(&mut self, name: &str, correlation_key: String, time_to_live: i64, id: i64) -> Call {
         let operation = self.next_operation;
@@ -115,7 +129,8 @@ impl Client {
         rng: &mut Rng,
     ) -> Option<Call> {
         if common.is_paused {
-            return None;
+            self.topic = PartitionId::FIRST;
+            return if self.number == 0 { common.script.pop_front() } else { None };
         }
         let (ledger, topics) = (&oracle.ledger, &oracle.catalog.topics);
         self.topic =

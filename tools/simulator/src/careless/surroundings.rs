@@ -15,8 +15,9 @@ use crate::host::{Host, Process};
 use crate::swarm::{MS_NS, SECOND_NS};
 use crate::world::World;
 
-pub const SURROUNDINGS: [Mistake; 6] = [
+pub const SURROUNDINGS: [Mistake; 7] = [
     Mistake { name: "lasting cut", weight: 3, make: cut_link },
+    Mistake { name: "delayed subscriptions", weight: 2, make: delay_subscriptions },
     Mistake { name: "wrong clock", weight: 3, make: step_one_clock },
     Mistake { name: "all clocks ahead", weight: 1, make: step_all_clocks },
     Mistake { name: "copied disk", weight: 2, make: start_copy },
@@ -57,6 +58,43 @@ fn cut_link(operator: &mut Operator<'_>, host: usize) -> Result<(), String> {
     operator.wait_until("the direct link", |it| {
         (0..BROKER_COUNT).all(|host| !reports(it.world, host, Problem::Links))
     })
+}
+
+/// Cuts the link between two leaders, and at once creates instances and publishes their short-lived messages through the third
+/// broker. Each message must reach its instance.
+fn delay_subscriptions(operator: &mut Operator<'_>, _: usize) -> Result<(), String> {
+    let world = &mut *operator.world;
+    let leaders = [1, 2].map(|id| world.leader_of(PartitionId::new(id)?));
+    let [Some(first), Some(second)] = leaders else { return Ok(()) };
+    let third = others(first).into_iter().find(|host| *host != second).expect("there are three brokers");
+    (world.faults.is_paused, world.common.is_paused) = (true, true);
+    operator.wait_until("an idle client", |it| it.world.clients[0].call.is_none())?;
+    let world = &mut *operator.world;
+    if let Some(stream) = world.clients[0].stream.take() {
+        world.hosts[world.clients[0].host].process.iter_mut().for_each(|it| it.gateway.forget(stream));
+    }
+    if first != second {
+        world.cut_off(first, &[second], true, true);
+    }
+    let orders = Vec::from_iter((0..4).map(|_| world.common.script_paid_order(300)));
+    operator.wait_until("the orders", |Operator { world, .. }| {
+        let client = &mut world.clients[0];
+        if client.call.is_none() {
+            (client.host, client.next_ns) = (third, world.now_ns);
+        }
+        client.call.is_none() && world.common.script.is_empty()
+    })?;
+    operator.wait_until("the delivery of the messages", |Operator { world, .. }| {
+        let ledger = &world.oracle.ledger;
+        orders.iter().filter(|(_, payment)| ledger.has_done(*payment)).all(|(order, _)| {
+            let is_paid = |instance: &i64| ledger.jobs.values().any(|job| job.instance == *instance);
+            world.history.created.get(order).is_none_or(is_paid)
+        })
+    })?;
+    let world = &mut *operator.world;
+    world.network.heal_all();
+    (world.faults.is_paused, world.common.is_paused) = (false, false);
+    Ok(())
 }
 
 /// The clock of a leader steps forward or back. No log may get its time, and it must give up its partitions.
