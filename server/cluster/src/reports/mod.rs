@@ -15,10 +15,11 @@ use std::sync::{Mutex, OnceLock};
 
 use serde::{Deserialize, Serialize};
 use tidemill_core::background::locked;
-use tidemill_core::ids::{BrokerId, PartitionId};
+use tidemill_core::ids::{BrokerId, PartitionId, Term};
 use tidemill_core::limits::PARTITION_COUNT_MAX;
 use tidemill_core::time::Clock;
 use tidemill_net::{Gatekeeper, Lease, PeerHub, Relay};
+use tidemill_raft::terms_in_generation;
 
 use crate::{BROKER_COUNT_MAX, ClusterView, Problem, joined};
 use clocks::{Clocks, Comparison};
@@ -33,8 +34,6 @@ pub(crate) const REPORT_INTERVAL_MS: u64 = 500;
 const OVERTAKEN_NS_MAX: u64 = 5_000_000_000;
 /// The minimum time between two log lines about refused processes.
 const LOG_INTERVAL_NS: u64 = 10_000_000_000;
-/// A term counts the elections of its generation in its lower decimal digits; see `tidemill_raft::terms_in_generation`.
-const TERMS_PER_GENERATION: u64 = 10_000_000_000;
 
 /// Later releases may add fields.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -304,7 +303,7 @@ impl Gatekeeper for ClusterView {
     fn introduce(&self, node: u32) -> Vec<u8> {
         let (reports, broker) = (self.reports(), BrokerId::of_node(node));
         let clock = reports.clock.get().expect("reports are started before any connection");
-        let term = |partition| self.leaders().leader(partition).map(|(_, term)| term % TERMS_PER_GENERATION);
+        let term = |partition| self.leaders().leader(partition).map(|(_, term)| terms_in_generation(Term::new(term)));
         let (led, now_ms) =
             (self.map().partitions().filter(|it| self.own_term(*it).is_some()), clock.wall().ms());
         let arrived = led.map(|it| (it.get(), reports.arrived_until_ms(it).min(now_ms))).collect();

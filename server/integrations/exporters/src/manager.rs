@@ -192,7 +192,15 @@ impl Exporters {
         locked(&self.running)
     }
 
+    fn check_not_isolated(&self) -> Result<(), String> {
+        match self.broker.view.map().is_isolated() {
+            true => Err("this broker is an isolated copy, which runs no sinks".to_owned()),
+            false => Ok(()),
+        }
+    }
+
     fn parse(&self, name: &str, settings: &Value) -> Result<Definition, String> {
+        self.check_not_isolated()?;
         let access = match self.settings.configured.contains_key(name) {
             true => Access { base: PathBuf::new(), allowed: None },
             false => Access {
@@ -478,6 +486,7 @@ impl Exporters {
     }
 
     fn running_sink(&self, name: &str) -> Result<LeaderOnly, ExporterError> {
+        self.check_not_isolated().map_err(Refused)?;
         let mut running = self.lock();
         self.reconcile(&mut running);
         running
