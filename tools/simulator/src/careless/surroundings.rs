@@ -67,12 +67,9 @@ fn delay_subscriptions(operator: &mut Operator<'_>, _: usize) -> Result<(), Stri
     let leaders = [1, 2].map(|id| world.leader_of(PartitionId::new(id)?));
     let [Some(first), Some(second)] = leaders else { return Ok(()) };
     let third = others(first).into_iter().find(|host| *host != second).expect("there are three brokers");
-    (world.faults.is_paused, world.common.is_paused) = (true, true);
-    operator.wait_until("an idle client", |it| it.world.clients[0].call.is_none())?;
+    world.faults.is_paused = true;
+    operator.pause_clients()?;
     let world = &mut *operator.world;
-    if let Some(stream) = world.clients[0].stream.take() {
-        world.hosts[world.clients[0].host].process.iter_mut().for_each(|it| it.gateway.forget(stream));
-    }
     if first != second {
         world.cut_off(first, &[second], true, true);
     }
@@ -91,9 +88,9 @@ fn delay_subscriptions(operator: &mut Operator<'_>, _: usize) -> Result<(), Stri
             world.history.created.get(order).is_none_or(is_paid)
         })
     })?;
-    let world = &mut *operator.world;
-    world.network.heal_all();
-    (world.faults.is_paused, world.common.is_paused) = (false, false);
+    operator.world.network.heal_all();
+    operator.world.faults.is_paused = false;
+    operator.resume_clients();
     Ok(())
 }
 
@@ -209,7 +206,10 @@ fn roll_back(operator: &mut Operator<'_>, host: usize) -> Result<(), String> {
 /// its disk. It must drop what it has derived from those entries, and all brokers must report the loss.
 fn return_after_forced_recovery(operator: &mut Operator<'_>, survivor: usize) -> Result<(), String> {
     let [returning, wiped] = others(survivor);
+    // The checks of clients assume that nothing acknowledged is lost.
+    operator.pause_clients()?;
     if !operator.stop_majority(survivor)? {
+        operator.resume_clients();
         return Ok(());
     }
     let next_archive_ns = std::mem::replace(&mut operator.next_archive_ns, u64::MAX);
@@ -257,6 +257,7 @@ fn return_after_forced_recovery(operator: &mut Operator<'_>, survivor: usize) ->
         .wait_until("a report of the loss on all brokers", |it| all_report(it.world, Problem::DataLoss))?;
     restart(operator.world, returning);
     (operator.world.hosts[returning].is_unobserved, operator.next_archive_ns) = (false, next_archive_ns);
+    operator.resume_clients();
     operator.acknowledge_losses()
 }
 
@@ -277,6 +278,22 @@ fn put(world: &mut World, host: usize, name: &str, content: &str) -> bool {
 }
 
 impl Operator<'_> {
+    /// Waits until no client or administrator has a call in progress.
+    fn pause_clients(&mut self) -> Result<(), String> {
+        (self.world.common.is_paused, self.next_commands_ns) = (true, u64::MAX);
+        for client in &mut self.world.clients {
+            if let (Some(stream), Some(process)) = (client.stream.take(), &mut self.world.hosts[client.host].process) {
+                process.gateway.forget(stream);
+            }
+        }
+        self.wait_until("idle clients", |it| it.world.clients.iter().all(|client| client.call.is_none()))?;
+        self.wait_for_configuration()
+    }
+
+    fn resume_clients(&mut self) {
+        (self.world.common.is_paused, self.next_commands_ns) = (false, 0);
+    }
+
     /// Commits a metadata entry through a broker, which needs both directions between it and the leader.
     fn put_through(&mut self, host: usize, name: &str, content: &str) -> Result<(), String> {
         self.wait_until(&format!("a commit through machine {host}"), |it| put(it.world, host, name, content))
