@@ -254,7 +254,7 @@ def log_ahead():
         broker.stop()
         clock.set_error(0)
         broker.start()
-        eventually("the report", lambda: ": 1, 2; correct the clock" in problems(broker).get("log-ahead", ""))
+        eventually("the report", lambda: ": 1,2; correct the clock" in problems(broker).get("log-ahead", ""))
         broker.run("cluster", "reset-clock")
         settle(broker)
         fires()

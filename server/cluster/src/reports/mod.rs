@@ -303,7 +303,9 @@ impl Gatekeeper for ClusterView {
     fn introduce(&self, node: u32) -> Vec<u8> {
         let (reports, broker) = (self.reports(), BrokerId::of_node(node));
         let clock = reports.clock.get().expect("reports are started before any connection");
-        let term = |partition| self.leaders().leader(partition).map(|(_, term)| terms_in_generation(Term::new(term)));
+        let term = |partition| {
+            self.leaders().leader(partition).map(|(_, term)| terms_in_generation(Term::new(term)))
+        };
         let (led, now_ms) =
             (self.map().partitions().filter(|it| self.own_term(*it).is_some()), clock.wall().ms());
         let arrived = led.map(|it| (it.get(), reports.arrived_until_ms(it).min(now_ms))).collect();

@@ -282,7 +282,9 @@ impl Operator<'_> {
     fn pause_clients(&mut self) -> Result<(), String> {
         (self.world.common.is_paused, self.next_commands_ns) = (true, u64::MAX);
         for client in &mut self.world.clients {
-            if let (Some(stream), Some(process)) = (client.stream.take(), &mut self.world.hosts[client.host].process) {
+            if let (Some(stream), Some(process)) =
+                (client.stream.take(), &mut self.world.hosts[client.host].process)
+            {
                 process.gateway.forget(stream);
             }
         }
