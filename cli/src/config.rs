@@ -31,7 +31,8 @@ enum Command {
     /// Override a setting on all brokers, without a restart
     ///
     /// The value is stored in the replicated log, and takes precedence over flags, environment variables and
-    /// configuration files. Masks are added to those of the brokers. A change that deletes data needs confirmation.
+    /// configuration files. Masks are added to those of the brokers. A change that deletes data says so, and
+    /// asks for confirmation on a terminal. One that deletes history needs --yes elsewhere.
     Set {
         /// `backup-interval-seconds`, `backup-log`, `backup-retention-seconds`, `history`, `history-days`,
         /// `history-leave-out`, `history-mask`, `idempotency-seconds`, `log-job-variables`, `time-zone` or

@@ -154,11 +154,10 @@ def settings():
         first.fails("number of seconds", "config", "set", RETENTION, "soon")
         same(backup_ids(first), [1, 2, 3])
 
-        first.fails("--yes", "config", "set", RETENTION, 1)
         contains(first.run("config", "set", RETENTION, 1, "--dry-run").stdout, "would delete 2 backup(s)")
         same((backup_ids(first), first.json("config")["cluster"]), ([1, 2, 3], {}))
         first.run("config", "set", RETENTION, 86_400)
-        first.run("config", "set", RETENTION, 1, "--yes")
+        contains(first.run("config", "set", RETENTION, 1).stderr, "deleting 2 backup(s)")
         eventually("the deletion of expired backups", lambda: backup_ids(first) == [3])
         first.run("config", "set", RETENTION, 0)
         second.run("config", "set", INTERVAL, 1)
@@ -171,7 +170,7 @@ def settings():
 
         second.kill()
         third.kill()
-        first.fails("partition 1", "config", "set", RETENTION, 5, "--yes")
+        first.fails("partition 1", "config", "set", RETENTION, 5)
 
 
 @suite.check("overrides change the time zone, the uniqueness of business IDs and log archiving on all brokers, also after a restart")

@@ -23,6 +23,8 @@ pub struct Copies {
     /// The group's configuration as each replica knows it, now and before its latest turn, in which it may have
     /// changed. The flag is set while the replica is recovering and accepts no commands.
     groups: BTreeMap<(usize, PartitionId), [(Configuration, bool); 2]>,
+    /// A machine whose replicas were not recorded, so that it may have any entry.
+    pub unobserved: Option<usize>,
 }
 
 impl Copies {
@@ -50,7 +52,8 @@ impl Copies {
         index: u64,
         chain: u64,
     ) -> Result<(), String> {
-        let copies = self.had.remove(&(partition.id(), index)).unwrap_or_default();
+        let mut copies = self.had.remove(&(partition.id(), index)).unwrap_or_default();
+        copies.extend(self.unobserved.map(|host| (host, None)));
         let has = |node: NodeId| {
             let is_same = |one: &Holder| {
                 node.broker() == Some(BrokerId(one.0 as u32)) && one.1.is_none_or(|it| it == chain)

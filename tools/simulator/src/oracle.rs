@@ -89,7 +89,8 @@ pub struct Oracle {
     seen: BTreeMap<(usize, PartitionId), Seen>,
     /// The leader of each term of each partition.
     leaders: BTreeMap<(PartitionId, u64), usize>,
-    copies: Copies,
+    /// The machines that have stored each uncommitted entry.
+    pub copies: Copies,
     /// Chain values of last entries, by partition, index and term.
     ends: BTreeMap<(PartitionId, u64, u64), u64>,
     /// The numbers of elections, rollbacks, truncations and compared states.

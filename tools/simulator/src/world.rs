@@ -309,6 +309,13 @@ impl World {
         WALL_START_MS + (self.now_ns / MS_NS) as i64 + self.hosts[host].wall_off_ms
     }
 
+    /// The median of the machines' clocks, which one wrong clock of three does not affect.
+    pub fn agreed_wall_ms(&self) -> i64 {
+        let mut times_ms = Vec::from_iter((0..self.hosts.len()).map(|host| self.wall_ms(host)));
+        times_ms.sort_unstable();
+        times_ms[times_ms.len() / 2]
+    }
+
     fn run_shard(&mut self, host: usize, shard: usize) -> Result<(), String> {
         let is_foreign = self.is_foreign(host);
         let Host { process, disk, .. } = &mut self.hosts[host];
@@ -327,7 +334,7 @@ impl World {
         self.watch_steps(host, shard);
         let after = self.oracle.entry_count();
         if after != before {
-            self.oracle.note_commit_time(self.wall_ms(0));
+            self.oracle.note_commit_time(self.agreed_wall_ms());
             let numbers = [host as i64, shard as i64, after as i64];
             self.trace.event(self.now_ns, "commit", &numbers, String::new);
         }

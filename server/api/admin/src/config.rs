@@ -73,7 +73,7 @@ fn change(settings: &ClusterSettings, request: &AdminRequest, value: Option<&str
     let (deletes, notes) = (settings.deletions(&change), settings.notes(&change));
     match &deletes {
         _ if is_dry_run => {}
-        Some(data) if !is_confirmed => {
+        Some(data) if !is_confirmed && change.needs_confirmation() => {
             let message = format!(
                 "nothing was changed, because this would delete {data}; repeat it with --yes (confirm=true)"
             );

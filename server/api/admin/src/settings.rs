@@ -43,6 +43,13 @@ pub(crate) struct Change {
     value: Option<String>,
 }
 
+impl Change {
+    /// Whether it must be confirmed if it deletes data. Release 0.4 changed the retention of backups without that.
+    pub(crate) fn needs_confirmation(&self) -> bool {
+        self.setting != OnlineSetting::BackupRetentionSeconds
+    }
+}
+
 /// The response of `GET /config`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]

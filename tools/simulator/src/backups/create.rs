@@ -83,7 +83,7 @@ impl Backups {
         };
         self.last_id += 1;
         let id = BackupId::new(self.last_id).expect("above 0");
-        let (before, covered_ms) = (committed(world), world.wall_ms(0));
+        let (before, covered_ms) = (committed(world), world.agreed_wall_ms());
         let creation = Creation::begin(&self.store, id, "the simulator").map_err(failed)?;
         let mut brokers = SimulatedBrokers { world, view, outcome: Ok(()) };
         let cuts = cut(&mut brokers).map(|cut| cut.cuts);
@@ -121,7 +121,7 @@ impl Backups {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             id,
             nonce: creation.nonce,
-            began_ms: world.wall_ms(0),
+            began_ms: world.agreed_wall_ms(),
             covered_ms: Some(covered_ms),
             cluster_id: world.cluster_id,
             lineage: None,

@@ -125,7 +125,7 @@ impl Backups {
         }
         let has_faults = world.now_ns < world.swarm.faults_ns;
         for broker in &mut self.standby {
-            broker.now_ms = world.wall_ms(0);
+            broker.now_ms = world.agreed_wall_ms();
             if broker.reported_ms.is_none() && !self.has_own_backup {
                 continue;
             }

@@ -239,6 +239,7 @@ fn return_after_forced_recovery(operator: &mut Operator<'_>, survivor: usize) ->
     operator.world.faults.is_paused = false;
     operator.world.replace_disk(wiped);
     operator.world.hosts[wiped].is_unobserved = false;
+    operator.world.oracle.copies.unobserved = Some(returning);
     operator.force_survivor(survivor)?;
     operator.wait_until("the end of the discarded state", |it| {
         let world = &*it.world;
@@ -258,7 +259,9 @@ fn return_after_forced_recovery(operator: &mut Operator<'_>, survivor: usize) ->
     restart(operator.world, returning);
     (operator.world.hosts[returning].is_unobserved, operator.next_archive_ns) = (false, next_archive_ns);
     operator.resume_clients();
-    operator.acknowledge_losses()
+    operator.acknowledge_losses()?;
+    operator.world.oracle.copies.unobserved = None;
+    Ok(())
 }
 
 /// Sends a change of an entry, unless the broker has it already. Returns whether it has.

@@ -87,7 +87,7 @@ fn finish(register: &mut Register, world: &mut World, (host, key): (usize, Key),
         format!("{key:?} {:?} {response:?}", register.pending)
     });
     world.counts.add_named(format!("{:?} changes {response:?}", key.kind).to_lowercase(), 1);
-    register.finish(response, world.wall_ms(0));
+    register.finish(response, world.agreed_wall_ms());
 }
 
 impl Configuration {
