@@ -8,7 +8,19 @@ import socket
 import sys
 import time
 
-from tests.harness import TIMEOUT_SECONDS, Broker, Cluster, Skipped, Suite, contains, eventually, expect, retry, same, tidemill
+from tests.harness import (
+    TIMEOUT_SECONDS,
+    Broker,
+    Cluster,
+    Skipped,
+    Suite,
+    contains,
+    eventually,
+    expect,
+    retry,
+    same,
+    tidemill,
+)
 from tests.harness.cli import is_optimised
 from tests.harness.clocks import SteppedClock
 from tests.harness.errors import OUTAGE

@@ -96,10 +96,10 @@ def render(helm: str, chart: pathlib.Path, values: dict) -> str:
 
 def main():
     """Checks the chart as ./package packs it, then renders its defaults."""
+    sys.path.insert(0, str(ROOT / "packaging"))
     import kubernetes_validate
-    from tests.packages.release.facts import Release
-
-    from tests.packages.release import chart
+    from release import chart
+    from release.facts import Release
 
     with tempfile.TemporaryDirectory() as folder:
         release = Release.of(ROOT, pathlib.Path(folder))

@@ -1,4 +1,4 @@
-# Made by render_chart of 3eba1c41eb5fe3d5104046a6baf8cf2c0c14b46c01762659f72dd6be490cebae
+# Made by render_chart of 09482f050593a3df5e9483b4f5b753b5707e43db0d6c0830768360998949e34a
 ---
 # Source: tidemill/templates/brokers.yaml
 apiVersion: policy/v1
@@ -50,6 +50,7 @@ metadata:
     helm.sh/chart: tidemill-0.0.0
 data:
   tidemill.toml: |
+    await-bootstrap = true
     cluster-name = "tidemill"
     cluster-size = 3
     partitions = 3
@@ -134,7 +135,7 @@ spec:
         app.kubernetes.io/managed-by: Helm
         helm.sh/chart: tidemill-0.0.0
       annotations:
-        checksum/settings: f61c17401a1b8f2ab3e252fc779ea0f14fca99071dd82c42637bbeb431a34948
+        checksum/settings: c63835fda1abc34509d9f978612368d361b0e1b88edf0ee71f951d36218d8595
     spec:
       # Covers the preStop hook and the shutdown itself.
       terminationGracePeriodSeconds: 390
@@ -233,3 +234,57 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: {storage: 20Gi}
+---
+# Source: tidemill/templates/bootstrap.yaml
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: tidemill-bootstrap
+  labels:
+    app.kubernetes.io/name: tidemill
+    app.kubernetes.io/instance: tidemill
+    app.kubernetes.io/version: "0.0.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: tidemill-0.0.0
+spec:
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: tidemill-bootstrap
+        app.kubernetes.io/instance: tidemill
+    spec:
+      restartPolicy: OnFailure
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: bootstrap
+          image: "tidemill:0.0.0"
+          imagePullPolicy: IfNotPresent
+          args:
+            - cluster
+            - bootstrap
+            - --wait=3600
+            - --contact-points=tidemill-0.tidemill-brokers:26502,tidemill-1.tidemill-brokers:26502,tidemill-2.tidemill-brokers:26502
+            - --peer-tls-cert=/etc/tidemill/peer-tls/tls.crt
+            - --peer-tls-key=/etc/tidemill/peer-tls/tls.key
+            - --peer-tls-ca=/etc/tidemill/peer-tls/ca.crt
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources:
+            requests: {cpu: 10m, memory: 32Mi}
+            limits: {memory: 128Mi}
+          volumeMounts:
+            - {name: peer-tls, mountPath: /etc/tidemill/peer-tls}
+      volumes:
+        - name: peer-tls
+          secret: {secretName: tidemill-peer-tls}
