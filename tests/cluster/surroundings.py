@@ -259,7 +259,7 @@ def log_ahead():
         clock.set_error(7_200)
         create(broker, 2)
         clock.set_error(0)
-        eventually("the reset", lambda: broker.log_lines("setting its time back"))
+        eventually("the reset of each partition", lambda: broker.log_lines("setting its time back partition=2"))
         fires()
         clock.set_error(7_200)
         create(broker, 2)

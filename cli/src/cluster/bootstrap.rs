@@ -47,7 +47,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
                 }
                 Ok(Err(reason)) => {
                     candidate_count += 1;
-                    reasons.push(format!("{address}: {reason}"));
+                    reasons.extend(is_ordered.then(|| format!("{address}: {reason}")));
                 }
                 Err(error) => reasons.push(format!("{address}: {error}")),
             }

@@ -136,7 +136,7 @@ impl Inheritance {
         self.peers.iter().chain([own])
     }
 
-    /// An override replaces the votes. It does not remove the masks of flags.
+    /// An override replaces the votes. It does not remove the masks of flags, or inherited ones.
     pub(crate) fn resolve(
         &self,
         setting: OnlineSetting,
@@ -144,18 +144,13 @@ impl Inheritance {
         forced: Option<String>,
     ) -> Option<String> {
         let (name, safer) = (setting.name(), |one, other| setting.safer(one, other));
-        match forced {
-            Some(forced) if setting.is_list() => {
-                Some(self.voters(own).filter_map(|it| flag_of(setting, it)).cloned().fold(forced, safer))
-            }
-            Some(forced) => Some(forced),
-            None => {
-                let votes = self
-                    .voters(own)
-                    .filter_map(|it| flag_of(setting, it).or(self.inherited.get(name)).or(it.get(name)));
-                votes.cloned().reduce(safer)
-            }
+        if forced.is_some() && !setting.is_list() {
+            return forced;
         }
+        let votes = self
+            .voters(own)
+            .filter_map(|it| flag_of(setting, it).or(self.inherited.get(name)).or(it.get(name)));
+        votes.cloned().chain(forced).reduce(safer)
     }
 
     /// The content that [`INHERITED_ENTRY`] should have.
@@ -405,5 +400,9 @@ mod tests {
         settings.set_overrides(values("iban", "7"));
         let history = settings.history();
         assert_eq!((history.masks.masked.join(","), history.days), ("card,iban".to_owned(), 7));
+
+        settings.set_own([(INHERITS_KEY.to_owned(), HistoryMask.name().to_owned())].into());
+        settings.change_inheritance(|it| it.inherited = values("pin", "365"));
+        assert_eq!(settings.history().masks.masked, ["iban", "pin"]);
     }
 }

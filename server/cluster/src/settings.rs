@@ -237,6 +237,9 @@ impl ClusterView {
 
     /// The settings without an override in which a member differs from this broker, or from the inherited value.
     pub fn differing_settings(&self) -> BTreeSet<String> {
+        if self.map().is_isolated() {
+            return BTreeSet::new();
+        }
         let (members, overrides) = (self.settings_of_members(), self.settings().overrides());
         let differs = |(name, value): &(String, String)| {
             !overrides.contains_key(name)

@@ -109,6 +109,11 @@ fn parse(setting: OnlineSetting, text: &str) -> Result<(String, bool), String> {
             Ok(days @ 1..=DAYS_MAX) => Ok((days.to_string(), false)),
             _ => Err(format!("{name} must be a number of days between 1 and {DAYS_MAX}")),
         },
+        OnlineSetting::HistoryLeaveOut | OnlineSetting::HistoryMask
+            if text.trim_start().starts_with(['[', '"']) =>
+        {
+            Err(format!("{name} takes names that are separated by commas, without brackets or quotes"))
+        }
         OnlineSetting::HistoryLeaveOut | OnlineSetting::HistoryMask => {
             match text.len() <= PATTERN_BYTES_MAX {
                 true => Ok((pattern_list(text), false)),

@@ -112,7 +112,8 @@ impl BrokerShard {
                     seconds,
                     "the log is ahead of the clock; setting its time back"
                 );
-                let (intent, value) = (ClockIntent::Reset.into(), &encoded(&ClockValue::default()));
+                let own_reset = ClockValue { time: now.wall.ms().max(1), ..ClockValue::default() };
+                let (intent, value) = (ClockIntent::Reset.into(), &encoded(&own_reset));
                 let command = Command {
                     value_type: ValueType::Clock,
                     intent,

@@ -34,8 +34,8 @@ impl OtherWriters {
             self.copy_seen_ns.filter(|ns| now_ns - ns < LIVE_NS).map(|_| "a copy of this cluster".to_owned());
         let writer = self.seen_ns.keys().next().map(|cluster| format!("cluster {cluster:016x}")).or(copy)?;
         Some(format!(
-            "{writer} also writes to this backup store, so `restore --to latest` cannot choose between the two; give one \
-             of them another --backup-store, and delete its backups from this one"
+            "{writer} also writes to this backup store, so `restore --to latest` may be unable to choose between the two; \
+             give one of them another --backup-store, and delete any backups of it from this one"
         ))
     }
 }

@@ -23,7 +23,13 @@ fn apply_pinned(context: &mut ApplierContext<'_, '_>) {
 }
 
 fn apply_resetted(context: &mut ApplierContext<'_, '_>) {
-    change(context, ShownTime::Machine);
+    let value: ClockValue<'_> = context.value();
+    if value.time == 0 {
+        change(context, ShownTime::Machine);
+    } else {
+        // The counter orders the changes from the topic's first partition, and this is not one of them.
+        super::job_permit::reschedule_buckets(context.state);
+    }
 }
 
 fn change(context: &mut ApplierContext<'_, '_>, shown: ShownTime) {

@@ -32,7 +32,9 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     if !distribute::is_received(context, key) {
         let key = context.next_key();
         let written = context.event(key, ValueType::Clock, intent, &value);
-        distribute::command(context, key, (ValueType::Clock, command), &value, written);
+        if is_pin || value.time == 0 {
+            distribute::command(context, key, (ValueType::Clock, command), &value, written);
+        }
         return Ok(());
     }
     distribute::acknowledge(context, key);

@@ -6,7 +6,7 @@ use crate::DEFAULT_TENANT;
 record_value! {
     /// The time at which the clock is pinned, or by which it is ahead.
     ClockValue {
-        /// Epoch ms; 0 on RESET.
+        /// Epoch ms. On RESET it is 0, unless the partition only sets back its own time, to this one.
         shown time: i64 = 0, "time";
         /// The tenant that owns this entity.
         hidden tenant_id: &'a str = DEFAULT_TENANT, "tenantId";

@@ -160,13 +160,11 @@ impl<H: LocalHistory> HistorySearch<H> {
         });
         while let Some((partition, broker)) = partition.and_then(|it| Some((it, replicas.choose(it)?))) {
             // Only the leader has everything that was acknowledged.
-            let qualify = |result| match result {
-                Err(SearchError::NotFound(_)) if replicas.leader(partition) != Some(broker) => {
-                    Err(SearchError::Unavailable(format!(
-                        "The leader of partition {partition} is not reachable, and a replica does not have this key"
-                    )))
-                }
-                result => result,
+            let qualify = |result| match is_unknown(lookup, &result) {
+                true if replicas.leader(partition) != Some(broker) => Err(SearchError::Unavailable(format!(
+                    "The leader of partition {partition} is not reachable, and a replica does not have this key"
+                ))),
+                _ => result,
             };
             if broker == self.peers.view.broker_id() {
                 return qualify(
@@ -187,9 +185,9 @@ impl<H: LocalHistory> HistorySearch<H> {
         // Every partition has the deployed resources.
         replicas.local.retain(|partition| scope.partitions.contains(partition));
         match (self.local.lookup(lookup, &Scope { partitions: replicas.local, ..scope.clone() }), partition) {
-            (Err(SearchError::NotFound(_)), Some(partition)) => Err(SearchError::Unavailable(format!(
-                "No broker with the history of partition {partition} is reachable"
-            ))),
+            (result, Some(partition)) if is_unknown(lookup, &result) => Err(SearchError::Unavailable(
+                format!("No broker with the history of partition {partition} is reachable"),
+            )),
             (result, _) => result,
         }
     }
@@ -349,5 +347,15 @@ impl<H: LocalHistory> Searcher for HistorySearch<H> {
                 self.lookup_draining(request, lookup, &result, scope).map_or(result, Ok)
             }
         }
+    }
+}
+
+/// Whether the result is that for a key which does not exist. Two lookups return an empty list then.
+fn is_unknown(lookup: &Lookup, result: &Result<Response, SearchError>) -> bool {
+    match (lookup, result) {
+        (Lookup::SequenceFlows(_) | Lookup::ElementCounts(_), Ok(Response::Json(json))) => {
+            json.get().contains(r#""items":[]"#)
+        }
+        _ => matches!(result, Err(SearchError::NotFound(_))),
     }
 }
