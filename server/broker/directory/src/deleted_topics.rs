@@ -29,7 +29,10 @@ pub fn set_aside(data_dir: &Path, partition: PartitionId, now_ms: i64) -> io::Re
             // A full disk has no space for a directory, and the history may be on another file system.
             match fs::create_dir_all(&target).and_then(|()| fs::rename(&source, target.join(name))) {
                 Ok(()) => moved = Some(target.clone()),
-                Err(_) => fs::remove_dir_all(&source)?,
+                Err(error) => {
+                    tracing::warn!("cannot keep {}, so it is removed now: {error}", source.display());
+                    fs::remove_dir_all(&source)?;
+                }
             }
             // The number of the partition may be used again if its topic was lost.
             sync_directory(source.parent().expect("it is in the data directory"))?;

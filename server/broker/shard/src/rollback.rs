@@ -48,7 +48,8 @@ pub(super) fn publish_loss(view: &ClusterView, partition: &mut Partition, loss: 
         ),
         LossKind::Unverifiable => {
             format!(
-                "broker {broker} has discarded its log of partition {id} up to entry {index}, and may have had more than the others"
+                "broker {broker} has discarded its log of partition {id} up to entry {index}, and may have had more \
+                 than the others"
             )
         }
         _ => format!(
