@@ -41,18 +41,35 @@ impl PeerHub {
         }
     }
 
-    /// Queues an introduction ahead of all other frames of a link. It is empty if there is no gatekeeper.
-    pub(super) fn send_first_introduction(&mut self, slot: u16) {
-        let link = self.links[usize::from(slot)].as_mut().expect("an open link");
+    fn introduction(&self, slot: u16) -> (FrameHeader, Vec<u8>) {
+        let link = self.links[usize::from(slot)].as_ref().expect("a connected link");
         let (sender, receiver) = (self.settings.node, link.answered_by);
         let body = self.gatekeeper.as_ref().map(|it| it.introduce(receiver)).unwrap_or_default();
-        let header = FrameHeader {
-            kind: KIND_INTRODUCTION,
-            partition: 0,
-            sender,
-            receiver,
-            length: body.len() as u32,
-        };
+        let length = body.len() as u32;
+        (FrameHeader { kind: KIND_INTRODUCTION, partition: 0, sender, receiver, length }, body)
+    }
+
+    /// Ends the connection with a refused peer. One that has not connected itself has not seen an introduction yet, and may
+    /// know no address at which to ask, so it gets one first. Returns whether the connection stays open for that.
+    fn refuse(&mut self, slot: u16) -> bool {
+        self.counters.fenced += 1;
+        let link = self.links[usize::from(slot)].as_ref().expect("a receiving link");
+        if !matches!(link.handshake, Handshake::AfterWelcome(_)) || link.control.filled > 0 {
+            self.fail(slot);
+            return false;
+        }
+        let (header, body) = self.introduction(slot);
+        let link = self.links[usize::from(slot)].as_mut().expect("a receiving link");
+        link.control.put(&[&header.encode(&body)[..], &body].concat());
+        link.handshake = Handshake::Refused;
+        self.schedule(slot);
+        true
+    }
+
+    /// Queues an introduction ahead of all other frames of a link. It is empty if there is no gatekeeper.
+    pub(super) fn send_first_introduction(&mut self, slot: u16) {
+        let (header, body) = self.introduction(slot);
+        let link = self.links[usize::from(slot)].as_mut().expect("an open link");
         let mut queue = SendQueue::default();
         queue.push(&mut self.pool, header, &[&body], usize::MAX);
         queue.append(&mut link.queue);
@@ -64,14 +81,13 @@ impl PeerHub {
     pub(super) fn on_introduction(&mut self, slot: u16) -> bool {
         let link = self.links[usize::from(slot)].as_mut().expect("a receiving link");
         let Some(gatekeeper) = &self.gatekeeper else { return true };
-        let Some(lease) = gatekeeper.admit(link.answered_by, link.incarnation, &self.received) else {
-            self.counters.fenced += 1;
-            self.fail(slot);
-            return false;
-        };
+        let lease = (link.handshake != Handshake::Refused)
+            .then(|| gatekeeper.admit(link.answered_by, link.incarnation, &self.received));
+        let Some(lease) = lease.flatten() else { return self.refuse(slot) };
         link.lease = Some(lease);
         match std::mem::replace(&mut link.handshake, Handshake::Done) {
             Handshake::Done => true,
+            Handshake::Refused => unreachable!("it has no lease"),
             Handshake::AfterHello => {
                 self.on_caller_known(slot);
                 true

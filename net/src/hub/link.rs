@@ -58,6 +58,8 @@ pub(super) enum Handshake {
     AfterHello,
     /// That of the peer which has sent this welcome.
     AfterWelcome(Welcome),
+    /// None, because the peer was refused. It closes the connection when it has read why.
+    Refused,
     /// None.
     Done,
 }
@@ -81,6 +83,9 @@ impl Control {
     /// Sets the control frame. There must be none.
     pub(super) fn put(&mut self, frame: &[u8]) {
         assert_eq!(self.filled, 0, "a second control frame");
+        if self.buffer.len() < frame.len() {
+            self.buffer = Arc::new(AlignedBuffer::new(frame.len()));
+        }
         let buffer = Arc::get_mut(&mut self.buffer).expect("the last one was sent");
         buffer[..frame.len()].copy_from_slice(frame);
         self.filled = frame.len();
