@@ -84,7 +84,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     Ok(())
 }
 
-/// What a broker with peers does after it has lost its disk.
+/// Checks whether empty disks could bootstrap a second cluster.
 fn bootstrap(config: &Config) -> Option<Finding> {
     let (found, advice) = match (config.settings.join(), config.settings.await_bootstrap()) {
         _ if !config.cluster.has_peers() => return None,

@@ -120,7 +120,7 @@ fn flag_of(setting: OnlineSetting, values: &SettingValues) -> Option<&String> {
     values.get(setting.name()).filter(|_| !inherits)
 }
 
-/// What a broker knows about the votes of its cluster.
+/// The cluster's stored values and the members' registrations, from which the effective settings are computed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Inheritance {
     inherited: SettingValues,

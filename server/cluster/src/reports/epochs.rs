@@ -97,9 +97,9 @@ impl Epoch {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct EpochRecord {
-    /// Those of the directory itself.
+    /// The epochs of this data directory.
     pub own: DiskEpochs,
-    /// The last one of each peer.
+    /// The latest known epoch of each peer.
     pub peers: BTreeMap<BrokerId, Epoch>,
     /// The advertised peer address at the last start.
     pub address: String,

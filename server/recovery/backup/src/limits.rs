@@ -18,7 +18,7 @@ pub const KEPT_PER_UNCOLLECTED_MAX: usize = 4;
 pub const CHECKED_MANIFEST_COUNT_MAX: usize = 1024;
 /// A time that is ahead of the clock by more than this comes from a wrong clock, ms.
 pub const CLOCK_ERROR_MS_MIN: i64 = 5000;
-/// The same for a time that is compared with a progress mark, which a slow store delays, ms.
+/// The tolerance for a timestamp that is ahead of a progress mark, which a slow store delays, ms.
 pub const MARK_DELAY_MS_MAX: i64 = 300_000;
 /// The maximum size of the log that is retained for a backup in progress. Beyond it, the backup fails.
 pub const BACKUP_LOG_BYTES_MAX: u64 = 8 << 30;

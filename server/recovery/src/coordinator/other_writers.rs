@@ -12,7 +12,7 @@ pub(super) struct OtherWriters {
     known: Option<BTreeMap<u64, i64>>,
     /// When each of them was last seen to write, monotonic ns.
     seen_ns: BTreeMap<u64, u64>,
-    /// The same for a copy of this cluster's disks.
+    /// When a copy of this cluster's disks was last seen to write, monotonic ns.
     copy_seen_ns: Option<u64>,
 }
 

@@ -20,7 +20,7 @@ const DELAY_MS_MIN: i64 = 2_000;
 pub(super) struct Transit {
     /// Unanswered commands from before this time are not subscriptions in transit, as the last round of resending has found.
     pub checked_until_ms: i64,
-    /// The same for the round in progress.
+    /// The value that `checked_until_ms` gets when the current round of resending ends.
     pub round_until_ms: i64,
     /// Messages with a later deadline must not expire.
     expiry_until_ms: i64,
