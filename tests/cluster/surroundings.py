@@ -257,9 +257,10 @@ def log_ahead():
 
         fires()
         clock.set_error(7_200)
-        create(broker, 2)
+        misdated = create(broker, 2, process="pause", variables={"time": "PT3S"})
         clock.set_error(0)
         eventually("the reset of each partition", lambda: broker.log_lines("setting its time back partition=2"))
+        eventually("the timers from the error", lambda: not any(map(broker.is_active, misdated)))
         fires()
         clock.set_error(7_200)
         create(broker, 2)

@@ -268,6 +268,7 @@ def compatibility() -> Iterator[Step]:
     yield suite("compat/polls", "released.polls", cores=0.3)
     yield suite("compat/segments", "released.segments", cores=0.3)
     yield suite("compat/epochs", "released.epochs", cores=0.3)
+    yield suite("compat/clock-errors", "released.clock_errors", cores=0.3)
     yield suite("compat/slots", "released.slots", cores=0.3)
     yield suite("compat/redo", "released.redo", cores=0.3)
     yield shared("compat/data", "compat/check.py")
@@ -439,8 +440,8 @@ def release_checks() -> Iterator[Step]:
             suite(f"upgrade/{release}", "cluster.run", "upgrade", "--old", old, after=[install], cores=1)
         )
         if release not in ("0.1", "0.2"):
-            # Later releases already give each cluster its own ID.
-            only = [] if release == "0.3" else ["survive"]
+            # Later releases already give each cluster its own ID. Release 0.3 does not report its masks.
+            only = ["sinks", "clusters"] if release == "0.3" else ["survive"]
             yield slow(suite(f"upgrade/state/{release}", "cluster.upgraded_state", old, *only, after=[install]))
         if release == "0.2":
             yield slow(suite("upgrade/identities", "cluster.identities", "--old", old, after=[install]))

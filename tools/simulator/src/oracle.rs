@@ -2,7 +2,7 @@
 //! gives the state of the brokers.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use tidemill_core::ids::{BrokerId, PartitionId};
@@ -89,6 +89,8 @@ pub struct Oracle {
     seen: BTreeMap<(usize, PartitionId), Seen>,
     /// The leader of each term of each partition.
     leaders: BTreeMap<(PartitionId, u64), usize>,
+    /// The terms that unobserved machines have led, with those machines.
+    unobserved_leaders: BTreeSet<(PartitionId, u64, usize)>,
     /// The machines that have stored each uncommitted entry.
     pub copies: Copies,
     /// Chain values of last entries, by partition, index and term.
@@ -115,6 +117,7 @@ impl Oracle {
             catalog: CommittedCatalog::new(swarm),
             seen: BTreeMap::new(),
             leaders: BTreeMap::new(),
+            unobserved_leaders: BTreeSet::new(),
             copies: Copies::default(),
             ends: BTreeMap::new(),
             counts: Counts::default(),
@@ -396,6 +399,14 @@ impl Oracle {
         Ok(())
     }
 
+    /// Notes the leadership of a replica whose log is going to be discarded, because other machines may hear of it.
+    pub fn watch_unobserved(&mut self, host: usize, partition: &Partition) {
+        let leadership = partition.leadership();
+        if leadership.role == Role::Leader {
+            self.unobserved_leaders.insert((partition.id(), leadership.term.get(), host));
+        }
+    }
+
     /// Checks that the broker that a machine considers the leader has led the partition in that term.
     ///
     /// # Errors
@@ -408,7 +419,8 @@ impl Oracle {
     ) -> Result<(), String> {
         let Some((leader, term)) = told else { return Ok(()) };
         let led = self.leaders.get(&(partition, term)).copied();
-        if led == Some(leader.index()) {
+        if led == Some(leader.index()) || self.unobserved_leaders.contains(&(partition, term, leader.index()))
+        {
             return Ok(());
         }
         Err(format!(

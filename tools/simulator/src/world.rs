@@ -318,10 +318,14 @@ impl World {
 
     fn run_shard(&mut self, host: usize, shard: usize) -> Result<(), String> {
         let is_foreign = self.is_foreign(host);
-        let Host { process, disk, .. } = &mut self.hosts[host];
+        let Host { process, disk, is_unobserved, .. } = &mut self.hosts[host];
         let Some(process) = process else { return Ok(()) };
         let turned = process.turn(shard, self.now_ns, &mut self.rng);
         if is_foreign {
+            for partition in process.shards[shard].shard.app().partitions().iter().filter(|_| *is_unobserved)
+            {
+                self.oracle.watch_unobserved(host, partition);
+            }
             return turned.or_else(|fatal| self.ended(host, &fatal));
         }
         // Commits of its last turn may also have been sent.

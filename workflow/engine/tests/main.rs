@@ -9,6 +9,7 @@ mod boundary_events;
 mod business_ids;
 mod camunda_context;
 mod clock;
+mod clock_errors;
 mod cluster;
 mod cold_rows;
 mod common;

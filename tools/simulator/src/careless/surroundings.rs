@@ -128,12 +128,13 @@ fn step_all_clocks(operator: &mut Operator<'_>, _: usize) -> Result<(), String> 
     if operator.backups.is_some() {
         return Ok(());
     }
-    // Timers from the time of the error are late by this much, and the run waits for them.
-    const STEP_MS: i64 = 90_000;
+    // The run cannot end if a timer or a job timeout remains late by this much.
+    const STEP_MS: i64 = 7_200_000;
     (0..BROKER_COUNT).for_each(|host| operator.world.shift_wall(host, STEP_MS));
     operator.wait_until("a log with the wrong time", |it| {
         log_time_ms(it.world) > it.world.wall_ms(0) - STEP_MS / 2
     })?;
+    operator.run_for(SECOND_NS)?;
     (0..BROKER_COUNT).for_each(|host| operator.world.shift_wall(host, -STEP_MS));
     operator.world.wall_max_ms = operator.world.wall_ms(0);
     operator

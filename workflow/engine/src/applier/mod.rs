@@ -302,7 +302,7 @@ fn applier(record: &RecordView<'_>) -> Option<fn(&mut ApplierContext<'_, '_>)> {
         },
         (ValueType::ResourceDeletion, 1) if intent != ResourceDeletionIntent::Delete.into() => Some(none),
         (ValueType::HistoryDeletion, 1) => match HistoryDeletionIntent::from_intent(intent)? {
-            HistoryDeletionIntent::Deleted => Some(none),
+            HistoryDeletionIntent::Deleted => Some(|context| _ = context.state.replace_erasure(true)),
             HistoryDeletionIntent::Scheduled => Some(process_deleted::apply_history_scheduled),
             HistoryDeletionIntent::Delete => None,
         },

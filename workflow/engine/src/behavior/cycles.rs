@@ -20,6 +20,12 @@ pub fn timer_text(event: &Element) -> &str {
     event.timer.as_ref().expect("a timer event has a timer").text.source()
 }
 
+/// Whether the expression of a timer event uses the current time.
+pub fn reads_clock(event: &Element) -> bool {
+    let expression = event.timer.as_ref().and_then(|timer| timer.text.property().ok()?.as_expression());
+    expression.is_some_and(|expression| expression.reads_clock())
+}
+
 /// The keys of a timer start event in the table of schedules. The second one omits its ID, and finds a renamed event.
 pub fn schedule_keys(definition: &Definition, event: &Element) -> [(u128, i64); 2] {
     let text = timer_text(event);
@@ -38,6 +44,8 @@ pub struct Occurrence {
     pub anchor: i64,
     /// See [`TimerValue::interval_hash`].
     pub interval_hash: i64,
+    /// See [`TimerValue::previous_due_date`].
+    pub previous_due_date: i64,
 }
 
 /// The hash is stored, so it must not change.
@@ -61,8 +69,8 @@ fn never_due() -> Failure {
 impl Occurrence {
     /// The occurrence that a stored timer waits for.
     pub fn of(timer: &TimerValue<'_>) -> Self {
-        let TimerValue { due_date, repetitions, anchor, interval_hash, .. } = *timer;
-        Self { due_date, repetitions, anchor, interval_hash }
+        let TimerValue { due_date, repetitions, anchor, interval_hash, previous_due_date, .. } = *timer;
+        Self { due_date, repetitions, anchor, interval_hash, previous_due_date }
     }
 
     /// The first occurrence of a timer that is created now.
@@ -82,6 +90,7 @@ impl Occurrence {
             repetitions: timer.repetitions().map_or(-1, |count| i32::try_from(count).unwrap_or(i32::MAX)),
             anchor,
             interval_hash,
+            previous_due_date: 0,
         })
     }
 
@@ -96,14 +105,13 @@ impl Occurrence {
         event: &Element,
         cycle: &Timer,
     ) -> Result<Self, Failure> {
-        let (first, zone) = (Self::first(context, cycle)?, context.config.zone);
+        let first = Self { previous_due_date: self.due_date, ..Self::first(context, cycle)? };
+        let zone = context.config.zone;
         let after_ms = context.now_ms().max(self.due_date);
         let Timer::Cycle(cycle @ Cycle { schedule: Schedule::Interval { start, .. }, .. }) = cycle else {
             return Ok(Self { due_date: cycle.next_due(after_ms, zone).ok_or_else(never_due)?, ..first });
         };
-        let expression = event.timer.as_ref().and_then(|timer| timer.text.property().ok()?.as_expression());
-        let reads_clock = expression.is_some_and(|expression| expression.reads_clock());
-        let anchor = match (start.is_some(), reads_clock) {
+        let anchor = match (start.is_some(), reads_clock(event)) {
             // A fixed start is its own anchor. An interval that is computed from the current time counts from that time.
             (true, false) | (false, true) => first.anchor,
             _ if self.anchor != NO_ANCHOR && self.interval_hash == first.interval_hash => self.anchor,
@@ -111,6 +119,19 @@ impl Occurrence {
         };
         let due_date = cycle.anchored_at(anchor, zone).and_then(|cycle| cycle.next_due(after_ms, zone));
         Ok(Self { due_date: due_date.ok_or_else(never_due)?, anchor, ..first })
+    }
+
+    /// The next occurrence after the time was set back. The previous one is not repeated, even if it has fired early.
+    pub fn rewound(
+        self,
+        context: &Context<'_, '_, '_>,
+        event: &Element,
+        cycle: &Timer,
+    ) -> Result<Self, Failure> {
+        let now_ms = context.now_ms();
+        let next =
+            Self { due_date: now_ms, anchor: self.anchor.min(now_ms), ..self }.next(context, event, cycle)?;
+        if next.due_date == self.previous_due_date { next.next(context, event, cycle) } else { Ok(next) }
     }
 
     /// This occurrence, or the first of the remaining ones whose time has not passed. `None` if there is none.

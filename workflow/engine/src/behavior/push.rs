@@ -77,7 +77,7 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
     task_listener_jobs::add_request_variables(context.state, job, names, &mut variables);
     let LabelsRow { tags, business_id, traceparent, .. } =
         context.state.labels_of_job(job.process_instance_key, job_key);
-    let deadline = context.log.timestamp.saturating_add(stream.timeout);
+    let (deadline, granted_timeout) = leases::deadline(context.level, context.log.timestamp, stream.timeout);
     // Only the client gets the variables; the record does not contain them, as in Zeebe.
     let (worker, without_variables) = (&*stream.worker, Document::EMPTY);
     let token = stream.with_lease.then(|| leases::next_token(job_key, job, context.log.timestamp));
@@ -89,6 +89,7 @@ pub fn push(context: &mut Context<'_, '_, '_>, job_key: i64, job: &JobValue<'_>)
         lease_token,
         worker,
         deadline,
+        granted_timeout,
         variables: without_variables,
         ..*job
     };

@@ -29,7 +29,7 @@ use crate::state::{SlotLocation, StartSubscriptionRow, StartingMessageRow, texts
 use crate::table::text_hash_wide;
 
 /// A placeholder instance for the evaluation of start events.
-fn start_instance(definition: &Definition) -> Instance<'_> {
+pub fn start_instance(definition: &Definition) -> Instance<'_> {
     let element = definition.process.root();
     let caller = Caller::NONE;
     Instance { definition, element, key: -1, process_instance_key: -1, flow_scope_key: -1, caller }

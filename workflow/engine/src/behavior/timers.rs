@@ -9,7 +9,7 @@ use tidemill_record::message_pack::EMPTY_DOCUMENT;
 use tidemill_record::value::{TimerValue, Value};
 use tidemill_record::{ErrorType, TimerIntent, ValueType};
 
-use super::cycles::Occurrence;
+use super::cycles::{Occurrence, reads_clock};
 use super::{events, incidents};
 use crate::context::Context;
 use crate::expression::{self, TimerSource};
@@ -57,20 +57,24 @@ pub fn create(
 }
 
 fn created(context: &mut Context<'_, '_, '_>, timer: &TimerValue<'_>) {
-    let TimerValue { anchor, interval_hash, delay, .. } =
-        if context.level >= Level::RELEASE_0_5 { *timer } else { TimerValue::default() };
+    let TimerValue { anchor, interval_hash, delay, wait, previous_due_date, .. } =
+        if context.level >= Level::RELEASE_0_5 {
+            TimerValue { wait: timer.due_date.saturating_sub(context.now_ms()).max(0), ..*timer }
+        } else {
+            TimerValue::default()
+        };
     let key = context.next_key();
     context.event(
         key,
         ValueType::Timer,
         TimerIntent::Created,
-        &TimerValue { anchor, interval_hash, delay, ..*timer },
+        &TimerValue { anchor, interval_hash, delay, wait, previous_due_date, ..*timer },
     );
     context.backlog.held.note_timer((timer.due_date, key));
 }
 
 fn new_value<'d>(instance: &Instance<'d>, event: ElementIndex, occurrence: Occurrence) -> TimerValue<'d> {
-    let Occurrence { due_date, repetitions, anchor, interval_hash } = occurrence;
+    let Occurrence { due_date, repetitions, anchor, interval_hash, previous_due_date } = occurrence;
     TimerValue {
         element_instance_key: instance.key,
         process_instance_key: instance.process_instance_key,
@@ -80,6 +84,7 @@ fn new_value<'d>(instance: &Instance<'d>, event: ElementIndex, occurrence: Occur
         process_definition_key: instance.definition.key,
         anchor,
         interval_hash,
+        previous_due_date,
         ..TimerValue::default()
     }
 }
@@ -210,6 +215,32 @@ pub fn postpone(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<
     cancel(context, key);
     let due_date = context.now_ms().saturating_add(POSTPONED_START_MS);
     created(context, &TimerValue { due_date, ..*timer });
+}
+
+/// Replaces a timer that was created while the clock was ahead by one that is created now.
+pub fn restart(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<'_>) {
+    let definition =
+        context.definition(timer.process_definition_key).expect("the definition of a timer exists");
+    let owner = match context.state.element(timer.element_instance_key) {
+        Some(row) => Instance::from_row(&definition, timer.element_instance_key, &row),
+        None => super::start_events::start_instance(&definition),
+    };
+    let event = event_of(&owner, timer);
+    let shifted =
+        Occurrence { due_date: context.now_ms().saturating_add(timer.wait), ..Occurrence::of(timer) };
+    let next = match event.timer.as_ref().map(|model| model.kind) {
+        _ if !timer.error_message.is_empty() => shifted,
+        Some(TimerKind::Cycle) => evaluate(context, &owner, event.index)
+            .and_then(|cycle| Occurrence::of(timer).rewound(context, event, &cycle))
+            .unwrap_or(shifted),
+        Some(TimerKind::Date) if !reads_clock(event) => {
+            Occurrence { due_date: timer.due_date.saturating_sub(timer.delay), ..shifted }
+        }
+        _ => shifted,
+    };
+    cancel(context, key);
+    let (due_date, anchor) = (next.due_date.min(timer.due_date), next.anchor);
+    created(context, &TimerValue { due_date, anchor, interval_hash: next.interval_hash, delay: 0, ..*timer });
 }
 
 /// Writes TIMER CANCELED.

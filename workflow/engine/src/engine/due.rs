@@ -24,7 +24,7 @@ use crate::{growth, job_limits};
 
 /// The kinds of due items that have a command of their own.
 #[derive(Clone, Copy, Debug)]
-enum Due {
+pub(super) enum Due {
     Timers,
     Deadlines,
     Backoffs,
@@ -79,6 +79,7 @@ impl Engine {
             .chain(self.next_batch_ms())
             .chain(self.next_growth_ms())
             .chain(self.due_reopening().map(|_| 0))
+            .chain(self.due_repair().map(|_| 0))
             .chain(
                 (self.due_dead_end_scan().is_some() || !self.dead_end_checks.postponed.is_empty())
                     .then_some(0),
@@ -114,11 +115,15 @@ impl Engine {
                 scan.next_slice(&self.state, |key| candidates.push(key));
             }
             let limit = job_limits::next_unsettled(&self.state, &self.config);
+            let repaired = self.due_repair().into_iter().flat_map(|cursor| cursor.items(&self.state));
+            let repaired =
+                Vec::from_iter(repaired.take(self.config.work.due_per_sweep).map(|(_, key, _)| key));
             let first_timer = self.backlog.held.sweep_start();
             self.want_more(|wanted| {
                 limit.iter().for_each(|limit| wanted.add_limit_step(limit));
                 wanted.add_due(first_timer, shown_ms);
                 wanted.add_batch_items();
+                repaired.into_iter().for_each(|key| wanted.add_key(key));
                 candidates.into_iter().for_each(|key| wanted.add_element(key));
             });
         }
@@ -157,6 +162,7 @@ impl Engine {
             self.run_batch_operations(&mut log, effects);
         }
         let reopen_from = self.continue_reopening(&mut log, effects);
+        let repair_cursor = self.continue_repair(&mut log, effects);
         let scan = self.continue_dead_end_scan(&mut log, effects);
         let checks = &mut self.dead_end_checks;
         checks.noted.extend(&checks.postponed);
@@ -164,7 +170,7 @@ impl Engine {
         self.mark_dead_ends(&mut log, effects);
         let processed = self.end_entry(&log);
         self.dead_end_checks.postponed.drain(..postponed_count);
-        (self.dead_end_scan, self.reopen_from) = (scan, reopen_from);
+        (self.dead_end_scan, self.reopen_from, self.repair_cursor) = (scan, reopen_from, repair_cursor);
         self.timer_shares.end();
         for SweptTimer { timer, held_for } in self.swept_timers.drain(..) {
             self.backlog.held.note_swept(timer, held_for.is_some());

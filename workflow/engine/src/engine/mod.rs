@@ -134,6 +134,7 @@ pub struct Engine {
     dead_end_scan: Option<dead_end_scan::DeadEndScan>,
     /// The cursor of the scan in `reopening.rs`.
     reopen_from: Option<(i64, i64)>,
+    repair_cursor: rewind::RepairCursor,
     /// Not stored.
     memory_limits: MemoryLimits,
     /// The earliest due date of timers that the current command creates, epoch ms.
@@ -224,6 +225,7 @@ impl Engine {
             dead_end_checks: dead_ends::DeadEndChecks::default(),
             dead_end_scan: None,
             reopen_from: None,
+            repair_cursor: rewind::RepairCursor::START,
             memory_limits: MemoryLimits::NONE,
             earliest_timer_ms: i64::MIN,
             postpones_starts: false,

@@ -41,6 +41,11 @@ impl Engine {
 }
 
 impl Spilling<'_> {
+    /// Whether history was deleted since the last call. The obsolete rows in the files may still have its values.
+    pub fn take_erasure(&mut self) -> bool {
+        self.0.replace_erasure(false)
+    }
+
     /// The memory of rows that may leave it, with the indexes for them, bytes.
     pub fn spillable_bytes(&self) -> usize {
         self.0.spillable_bytes()

@@ -29,9 +29,12 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         return context.reject(RejectionType::InvalidArgument, &reason, body);
     }
     let intent = if is_pin { ClockIntent::Pinned } else { ClockIntent::Resetted };
+    let is_rewound = context.state.shown_time() == ShownTime::Machine
+        && context.log.timestamp < context.state.counter(Counter::Timestamp);
+    let event = ClockValue { is_rewound, ..value };
     if !distribute::is_received(context, key) {
         let key = context.next_key();
-        let written = context.event(key, ValueType::Clock, intent, &value);
+        let written = context.event(key, ValueType::Clock, intent, &event);
         if is_pin || value.time == 0 {
             distribute::command(context, key, (ValueType::Clock, command), &value, written);
         }
@@ -40,9 +43,16 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     distribute::acknowledge(context, key);
     // A repeated command must not replace a later one.
     if key <= context.state.counter(Counter::Clock) {
+        if is_rewound {
+            // The entry sets the time back even so.
+            let own_reset = ClockValue { time: context.log.timestamp, ..event };
+            let key = context.next_key();
+            context.event(key, ValueType::Clock, ClockIntent::Resetted, &own_reset);
+            return Ok(());
+        }
         let reason = "Expected to change the clock, but it was changed again since then";
         return context.reject(RejectionType::InvalidState, reason, body);
     }
-    context.event(key, ValueType::Clock, intent, &value);
+    context.event(key, ValueType::Clock, intent, &event);
     Ok(())
 }

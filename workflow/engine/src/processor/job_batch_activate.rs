@@ -159,7 +159,7 @@ fn collect(
     let share = if value.share_bytes > 0 { value.share_bytes as usize } else { usize::MAX };
     let bytes_max = context.config.max_message_bytes.min(share);
     let count_max = (value.max_jobs_to_activate.max(0) as usize).min(JOBS_IN_ACTIVATION_MAX);
-    let deadline = context.now_ms().saturating_add(value.timeout);
+    let (deadline, granted_timeout) = leases::deadline(context.level, context.now_ms(), value.timeout);
     let job_type = text_hash_wide(value.job_type);
     let mut variables = context.buffers.take();
     let mut candidates = Candidates::new(context.state, job_type, JobPosition::start_of(value), count_max);
@@ -211,6 +211,7 @@ fn collect(
         let activated = JobValue {
             lease_token: token.as_deref().unwrap_or_default(),
             deadline,
+            granted_timeout,
             worker: value.worker,
             variables: Document(&variables),
             tags,

@@ -1,5 +1,5 @@
 //! JOB TIME_OUT: the deadline of an activated job has passed, so it becomes activatable again. After as many timeouts as its
-//! retry policy allows, it fails without retries instead.
+//! retry policy allows, it fails without retries instead. A timeout from before the time was set back is restarted.
 
 use tidemill_record::value::JobValue;
 use tidemill_record::{JobIntent, RejectionType, ValueType};
@@ -7,13 +7,20 @@ use tidemill_record::{JobIntent, RejectionType, ValueType};
 use super::job;
 use crate::behavior::{push, retries};
 use crate::context::{Context, Outcome};
-use crate::state::JobState;
+use crate::state::{JobState, starts_later};
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let key = context.header.key;
     let job_state = job::state_or_reject(context, "time out", body)?;
     let row = context.state.job(key).expect("the guard checked that the job exists");
-    if job_state != JobState::Activated || row.job.deadline > context.log.timestamp {
+    let (now_ms, timeout) = (context.log.timestamp, row.job.granted_timeout);
+    if job_state == JobState::Activated && starts_later(row.job.deadline, timeout, now_ms) {
+        let restarted = JobValue { deadline: now_ms.saturating_add(timeout), ..row.job };
+        let written = context.log.event(key, ValueType::Job, JobIntent::TimeoutUpdated, &restarted);
+        context.apply(written);
+        return Ok(());
+    }
+    if job_state != JobState::Activated || row.job.deadline > now_ms {
         let reason = format!(
             "Expected to time out activated job with key '{key}', but it must be activated and overdue"
         );

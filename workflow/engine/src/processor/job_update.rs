@@ -4,6 +4,7 @@ use tidemill_record::value::JobValue;
 use tidemill_record::{JobIntent, RejectionType, ValueType};
 
 use super::{decode, job};
+use crate::behavior::leases;
 use crate::context::{Context, Outcome};
 use crate::log::WrittenRecord;
 use crate::state::JobState;
@@ -92,11 +93,12 @@ fn check(
 
 /// Writes and applies the event for one attribute.
 fn change(context: &mut Context<'_, '_, '_>, attribute: Attribute, value: &JobValue<'_>) -> WrittenRecord {
-    let (key, deadline) = (context.header.key, context.now_ms().saturating_add(value.timeout));
+    let key = context.header.key;
+    let (deadline, granted_timeout) = leases::deadline(context.level, context.now_ms(), value.timeout);
     let job = context.state.job(key).expect("the guard checked that the job exists").job;
     let (intent, updated) = match attribute {
         Attribute::Retries => (JobIntent::RetriesUpdated, JobValue { retries: value.retries, ..job }),
-        Attribute::Timeout => (JobIntent::TimeoutUpdated, JobValue { deadline, ..job }),
+        Attribute::Timeout => (JobIntent::TimeoutUpdated, JobValue { deadline, granted_timeout, ..job }),
         Attribute::Priority => (JobIntent::PriorityUpdated, JobValue { priority: value.priority, ..job }),
     };
     let written = context.log.event(key, ValueType::Job, intent, &updated);

@@ -1,10 +1,12 @@
-//! TIMER TRIGGER: triggers the event of a due timer. A timer cycle gets its next due date.
+//! TIMER TRIGGER: triggers the event of a due timer. A timer cycle gets its next due date. A timer from before the time
+//! was set back is restarted instead.
 
 use tidemill_record::value::{TimerValue, Value};
 use tidemill_record::{RejectionType, ValueType};
 
 use crate::behavior::{events, races, start_events, suspension, timers};
 use crate::context::{Context, Outcome};
+use crate::state::starts_later;
 
 pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
     let key = context.header.key;
@@ -21,6 +23,10 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
 
 fn trigger(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<'_>, body: &[u8]) -> Outcome {
     let element_instance_key = timer.element_instance_key;
+    if starts_later(timer.due_date, timer.wait, context.now_ms()) {
+        timers::restart(context, key, timer);
+        return Ok(());
+    }
     if element_instance_key < 0 {
         return start_events::on_timer(context, key, timer, body);
     }

@@ -26,6 +26,10 @@ pub enum Counter {
     DeadEndScan = 21,
     /// The key of the last change of the job policies.
     JobPolicies = 22,
+    /// The position of the last event that has set the time back.
+    Rewind = 23,
+    /// The position at which the last repair after such an event has ended.
+    RewindRepair = 24,
 }
 
 /// The row of the time at which the clock is pinned. It is missing while the clock runs.
@@ -60,6 +64,11 @@ impl ShownTime {
     }
 }
 
+/// Whether a period with this end and length starts in the future, because the time was set back. A length of 0 is unknown.
+pub fn starts_later(end_ms: i64, length_ms: i64, now_ms: i64) -> bool {
+    length_ms > 0 && end_ms.saturating_sub(length_ms) > now_ms
+}
+
 impl State {
     /// What the clock shows.
     pub fn shown_time(&self) -> ShownTime {
@@ -83,6 +92,11 @@ impl State {
             ShownTime::Pinned(time_ms) => (PINNED_TIME, time_ms),
         };
         self.counters.put(&mut self.undo, row, &NumberRow { number });
+    }
+
+    /// Sets whether deleted history may remain in the spill files, and returns the previous value.
+    pub fn replace_erasure(&mut self, has_erasure: bool) -> bool {
+        std::mem::replace(&mut self.has_erasure, has_erasure)
     }
 
     /// The value of a counter. It starts at 0.

@@ -42,7 +42,7 @@ pub use changes::StateSavepoint;
 pub use cluster_variables::{ClusterVariableRow, cluster_variable_key};
 pub use compensations::Relation;
 pub use conditions::{ConditionId, condition_owner, condition_variable_hash};
-pub use counters::{Counter, ShownTime};
+pub use counters::{Counter, ShownTime, starts_later};
 pub use elements::Trigger;
 pub use growth::{SlotItem, SlotLocation, first_position, target_of};
 pub use idempotency::{IdempotencyQueueRow, idempotency_entry};
@@ -368,5 +368,7 @@ tables! {
         /// Element instances that the current entry has changed. Their rows in `elements` are old until it ends, so
         /// [`State::element`] and its neighbours are the way to them.
         changed_elements: ChangedRows<i64, ElementRow>;
+        /// Whether history was deleted since [`crate::Spilling::take_erasure`]. It is not stored.
+        has_erasure: bool;
     }
 }

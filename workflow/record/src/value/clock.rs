@@ -14,5 +14,9 @@ record_value! {
         newer offset: i64 = 0, "offset";
         /// What a PIN command adds to the time that the clock shows, ms. The event has the result.
         newer added: i64 = 0, "added";
+        /// Whether the event has set the time of the log back.
+        hidden_0_5 is_rewound: bool = false, "rewound";
+        /// Whether everything that had started after the new time has been restarted.
+        hidden_0_5 is_repaired: bool = false, "repaired";
     }
 }

@@ -70,6 +70,8 @@ record_value! {
         hidden_0_4 failure_count: i32 = 0, "failureCount";
         /// The timeouts since the last incident that a retry policy has counted.
         hidden_0_4 timeout_count: i32 = 0, "timeoutCount";
+        /// The timeout from which the deadline was calculated, ms; 0 if it is unknown.
+        hidden_0_5 granted_timeout: i64 = 0, "grantedTimeout";
     }
 }
 nested_value!(JobValue);

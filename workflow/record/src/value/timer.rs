@@ -29,5 +29,9 @@ record_value! {
         hidden_0_5 interval_hash: i64 = 0, "intervalHash";
         /// The time by which the due date was postponed to throttle a possible loop, ms.
         hidden_0_5 delay: i64 = 0, "delay";
+        /// The time from the timer's creation to its due date, ms; 0 if it is unknown.
+        hidden_0_5 wait: i64 = 0, "wait";
+        /// The due date of the cycle's previous occurrence, epoch ms.
+        hidden_0_5 previous_due_date: i64 = 0, "previousDueDate";
     }
 }
