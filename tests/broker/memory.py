@@ -5,6 +5,7 @@
 WORDs select checks by title.
 """
 
+import contextlib
 import json
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -88,6 +89,30 @@ def cancellations():
             list(threads.map(client.cancel, keys))
         eventually("their end", lambda: not any(map(broker.is_active, keys)), seconds=180)
         return f"{before}, then {expect_peak_within_budget(broker)}"
+
+
+@suite.check("a deletion of history removes the instance's values from the spill files")
+def erasure():
+    with Broker(partitions=1, flags=FLAGS) as broker, Client(broker.grpc) as client:
+        deploy(client, "task", TASK)
+
+        def is_spilled():
+            with contextlib.suppress(FileNotFoundError):
+                return any(b"ERASED" * 8 in path.read_bytes() for path in broker.data_dir.glob("**/*.rows"))
+            return True
+
+        key = client.create("task", secret="ERASED" * 100)
+        for _ in range(2_000):
+            retry(MEMORY_FULL, client.create, "task", text="x" * 100_000)
+            if is_spilled():
+                break
+        kept = [retry(MEMORY_FULL, client.create, "task", text="x" * 100_000) for _ in range(100)]
+        expect(is_spilled(), "the instance was not spilled")
+        client.cancel(key)
+        broker.search_page("process-instances", {"filter": {"processInstanceKey": str(key)}})
+        broker.call("POST", f"process-instances/{key}/deletion")
+        eventually("the erasure", lambda: not is_spilled(), seconds=240)
+        expect(broker.is_active(kept[0]), "an instance is lost")
 
 
 @suite.check("an expression that is refused for its memory takes about its limit, and the memory is freed")

@@ -350,8 +350,7 @@ impl Server {
             let has_all = |broker: &BrokerId| {
                 let other =
                     self.peers.replica(*broker, partition).and_then(|replica| replica.status().ok()?);
-                other
-                    .is_some_and(|other| other.place.index >= own.place.index && other.gap_end <= own.gap_end)
+                other.is_some_and(|other| other.covers(&own))
             };
             if map.members(partition).iter().all(has_all) && has_moved(&partition) {
                 match self.history.remove(partition) {

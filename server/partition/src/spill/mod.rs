@@ -17,6 +17,7 @@ mod backpressure;
 mod blocking;
 mod budget;
 mod copies;
+mod erasure;
 mod files;
 mod reads;
 mod waiting;
@@ -46,6 +47,7 @@ pub(crate) use waiting::{WaitingCommand, WaitingWork, Work};
 use backpressure::Backpressure;
 use budget::RowBudget;
 use copies::{CopyScheduler, RowStats};
+use erasure::Erasure;
 use files::COPY_COUNT;
 use reads::{Purpose, Read, Reads};
 
@@ -87,6 +89,7 @@ pub(crate) struct Spill {
     creation: Option<Creation>,
     /// The file that is being compacted.
     compacted: Option<u32>,
+    erasure: Erasure,
     next_file_check_ns: u64,
     budget: RowBudget,
     backpressure: Backpressure,
@@ -122,6 +125,7 @@ impl Spill {
             files,
             creation: None,
             compacted: None,
+            erasure: Erasure::default(),
             next_file_check_ns: 0,
             backpressure: Backpressure::Off,
             is_eviction_behind: false,
@@ -230,6 +234,9 @@ impl Spill {
             self.next_file_check_ns = now_ns + FILE_CHECK_NS;
             self.compacted =
                 self.files.choose_for_compaction(spilling.used_files(), self.settings.file_bytes);
+            if self.compacted.is_none() && !self.is_disk_full {
+                self.compacted = self.erasure.next_file(&mut self.files, spilling, now_ns);
+            }
         }
         if let Some(file) = self.file_to_compact(spilling.saved_bytes()) {
             let rows = spilling.vacate_segment(file);

@@ -43,6 +43,9 @@ pub struct Status {
     pub complete_since_ms: i64,
     /// A gap may have removed the instances that ended before this time; 0 if only retention has.
     pub starts_ms: i64,
+    /// If `gap_end` is due to lost segments: the last position that it has really missed. Release 0.4 omits it.
+    #[serde(default)]
+    pub gap_end_before_loss: Option<i64>,
 }
 
 impl Status {
@@ -52,7 +55,20 @@ impl Status {
             if marks.known_since == Some(0) { i64::MAX } else { marks.complete_since_ms() };
         let starts_ms =
             if marks.gap_end == 0 || marks.expired_until > 0 { 0 } else { first_ms.unwrap_or(i64::MAX) };
-        Self { place: marks.place(), gap_end: marks.gap_end, complete_since_ms, starts_ms }
+        let (gap_end, gap_end_before_loss) = (marks.gap_end, marks.gap_end_before_loss);
+        Self { place: marks.place(), gap_end, complete_since_ms, starts_ms, gap_end_before_loss }
+    }
+
+    /// The last position of the log that it has not read; 0 for none.
+    pub(crate) fn skipped_end(&self) -> i64 {
+        self.gap_end_before_loss.unwrap_or(self.gap_end)
+    }
+
+    /// Whether it has read as far as the other one, reaches back as far, and has no later gap.
+    pub fn covers(&self, other: &Self) -> bool {
+        self.place.index >= other.place.index
+            && self.gap_end <= other.gap_end
+            && self.starts_ms <= other.starts_ms
     }
 }
 
@@ -379,7 +395,7 @@ impl Import {
             // Retention may have removed the oldest segments during the backup.
             let listed = if marks.version == VERSION { manifest::read(&running)? } else { Vec::new() };
             for expired in listed.iter().take_while(|summary| !summary.path(&self.0).exists()) {
-                marks.expire(expired);
+                marks.expire(expired, expired.times().map(|(_, last_ms)| last_ms));
                 manifest::write(&running, expired.number, None)?;
             }
             marks.write(&running).and_then(|()| running.start_checkpoint())

@@ -216,3 +216,41 @@ fn a_copy_has_the_published_state_and_no_segment_is_sent_twice() {
     writer.flush().unwrap();
     assert_same(&target.0, &source.0);
 }
+
+/// A history of tiny segments that has lost one of them, after its log was compacted.
+fn with_loss(folder: &Folder, log: &Log, segment: u32, peer: Option<Peer>) -> (History, Box<dyn Sink>) {
+    let history =
+        peer.into_iter().fold(crate::streams::tiny(&folder.0), |it, peer| it.with_cluster(Arc::new(peer)));
+    log.feed(&mut history.open(PartitionId::FIRST).unwrap());
+    std::fs::remove_file(folder.0.join(format!("1/ended/{segment:06}.seg"))).unwrap();
+    let store = history.open(PartitionId::FIRST).unwrap();
+    (history, store)
+}
+
+#[test]
+fn a_new_replica_copies_the_remaining_segments_of_a_history_with_a_loss() {
+    let (source, target, log) = (Folder::new("loss-source"), Folder::new("loss-target"), log());
+    let (peer, _writer) = with_loss(&source, &log, 1, None);
+    let next = log.entries[log.entries.len() / 2].1;
+    let (copy, mut store) = with_gap(&target, peer_of(&peer, |_| Ok(())), next);
+    let status = |history: &History| history.export(PartitionId::FIRST).unwrap().unwrap().status;
+    log.feed(&mut store);
+    assert!(!status(&copy).covers(&status(&peer)), "the source must keep its files");
+    assert!(store.repair(next.index + 1));
+    drop(store);
+    let _store = copy.open(PartitionId::FIRST).unwrap();
+    assert!(status(&copy).covers(&status(&peer)) && target.0.join("1/ended/000000.seg").exists());
+    assert_eq!(copy.completeness().since_ms, peer.completeness().since_ms);
+}
+
+#[test]
+fn a_replica_keeps_the_only_copy_of_a_segment_although_it_has_lost_another() {
+    let (source, target, mut log) =
+        (Folder::new("two-losses-source"), Folder::new("two-losses-target"), log());
+    let last = log.entries.pop().unwrap();
+    let (peer, mut writer) = with_loss(&source, &log, 1, None);
+    log.entries.push(last);
+    log.feed(&mut writer);
+    let (_history, mut store) = with_loss(&target, &log, 3, Some(peer_of(&peer, |_| Ok(()))));
+    assert!(!store.repair(2) && target.0.join("1/ended/000001.seg").exists());
+}

@@ -44,8 +44,18 @@ impl Store {
         }
         // The copy replaces all segments, so it must reach back as far.
         better.retain(|(other, _)| other.starts_ms <= own.starts_ms);
+        let is_new = self
+            .marks
+            .known_since
+            .is_some_and(|since_ms| own.starts_ms == i64::MAX || since_ms > 0 && own.starts_ms >= since_ms);
         better.retain(|(other, _)| {
-            other.gap_end < own.gap_end && (!is_full || other.complete_since_ms <= own.complete_since_ms)
+            let has_lost_less =
+                other.gap_end < own.gap_end && (!is_full || other.complete_since_ms <= own.complete_since_ms);
+            match other.gap_end_before_loss {
+                None => has_lost_less,
+                // This replica may have the only copy of the other one's lost segments, unless it is new.
+                Some(skipped_end) => skipped_end < own.skipped_end() && (has_lost_less || is_new),
+            }
         });
         better.sort_by_key(|(other, _)| (other.gap_end, other.complete_since_ms));
         // The local log must continue the copy.

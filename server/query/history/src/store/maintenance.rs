@@ -10,7 +10,7 @@ use rusqlite::Result;
 use super::job::Job;
 use super::{SECOND_NS, Store};
 use crate::age_slots::Series;
-use crate::archive::{ColumnFile, DAY_MS, Group, LEGACY_BLOCK_SIZE, Writer};
+use crate::archive::{ColumnFile, DAY_MS, Format, Group, LEGACY_BLOCK_SIZE, Writer};
 use crate::database;
 use crate::document::Document;
 use crate::limits::DELETIONS_WAITING_MAX;
@@ -269,9 +269,13 @@ impl Store {
                 gate.suspect();
             }
             for summary in segments[first..].iter().take(FILE_CHECK.1).chain(segments.last()) {
-                let (path, bytes_min) =
-                    (summary.path(&files), if summary.is_legacy() { 1 } else { summary.bytes });
-                if !path.metadata().is_ok_and(|metadata| metadata.len() >= bytes_min) {
+                let path = summary.path(&files);
+                let lengths = match summary.format {
+                    Format::Legacy => 1..=u64::MAX,
+                    Format::Growing => summary.bytes..=u64::MAX,
+                    _ => summary.bytes..=summary.bytes,
+                };
+                if !path.metadata().is_ok_and(|metadata| lengths.contains(&metadata.len())) {
                     files.suspect(&path);
                 } else if let Some(layout) = summary.layout.clone() {
                     files.watch(&path, ColumnFile::growing(layout).index_blocks())?;

@@ -59,6 +59,8 @@ pub struct Marks {
     pub idle_ms: i64,
     /// The value of `sampled_until` before segments were lost. It applies again if the log restores them.
     pub sampled_before_loss: Option<i64>,
+    /// The value of `gap_end` before segments were lost, which advances it.
+    pub gap_end_before_loss: Option<i64>,
     /// The `user_version` that `definitions.db` must have at least.
     pub definitions_version: i64,
 }
@@ -107,9 +109,9 @@ impl Marks {
             (place.index as i64, place.next_position, place.chain.map(|it| it as i64));
     }
 
-    /// Notes that retention has removed the oldest segment.
-    pub fn expire(&mut self, segment: &Summary) {
-        self.expired_until = self.expired_until.max(segment.times().map_or(0, |(_, last_ms)| last_ms + 1));
+    /// Notes that retention has removed the oldest segment, whose instances had ended by `last_ms`.
+    pub fn expire(&mut self, segment: &Summary, last_ms: Option<i64>) {
+        self.expired_until = self.expired_until.max(last_ms.map_or(0, |ms| ms + 1));
         self.expired_position = self.expired_position.max(segment.last_position().map_or(0, |last| last + 1));
         self.first_segment = segment.number + 1;
     }

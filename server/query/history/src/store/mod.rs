@@ -25,6 +25,7 @@ use std::sync::{Arc, LazyLock};
 use tidemill_core::background::Backoff;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
+use tidemill_core::time::SteadyClock;
 use tidemill_pages::Database;
 use tidemill_record::value::{ClockValue, Value};
 use tidemill_record::{ClockIntent, HistoryDeletionIntent, RecordView, ValueType};
@@ -90,6 +91,8 @@ pub struct Store {
     recount_from_ms: Option<i64>,
     /// The day on which old counters were last summed up.
     folded_day: Option<i64>,
+    /// The time of retention, which does not follow a jump of the clock at once.
+    steady_clock: SteadyClock,
     copy_backoff: Backoff,
     /// When the next attempt to copy the history is due, monotonic ns.
     copy_due_ns: u64,
@@ -158,6 +161,7 @@ impl Store {
             files,
             running,
             definitions,
+            steady_clock: history.steady_clock(&marks),
             marks,
             recount_from_ms: None,
             folded_day: None,
@@ -380,6 +384,7 @@ impl Sink for Store {
             let marks = &mut self.marks;
             (marks.gap_end, marks.known_since, marks.unsure_key) =
                 (gap.last_position, Some(0), Some(marks.key_max));
+            marks.gap_end_before_loss = None;
             self.expect_copy();
         }
         self.marks.set_place(next);

@@ -202,6 +202,7 @@ impl Store {
             now_ms
         })) {
             marks.sampled_before_loss.get_or_insert(marks.sampled_until);
+            marks.gap_end_before_loss.get_or_insert(marks.gap_end);
             (marks.sampled_until, marks.gap_end) =
                 (marks.sampled_until.max(until_ms + 1), (marks.place().next_position - 1).max(1));
         }

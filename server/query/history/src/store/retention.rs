@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use tidemill_core::ids::PartitionId;
+use tidemill_core::time::SteadyClock;
 use tidemill_pages::Database;
 use tidemill_sinks::Failure;
 
@@ -24,6 +25,13 @@ impl History {
     /// alone removes anything.
     fn retention_time_ms(&self, marks: &Marks) -> i64 {
         (marks.last_ms + marks.idle_ms).min(self.clock.wall().ms())
+    }
+
+    /// The clock of a store that is opened with these marks. The system clock may have jumped while it was closed.
+    pub(super) fn steady_clock(&self, marks: &Marks) -> SteadyClock {
+        let (now, is_controlled) = (self.clock.now(), marks.clock_offset.is_some());
+        let is_known = marks.last_ms > 0 && !is_controlled;
+        SteadyClock::trusting(if is_known { self.retention_time_ms(marks) } else { now.wall.ms() }, now)
     }
 
     /// For each open partition, the number of instances and decision evaluations that a retention of `days` would remove now.
@@ -67,7 +75,8 @@ impl Store {
         if policy.is_pending {
             return Ok(());
         }
-        let now_ms = self.history.retention_time_ms(&self.marks);
+        let steady_ms = self.steady_clock.read(self.history.clock.now(), i64::MAX).unwrap_or(0);
+        let now_ms = self.history.retention_time_ms(&self.marks).min(steady_ms);
         let oldest_ms = now_ms - i64::from(policy.days) * DAY_MS;
         // Running instances cannot be removed, so they must not displace everything else.
         let share = settings.share();
@@ -78,8 +87,11 @@ impl Store {
         let mut count = 0;
         let exported =
             self.history.external().and_then(|external| external.exported_position(self.partition));
-        for segment in segments.iter().take(REMOVED_MAX.0) {
-            let last_ms = segment.times().map(|(_, last_ms)| last_ms);
+        let wall_ms = self.history.clock.wall().ms();
+        for (at, segment) in segments.iter().enumerate().take(REMOVED_MAX.0) {
+            // A segment from a clock that was ahead is at least as old as the next one.
+            let mut ends = segments[at..].iter().filter_map(|it| Some(it.times()?.1));
+            let last_ms = segment.times().map(|(_, own_ms)| ends.find(|ms| *ms <= wall_ms).unwrap_or(own_ms));
             let is_last = count + 1 == segments.len();
             let next_position = segment.last_position().map_or(0, |last| last + 1);
             // Only the size limit removes instances that wait to be exported.
@@ -89,7 +101,7 @@ impl Store {
                 break;
             }
             bytes = bytes.saturating_sub(segment.bytes);
-            self.marks.expire(segment);
+            self.marks.expire(segment, last_ms);
             count += 1;
         }
         // Large instances have no position. While the export lags, they expire only together with the segments.
