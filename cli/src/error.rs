@@ -216,7 +216,8 @@ pub fn may_be_done(status: &Status) -> bool {
 fn advice(status: &Status, is_command: bool) -> String {
     let cause = match (status.code(), status.message()) {
         (Code::Unknown, "transport error") => {
-            "; check that --address is the broker's gRPC address, and that it starts with https:// if the broker uses TLS"
+            "; check that --address is the broker's gRPC address, that it starts with https:// if the broker uses TLS, \
+             and that any client certificate is valid and trusted"
         }
         // A TLS server responds with bytes that are not valid HTTP/2.
         (Code::Internal, text) if text.starts_with("h2 protocol error") => {

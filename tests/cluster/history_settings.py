@@ -61,11 +61,11 @@ def differing_flags():
         exported = "".join(path.read_text() for path in first.data_dir.glob("sinks/files/out/*/*.jsonl"))
         expect('"card"' in exported and "SECRET" not in exported, exported[-500:])
         wait_for_problems(second, "settings")
-        second.fails(["history-days", "history-mask"], "status")
+        second.fails("history-days", "status")
         same(effective(first, "history-days"), {"30"})
 
         for broker in cluster.brokers:
-            restart(broker, ["--history-days", 7, "--history", "off"])
+            restart(broker, ["--history-days", 7, "--history", "off", "--history-mask", ""])
         wait_for_problems(first)
         eventually("the new flags", lambda: (effective(first, "history-days"), effective(first, "history-mask")) == ({"7"}, {""}))
         same(first.request("POST", "/v2/variables/search", {}).status, 403)
@@ -110,6 +110,22 @@ def restored():
                 same((values(broker, "card"), values(broker, "pin")), (['"***"'] * count, []))
                 same(list(broker.records("SECRET")), [])
                 broker.stop()
+
+
+@suite.check("an omitted flag keeps the masks and a long retention, and only a weaker value ends them")
+def omitted_flags():
+    with Broker(partitions=1, flags=[*MASK, "--history-days", 90]) as broker:
+        broker.run("deploy", PROCESS)
+        for _ in range(2):
+            eventually("the stored values", lambda: "card" in (broker.data_dir / "tidemill.toml").read_text())
+            restart(broker, [])
+            create(broker, card="SECRET")
+            same((set(values(broker, "card")), effective(broker, "history-days")), ({'"***"'}, {"90"}))
+        restart(broker, ["--history-mask", "", "--history-days", 7])
+        same((effective(broker, "history-mask"), effective(broker, "history-days")), ({""}, {"7"}))
+        eventually("the stored values", lambda: "card" not in (broker.data_dir / "tidemill.toml").read_text())
+        restart(broker, [])
+        same((effective(broker, "history-mask"), effective(broker, "history-days")), ({""}, {"30"}))
 
 
 @suite.check("a change that deletes history needs confirmation")

@@ -61,7 +61,7 @@ def peer_certificates():
             cluster.wait_until_healthy()
 
 
-@suite.check("an expired client certificate is a problem")
+@suite.check("an expired client certificate replaces no valid one, and is a problem")
 def expired_certificate():
     with temporary_directory() as directory:
         authority = Authority(directory, "ca")
@@ -74,8 +74,14 @@ def expired_certificate():
             same(observer.metric("tidemill_problem", "certificates"), 0)
             request = openssl("req", "-new", "-key", key, "-subj", "/CN=server")
             signer = ["-CA", authority.pem, "-CAkey", authority.key, "-extfile", directory / "server.extensions"]
-            pem.write_bytes(openssl("x509", "-req", *signer, "-days", 0, data=request))
+            expired = openssl("x509", "-req", *signer, "-days", 0, data=request)
+            time.sleep(1)
+            pem.write_bytes(expired)
             eventually("the problem", lambda: observer.metric("tidemill_problem", "certificates") == 1)
+            expect(observer.metric(EXPIRY, "client") > time.time(), "the previous certificate is not in use")
+            broker.stop()
+            broker.launch()
+            eventually("the problem", lambda: is_listening(metrics) and observer.metric("tidemill_problem", "certificates") == 1)
             expect(observer.metric(EXPIRY, "client") <= time.time(), "the metric")
             contains(broker.log(), "the client TLS certificate expire")
 

@@ -92,6 +92,7 @@ def bootstrap():
         for broker in (first, second):
             shutil.rmtree(broker.data_dir)
         cluster.start([first, second])
+        first.fails("must name all", *command[:-1], contact_points(cluster).rsplit(",", 1)[0], "--wait", 1)
         wait_for_problem("bootstrap", first, second)
         time.sleep(1)
         same([broker.health()["cluster_id"] for broker in (first, second)], [None, None])
@@ -275,6 +276,28 @@ def log_ahead():
         broker.start()
         fires()
         same(problems(broker), {})
+
+
+@suite.check("a clock that is ahead for a moment expires no history, also if the broker starts with it")
+def history_expiry():
+    broker = Broker(partitions=1, flags=["--history-days", 1])
+    clock = stepped(broker)
+    with broker:
+        for count, restarts in enumerate((False, False, True), 1):
+            if restarts:
+                broker.stop()
+            clock.set_error(40 * 86_400 * (count > 1))
+            if restarts:
+                broker.start()
+            broker.run("cancel", *create(broker))
+            # Retention runs once per second.
+            time.sleep(2.5)
+            same(len(broker.search("process-instances")), count)
+            clock.set_error(0)
+            if restarts:
+                broker.run("cluster", "reset-clock")
+            create(broker, 0)
+            time.sleep(1)
 
 
 @suite.check("a cut link is relayed, and messages wait for the subscriptions that it has delayed")

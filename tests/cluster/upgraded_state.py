@@ -83,6 +83,22 @@ def upgrade(old):
             eventually(lambda: f"the export, with {statuses(standby, 'hook')}", lambda: any(it["key"] == key for it in receiver.read()))
 
 
+@suite.check("masks survive an upgrade that omits their flag, and no problem is reported")
+def masks(old):
+    with Cluster(partitions=1, binary=old, flags=["--history-mask", "card"]) as cluster:
+        first = cluster.brokers[0]
+        first.run("deploy", PROCESS)
+        for broker in cluster.brokers:
+            broker.stop()
+            broker.binary, broker.flags = TIDEMILL, []
+            broker.start()
+            cluster.wait_until_healthy()
+            cluster.transfer(1, broker)
+            retry(OUTAGE, broker.create, PROCESS.stem, {"type": "work", "card": "SECRET"})
+            same({it["value"] for it in broker.search("variables") if it["name"] == "card"}, {'"***"'})
+            same([it.health()["problems"] for it in cluster.brokers], [[]] * 3)
+
+
 @suite.check("clusters with the same name get different IDs, and then refuse each other's disks and stores")
 def identities(old):
     def upgrade_all(cluster):

@@ -60,7 +60,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         if clock.monotonic_ns() >= deadline_ns {
             let state = match is_ordered {
                 true => {
-                    "the brokers have not created the cluster yet; check that --contact-points names all of them"
+                    "the brokers wait for each other, and have created no cluster; --contact-points must name all initial brokers"
                 }
                 false => "nothing was changed, because not all brokers have responded",
             };

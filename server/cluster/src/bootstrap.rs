@@ -160,6 +160,8 @@ pub struct Candidacy {
     default_id: u64,
     /// Why this broker must not bootstrap a cluster.
     refusal: Option<String>,
+    /// Whether a majority of the initial brokers is not enough.
+    needs_all: bool,
     /// The cluster ID of each broker that has refused a connection.
     refused_by: BTreeMap<BrokerId, u64>,
     first_heard_ns: Option<u64>,
@@ -172,7 +174,20 @@ impl Candidacy {
             refusal.is_some() || broker.get() < initial.broker_count(),
             "only initial brokers bootstrap a cluster"
         );
-        Self { broker, initial, default_id, refusal, refused_by: BTreeMap::new(), first_heard_ns: None }
+        Self {
+            broker,
+            initial,
+            default_id,
+            refusal,
+            needs_all: false,
+            refused_by: BTreeMap::new(),
+            first_heard_ns: None,
+        }
+    }
+
+    /// Never bootstraps the cluster without all initial brokers, because a missing one may have the data of an existing one.
+    pub fn require_all(&mut self) {
+        self.needs_all = true;
     }
 
     /// Lets an initial broker bootstrap the cluster after all.
@@ -253,7 +268,8 @@ impl Candidacy {
         let may_proceed = if missing.is_empty() {
             count > 1 || elapsed_ns >= CANDIDATE_LISTEN_NS
         } else {
-            elapsed_ns >= CANDIDATE_GRACE_NS
+            !self.needs_all
+                && elapsed_ns >= CANDIDATE_GRACE_NS
                 && self.is_quorum(&brokers)
                 && !candidate.brokers.iter().any(is_silent)
         };

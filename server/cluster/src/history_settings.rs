@@ -3,16 +3,17 @@
 //! Each member votes for a value, and the safest vote applies: all masks, the longest retention and the highest mode. The
 //! result is stored in the metadata store. A broker without the flag votes for that stored value, so it *inherits* it.
 //!
-//! A data directory that has bootstrapped the cluster, or was once started with the flag, votes for the default instead.
-//! Removing a flag from all brokers thereby ends its effect. The mode is always inherited, because omitting it has never
-//! changed it.
+//! A data directory that was once started with the flag votes for the default instead, if that is safer. An omitted flag
+//! therefore never deletes or exposes data. The mode is always inherited, because omitting it has never changed it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tidemill_core::background::locked;
+use tidemill_core::ids::BrokerId;
+use tidemill_core::level::Level;
 use tidemill_record::masks::Masks;
 
 use crate::{ClusterView, Metadata, OnlineSetting, SettingValues, SharedSettings};
@@ -104,6 +105,11 @@ impl OnlineSetting {
         }
     }
 
+    /// Whether the default would delete or expose data that this value protects.
+    fn is_protective(self, value: &str) -> bool {
+        self.safer(value.to_owned(), self.default_value()) != self.default_value()
+    }
+
     fn default_value(self) -> String {
         match self {
             Self::History => HistorySettings::default().mode,
@@ -120,12 +126,19 @@ fn flag_of(setting: OnlineSetting, values: &SettingValues) -> Option<&String> {
     values.get(setting.name()).filter(|_| !inherits)
 }
 
+/// Release 0.4 omits the settings of the history from its registration. A broker that has none, as in the simulator, has no vote.
+fn registers_votes(registration: &SettingValues) -> bool {
+    registration.contains_key(INHERITS_KEY) || !registration.contains_key("auth")
+}
+
 /// The cluster's stored values and the members' registrations, from which the effective settings are computed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Inheritance {
     inherited: SettingValues,
     /// The registrations of the other members; an empty one if it is unknown.
     peers: Vec<SettingValues>,
+    /// The flags of members that run release 0.4, which does not register them.
+    requested: BTreeMap<BrokerId, SettingValues>,
     is_pending: bool,
     /// Whether this process was started without a history.
     lacks_history: bool,
@@ -206,7 +219,9 @@ impl SharedSettings {
             peer.insert(days.name().to_owned(), days.default_value());
             peer.insert(INHERITS_KEY.to_owned(), days.name().to_owned());
         }
-        self.stop_inheriting(|it| record.flags.contains(it.name()));
+        let protects =
+            |it: OnlineSetting| record.inherited.get(it.name()).is_some_and(|value| it.is_protective(value));
+        self.stop_inheriting(|it| record.flags.contains(it.name()) && !protects(it));
         self.change_inheritance(|it| {
             (it.inherited, it.is_pending) = (record.inherited.clone(), has_history && !is_current);
             it.peers = Vec::from_iter(has_peers.then_some(peer));
@@ -214,7 +229,7 @@ impl SharedSettings {
     }
 
     /// Makes this broker vote for the defaults of the selected settings if it has no flags for them.
-    pub fn stop_inheriting(&self, is_selected: impl Fn(OnlineSetting) -> bool) {
+    fn stop_inheriting(&self, is_selected: impl Fn(OnlineSetting) -> bool) {
         if let Some(names) = locked(&self.own).get_mut(INHERITS_KEY) {
             let kept = OnlineSetting::INHERITED
                 .into_iter()
@@ -237,6 +252,16 @@ impl SharedSettings {
         let flags = flags.map(|it| it.name().to_owned()).collect();
         (own.contains_key(OnlineSetting::History.name()) && !inheritance.is_pending)
             .then_some(SettingsRecord { flags, inherited: inheritance.inherited })
+    }
+
+    /// Notes the settings that a member of release 0.4 was given.
+    pub fn set_requested(&self, broker: BrokerId, given: &SettingValues) {
+        let flag = |it: OnlineSetting| {
+            let value = given.get(it.name())?;
+            Some((it.name().to_owned(), if it.is_list() { pattern_list(value) } else { value.clone() }))
+        };
+        let flags = OnlineSetting::INHERITED.into_iter().filter_map(flag).collect();
+        locked(&self.inheritance).requested.insert(broker, flags);
     }
 
     /// Records that this process has no history.
@@ -269,26 +294,40 @@ impl ClusterView {
     pub fn count_votes(&self) -> bool {
         let (metadata, placement) = (self.catalog().metadata(), self.catalog().placement());
         let others = Vec::from_iter(placement.brokers().iter().copied().filter(|it| *it != self.broker_id()));
-        let peers = Vec::from_iter(others.iter().map(|it| self.settings_of(*it).unwrap_or_default()));
-        let is_complete =
-            others.iter().zip(&peers).all(|(id, it)| !it.is_empty() || !self.is_reachable_broker(*id));
+        let requested = locked(&self.settings().inheritance).requested.clone();
+        let votes = |id: &BrokerId| {
+            let registered = self.settings_of(*id)?;
+            if registers_votes(&registered) { Some(registered) } else { requested.get(id).cloned() }
+        };
+        let is_complete = others.iter().all(|id| votes(id).is_some() || !self.is_reachable_broker(*id));
+        let peers = Vec::from_iter(others.iter().map(|id| votes(id).unwrap_or_default()));
         let inherited = metadata.get(INHERITED_ENTRY).and_then(|text| serde_json::from_str(text).ok());
         self.settings()
             .change_inheritance(|it| (it.inherited, it.peers) = (inherited.unwrap_or_default(), peers));
         is_complete
     }
 
+    /// The members whose votes must be requested, because they run release 0.4; `None` once no such member can return.
+    pub fn unregistered_voters(&self) -> Option<Vec<BrokerId>> {
+        let is_unregistered = |id: &BrokerId| self.settings_of(*id).is_some_and(|it| !registers_votes(&it));
+        let members = self.catalog().placement().brokers().to_vec().into_iter();
+        (self.level().get() < Level::RELEASE_0_5)
+            .then(|| members.filter(|id| *id != self.broker_id() && is_unregistered(id)).collect())
+    }
+
     /// The METADATA PUT command that stores the result of [`Self::count_votes`]; `None` if the store has it. Without
-    /// `has_heirs`, the entry is not created.
+    /// `has_heirs`, the entry is created only for a value that protects data.
     pub fn store_votes(&self, metadata: &Metadata, has_heirs: bool) -> Option<Vec<u8>> {
         let (own, inheritance) = (self.settings().own(), locked(&self.settings().inheritance).clone());
         let result = inheritance.result(&own);
         let is_member = self.catalog().placement().brokers().contains(&self.broker_id());
-        (is_member && result != inheritance.inherited && (has_heirs || !inheritance.inherited.is_empty()))
-            .then(|| {
-                metadata
-                    .put_command(INHERITED_ENTRY, &serde_json::to_string(&result).expect("texts are JSON"))
-            })
+        let protects =
+            |it: &OnlineSetting| result.get(it.name()).is_some_and(|value| it.is_protective(value));
+        let is_needed =
+            has_heirs || !inheritance.inherited.is_empty() || OnlineSetting::INHERITED.iter().any(protects);
+        (is_member && result != inheritance.inherited && is_needed).then(|| {
+            metadata.put_command(INHERITED_ENTRY, &serde_json::to_string(&result).expect("texts are JSON"))
+        })
     }
 
     /// Waits until the settings of the history are no longer pending. Returns `None` after a timeout, or if the broker stops.
@@ -384,6 +423,22 @@ mod tests {
         assert!(settings.history().is_pending && settings.record().is_none());
         settings.confirm_history();
         assert_eq!(settings.history().days, 30);
+    }
+
+    #[test]
+    fn a_removed_flag_returns_to_the_default_only_if_that_is_safer() {
+        let after_removal = |setting: OnlineSetting, value: &str| {
+            let (settings, name) = (SharedSettings::default(), setting.name().to_owned());
+            settings.set_own(
+                [(name.clone(), setting.default_value()), (INHERITS_KEY.to_owned(), name.clone())].into(),
+            );
+            let record =
+                SettingsRecord { flags: [name.clone()].into(), inherited: [(name, value.to_owned())].into() };
+            settings.restore(&record, false, true);
+            settings.get(setting).unwrap()
+        };
+        assert_eq!([after_removal(HistoryDays, "90"), after_removal(HistoryDays, "7")], ["90", "30"]);
+        assert_eq!(after_removal(HistoryMask, "card"), "card");
     }
 
     #[test]

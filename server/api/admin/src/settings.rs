@@ -13,12 +13,16 @@ use tidemill_cluster::{
 };
 use tidemill_core::ids::BrokerId;
 use tidemill_core::level::Level;
+use tidemill_core::task::{Next, Task};
 use tidemill_feel::Zone;
 
 use crate::DeletionPreview;
 use crate::deletion_preview::{HistoryCounts, HistoryLoss};
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time between two requests for the flags of release 0.4, and that while searches wait for them.
+const VOTE_INTERVAL: Duration = Duration::from_secs(2);
+const PENDING_INTERVAL: Duration = Duration::from_millis(50);
 /// The size limit of a list of masks.
 const PATTERN_BYTES_MAX: usize = 16 << 10;
 
@@ -148,8 +152,22 @@ impl ClusterSettings {
         if let Some(rpc) = &settings.rpc {
             let weak = Arc::downgrade(&settings);
             rpc.serve(1, move |SettingsRequest(loss)| Some(weak.upgrade()?.own(loss)))?;
+            Task::start_for("settings", &settings, |settings| settings.request_votes())?;
         }
         Ok(settings)
+    }
+
+    /// Requests the flags of the members that run release 0.4, so that their masks apply here too.
+    fn request_votes(&self) -> Next {
+        let (Some(rpc), Some(voters)) = (&self.rpc, self.view.unregistered_voters()) else {
+            return Next::Done;
+        };
+        for broker in voters.into_iter().filter(|it| self.view.is_reachable_broker(*it)) {
+            if let Ok(response) = rpc.call(broker, &SettingsRequest(None)).wait(PEER_TIMEOUT) {
+                self.view.settings().set_requested(broker, &response.settings);
+            }
+        }
+        Next::After(if self.view.settings().history().is_pending { PENDING_INTERVAL } else { VOTE_INTERVAL })
     }
 
     /// Whether the broker knows the overrides, at least as of its last stop.
@@ -214,7 +232,13 @@ impl ClusterSettings {
     /// Describes the parts of a change that do not take effect at once.
     pub(crate) fn notes(&self, change: &Change) -> Vec<String> {
         let [old, new] = self.values(change);
+        let removed = Vec::from_iter(
+            old.split(',').filter(|it| !it.is_empty() && new.split(',').all(|kept| kept != *it)),
+        );
         let note = match change.setting {
+            setting if setting.is_list() && !removed.is_empty() => {
+                format!("these patterns no longer apply: {}", removed.join(", "))
+            }
             OnlineSetting::History if new != "off" && (old == "off" || self.preview.history.is_none()) => {
                 "brokers that were started without a history get one at their next restart".to_owned()
             }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use tidemill_core::background::locked;
+use tidemill_core::time::Clock;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::files::{Stamp, watch};
@@ -73,7 +74,12 @@ impl CertificateWatch {
             return;
         }
         let (certificate, validity) = (self.paths[0].display(), validity_of(&self.paths[0]));
-        match (self.reload)() {
+        let now_ms = Clock::system().wall().ms();
+        let is_valid = |(start_ms, end_ms): (i64, i64)| (start_ms..=end_ms).contains(&now_ms);
+        let is_worse = validity.as_ref().is_some_and(|(range, _)| !is_valid(*range))
+            && locked(&self.status).validity_ms.is_some_and(is_valid);
+        let invalid = || format!("the certificate in {certificate} has expired, or is not valid yet").into();
+        match if is_worse { Err(invalid()) } else { (self.reload)() } {
             Ok(()) => {
                 let until = validity.as_ref().map(|(_, until)| tracing::field::display(until));
                 tracing::info!(%certificate, until, "loaded a TLS certificate");

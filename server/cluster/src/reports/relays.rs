@@ -33,7 +33,7 @@ impl Relays {
         self.peers.retain(|_, (_, heard_ns)| now_ns.saturating_sub(*heard_ns) < LINKS_NS_MAX);
         let before = std::mem::take(&mut self.detours);
         let mut relays = BTreeMap::new();
-        for (via, (links, _)) in self.peers.iter().filter(|(via, _)| self.own.contains_key(via)) {
+        for (via, (links, heard_ns)) in self.peers.iter().filter(|(via, _)| self.own.contains_key(via)) {
             for (target, failures) in links.iter().filter(|(it, _)| **it != me && !self.own.contains_key(it))
             {
                 let (previous, since_ns) = before.get(target).copied().unwrap_or((*via, now_ns));
@@ -41,7 +41,8 @@ impl Relays {
                     continue;
                 }
                 self.detours.insert(*target, (*via, since_ns));
-                if now_ns - since_ns >= DETOUR_AFTER_NS {
+                // The last list of a broker that has stopped proves nothing.
+                if heard_ns.saturating_sub(since_ns) >= DETOUR_AFTER_NS {
                     let failures = failures.wrapping_add(links.get(&me).copied().unwrap_or(0));
                     relays.insert(*target, Relay { node: via.node(), failures });
                 }
@@ -71,5 +72,7 @@ mod tests {
         assert_eq!(choose(3, &[0, 1, 3], &[0, 1, 2]), [(1, 3)]);
         assert_eq!(choose(4, &[0, 1, 3], &[0, 2]), [(1, 2)]);
         assert_eq!(choose(5, &[0, 3], &[0, 2]), []);
+        assert_eq!(choose(6, &[0, 1], &[0]), []);
+        assert!(relays.choose(BrokerId(0), 8_500_000_000).is_empty(), "no later list has confirmed the link");
     }
 }

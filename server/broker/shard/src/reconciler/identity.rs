@@ -52,8 +52,11 @@ pub(super) fn start_candidacy(view: &ClusterView, bootstrap: &Bootstrap) -> Opti
                    is new, run `tidemill cluster bootstrap`";
     let refusal =
         refusal.or_else(|| (bootstrap.awaits_order && !candidate.has_proposed()).then(|| waiting.to_owned()));
-    let candidacy =
+    let mut candidacy =
         Candidacy::new(view.broker_id(), *view.map().distribution(), bootstrap.default_id, refusal);
+    if bootstrap.awaits_order {
+        candidacy.require_all();
+    }
     view.announce(candidacy.announcement(candidate));
     Some(candidacy)
 }

@@ -57,9 +57,13 @@ impl Reconciler {
         let is_standalone = !bootstrap.has_peers && (!bootstrap.restored || record.settings.is_some());
         let has_no_store = self.view.level().get() < Level::RELEASE_0_4 && !bootstrap.existing.is_empty();
         settings.set_overrides(record.overrides.clone());
-        settings.stop_inheriting(|_| record.is_initial);
         let stored = record.settings.clone().unwrap_or_default();
         settings.restore(&stored, bootstrap.has_peers, is_standalone || has_no_store);
+        let own = settings.own();
+        for (name, value) in settings.effective().iter().filter(|(name, value)| own.get(*name) != Some(value))
+        {
+            tracing::info!(setting = name, value, "using the cluster's value of a setting");
+        }
     }
 
     /// Updates the inherited settings, and decides when the broker knows enough to use them. While partition 1 is
@@ -67,7 +71,6 @@ impl Reconciler {
     fn inherit_settings(&mut self, environment: &impl Environment) {
         let (view, record) = (self.view.clone(), &self.bootstrap.record);
         let has_store = view.catalog().has_metadata();
-        view.settings().stop_inheriting(|_| record.is_initial);
         let is_complete = match has_store {
             true => view.count_votes(),
             // A new cluster gets its store a moment after its first leader.
