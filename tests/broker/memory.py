@@ -7,7 +7,9 @@ WORDs select checks by title.
 
 import contextlib
 import json
+import os
 import sys
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.harness import Broker, Suite, eventually, expect, expect_refused, retry
@@ -93,25 +95,28 @@ def cancellations():
 
 @suite.check("a deletion of history removes the instance's values from the spill files")
 def erasure():
-    with Broker(partitions=1, flags=FLAGS) as broker, Client(broker.grpc) as client:
+    with Broker(partitions=1, flags=[*FLAGS, "--snapshot-log-bytes", "4MiB"]) as broker, Client(broker.grpc) as client:
         deploy(client, "task", TASK)
 
         def is_spilled():
-            with contextlib.suppress(FileNotFoundError):
-                return any(b"ERASED" * 8 in path.read_bytes() for path in broker.data_dir.glob("**/*.rows"))
-            return True
+            contents = []
+            for path in broker.data_dir.glob("**/*.rows"):
+                with contextlib.suppress(FileNotFoundError):
+                    contents.append(b"ERASED" * 8 in path.read_bytes())
+            return any(contents)
 
-        key = client.create("task", secret="ERASED" * 100)
-        for _ in range(2_000):
-            retry(MEMORY_FULL, client.create, "task", text="x" * 100_000)
-            if is_spilled():
-                break
-        kept = [retry(MEMORY_FULL, client.create, "task", text="x" * 100_000) for _ in range(100)]
-        expect(is_spilled(), "the instance was not spilled")
+        def fill():
+            return [retry(MEMORY_FULL, client.create, "task", text=os.urandom(50_000).hex()) for _ in range(100)]
+
+        kept, key = fill(), client.create("task", secret="ERASED" * 100)
+        eventually("the spilling", lambda: fill() and is_spilled())
         client.cancel(key)
         broker.search_page("process-instances", {"filter": {"processInstanceKey": str(key)}})
+        time.sleep(1)
+        expect(is_spilled(), "the files were compacted without a deletion")
         broker.call("POST", f"process-instances/{key}/deletion")
-        eventually("the erasure", lambda: not is_spilled(), seconds=240)
+        # The retained snapshots refer to the old files until the log has grown.
+        eventually("the erasure", lambda: fill() and not is_spilled(), seconds=60)
         expect(broker.is_active(kept[0]), "an instance is lost")
 
 
