@@ -11,6 +11,9 @@ use tokio::sync::Semaphore;
 /// How long work waits for a thread.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The memory budget that permits one concurrent search. One with a full page takes about a quarter of this.
+const MEMORY_BYTES_PER_SEARCH: u64 = 8 * tidemill_search::limits::SEARCH_PAGE_BYTES_MAX as u64;
+
 /// A kind of blocking work.
 #[derive(Clone, Copy)]
 pub(crate) enum Work {
@@ -65,6 +68,8 @@ impl Helpers {
         if memory_bytes < 512 << 20 {
             counts[Work::Expression as usize] = 1;
         }
+        let searches = &mut counts[Work::Search as usize];
+        *searches = (*searches).min((memory_bytes / MEMORY_BYTES_PER_SEARCH).max(2) as usize);
         Self(counts.map(|count| Arc::new(Semaphore::new(count))))
     }
 
@@ -100,6 +105,12 @@ impl Helpers {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_small_memory_budget_limits_concurrent_searches() {
+        let count = |mib: u64| Helpers::new(mib << 20, 32).0[Work::Search as usize].available_permits();
+        assert_eq!([128, 256, 1024, 65_536].map(count), [2, 2, 8, 64]);
+    }
 
     #[tokio::test]
     async fn a_lookup_runs_while_searches_hold_all_their_threads() {
