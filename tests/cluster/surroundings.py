@@ -278,26 +278,23 @@ def log_ahead():
         same(problems(broker), {})
 
 
-@suite.check("a clock that is ahead for a moment expires no history, also if the broker starts with it")
-def history_expiry():
+@suite.check("a clock that is ahead for a moment expires no history or deleted topic, also if the broker starts with it")
+def expiry():
     broker = Broker(partitions=1, flags=["--history-days", 1])
     clock = stepped(broker)
     with broker:
-        for count, restarts in enumerate((False, False, True), 1):
-            if restarts:
-                broker.stop()
-            clock.set_error(40 * 86_400 * (count > 1))
-            if restarts:
-                broker.start()
+        broker.run("topic", "create", "gone", "--partitions", 1)
+        broker.run("topic", "delete", "gone", "--yes")
+        eventually("the deletion", lambda: list(broker.data_dir.glob("deleted/*")))
+        broker.run("cancel", *create(broker))
+        clock.set_error(40 * 86_400)
+        for count in (2, 3, 4):
             broker.run("cancel", *create(broker))
             # Retention runs once per second.
-            time.sleep(2.5)
-            same(len(broker.search("process-instances")), count)
-            clock.set_error(0)
-            if restarts:
-                broker.run("cluster", "reset-clock")
-            create(broker, 0)
-            time.sleep(1)
+            time.sleep(2)
+            same((len(broker.search("process-instances")), len(list(broker.data_dir.glob("deleted/*")))), (count, 1))
+            broker.stop()
+            broker.start()
 
 
 @suite.check("a cut link is relayed, and messages wait for the subscriptions that it has delayed")

@@ -8,6 +8,7 @@
 //! the time of the other brokers.
 
 use super::Timestamp;
+use super::steady::JUMP_MS_MIN;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
@@ -17,6 +18,8 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 pub struct Clock {
     source: Source,
     trusted: Arc<SharedRange>,
+    /// The offset of [`Self::steady_wall`] from the monotonic clock, ms.
+    steady_offset_ms: Arc<AtomicI64>,
 }
 
 /// The plausible wall times, as offsets from the monotonic clock in milliseconds.
@@ -60,6 +63,12 @@ pub struct Now {
     pub monotonic_ns: u64,
 }
 
+impl Now {
+    pub(super) fn monotonic_ms(self) -> i64 {
+        (self.monotonic_ns / 1_000_000) as i64
+    }
+}
+
 /// Advances a simulated clock.
 #[derive(Debug, Clone)]
 pub struct SimulatedTime {
@@ -69,19 +78,36 @@ pub struct SimulatedTime {
 impl Clock {
     /// The machine's clock.
     pub fn system() -> Self {
-        Self { source: Source::System { born: Instant::now() }, trusted: Arc::default() }
+        Self::of(Source::System { born: Instant::now() })
+    }
+
+    fn of(source: Source) -> Self {
+        Self { source, trusted: Arc::default(), steady_offset_ms: Arc::new(AtomicI64::new(i64::MAX)) }
     }
 
     /// A simulated clock that starts at `wall` and 0 ns.
     pub fn simulated(wall: Timestamp) -> (Self, SimulatedTime) {
         let time =
             Arc::new(Simulated { monotonic_ns: AtomicU64::new(0), wall_ms: AtomicI64::new(wall.ms()) });
-        (Self { source: Source::Simulated(time.clone()), trusted: Arc::default() }, SimulatedTime { time })
+        (Self::of(Source::Simulated(time.clone())), SimulatedTime { time })
     }
 
     /// Wall time.
     pub fn wall(&self) -> Timestamp {
         if self.trusted.is_set.load(Ordering::Acquire) { self.now().wall } else { self.machine_wall() }
+    }
+
+    /// The wall time for decisions that cannot be undone, such as deleting what has expired. It ignores a forward jump until
+    /// [`Self::set_steady_wall`] has confirmed it.
+    pub fn steady_wall(&self) -> Timestamp {
+        let now = self.now();
+        let steady_ms = now.monotonic_ms().saturating_add(self.steady_offset_ms.load(Ordering::Relaxed));
+        if now.wall.ms().saturating_sub(steady_ms) > JUMP_MS_MIN { Timestamp(steady_ms) } else { now.wall }
+    }
+
+    /// Sets the time that [`Self::steady_wall`] of this clock and its clones has at `now`.
+    pub fn set_steady_wall(&self, wall: Timestamp, now: Now) {
+        self.steady_offset_ms.store(wall.ms().saturating_sub(now.monotonic_ms()), Ordering::Relaxed);
     }
 
     /// Limits the wall time of this clock and its clones. `None` trusts the machine.

@@ -1,9 +1,9 @@
-//! A wall time for decisions that cannot be undone, such as deleting what has expired.
+//! Decides when a wall clock that has jumped ahead can be trusted again.
 
 use super::Now;
 
 /// A larger change of the wall clock against the monotonic one is a jump, ms.
-const JUMP_MS_MIN: i64 = 5_000;
+pub(super) const JUMP_MS_MIN: i64 = 5_000;
 /// A clock that has not jumped for this long is trusted, ms.
 const STEADY_MS_MAX: i64 = 900_000;
 
@@ -15,20 +15,16 @@ pub struct SteadyClock {
     last: Option<(i64, i64)>,
 }
 
-fn monotonic_ms(now: Now) -> i64 {
-    (now.monotonic_ns / 1_000_000) as i64
-}
-
 impl SteadyClock {
     /// A clock that trusts `wall_ms` as the present time. The default one trusts nothing at first.
     pub fn trusting(wall_ms: i64, now: Now) -> Self {
-        Self { trusted_offset_ms: Some(wall_ms - monotonic_ms(now)), last: None }
+        Self { trusted_offset_ms: Some(wall_ms - now.monotonic_ms()), last: None }
     }
 
     /// The latest time that has certainly passed, epoch ms. A new offset is trusted after `period_ms`, at most 15 minutes.
     pub fn read(&mut self, now: Now, period_ms: i64) -> Option<i64> {
         let (monotonic_ms, is_near) =
-            (monotonic_ms(now), |one: i64, other: i64| (one - other).abs() <= JUMP_MS_MIN);
+            (now.monotonic_ms(), |one: i64, other: i64| (one - other).abs() <= JUMP_MS_MIN);
         let offset_ms = now.wall.ms() - monotonic_ms;
         let since_ms =
             self.last.filter(|(before_ms, _)| is_near(offset_ms, *before_ms)).map_or(monotonic_ms, |it| it.1);

@@ -35,6 +35,7 @@ fn run(config: EngineConfig, cold_file: Option<ColdFile>) -> Harness {
         waits("duration", "Duration", "PT10M"),
         waits("date", "Date", "2023-11-15T01:33:20Z"),
         waits("computed", "Date", r#"=now() + duration("PT10M")"#),
+        waits("remaining", "Duration", r#"=date and time("2023-11-15T01:33:20Z") - now()"#),
         repeats("hourly", "R/PT1H"),
         repeats("twice", "R2/PT30M"),
         file("work", &[path("start work_task end"), task("work_task", "")]),
@@ -52,7 +53,7 @@ fn run(config: EngineConfig, cold_file: Option<ColdFile>) -> Harness {
     harness.wait(10 * MINUTE_MS);
     harness.now_ms += 120 * MINUTE_MS;
     harness.wait(0);
-    for process in ["duration", "date", "computed", "twice"] {
+    for process in ["duration", "date", "computed", "remaining", "twice"] {
         harness.create(process, json!({}));
     }
     let jobs = harness.activate("work_task", 2);
@@ -83,6 +84,7 @@ fn whatever_started_during_the_error_starts_again_at_the_reset() {
         assert_eq!(firings("duration"), [21]);
         assert_eq!(firings("date"), [200]);
         assert_eq!(firings("computed"), [21]);
+        assert_eq!(firings("remaining"), [200]);
         assert_eq!(firings("twice"), [41, 71]);
         // The occurrences of the minutes 60 and 46 have fired during the error.
         assert_eq!(firings("hourly"), [130, 120, 180, 240]);

@@ -7,6 +7,7 @@
 //!            cluster.toml    later changes of the membership and of the partition placement
 //!            topics.toml     the topics that the broker has started, except for the default one
 //!            epochs.json     the epochs of this disk and of the other brokers
+//!            steady-time     the last time that the broker has trusted for the expiry of data
 //!            deleted/        the files of deleted topics, for a grace period
 //!            io-method.toml  the durable write method that the journal's calibration chose
 //!            partitions/<id>/journal/...

@@ -94,7 +94,9 @@ impl BrokerShard {
         let has_returned =
             watch.plausible_offsets.iter().any(|it| it.abs_diff(offset_ms) <= STEP_MS_MIN as u64);
         let is_alone = self.view.map().placement().brokers().len() == 1;
-        let may_rewind = (self.view.reports().is_clock_confirmed() || has_returned && is_alone)
+        // A majority alone proves nothing, because its clocks may have jumped back together.
+        let may_rewind = has_returned
+            && (is_alone || self.view.reports().is_clock_confirmed())
             && self.view.level().get() >= Level::RELEASE_0_5
             && !is_removed("skip-rewind");
         let (mut ahead, mut is_plausible) =

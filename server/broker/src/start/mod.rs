@@ -28,6 +28,7 @@ mod running;
 mod shards;
 mod sinks;
 mod standby;
+mod steady_time;
 mod supervisor;
 mod topics;
 

@@ -220,10 +220,11 @@ impl Running {
 }
 
 /// Starts the tasks that make blocking system calls for the shards.
-fn start_monitors(plan: &Plan) -> Result<[Task; 2], Fatal> {
+fn start_monitors(plan: &Plan) -> Result<[Task; 3], Fatal> {
     let (disk, memory) = (plan.disk.clone(), plan.memory.clone());
     let mut purge_deleted = super::topics::purge_deleted(plan);
     Ok([
+        super::steady_time::start(plan.path(), plan.clock.clone())?,
         Task::start("disk-space", move || {
             purge_deleted();
             Next::After(disk.sample())

@@ -12,7 +12,6 @@ use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_core::task::{Next, Task};
-use tidemill_core::time::SteadyClock;
 use tidemill_directory::{Identity, create_partition_dirs, deleted_topics};
 use tidemill_journal::JournalHandle;
 use tidemill_partition::PartitionSettings;
@@ -64,12 +63,11 @@ pub(super) fn start_reconciler(
 pub(super) fn purge_deleted(plan: &Plan) -> impl FnMut() + use<> {
     let (path, view, clock) = (plan.path().to_owned(), plan.view.clone(), plan.clock.clone());
     let grace_ms = i64::from(plan.config.settings.deleted_topic_hours()) * 3_600_000;
-    let (mut next_ns, mut steady) = (0, SteadyClock::trusting(clock.wall().ms(), clock.now()));
+    let mut next_ns = 0;
     move || {
         if clock.monotonic_ns() >= next_ns {
             next_ns = clock.monotonic_ns() + PURGE_INTERVAL_NS;
-            let now_ms = steady.read(clock.now(), grace_ms).unwrap_or(0);
-            let until_ms = if view.is_disk_full() { i64::MAX } else { now_ms - grace_ms };
+            let until_ms = if view.is_disk_full() { i64::MAX } else { clock.steady_wall().ms() - grace_ms };
             deleted_topics::purge(&path, until_ms);
         }
     }

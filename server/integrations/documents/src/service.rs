@@ -13,7 +13,7 @@ use tidemill_core::ids::BrokerId;
 use tidemill_core::level::Level;
 use tidemill_core::metrics::{Gauge, Registry};
 use tidemill_core::task::{Next, Task};
-use tidemill_core::time::{Clock, SteadyClock};
+use tidemill_core::time::Clock;
 use tidemill_objects::Location;
 
 use crate::layout::{description_name, hex, sha256};
@@ -121,12 +121,11 @@ impl Documents {
             ),
         });
         let mut is_failing = false;
-        let mut steady = SteadyClock::trusting(documents.now_ms(), documents.clock.now());
         let task = Task::start_for("document-sweep", &documents, move |documents| {
             if documents.view.candidate().is_some() {
                 return Next::After(CANDIDATE_POLL_INTERVAL);
             }
-            let result = documents.maintain(&mut steady);
+            let result = documents.maintain();
             match &result {
                 Err(error) if !is_failing => tracing::warn!("cannot maintain the document store: {error}"),
                 Ok(()) if is_failing => tracing::info!("the document store is available again"),
@@ -183,7 +182,7 @@ impl Documents {
         SWEEP_INTERVAL * (factor.min(DOCUMENT_COUNT_MAX) / SWEPT_DOCUMENTS_PER_INTERVAL).max(1) as u32
     }
 
-    fn maintain(&self, steady: &mut SteadyClock) -> Result<(), DocumentError> {
+    fn maintain(&self) -> Result<(), DocumentError> {
         self.check_owner()?;
         self.store.objects.has_conditional_writes()?;
         let name = self.registration(self.view.broker_id());
@@ -192,7 +191,7 @@ impl Documents {
                 .objects
                 .overwrite(&name, Bytes::from_static(b"This broker uses this document store.\n"))?;
         }
-        self.list_with(|store, _| store.sweep(steady.read(self.clock.now(), i64::MAX).unwrap_or(0)))
+        self.list_with(|store, _| store.sweep(self.clock.steady_wall().ms()))
     }
 
     fn update_ledger<T>(&self, update: impl FnOnce(&mut Ledger) -> T) -> T {

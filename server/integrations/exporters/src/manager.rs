@@ -472,6 +472,9 @@ impl Exporters {
     /// # Errors
     /// It does not exist.
     pub fn resume(&self, name: &str) -> Result<(), MetadataError> {
+        if name != crate::exporter::HISTORY {
+            self.check_not_isolated()?;
+        }
         self.control(name, SinkCommand::Resume, |sinks| sinks.resume(name))
     }
 

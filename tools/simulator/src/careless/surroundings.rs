@@ -15,11 +15,12 @@ use crate::host::{Host, Process};
 use crate::swarm::{MS_NS, SECOND_NS};
 use crate::world::World;
 
-pub const SURROUNDINGS: [Mistake; 7] = [
+pub const SURROUNDINGS: [Mistake; 8] = [
     Mistake { name: "lasting cut", weight: 3, make: cut_link },
     Mistake { name: "delayed subscriptions", weight: 2, make: delay_subscriptions },
     Mistake { name: "wrong clock", weight: 3, make: step_one_clock },
     Mistake { name: "all clocks ahead", weight: 1, make: step_all_clocks },
+    Mistake { name: "two clocks behind", weight: 1, make: step_majority_back },
     Mistake { name: "copied disk", weight: 2, make: start_copy },
     Mistake { name: "rolled-back disk", weight: 3, make: roll_back },
     Mistake { name: "returning disk", weight: 3, make: return_after_forced_recovery },
@@ -130,6 +131,11 @@ fn step_all_clocks(operator: &mut Operator<'_>, _: usize) -> Result<(), String> 
     }
     // The run cannot end if a timer or a job timeout remains late by this much.
     const STEP_MS: i64 = 7_200_000;
+    // A broker that restarts during the error does not know the right time afterwards, and needs an operator.
+    operator.world.faults.is_paused = true;
+    operator.wait_for_clocks()?;
+    operator.wait_for_recovery()?;
+    operator.run_for(SECOND_NS)?;
     (0..BROKER_COUNT).for_each(|host| operator.world.shift_wall(host, STEP_MS));
     operator.wait_until("a log with the wrong time", |it| {
         log_time_ms(it.world) > it.world.wall_ms(0) - STEP_MS / 2
@@ -139,6 +145,34 @@ fn step_all_clocks(operator: &mut Operator<'_>, _: usize) -> Result<(), String> 
     operator.world.wall_max_ms = operator.world.wall_ms(0);
     operator
         .wait_until("the right time in all logs", |it| log_time_ms(it.world) < it.world.wall_ms(0) + 5_000)?;
+    operator.world.faults.is_paused = false;
+    operator.wait_for_clocks()
+}
+
+/// Two clocks agree on an earlier time. No log may follow them, because its timers would fire early after the correction.
+fn step_majority_back(operator: &mut Operator<'_>, right: usize) -> Result<(), String> {
+    if operator.backups.is_some() {
+        return Ok(());
+    }
+    const STEP_MS: i64 = 3_600_000;
+    operator.world.faults.is_paused = true;
+    operator.wait_for_clocks()?;
+    let before_ms = operator.world.wall_ms(right);
+    others(right).into_iter().for_each(|host| operator.world.shift_wall(host, -STEP_MS));
+    operator.wait_until("a report of the logs", |it| {
+        (0..BROKER_COUNT).any(|host| reports(it.world, host, Problem::LogAhead))
+    })?;
+    operator.run_for(2 * SECOND_NS)?;
+    let is_wrong = |ms: i64| (1..before_ms - STEP_MS / 2).contains(&ms);
+    if processes(operator.world)
+        .flat_map(Process::replicas)
+        .filter_map(|it| it.engine().log_time_ms())
+        .any(is_wrong)
+    {
+        return Err(format!("a log has followed the wrong clocks{}", operator.world.describe()));
+    }
+    others(right).into_iter().for_each(|host| operator.world.shift_wall(host, STEP_MS));
+    operator.world.faults.is_paused = false;
     operator.wait_for_clocks()
 }
 

@@ -233,7 +233,10 @@ pub fn restart(context: &mut Context<'_, '_, '_>, key: i64, timer: &TimerValue<'
         Some(TimerKind::Cycle) => evaluate(context, &owner, event.index)
             .and_then(|cycle| Occurrence::of(timer).rewound(context, event, &cycle))
             .unwrap_or(shifted),
-        Some(TimerKind::Date) if !reads_clock(event) => {
+        Some(_) if reads_clock(event) => evaluate(context, &owner, event.index)
+            .and_then(|timer| Occurrence::first(context, &timer))
+            .unwrap_or(shifted),
+        Some(TimerKind::Date) => {
             Occurrence { due_date: timer.due_date.saturating_sub(timer.delay), ..shifted }
         }
         _ => shifted,

@@ -25,7 +25,6 @@ use std::sync::{Arc, LazyLock};
 use tidemill_core::background::Backoff;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
-use tidemill_core::time::SteadyClock;
 use tidemill_pages::Database;
 use tidemill_record::value::{ClockValue, Value};
 use tidemill_record::{ClockIntent, HistoryDeletionIntent, RecordView, ValueType};
@@ -91,8 +90,6 @@ pub struct Store {
     recount_from_ms: Option<i64>,
     /// The day on which old counters were last summed up.
     folded_day: Option<i64>,
-    /// The time of retention, which does not follow a jump of the clock at once.
-    steady_clock: SteadyClock,
     copy_backoff: Backoff,
     /// When the next attempt to copy the history is due, monotonic ns.
     copy_due_ns: u64,
@@ -161,7 +158,6 @@ impl Store {
             files,
             running,
             definitions,
-            steady_clock: history.steady_clock(&marks),
             marks,
             recount_from_ms: None,
             folded_day: None,

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use tidemill_core::ids::PartitionId;
-use tidemill_core::time::SteadyClock;
 use tidemill_pages::Database;
 use tidemill_sinks::Failure;
 
@@ -25,13 +24,6 @@ impl History {
     /// alone removes anything.
     fn retention_time_ms(&self, marks: &Marks) -> i64 {
         (marks.last_ms + marks.idle_ms).min(self.clock.wall().ms())
-    }
-
-    /// The clock of a store that is opened with these marks. The system clock may have jumped while it was closed.
-    pub(super) fn steady_clock(&self, marks: &Marks) -> SteadyClock {
-        let (now, is_controlled) = (self.clock.now(), marks.clock_offset.is_some());
-        let is_known = marks.last_ms > 0 && !is_controlled;
-        SteadyClock::trusting(if is_known { self.retention_time_ms(marks) } else { now.wall.ms() }, now)
     }
 
     /// For each open partition, the number of instances and decision evaluations that a retention of `days` would remove now.
@@ -75,8 +67,7 @@ impl Store {
         if policy.is_pending {
             return Ok(());
         }
-        let steady_ms = self.steady_clock.read(self.history.clock.now(), i64::MAX).unwrap_or(0);
-        let now_ms = self.history.retention_time_ms(&self.marks).min(steady_ms);
+        let now_ms = self.history.retention_time_ms(&self.marks).min(self.history.clock.steady_wall().ms());
         let oldest_ms = now_ms - i64::from(policy.days) * DAY_MS;
         // Running instances cannot be removed, so they must not displace everything else.
         let share = settings.share();
