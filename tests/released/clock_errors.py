@@ -107,10 +107,12 @@ def ahead():
     with Site() as site:
         unpack(ARCHIVE, site.folder)
         broker = site.broker(*FLAGS, partitions=1, data_dir=site.folder / "ahead")
+        stored_ms = int((broker.data_dir / "steady-time").read_text())
         broker.start()
         wait_for_problem("log-ahead", broker)
         broker.run("cluster", "reset-clock")
         broker.wait_for_jobs("work")
+        expect(0 <= int((broker.data_dir / "steady-time").read_text()) - stored_ms < 2 * 3_600_000, "the stored time is ignored")
         eventually("the timer", lambda: any(it["valueType"] == "TIMER" and it["intent"] == "TRIGGERED" for it in broker.records(partition=1)))
         same(problems(broker), {})
 
