@@ -1,4 +1,4 @@
-"""A container image as an OCI layout in one archive: made without an engine, read by all of them."""
+"""Builds a container image without an engine. The archive is an OCI layout, and also has the manifest of Docker's classic store."""
 
 import gzip
 import hashlib
@@ -61,7 +61,7 @@ def layer(release: Release, tree: pathlib.Path, certificates: bytes) -> bytes:
 
     def add(archive: tarfile.TarFile, name: str, content: bytes | None, owner: int = 0, mode: int = 0o644):
         entry = tarfile.TarInfo(name)
-        entry.uid = entry.gid = owner
+        entry.uid = owner
         entry.mtime, entry.mode = release.time, mode
         entry.type, entry.size = (tarfile.DIRTYPE, 0) if content is None else (tarfile.REGTYPE, len(content))
         archive.addfile(entry, io.BytesIO(content or b""))
@@ -73,7 +73,8 @@ def layer(release: Release, tree: pathlib.Path, certificates: bytes) -> bytes:
         add(archive, "etc/group", f"root:x:0:\ntidemill:x:{USER}:\n".encode())
         add(archive, CA_BUNDLE, certificates)
         add(archive, "tmp", None, mode=0o1777)
-        add(archive, DATA, None, owner=USER, mode=0o750)
+        # Engines run an arbitrary user ID with the group 0.
+        add(archive, DATA, None, owner=USER, mode=0o770)
         add(archive, "usr/bin/tidemill", (tree / "usr/bin/tidemill").read_bytes(), mode=0o755)
         add_tree(archive, tree / "usr/share/doc", "usr/share/doc/", release.time)
 
@@ -99,6 +100,8 @@ def make(release: Release, trees: dict[str, pathlib.Path], certificates: bytes, 
         "org.opencontainers.image.licenses": "Apache-2.0",
     }
     manifests = []
+    classic: list[dict] = []
+    reference = f"localhost/{variant.name}:{release.version}"
     for processor, tree in sorted(trees.items()):
         files = layer(release, tree, certificates)
         platform = {"architecture": ARCHITECTURES[processor], "os": "linux"}
@@ -119,7 +122,7 @@ def make(release: Release, trees: dict[str, pathlib.Path], certificates: bytes, 
             "rootfs": {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(files).hexdigest()}"]},
             "history": [{"created": release.date, "created_by": "./package"}],
         }
-        manifest = {
+        manifest: dict = {
             "schemaVersion": 2,
             "mediaType": MANIFEST,
             "config": put_json(config, "application/vnd.oci.image.config.v1+json"),
@@ -127,12 +130,17 @@ def make(release: Release, trees: dict[str, pathlib.Path], certificates: bytes, 
             "annotations": labels,
         }
         manifests.append({**put_json(manifest, MANIFEST), "platform": platform})
+        # In the classic store, a tag has only one architecture.
+        tags = [f"{reference}-{platform['architecture']}", *([reference] if processor == max(trees) else [])]
+        config_path, *layers = (f"blobs/{it['digest'].replace(':', '/')}" for it in (manifest["config"], *manifest["layers"]))
+        classic.append({"Config": config_path, "RepoTags": tags, "Layers": layers})
     images = put_json({"schemaVersion": 2, "mediaType": INDEX, "manifests": manifests}, INDEX)
     name = {"org.opencontainers.image.ref.name": release.version}
     # Docker and Podman name a loaded image after this annotation.
-    name["io.containerd.image.name"] = f"localhost/{variant.name}:{release.version}"
+    name["io.containerd.image.name"] = reference
     index = {"schemaVersion": 2, "mediaType": INDEX, "manifests": [{**images, "annotations": name}]}
     layout = {"oci-layout": json.dumps({"imageLayoutVersion": "1.0.0"}).encode(), "index.json": json.dumps(index).encode()}
+    layout["manifest.json"] = json.dumps(classic).encode()
     layout |= {f"blobs/sha256/{digest}": content for digest, content in sorted(blobs.items())}
 
     def fill(archive: tarfile.TarFile):
