@@ -1,6 +1,8 @@
 """The Helm chart as helm renders it, the image's files and the systemd unit, checked without a cluster or root."""
 
 import base64
+import gzip
+import hashlib
 import io
 import json
 import os
@@ -79,6 +81,11 @@ def first_install():
     done = helm("template", {"pods": 5})
     expect(done.returncode != 0 and "no pod would bootstrap" in done.stderr, done.stderr)
     same(render({"pods": 5, "settings": {"join": True}})["StatefulSet", "shop-tidemill"]["spec"]["replicas"], 5)
+
+
+@suite.check("more replicas than brokers are refused")
+def too_many_replicas():
+    expect("replicationFactor is 3, but cannot exceed brokers" in helm("template", {"brokers": 2}).stderr, "it was rendered")
 
 
 @suite.check("brokers with the chart's settings grow from one pod to three, and shrink again")
@@ -188,6 +195,30 @@ def image_certificates():
             (tree / "bundle").write_bytes(files.extractfile("etc/ssl/certs/ca-certificates.crt").read())
         roots = ssl.create_default_context(cafile=tree / "bundle").get_ca_certs()
     expect(any("Amazon Root CA 1" in str(root["subject"]) for root in roots), "S3's root certificate is missing")
+
+
+@suite.check("the image archive describes each architecture to Docker's classic store")
+def classic_image():
+    with tempfile.TemporaryDirectory() as directory:
+        out = pathlib.Path(directory)
+        trees = {processor: out / processor for processor in image.ARCHITECTURES}
+        for processor, tree in trees.items():
+            for name in ("usr/bin", "usr/share/doc"):
+                (tree / name).mkdir(parents=True)
+            (tree / "usr/bin/tidemill").write_text(processor)
+        image.make(Release(ROOT, out, "1.0.0", "", 0), trees, b"", image.PRODUCTION)
+        found = {}
+        with tarfile.open(out / "tidemill-1.0.0-image.tar") as archive:
+            for entry in json.load(archive.extractfile("manifest.json")):
+                config = json.load(archive.extractfile(entry["Config"]))
+                (layer,) = (gzip.decompress(archive.extractfile(name).read()) for name in entry["Layers"])
+                same(config["rootfs"]["diff_ids"], [f"sha256:{hashlib.sha256(layer).hexdigest()}"])
+                with tarfile.open(fileobj=io.BytesIO(layer)) as files:
+                    data = files.getmember(image.DATA)
+                    same((data.uid, data.gid, data.mode), (image.USER, 0, 0o770))
+                    found |= dict.fromkeys(entry["RepoTags"], files.extractfile("usr/bin/tidemill").read().decode())
+    name = "localhost/tidemill:1.0.0"
+    same(found, {name: "x86_64", f"{name}-amd64": "x86_64", f"{name}-arm64": "aarch64"})
 
 
 @suite.check("the systemd unit allows the backup directories that the manual suggests")

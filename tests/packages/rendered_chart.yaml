@@ -1,4 +1,4 @@
-# Made by render_chart of 09482f050593a3df5e9483b4f5b753b5707e43db0d6c0830768360998949e34a
+# Made by render_chart of 3485c4726801540e0fa47799252c4eeb58e424b61b907dc2968122866e2ea5f7
 ---
 # Source: tidemill/templates/brokers.yaml
 apiVersion: policy/v1

@@ -68,6 +68,8 @@ CACHED = {
     "keycloak": Tool(installers.keycloak, CLIENTS / "provider/pom.xml", *sorted(CLIENTS.glob("provider/*.json")), needs=[*JAVA, "unzip"]),
     "cargo-deny": Tool(installers.cargo_deny, "0.19.0"),
     "helm": Tool(installers.helm, "4.2.0"),
+    "etcd": Tool(installers.conda_package, "etcd=3.4.16"),
+    "kubernetes": Tool(installers.conda_package, "kubernetes-server=1.34.3"),
     "promtool": Tool(installers.promtool),
     "opensearch": Tool(installers.conda_package, "opensearch=3.5.0"),
     "gcs": Tool(installers.go_program, "github.com/fsouza/fake-gcs-server@v1.56.1"),

@@ -28,7 +28,7 @@ from .steps import all_steps, optimised
 
 TIERS = {tier.name.lower(): tier for tier in Tier} | {"ci": Tier.ALL}
 # Suites find these programs on the PATH.
-PROGRAM_DIRECTORIES = [TOOLS / name / "bin" for name in ("helm", "promtool")]
+PROGRAM_DIRECTORIES = [TOOLS / name / "bin" for name in ("helm", "etcd", "kubernetes", "promtool")]
 
 
 def matching(steps: Sequence[Step], words: Sequence[str]) -> set[str]:

@@ -3,6 +3,23 @@
 {{- $receiver := include "tidemill.webhookReceiver" . }}
 {{- $auth := include "tidemill.auth" . }}
 
+{{- if gt (int .Values.replicationFactor) (int .Values.brokers) }}
+  {{- fail (printf "replicationFactor is %v, but cannot exceed brokers, which is %v" .Values.replicationFactor .Values.brokers) }}
+{{- end }}
+
+{{- /* Brokers with other initial settings ignore each other, and refuse their own volumes. */}}
+{{- $name := include "tidemill.name" . }}
+{{- if lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+  {{- $installed := dig "data" "tidemill.toml" "" (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
+  {{- $advice := dict "brokers" "set `pods` to add or remove brokers" "replicationFactor" "run `tidemill cluster change`" "partitions" "run `tidemill cluster change`" }}
+  {{- range $setting, $value := dict "cluster-size" "brokers" "replication-factor" "replicationFactor" "partitions" "partitions" }}
+    {{- $initial := regexFind (printf `(?m)^%s = \d+$` $setting) $installed | regexFind `\d+` }}
+    {{- if and $initial (ne (int $initial) (int (get $.Values $value))) }}
+      {{- fail (printf "%s must stay %s, because it describes the cluster as it was created; %s" $value $initial (get $advice $value)) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
 {{- $volumes := list "data" "settings" }}
 {{- range $name, $secret := dict "tls" .Values.tls.secret "peer-tls" (include "tidemill.peerTlsSecret" .) "users" .Values.users.secret }}
   {{- if $secret }}{{ $volumes = append $volumes $name }}{{ end }}
