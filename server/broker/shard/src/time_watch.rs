@@ -25,12 +25,17 @@ const OFFSET_COUNT_MAX: usize = 4;
 #[derive(Debug, Default)]
 pub(super) struct TimeWatch {
     next_poll_ns: u64,
-    /// The first offsets of the wall clock at which no log was ahead. A clock that returns to one of them has been corrected.
-    plausible_offsets: Vec<i64>,
+    /// Increasing offsets of the wall clock at which no log was ahead, each with the highest offset since then. A clock that
+    /// returns to one of them from a higher one has been corrected.
+    plausible_offsets: Vec<(i64, i64)>,
     /// The partitions that are reported as ahead.
     ahead: BTreeSet<PartitionId>,
     /// The partitions whose subscriptions this shard reports, because it leads them.
     led: Vec<PartitionId>,
+}
+
+fn offset_ms(now: Now) -> i64 {
+    now.wall.ms().saturating_sub((now.monotonic_ns / 1_000_000) as i64)
 }
 
 fn is_removed(_guard: &str) -> bool {
@@ -47,6 +52,9 @@ impl BrokerShard {
     pub(super) fn watch_time(&mut self, now: Now) {
         let (view, now_ms) = (&self.view, now.wall.ms());
         let is_due = now.monotonic_ns >= self.time_watch.next_poll_ns;
+        for (_, highest_ms) in &mut self.time_watch.plausible_offsets {
+            *highest_ms = offset_ms(now).max(*highest_ms);
+        }
         for partition in self.partitions.iter_mut().filter(|it| it.is_serving()) {
             if is_due || partition.engine().has_overdue_message(now_ms) {
                 hold_messages(view, partition, now_ms);
@@ -89,10 +97,11 @@ impl BrokerShard {
 
     /// Sets back a log that is ahead of a clock which is known to be right, and reports any other.
     fn check_logs(&mut self, now: Now) {
-        let offset_ms = now.wall.ms().saturating_sub((now.monotonic_ns / 1_000_000) as i64);
-        let watch = &mut self.time_watch;
-        let has_returned =
-            watch.plausible_offsets.iter().any(|it| it.abs_diff(offset_ms) <= STEP_MS_MIN as u64);
+        let (offset_ms, watch) = (offset_ms(now), &mut self.time_watch);
+        let is_step = |from_ms: i64, to_ms: i64| to_ms.saturating_sub(from_ms) > STEP_MS_MIN;
+        let has_returned = watch.plausible_offsets.iter().any(|(plausible_ms, highest_ms)| {
+            plausible_ms.abs_diff(offset_ms) <= STEP_MS_MIN as u64 && is_step(offset_ms, *highest_ms)
+        });
         let is_alone = self.view.map().placement().brokers().len() == 1;
         // A majority alone proves nothing, because its clocks may have jumped back together.
         let may_rewind = has_returned
@@ -127,8 +136,10 @@ impl BrokerShard {
                 partition.process(&command, now, -1, &mut self.scratch);
             }
         }
-        if is_plausible && !has_returned && watch.plausible_offsets.len() < OFFSET_COUNT_MAX {
-            watch.plausible_offsets.push(offset_ms);
+        // An empty or idle log is not ahead of a clock that has jumped back.
+        let is_new = watch.plausible_offsets.last().is_none_or(|(last_ms, _)| is_step(*last_ms, offset_ms));
+        if is_plausible && is_new && watch.plausible_offsets.len() < OFFSET_COUNT_MAX {
+            watch.plausible_offsets.push((offset_ms, offset_ms));
         }
         let before = std::mem::replace(&mut watch.ahead, ahead.iter().map(|(id, _)| *id).collect());
         let resolved = before.difference(&watch.ahead).map(|id| (*id, None));
