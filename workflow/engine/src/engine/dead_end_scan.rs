@@ -64,7 +64,8 @@ impl DeadEndScan {
 }
 
 impl Engine {
-    /// Starts this scan and those of `reopening.rs` and `rewind.rs` again. They run in the sweeps of the current or the next leadership.
+    /// Starts this scan and those of `reopening.rs` and `rewind.rs` again. They run in the sweeps of the current or the next
+    /// leadership.
     pub fn start_upgrade_scans(&mut self) {
         self.dead_end_scan = Some(DeadEndScan { stage: Stage::Tokens(0), visited_count: 0 });
         self.reopen_from = Some((0, 0));
