@@ -71,6 +71,8 @@ mod worker;
 use std::process::ExitCode;
 
 use clap::{ArgMatches, FromArgMatches, Parser, Subcommand};
+// Replaces the name lookups of the C library.
+use tidemill_resolver as _;
 
 use error::CliError;
 use json::Format;
