@@ -67,6 +67,11 @@ impl Now {
     pub(super) fn monotonic_ms(self) -> i64 {
         (self.monotonic_ns / 1_000_000) as i64
     }
+
+    /// The offset of the wall clock from the monotonic one, ms. Only a step of the wall clock changes it.
+    pub fn offset_ms(self) -> i64 {
+        self.wall.ms().saturating_sub(self.monotonic_ms())
+    }
 }
 
 /// Advances a simulated clock.

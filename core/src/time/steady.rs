@@ -25,7 +25,7 @@ impl SteadyClock {
     pub fn read(&mut self, now: Now, period_ms: i64) -> Option<i64> {
         let (monotonic_ms, is_near) =
             (now.monotonic_ms(), |one: i64, other: i64| (one - other).abs() <= JUMP_MS_MIN);
-        let offset_ms = now.wall.ms() - monotonic_ms;
+        let offset_ms = now.offset_ms();
         let since_ms =
             self.last.filter(|(before_ms, _)| is_near(offset_ms, *before_ms)).map_or(monotonic_ms, |it| it.1);
         self.last = Some((offset_ms, since_ms));

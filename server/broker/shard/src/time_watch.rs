@@ -25,17 +25,13 @@ const OFFSET_COUNT_MAX: usize = 4;
 #[derive(Debug, Default)]
 pub(super) struct TimeWatch {
     next_poll_ns: u64,
-    /// Increasing offsets of the wall clock at which no log was ahead, each with the highest offset since then. A clock that
-    /// returns to one of them from a higher one has been corrected.
+    /// Increasing offsets of the wall clock at which it was confirmed and no log was ahead, each with the highest offset since
+    /// then. A clock that returns to one of them from a higher one has been corrected.
     plausible_offsets: Vec<(i64, i64)>,
     /// The partitions that are reported as ahead.
     ahead: BTreeSet<PartitionId>,
     /// The partitions whose subscriptions this shard reports, because it leads them.
     led: Vec<PartitionId>,
-}
-
-fn offset_ms(now: Now) -> i64 {
-    now.wall.ms().saturating_sub((now.monotonic_ns / 1_000_000) as i64)
 }
 
 fn is_removed(_guard: &str) -> bool {
@@ -53,7 +49,7 @@ impl BrokerShard {
         let (view, now_ms) = (&self.view, now.wall.ms());
         let is_due = now.monotonic_ns >= self.time_watch.next_poll_ns;
         for (_, highest_ms) in &mut self.time_watch.plausible_offsets {
-            *highest_ms = offset_ms(now).max(*highest_ms);
+            *highest_ms = now.offset_ms().max(*highest_ms);
         }
         for partition in self.partitions.iter_mut().filter(|it| it.is_serving()) {
             if is_due || partition.engine().has_overdue_message(now_ms) {
@@ -97,19 +93,20 @@ impl BrokerShard {
 
     /// Sets back a log that is ahead of a clock which is known to be right, and reports any other.
     fn check_logs(&mut self, now: Now) {
-        let (offset_ms, watch) = (offset_ms(now), &mut self.time_watch);
+        let (offset_ms, watch) = (now.offset_ms(), &mut self.time_watch);
         let is_step = |from_ms: i64, to_ms: i64| to_ms.saturating_sub(from_ms) > STEP_MS_MIN;
         let has_returned = watch.plausible_offsets.iter().any(|(plausible_ms, highest_ms)| {
             plausible_ms.abs_diff(offset_ms) <= STEP_MS_MIN as u64 && is_step(offset_ms, *highest_ms)
         });
-        let is_alone = self.view.map().placement().brokers().len() == 1;
+        let is_confirmed =
+            self.view.map().placement().brokers().len() == 1 || self.view.reports().is_clock_confirmed();
         // A majority alone proves nothing, because its clocks may have jumped back together.
         let may_rewind = has_returned
-            && (is_alone || self.view.reports().is_clock_confirmed())
+            && is_confirmed
             && self.view.level().get() >= Level::RELEASE_0_5
             && !is_removed("skip-rewind");
         let (mut ahead, mut is_plausible) =
-            (Vec::new(), !self.partitions.is_empty() && self.awaited.is_empty());
+            (Vec::new(), is_confirmed && !self.partitions.is_empty() && self.awaited.is_empty());
         for partition in &mut self.partitions {
             let is_ahead = |log_ms: &i64| log_ms.saturating_sub(now.wall.ms()) > LEAD_MS_MAX;
             let Some(log_ms) = partition.engine().log_time_ms().filter(is_ahead) else { continue };
