@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! 0000002a.a.rows, 0000002a.b.rows    the two copies of file 0x2a: segments, each padded to a whole page
+//! 0000002a.erase.rows                 empty: the file may have values that were deleted from the history
 //! ```
 //!
 //! Only the *tail* file grows, and never after a restart. Release 0.2 deletes files with this suffix after a downgrade.
@@ -83,6 +84,11 @@ fn paths(directory: &Path, number: u32) -> [PathBuf; COPY_COUNT] {
     ['a', 'b'].map(|copy| directory.join(format!("{number:08x}.{copy}{ROWS_SUFFIX}")))
 }
 
+/// The path of the file that makes an erasure survive a restart.
+pub(super) fn erasure_marker(copy: &Path) -> PathBuf {
+    copy.with_extension("").with_extension(format!("erase{ROWS_SUFFIX}"))
+}
+
 /// The number of the spill file with this name.
 pub(crate) fn file_number(name: &str) -> Option<u32> {
     u32::from_str_radix(name.strip_suffix(ROWS_SUFFIX)?.split_once('.')?.0, 16).ok()
@@ -118,6 +124,8 @@ pub(crate) struct SpillFile {
     /// Bytes after `length` that an earlier process wrote after its last checkpoint.
     excess: u64,
     pub(crate) health: Health,
+    /// Whether it must be rewritten because history was deleted.
+    pub(super) needs_erasure: bool,
 }
 
 impl SpillFile {
@@ -126,7 +134,9 @@ impl SpillFile {
     }
 
     pub(crate) fn into_paths(self) -> impl Iterator<Item = PathBuf> {
-        self.copies.into_iter().map(|copy| copy.path().to_owned())
+        let marker =
+            self.copies.first().filter(|_| self.needs_erasure).map(|copy| erasure_marker(copy.path()));
+        self.copies.into_iter().map(|copy| copy.path().to_owned()).chain(marker)
     }
 }
 
@@ -166,6 +176,11 @@ impl SpillFiles {
             if complete_count == 0 {
                 return Ok(false);
             }
+            file.needs_erasure =
+                match files.open(&erasure_marker(file.copies[0].path()), OpenOptions::default()) {
+                    Err(error) if error.is_not_found() => false,
+                    marker => marker.map(|_| true)?,
+                };
             self.by_number.insert(number, file);
             if complete_count < COPY_COUNT {
                 self.report(number, Health::Degraded);

@@ -171,7 +171,10 @@ impl Spill {
 
     /// Whether no I/O is in flight.
     pub(crate) fn is_at_rest(&self) -> bool {
-        self.write.is_none() && self.reads.is_at_rest() && !self.creation.as_ref().is_some_and(Task::is_busy)
+        self.write.is_none()
+            && self.reads.is_at_rest()
+            && !self.creation.as_ref().is_some_and(Task::is_busy)
+            && !self.erasure.is_marking()
     }
 
     /// Whether rows are being copied to the files, which makes the next checkpoint smaller.
@@ -203,6 +206,7 @@ impl Spill {
     pub(crate) fn drive(&mut self, io: &mut dyn Io, engine: &mut Engine, now_ns: u64) {
         let mut spilling = engine.spilling();
         spilling.note_outdated();
+        self.erasure.mark_files(&*io, &self.helper, &mut self.files, &mut spilling);
         self.budget.advance(now_ns);
         if !self.reads.has_segment()
             && !spilling.has_saved_rows()

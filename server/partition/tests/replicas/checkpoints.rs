@@ -9,6 +9,9 @@ use tidemill_journal::{Identity, checksum};
 use tidemill_partition::snapshot::{
     CheckpointSettings, OpenSnapshot, SnapshotMeta, SnapshotStatus, open_up_to,
 };
+use tidemill_record::frame::encoded;
+use tidemill_record::value::HistoryDeletionValue;
+use tidemill_record::{HistoryDeletionIntent, HistoryDeletionType, ValueType};
 
 use super::cold_rows::{complete, complete_all, create, instance_of, jobs, partition, variables_of};
 use super::jobs::deploy;
@@ -359,4 +362,38 @@ fn a_replica_that_has_missed_many_checkpoints_catches_up_from_the_retained_log()
     world.retired = None;
     world.heal();
     assert_eq!(partition(&world, absent).snapshot_status().installed_count, 0);
+}
+
+#[test]
+fn the_erasure_of_spill_files_survives_its_pause_and_a_restart() {
+    let mut world = fill(World::with(120, 1, Profile { hot_bytes_max: 20_000, ..QUICK }));
+    let is_stored = |world: &World| {
+        let mut contents =
+            paths(world, ".rows").into_iter().filter_map(|it| world.replicas[0].disk.content(&it));
+        contents.any(|bytes| bytes.windows(200).any(|it| it == [b'Q'; 200]))
+    };
+    let erase = |world: &mut World, job: i64| {
+        let resource_key = instance_of(world, job);
+        complete(world, &[job]);
+        let resource_type = HistoryDeletionType::ProcessInstance;
+        let value = encoded(&HistoryDeletionValue { resource_key, resource_type, ..Default::default() });
+        let (intent, request) = (HistoryDeletionIntent::Delete.into(), world.next_request());
+        assert!(world.command(0, ValueType::HistoryDeletion, intent, resource_key, &value, request));
+        world.heal();
+    };
+    create(&mut world, b'Q');
+    add_instances(&mut world, 100, 5);
+    let waiting = jobs(&world);
+    // The second deletion falls into the pause after the first pass.
+    erase(&mut world, waiting[waiting.len() - 1]);
+    (0..5).for_each(|_| settle(&mut world));
+    erase(&mut world, waiting[200]);
+    (0..2).for_each(|_| next_snapshot(&mut world));
+    assert!(is_stored(&world) && !paths(&world, ".erase.rows").is_empty());
+    restart(&mut world);
+    idle(&mut world, 3);
+    (0..2).for_each(|_| next_snapshot(&mut world));
+    assert!(!is_stored(&world) && paths(&world, ".erase.rows").is_empty());
+    let waiting = jobs(&world);
+    check_instances(&mut world, &waiting);
 }

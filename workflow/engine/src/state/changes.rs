@@ -22,6 +22,11 @@ impl State {
         self.roll_back_to(savepoint.undo);
     }
 
+    /// Sets whether deleted history may remain in the spill files, and returns the previous value. No rollback restores it.
+    pub fn replace_erasure(&mut self, has_erasure: bool) -> bool {
+        std::mem::replace(&mut self.has_erasure, has_erasure)
+    }
+
     /// Begins an entry or continues it.
     pub fn begin_entry(&mut self, entry_index: u64) {
         assert!(self.changed_elements.is_empty(), "the previous entry has ended");

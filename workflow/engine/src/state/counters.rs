@@ -94,11 +94,6 @@ impl State {
         self.counters.put(&mut self.undo, row, &NumberRow { number });
     }
 
-    /// Sets whether deleted history may remain in the spill files, and returns the previous value.
-    pub fn replace_erasure(&mut self, has_erasure: bool) -> bool {
-        std::mem::replace(&mut self.has_erasure, has_erasure)
-    }
-
     /// The value of a counter. It starts at 0.
     pub fn counter(&self, counter: Counter) -> i64 {
         self.counters.row::<NumberRow>(&(counter as u8)).map_or(0, |row| row.number)
