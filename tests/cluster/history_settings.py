@@ -123,9 +123,35 @@ def omitted_flags():
             same((set(values(broker, "card")), effective(broker, "history-days")), ({'"***"'}, {"90"}))
         restart(broker, ["--history-mask", "", "--history-days", 7])
         same((effective(broker, "history-mask"), effective(broker, "history-days")), ({""}, {"7"}))
-        eventually("the stored values", lambda: "card" not in (broker.data_dir / "tidemill.toml").read_text())
+        eventually("the stored values", lambda: 'history-mask = "card"' not in (broker.data_dir / "tidemill.toml").read_text())
         restart(broker, [])
         same((effective(broker, "history-mask"), effective(broker, "history-days")), ({""}, {"30"}))
+
+
+@suite.check("after a mask is removed, a rebuild, a new replica and a new sink still hide the values from before")
+def removed_mask():
+    with Cluster(partitions=1) as cluster:
+        first, second, _ = cluster.brokers
+        first.run("deploy", PROCESS)
+        first.run("config", "set", "history-mask", "card")
+        eventually("the mask", lambda: effective(first, "history-mask") == {"card"})
+        create(first, card="SECRET")
+        first.run("config", "unset", "history-mask", "--yes")
+        eventually("the removal", lambda: create(first, card="plain") and values(first, "card")[-1] == '"plain"')
+        wipe(second)
+        second.start()
+        cluster.wait_until_healthy()
+        first.stop()
+        (first.data_dir / "history/1/open.db").unlink()
+        first.start()
+        for broker in (second, first):
+            cluster.wait_until_healthy()
+            cluster.transfer(1, broker)
+            eventually("the history", lambda: set(values(broker, "card")) == {'"***"', '"plain"'})  # noqa: B023
+        add(first, "out", {"type": "file", "path": "out"})
+        wait_until_exported(first, "out", 1)
+        exported = "".join(path.read_text() for path in first.data_dir.glob("sinks/files/out/*/*.jsonl"))
+        expect("plain" in exported and "SECRET" not in exported, exported[-500:])
 
 
 @suite.check("a change that deletes history needs confirmation")

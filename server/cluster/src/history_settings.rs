@@ -14,9 +14,9 @@ use serde::{Deserialize, Serialize};
 use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
 use tidemill_core::level::Level;
-use tidemill_record::masks::Masks;
+use tidemill_record::masks::{Masks, RemovedMasks};
 
-use crate::{ClusterView, Metadata, OnlineSetting, SettingValues, SharedSettings};
+use crate::{ClusterView, Metadata, OnlineSetting, SettingValues, SharedSettings, removed_masks};
 
 /// The longest retention of documents and the history: a hundred years.
 pub const DAYS_MAX: usize = 36_500;
@@ -36,13 +36,16 @@ pub struct HistorySettings {
     pub days: u32,
     /// The variables to hide.
     pub masks: Masks,
+    /// The variables to hide when older records are stored or exported.
+    pub removed_masks: RemovedMasks,
     /// Whether the cluster may have safer values. No variable may be shown or stored then, and nothing may expire.
     pub is_pending: bool,
 }
 
 impl Default for HistorySettings {
     fn default() -> Self {
-        Self { mode: "full".to_owned(), days: 30, masks: Masks::default(), is_pending: false }
+        let (masks, removed_masks) = Default::default();
+        Self { mode: "full".to_owned(), days: 30, masks, removed_masks, is_pending: false }
     }
 }
 
@@ -201,8 +204,15 @@ impl SharedSettings {
         };
         let (mode, days) =
             (value(OnlineSetting::History), value(OnlineSetting::HistoryDays).parse().unwrap_or(u32::MAX));
-        *history =
-            Arc::new(HistorySettings { mode, days, masks, is_pending: locked(&self.inheritance).is_pending });
+        let inheritance = locked(&self.inheritance);
+        let removed_masks = removed_masks::read(&inheritance.inherited, &masks);
+        *history = Arc::new(HistorySettings {
+            mode,
+            days,
+            masks,
+            removed_masks,
+            is_pending: inheritance.is_pending,
+        });
     }
 
     fn change_inheritance(&self, change: impl FnOnce(&mut Inheritance)) {
@@ -317,14 +327,19 @@ impl ClusterView {
 
     /// The METADATA PUT command that stores the result of [`Self::count_votes`]; `None` if the store has it. Without
     /// `has_heirs`, the entry is created only for a value that protects data.
-    pub fn store_votes(&self, metadata: &Metadata, has_heirs: bool) -> Option<Vec<u8>> {
+    pub fn store_votes(&self, metadata: &Metadata, has_heirs: bool, now_ms: i64) -> Option<Vec<u8>> {
         let (own, inheritance) = (self.settings().own(), locked(&self.settings().inheritance).clone());
-        let result = inheritance.result(&own);
+        let (mut result, masks) = (inheritance.result(&own), &self.settings().history().masks);
+        if !inheritance.is_pending {
+            removed_masks::update(&mut result, masks, now_ms);
+        }
         let is_member = self.catalog().placement().brokers().contains(&self.broker_id());
         let protects =
             |it: &OnlineSetting| result.get(it.name()).is_some_and(|value| it.is_protective(value));
-        let is_needed =
-            has_heirs || !inheritance.inherited.is_empty() || OnlineSetting::INHERITED.iter().any(protects);
+        let is_needed = has_heirs
+            || !inheritance.inherited.is_empty()
+            || !masks.is_empty()
+            || OnlineSetting::INHERITED.iter().any(protects);
         (is_member && result != inheritance.inherited && is_needed).then(|| {
             metadata.put_command(INHERITED_ENTRY, &serde_json::to_string(&result).expect("texts are JSON"))
         })

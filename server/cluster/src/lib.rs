@@ -38,6 +38,7 @@ pub mod peer_rpc;
 mod placement;
 mod problems;
 mod release;
+mod removed_masks;
 pub mod reports;
 mod settings;
 mod shard_assignment;

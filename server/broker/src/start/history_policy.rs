@@ -14,7 +14,13 @@ pub(super) struct ClusterPolicy(pub(super) Arc<ClusterView>);
 
 fn policy_of(settings: &HistorySettings) -> Policy {
     let mode = HistoryChoice::from_str(&settings.mode, false).unwrap_or(HistoryChoice::Full).mode();
-    Policy { mode, days: settings.days, masks: settings.masks.clone(), is_pending: settings.is_pending }
+    Policy {
+        mode,
+        days: settings.days,
+        masks: settings.masks.clone(),
+        removed_masks: settings.removed_masks.clone(),
+        is_pending: settings.is_pending,
+    }
 }
 
 impl PolicySource for ClusterPolicy {

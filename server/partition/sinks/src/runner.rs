@@ -347,6 +347,9 @@ impl SinkRunner {
 
     /// Reads the next batch and delivers it, or handles a gap, corruption or a diverged log.
     fn step(&self, session: &mut Session) -> Result<Delay, Failure> {
+        if session.position.index == 0 {
+            session.sink.start_reading(self.journal.readable_index());
+        }
         let last = if session.sink.needs_backfill() { self.backfill(session)? } else { None };
         let next = feed::next(&self.journal, session.position, last, &mut session.batch);
         let read = if matches!(next, Next::Records) { session.batch.position() } else { session.position };

@@ -84,6 +84,9 @@ pub trait Sink: Send {
     /// The target is unavailable.
     fn restart(&mut self) -> Result<(), Failure>;
 
+    /// Called before each attempt to read the log from its start, with the index of its last committed entry.
+    fn start_reading(&mut self, _last_index: u64) {}
+
     /// Whether [`Sink::repair`] should be called now.
     fn needs_repair(&self) -> bool {
         false

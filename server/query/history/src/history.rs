@@ -78,7 +78,13 @@ impl History {
 
     pub(crate) fn policy(&self) -> Policy {
         let Settings { mode, days, masks, .. } = &self.settings;
-        let fixed = || Policy { mode: Some(*mode), days: *days, masks: masks.clone(), is_pending: false };
+        let fixed = || Policy {
+            mode: Some(*mode),
+            days: *days,
+            masks: masks.clone(),
+            removed_masks: Default::default(),
+            is_pending: false,
+        };
         self.policy.as_ref().map_or_else(fixed, |source| source.current())
     }
 

@@ -2,7 +2,7 @@
 
 use tidemill_sinks::Failure;
 
-use crate::{Masks, Mode};
+use crate::{Masks, Mode, RemovedMasks};
 
 /// What the history stores, and for how long.
 #[derive(Clone, Debug)]
@@ -13,6 +13,8 @@ pub struct Policy {
     pub days: u32,
     /// The variables to hide.
     pub masks: Masks,
+    /// The variables to hide in older records.
+    pub removed_masks: RemovedMasks,
     /// Whether these values are preliminary, so that nothing may be stored or removed because of them.
     pub is_pending: bool,
 }

@@ -21,6 +21,7 @@ use crate::database::{self, unless_missing};
 use crate::files::{DEFINITIONS, Files, RUNNING};
 use crate::gate::{Catalog, Gate};
 use crate::recent::Page;
+use crate::status::Status;
 use crate::store::marks::{LEGACY_VERSION, Marks, UNKNOWN, VERSION};
 use crate::store::saved::{self, Saved};
 
@@ -31,46 +32,6 @@ const PINNED: [&str; 2] = [RUNNING, DEFINITIONS];
 
 /// The memory for the pages that a copy changes.
 const FORK_BYTES: usize = 4 << 20;
-
-/// The extent of a replica's history. It is sent between brokers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Status {
-    /// The history has the log up to here.
-    pub place: SinkPosition,
-    /// The last position that it has missed; 0 for none.
-    pub gap_end: i64,
-    /// Instances that started at this time or later are complete.
-    pub complete_since_ms: i64,
-    /// A gap may have removed the instances that ended before this time; 0 if only retention has.
-    pub starts_ms: i64,
-    /// If `gap_end` is due to lost segments: the last position that it has really missed. Release 0.4 omits it.
-    #[serde(default)]
-    pub gap_end_before_loss: Option<i64>,
-}
-
-impl Status {
-    /// `first_ms` is when the oldest archived instance finished.
-    pub(crate) fn of(marks: &Marks, first_ms: Option<i64>) -> Self {
-        let complete_since_ms =
-            if marks.known_since == Some(0) { i64::MAX } else { marks.complete_since_ms() };
-        let starts_ms =
-            if marks.gap_end == 0 || marks.expired_until > 0 { 0 } else { first_ms.unwrap_or(i64::MAX) };
-        let (gap_end, gap_end_before_loss) = (marks.gap_end, marks.gap_end_before_loss);
-        Self { place: marks.place(), gap_end, complete_since_ms, starts_ms, gap_end_before_loss }
-    }
-
-    /// The last position of the log that it has not read; 0 for none.
-    pub(crate) fn skipped_end(&self) -> i64 {
-        self.gap_end_before_loss.unwrap_or(self.gap_end)
-    }
-
-    /// Whether it has read as far as the other one, reaches back as far, and has no later gap.
-    pub fn covers(&self, other: &Self) -> bool {
-        self.place.index >= other.place.index
-            && self.gap_end <= other.gap_end
-            && self.starts_ms <= other.starts_ms
-    }
-}
 
 /// A file of a history. It is sent between brokers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -300,7 +261,13 @@ fn unknown(name: &str) -> io::Error {
 }
 
 /// Fetches a replica's files into `incoming/`, except for the segments that this broker or an earlier attempt already has.
-pub(crate) fn download(files: &Files, replica: &mut dyn Replica, own: &[Arc<Summary>]) -> io::Result<()> {
+/// `accepts` checks the marks of the copy, because the replica may have changed since it has reported its status.
+pub(crate) fn download(
+    files: &Files,
+    replica: &mut dyn Replica,
+    own: &[Arc<Summary>],
+    accepts: impl FnOnce(&Marks) -> bool,
+) -> io::Result<()> {
     let (incoming, own) =
         (files.incoming(), BTreeSet::from_iter(own.iter().map(|segment| HistoryFile::of(segment))));
     incoming.create()?;
@@ -328,6 +295,10 @@ pub(crate) fn download(files: &Files, replica: &mut dyn Replica, own: &[Arc<Summ
             return database::remove(&path)
                 .and(Err(io::Error::other(format!("{} is corrupt", path.display()))));
         }
+    }
+    let marks = database::open_existing(&incoming.running()).and_then(|it| Marks::read(&it));
+    if !accepts(&marks.map_err(io::Error::other)?) {
+        return Err(io::Error::other("it has lost data in the meantime"));
     }
     incoming.sync()?;
     let mut manifest = File::create(incoming.folder().join(MANIFEST))?;
@@ -395,7 +366,7 @@ impl Import {
             // Retention may have removed the oldest segments during the backup.
             let listed = if marks.version == VERSION { manifest::read(&running)? } else { Vec::new() };
             for expired in listed.iter().take_while(|summary| !summary.path(&self.0).exists()) {
-                marks.expire(expired, expired.times().map(|(_, last_ms)| last_ms));
+                marks.expire(expired, expired.times().map(|(_, last_ms)| last_ms.min(marks.last_ms)));
                 manifest::write(&running, expired.number, None)?;
             }
             marks.write(&running).and_then(|()| running.start_checkpoint())

@@ -92,3 +92,29 @@ fn a_shared_value_is_stored_once_and_erased_with_its_last_instance() {
     let text = String::from_utf8_lossy(&readable_bytes(&folder.0)).into_owned();
     (0..90).for_each(|number| assert_eq!(text.contains(&marker(number)), number % 15 >= 9, "{number}"));
 }
+
+#[test]
+fn an_erased_instance_stays_hidden_while_the_log_is_read_again() {
+    let (folder, mut events) =
+        (Folder::new("erased-rebuilt"), Events { log: Log::new(PartitionId::FIRST), key: 0 });
+    for number in 1..=2 {
+        events.start(number, "1");
+        events.element("ELEMENT_COMPLETED");
+    }
+    events.log.append_deletion("PROCESS_INSTANCE", events.key);
+    let end = events.log.entries.len() as u64;
+    for batch in events.log.batches(tidemill_sinks::SinkPosition::START, 1) {
+        // It restarts after each entry.
+        let history = tiny(&folder.0);
+        let mut store = history.open(PartitionId::FIRST).unwrap();
+        if store.acknowledged().index == 0 {
+            store.start_reading(end);
+        }
+        store.deliver(&batch).and_then(|()| store.flush()).unwrap();
+        let (count, is_done) = (
+            search(&history, "variables", json!({}))["items"].as_array().unwrap().len(),
+            batch.position().index == end,
+        );
+        assert_eq!((count, history.incomplete().is_empty()), (usize::from(is_done), is_done));
+    }
+}

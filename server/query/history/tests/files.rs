@@ -242,3 +242,15 @@ fn a_partition_is_incomplete_at_every_step_of_a_rebuild() {
         assert_eq!(history.incomplete(), []);
     }
 }
+
+#[test]
+fn the_log_restores_a_segment_that_was_lost_together_with_the_manifest() {
+    let folder = Folder::new("lost-with-manifest");
+    let (history, log) = filled(&folder, Clock::system());
+    let expected = everything(&history).unwrap();
+    [paths(&folder, "seg").remove(1), folder.0.join("1/open.db")]
+        .iter()
+        .for_each(|path| fs::remove_file(path).unwrap());
+    log.feed(&mut repaired(&history, 1));
+    assert!(everything(&history).unwrap() == expected && history.completeness().since_ms == 0);
+}

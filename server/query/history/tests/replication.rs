@@ -12,8 +12,8 @@ use crate::streams::{Folder, Log, history};
 
 type Hook = Arc<Mutex<dyn FnMut(&str) -> io::Result<()> + Send>>;
 
-/// Another history in this process. The hook runs before each file is read, and with "status".
-struct Peer(History, Hook, Mutex<Option<Export>>);
+/// Another history in this process. The hook runs before each file is read, and with "status". It may report an outdated status.
+struct Peer(History, Hook, Mutex<Option<Export>>, Option<Status>);
 
 impl std::fmt::Display for Peer {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -24,7 +24,7 @@ impl std::fmt::Display for Peer {
 impl Replica for Peer {
     fn status(&self) -> io::Result<Option<Status>> {
         self.1.lock().unwrap()("status")?;
-        Ok(self.0.export(PartitionId::FIRST)?.map(|export| export.status))
+        Ok(self.3.clone().or(self.0.export(PartitionId::FIRST)?.map(|export| export.status)))
     }
 
     fn open(&mut self) -> io::Result<Vec<HistoryFile>> {
@@ -43,7 +43,7 @@ impl Cluster for Peer {
     }
 
     fn replicas(&self, _: PartitionId) -> Vec<Box<dyn Replica>> {
-        vec![Box::new(Self(self.0.clone(), self.1.clone(), Mutex::default()))]
+        vec![Box::new(Self(self.0.clone(), self.1.clone(), Mutex::default(), self.3.clone()))]
     }
 
     fn level(&self) -> tidemill_core::level::Level {
@@ -82,7 +82,7 @@ fn a_copy_of_a_history_that_is_being_written_continues_from_its_own_place() {
     };
     let next = log.entries[count as usize / 3].1;
     let (copy, mut store) =
-        with_gap(&target, Peer(peer.clone(), Arc::new(Mutex::new(writes)), Mutex::default()), next);
+        with_gap(&target, Peer(peer.clone(), Arc::new(Mutex::new(writes)), Mutex::default(), None), next);
     assert!(store.repair(next.index + 1));
     drop(store);
     let mut store = copy.open(PartitionId::FIRST).unwrap();
@@ -106,7 +106,7 @@ fn a_failed_or_useless_copy_changes_nothing() {
     for (entry, is_retried) in [(500, true), (2_000, false)] {
         let (target, next) = (Folder::new("failing-target"), log.entries[entry].1);
         let (copy, mut store) =
-            with_gap(&target, Peer(peer.clone(), Arc::new(Mutex::new(fails)), Mutex::default()), next);
+            with_gap(&target, Peer(peer.clone(), Arc::new(Mutex::new(fails)), Mutex::default(), None), next);
         assert!(!store.repair(next.index + 1));
         assert_eq!(store.is_recovering(), is_retried);
         drop(store);
@@ -116,7 +116,7 @@ fn a_failed_or_useless_copy_changes_nothing() {
 }
 
 fn peer_of(history: &History, hook: impl FnMut(&str) -> io::Result<()> + Send + 'static) -> Peer {
-    Peer(history.clone(), Arc::new(Mutex::new(hook)), Mutex::default())
+    Peer(history.clone(), Arc::new(Mutex::new(hook)), Mutex::default(), None)
 }
 
 #[test]
@@ -233,7 +233,6 @@ fn a_new_replica_copies_the_remaining_segments_of_a_history_with_a_loss() {
     let (peer, _writer) = with_loss(&source, &log, 1, None);
     let next = log.entries[log.entries.len() / 2].1;
     let (copy, mut store) = with_gap(&target, peer_of(&peer, |_| Ok(())), next);
-    let status = |history: &History| history.export(PartitionId::FIRST).unwrap().unwrap().status;
     log.feed(&mut store);
     assert!(!status(&copy).covers(&status(&peer)), "the source must keep its files");
     assert!(store.repair(next.index + 1));
@@ -252,5 +251,75 @@ fn a_replica_keeps_the_only_copy_of_a_segment_although_it_has_lost_another() {
     log.entries.push(last);
     log.feed(&mut writer);
     let (_history, mut store) = with_loss(&target, &log, 3, Some(peer_of(&peer, |_| Ok(()))));
+    assert!(!store.repair(2) && target.0.join("1/ended/000001.seg").exists());
+}
+
+fn status(history: &History) -> Status {
+    history.export(PartitionId::FIRST).unwrap().unwrap().status
+}
+
+/// Each pair of losses, found at the same position or at different ones.
+#[test]
+fn a_history_replaces_another_only_if_it_has_all_of_its_segments() {
+    let (whole, mut log) = (Folder::new("subsets-whole"), log());
+    let last = log.entries.pop().unwrap();
+    log.feed(&mut crate::streams::tiny(&whole.0).open(PartitionId::FIRST).unwrap());
+    log.entries.push(last);
+    let losses: [&[u32]; 5] = [&[], &[0], &[1], &[3], &[1, 3]];
+    for (own, other) in losses.into_iter().flat_map(|own| losses.map(|other| (own, other))) {
+        let (source, target) = (Folder::new("subsets-source"), Folder::new("subsets-target"));
+        let path = |folder: &Folder, segment: &u32| folder.0.join(format!("1/ended/{segment:06}.seg"));
+        let open = |folder: &Folder, lost: &[u32], history: &History| {
+            assert!(
+                std::process::Command::new("cp")
+                    .arg("-r")
+                    .args([&whole.0.join("1"), &folder.0])
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+            for segment in lost {
+                std::fs::remove_file(path(folder, segment)).unwrap();
+                log.feed(&mut history.open(PartitionId::FIRST).unwrap());
+            }
+            let mut store = history.open(PartitionId::FIRST).unwrap();
+            log.feed(&mut store);
+            store
+        };
+        let peer = crate::streams::tiny(&source.0);
+        let history = crate::streams::tiny(&target.0).with_cluster(Arc::new(peer_of(&peer, |_| Ok(()))));
+        let (_writer, mut store) = (open(&source, other, &peer), open(&target, own, &history));
+        let has_all = other.iter().all(|it| own.contains(it));
+        assert_eq!(status(&peer).covers(&status(&history)), has_all, "{own:?} {other:?}");
+        assert_eq!(store.repair(2), has_all && own != other, "{own:?} {other:?}");
+        drop(store);
+        drop(history.open(PartitionId::FIRST).unwrap());
+        let missing = Vec::from_iter((0..5).filter(|segment| !path(&target, segment).exists()));
+        assert_eq!(missing, if has_all { other } else { own });
+    }
+}
+
+#[test]
+fn a_replica_that_began_with_a_gap_keeps_what_neither_its_log_nor_the_source_has() {
+    let (source, target, log) = (Folder::new("late-loss-source"), Folder::new("late-loss-target"), log());
+    let ((peer, _writer), next) = (with_loss(&source, &log, 3, None), log.entries[10].1);
+    let (_copy, mut store) = with_gap(&target, peer_of(&peer, |_| Ok(())), next);
+    log.feed(&mut store);
+    assert!(!store.repair(next.index + 100));
+    drop(store);
+    let copy = history(&target.0).with_cluster(Arc::new(peer_of(&peer, |_| Ok(()))));
+    assert!(copy.open(PartitionId::FIRST).unwrap().repair(next.index + 1), "its log has all that it has");
+}
+
+#[test]
+fn a_source_that_loses_a_segment_after_it_was_chosen_is_not_used() {
+    let (source, target, log) = (Folder::new("race-source"), Folder::new("race-target"), log());
+    let peer = crate::streams::tiny(&source.0);
+    log.feed(&mut peer.open(PartitionId::FIRST).unwrap());
+    let (intact, lost) = (status(&peer), source.0.join("1/ended/000001.seg"));
+    std::fs::remove_file(lost).unwrap();
+    let _writer = peer.open(PartitionId::FIRST).unwrap();
+    let (_history, mut store) =
+        with_loss(&target, &log, 3, Some(Peer { 3: Some(intact), ..peer_of(&peer, |_| Ok(())) }));
     assert!(!store.repair(2) && target.0.join("1/ended/000001.seg").exists());
 }

@@ -8,7 +8,8 @@ use tidemill_search::rfc3339;
 use tidemill_sinks::OpenSink;
 
 use crate::crowd::{Crowd, Size};
-use crate::streams::{Folder, START_MS, search};
+use crate::recent::Events;
+use crate::streams::{Folder, Log, START_MS, search};
 
 const DAY_MS: i64 = 24 * 3600 * 1000;
 const COUNT: u64 = 9_000;
@@ -90,4 +91,29 @@ fn an_idle_history_expires_across_restarts() {
         assert_eq!(total(&history, &json!({})), expected);
     }
     assert!(history.completeness().since_ms > START_MS && !folder.0.join("1/ended/000000.seg").exists());
+}
+
+#[test]
+fn a_segment_from_the_future_expires_with_the_next_one_unless_a_test_has_set_the_clock() {
+    for (is_controlled, expected) in [(false, 1), (true, 3)] {
+        let (folder, mut events) =
+            (Folder::new("future"), Events { log: Log::new(PartitionId::FIRST), key: 0 });
+        for (number, day) in [(1, 1_000), (2, -40), (3, 0)] {
+            events.log.time_ms = START_MS + day * DAY_MS;
+            if is_controlled {
+                let (intent, time_ms) =
+                    if day == 0 { ("RESETTED", 0) } else { ("PINNED", events.log.time_ms) };
+                events.log.append_event("CLOCK", intent, -1, json!({"time": time_ms}));
+            }
+            events.start(number, "1");
+            events.element("ELEMENT_COMPLETED");
+        }
+        let history = History::new(
+            crate::streams::settings(&folder.0),
+            Clock::simulated(Timestamp(START_MS + 1_000)).0,
+        );
+        events.log.feed(&mut history.open(PartitionId::FIRST).unwrap());
+        assert_eq!(total(&history, &json!({})), expected);
+        assert!(history.completeness().since_ms < START_MS);
+    }
 }

@@ -2,6 +2,8 @@
 
 mod records;
 
+use std::borrow::Cow;
+
 pub use records::{apply, document, replace_member};
 
 /// How much of a variable is shown.
@@ -43,6 +45,22 @@ impl Masks {
         } else {
             Shown::Whole
         }
+    }
+}
+
+/// Masks that were removed, each with the time of its removal. They still apply when older records are read again.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RemovedMasks(pub Vec<(i64, Masks)>);
+
+impl RemovedMasks {
+    /// The masks for a record with this timestamp.
+    pub fn at<'a>(&self, time_ms: i64, current: &'a Masks) -> Cow<'a, Masks> {
+        let mut all = Cow::Borrowed(current);
+        for (_, masks) in self.0.iter().filter(|(until_ms, _)| time_ms <= *until_ms) {
+            all.to_mut().masked.extend_from_slice(&masks.masked);
+            all.to_mut().left_out.extend_from_slice(&masks.left_out);
+        }
+        all
     }
 }
 

@@ -42,6 +42,8 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 pub trait Environment {
     /// The monotonic clock.
     fn now_ns(&self) -> u64;
+    /// The wall clock, epoch ms.
+    fn wall_ms(&self) -> i64;
     /// A random number.
     fn random(&mut self) -> u64;
     /// Ends the process, because it must not serve clients.

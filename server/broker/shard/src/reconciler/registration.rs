@@ -134,7 +134,9 @@ impl Reconciler {
         let settings = || self.view.register_settings(metadata).filter(|_| self.bootstrap.has_peers);
         // The settings of a standalone broker can be inherited only through a backup.
         let has_backups = || self.view.settings().own().get("backup-store").is_some_and(|it| it == "set");
-        let votes = || self.view.store_votes(metadata, self.bootstrap.has_peers || has_backups());
+        let votes = || {
+            self.view.store_votes(metadata, self.bootstrap.has_peers || has_backups(), environment.wall_ms())
+        };
         match lineage.map(put).or_else(settings).or_else(votes) {
             Some(command) => self.put_metadata(command, environment).map(|()| false),
             None => Ok(true),

@@ -23,12 +23,12 @@ use tidemill_record::{
 };
 use twox_hash::XxHash3_64;
 
-use crate::Masks;
 use crate::draft::{Draft, Stored};
 use crate::limits::HISTORY_ROWS_PENDING_MAX;
 use crate::row::Text;
 use crate::sampling::Budget;
 use crate::settings::{Mode, Settings};
+use crate::{Masks, RemovedMasks};
 
 /// The keys that belong to the position of one record.
 const KEYS_PER_POSITION: usize = 64;
@@ -48,6 +48,7 @@ type Projected = Result<(), ProjectError>;
 pub struct Projector {
     partition: PartitionId,
     masks: Masks,
+    removed_masks: RemovedMasks,
     mode: Mode,
     /// The budget of [`Mode::Sampled`].
     pub budget: Budget,
@@ -63,12 +64,13 @@ impl Projector {
     /// A projector that has seen nothing.
     pub fn new(partition: PartitionId, settings: &Settings) -> Self {
         let (masks, mode, budget) = (settings.masks.clone(), settings.mode, Budget::new(settings.share()));
-        Self { partition, masks, mode, budget, draft: Draft::default(), pending_bytes: 0, key_max: 0 }
+        let (removed_masks, draft) = Default::default();
+        Self { partition, masks, removed_masks, mode, budget, draft, pending_bytes: 0, key_max: 0 }
     }
 
     /// Sets what is stored of the next records.
-    pub fn configure(&mut self, mode: Mode, masks: Masks) {
-        (self.mode, self.masks) = (mode, masks);
+    pub fn configure(&mut self, mode: Mode, masks: Masks, removed_masks: RemovedMasks) {
+        (self.mode, self.masks, self.removed_masks) = (mode, masks, removed_masks);
     }
 
     /// Whether the draft should be written to free its memory.

@@ -11,6 +11,10 @@ use crate::values;
 use crate::{MASKED_VALUE, Shown};
 
 impl Projector {
+    fn shown(&self, record: &RecordView<'_>, name: &str) -> Shown {
+        self.removed_masks.at(record.header.timestamp, &self.masks).of(name)
+    }
+
     pub(super) fn variable(&mut self, record: &RecordView<'_>, stored: &Stored<'_>) -> Projected {
         let value = VariableValue::take(record.body)?;
         let (key, instance, definition) =
@@ -22,7 +26,7 @@ impl Projector {
             }
             return Ok(());
         }
-        let text = match self.masks.of(value.name) {
+        let text = match self.shown(record, value.name) {
             Shown::LeftOut => return Ok(()),
             Shown::Masked => MASKED_VALUE.to_owned(),
             Shown::Whole => json_of(value.value.0),
@@ -58,7 +62,7 @@ impl Projector {
         let (key, value) = (record.header.key, VariableItemValue::take(record.body)?);
         let Some(instance) = self.draft.running(value.process_instance_key, stored)? else { return Ok(()) };
         instance.bytes += value.value.0.len() as i64;
-        if let (Shown::Whole, Ok(index)) = (self.masks.of(value.name), usize::try_from(value.index)) {
+        if let (Shown::Whole, Ok(index)) = (self.shown(record, value.name), usize::try_from(value.index)) {
             let items = self.draft.items.entry(key).or_default();
             items.instance = value.process_instance_key;
             items.changes.push((index, json_of(value.value.0)));

@@ -47,7 +47,7 @@ pub struct View {
 }
 
 impl View {
-    /// Returns `None` while the files cannot be read.
+    /// Returns `None` while the files cannot be read, or are being rebuilt from the log.
     pub fn open(
         files: Files,
         gate: Arc<Gate>,
@@ -58,7 +58,7 @@ impl View {
         let published = gate.read();
         let (catalog, pages) = (published.clone(), gate.recent().pages().cloned().collect());
         drop(published);
-        if catalog.databases.is_none() {
+        if catalog.databases.is_none() || catalog.marks.rebuild_end.is_some() {
             return Ok(None);
         }
         let mut running = open(Main::Running, &catalog, &tenant, &gate, limits)?;

@@ -6,7 +6,9 @@ use std::time::Duration;
 use tidemill_core::background::Backoff;
 
 use super::Store;
-use crate::replication::{self, Status};
+use super::marks::Marks;
+use crate::holes::Holes;
+use crate::{Status, replication};
 
 /// The delays between attempts. Other replicas may be down, or have the same gap.
 pub(super) const COPY_BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(60));
@@ -42,21 +44,14 @@ impl Store {
                 Err(_) => is_unknown = true,
             }
         }
-        // The copy replaces all segments, so it must reach back as far.
-        better.retain(|(other, _)| other.starts_ms <= own.starts_ms);
-        let is_new = self
-            .marks
-            .known_since
-            .is_some_and(|since_ms| own.starts_ms == i64::MAX || since_ms > 0 && own.starts_ms >= since_ms);
-        better.retain(|(other, _)| {
-            let has_lost_less =
-                other.gap_end < own.gap_end && (!is_full || other.complete_since_ms <= own.complete_since_ms);
-            match other.gap_end_before_loss {
-                None => has_lost_less,
-                // This replica may have the only copy of the other one's lost segments, unless it is new.
-                Some(skipped_end) => skipped_end < own.skipped_end() && (has_lost_less || is_new),
-            }
-        });
+        // A new replica has nothing that its log does not have, so it also accepts a history with a later loss.
+        let is_new = self.marks.holes == Holes::up_to(own.gap_end)
+            && self.marks.resumed_index.is_some_and(|index| first_index <= index as u64 + 1);
+        let is_better = |other: &Status| {
+            let is_as_complete = !is_full || other.complete_since_ms <= own.complete_since_ms;
+            other.adds_to(&own) && if other.preserves(&own) { is_as_complete } else { is_new }
+        };
+        better.retain(|(other, _)| is_better(other));
         better.sort_by_key(|(other, _)| (other.gap_end, other.complete_since_ms));
         // The local log must continue the copy.
         better.retain(|(other, _)| {
@@ -64,10 +59,11 @@ impl Store {
         });
         // A broker that has not responded may have the only copy.
         let is_expected = !better.is_empty() || (is_unknown && self.gate.is_copying.load(Ordering::Acquire));
-        for (_, mut replica) in better {
+        for (Status { starts_ms, .. }, mut replica) in better {
             self.gate.is_copying.store(true, Ordering::Release);
             tracing::info!(partition = self.partition.get(), "copying the history from {replica}");
-            match replication::download(&self.files, &mut *replica, &self.archive.segments) {
+            let accepts = |marks: &Marks| is_better(&Status::of(marks, Some(starts_ms)));
+            match replication::download(&self.files, &mut *replica, &self.archive.segments, accepts) {
                 Ok(()) => return true,
                 Err(error) => tracing::warn!(
                     partition = self.partition.get(),

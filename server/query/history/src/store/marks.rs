@@ -7,6 +7,7 @@ use tidemill_sinks::SinkPosition;
 
 use crate::archive::Summary;
 use crate::database::corruption;
+use crate::holes::Holes;
 
 /// The version of the files. Release 0.2 has 4.
 pub const VERSION: i64 = 6;
@@ -15,6 +16,9 @@ pub const LEGACY_VERSION: i64 = 5;
 
 /// The value of [`Marks::archive_from`] while the position is not known.
 pub const UNKNOWN: i64 = i64::MAX;
+
+/// The name of a hole's row is this prefix and its first position. The number is its last position.
+const HOLE_PREFIX: &str = "hole ";
 
 /// Each field is a row; `None` is a missing one. Times are epoch milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,8 +63,16 @@ pub struct Marks {
     pub idle_ms: i64,
     /// The value of `sampled_until` before segments were lost. It applies again if the log restores them.
     pub sampled_before_loss: Option<i64>,
-    /// The value of `gap_end` before segments were lost, which advances it.
-    pub gap_end_before_loss: Option<i64>,
+    /// What is missing up to `gap_end`. It is empty if that is unknown, as after a gap in release 0.4.
+    #[serde(skip)]
+    pub holes: Holes,
+    /// The index in the log after which reading has resumed after the last gap.
+    pub resumed_index: Option<i64>,
+    /// While the log is read from its start: the index that it had reached then. Searches ignore the history until it is
+    /// there, because it may have instances that a later record deletes.
+    pub rebuild_end: Option<i64>,
+    /// The position of the last record that has ended a controlled clock.
+    pub controlled_until: Option<i64>,
     /// The `user_version` that `definitions.db` must have at least.
     pub definitions_version: i64,
 }
@@ -77,8 +89,12 @@ impl Marks {
     pub fn read(connection: &Connection) -> rusqlite::Result<Self> {
         let mut statement = connection.prepare("SELECT name, number FROM main.mark")?;
         let rows = statement.query_map([], |row| Ok((row.get(0)?, row.get::<_, i64>(1)?.into())))?;
-        serde_json::from_value(Value::Object(rows.collect::<rusqlite::Result<Map<_, _>>>()?))
-            .map_err(corruption)
+        let rows = rows.collect::<rusqlite::Result<Map<_, _>>>()?;
+        let hole =
+            |(name, last): (&String, &Value)| name.strip_prefix(HOLE_PREFIX)?.parse().ok().zip(last.as_i64());
+        let holes =
+            rows.iter().filter_map(hole).fold(Holes::default(), |all, (first, last)| all.with(first, last));
+        Ok(Self { holes, ..serde_json::from_value(Value::Object(rows)).map_err(corruption)? })
     }
 
     /// Replaces the marks of a database. It must be called in a transaction.
@@ -90,6 +106,9 @@ impl Marks {
         let mut statement = connection.prepare_cached("INSERT INTO main.mark VALUES (?, ?)")?;
         for (name, number) in marks.iter().filter_map(|(name, value)| Some((name, value.as_i64()?))) {
             statement.execute(params![name, number])?;
+        }
+        for (first, last) in self.holes.ranges() {
+            statement.execute(params![format!("{HOLE_PREFIX}{first}"), last])?;
         }
         Ok(())
     }
@@ -107,6 +126,19 @@ impl Marks {
     pub fn set_place(&mut self, place: SinkPosition) {
         (self.index, self.next_position, self.chain) =
             (place.index as i64, place.next_position, place.chain.map(|it| it as i64));
+    }
+
+    /// Notes that the instances which ended in a range of positions are missing. Call it before `gap_end` changes.
+    pub fn add_hole(&mut self, first: i64, last: i64) {
+        if self.gap_end == 0 || !self.holes.ranges().is_empty() {
+            self.holes =
+                std::mem::take(&mut self.holes).with(first, last).limited(self.expired_position.min(last));
+        }
+    }
+
+    /// Whether a test has pinned or moved the engine's clock.
+    pub fn is_clock_controlled(&self) -> bool {
+        self.clock_pinned.is_some() || self.clock_offset.is_some()
     }
 
     /// Notes that retention has removed the oldest segment, whose instances had ended by `last_ms`.

@@ -233,9 +233,10 @@ impl Store {
         (marks.key_max, self.visible) = (self.projector.key_max, marks.place());
         self.saved.note(&update);
         let position = self.visible.next_position;
+        marks.rebuild_end.take_if(|end| *end <= self.visible.index as i64);
         let is_behind = position < self.gate.published_position.fetch_max(position, Ordering::Relaxed);
         let mut catalog = Catalog {
-            is_rebuilding: is_behind || self.may_rebuild,
+            is_rebuilding: is_behind || self.may_rebuild || marks.rebuild_end.is_some(),
             has_running: self.running.prepare_cached("SELECT 1 FROM main.now")?.exists([])?,
             databases: Some(Databases {
                 running: self.running.commit()?,
@@ -275,7 +276,7 @@ impl Store {
     fn apply_policy(&mut self) -> Result<(), Failure> {
         let policy = self.history.confirmed_policy()?;
         let mode = policy.mode.ok_or_else(|| Failure::of("the history was turned off"))?;
-        self.projector.configure(mode, policy.masks);
+        self.projector.configure(mode, policy.masks, policy.removed_masks);
         Ok(())
     }
 
@@ -314,6 +315,9 @@ impl Store {
         if record.header.value_type == ValueType::Clock {
             let is_set = record.header.intent == ClockIntent::Pinned.into();
             let clock = ClockValue::take(record.body).ok().filter(|_| is_set);
+            if clock.is_none() && self.marks.is_clock_controlled() {
+                self.marks.controlled_until = Some(record.header.position);
+            }
             self.marks.clock_pinned = clock.as_ref().filter(|it| it.offset == 0).map(|it| it.time);
             self.marks.clock_offset = clock.map(|it| it.offset);
         }
@@ -377,10 +381,14 @@ impl Sink for Store {
 
     fn skip(&mut self, gap: Gap, next: SinkPosition) -> Result<(), Failure> {
         if gap.record_count() > 0 {
+            // After the loss of `open.db`, the archive has a part of the gap, or all of it.
+            let archived_until = Some(self.marks.archive_from).filter(|it| *it != UNKNOWN).unwrap_or(0);
+            let first = gap.first_position.max(archived_until).min(gap.last_position);
             let marks = &mut self.marks;
+            marks.add_hole(first, gap.last_position);
             (marks.gap_end, marks.known_since, marks.unsure_key) =
                 (gap.last_position, Some(0), Some(marks.key_max));
-            marks.gap_end_before_loss = None;
+            marks.resumed_index = Some(next.index as i64);
             self.expect_copy();
         }
         self.marks.set_place(next);
@@ -392,6 +400,10 @@ impl Sink for Store {
         // The other log may be shorter.
         self.gate.published_position.store(0, Ordering::Relaxed);
         self.publish()
+    }
+
+    fn start_reading(&mut self, last_index: u64) {
+        self.marks.rebuild_end = Some(last_index as i64).filter(|index| *index > 0);
     }
 
     fn needs_repair(&self) -> bool {

@@ -17,8 +17,8 @@ impl Store {
         (marks.sampled_until, marks.expired_until, marks.gap_end) = (0, 0, 0);
         (marks.known_since, marks.unsure_key, marks.expired_position) = (None, None, 0);
         (marks.clock_pinned, marks.clock_offset) = (None, None);
-        (marks.first_segment, marks.sampled_before_loss, marks.gap_end_before_loss) =
-            (self.archive.next_number, None, None);
+        (marks.first_segment, marks.sampled_before_loss) = (self.archive.next_number, None);
+        (marks.holes, marks.resumed_index) = Default::default();
         (self.erasures, self.archive.tail, self.known_values) = Default::default();
         while let Some(last) = self.archive.segments.len().checked_sub(1) {
             self.discard_segment(last);

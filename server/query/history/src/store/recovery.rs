@@ -161,6 +161,7 @@ impl Store {
         };
         let (last, mut lost_until_ms, mut has_unknown_loss) =
             (expected.last().map(|(name, _)| *name), None, false);
+        let (mut holes, end_position) = (Vec::new(), (self.marks.place().next_position - 1).max(1));
         self.archive.next_number = self.marks.first_segment;
         for (name @ (number, is_legacy), listed) in expected {
             let (path, follows_hole) =
@@ -173,11 +174,21 @@ impl Store {
             {
                 Ok(summary) => {
                     let first_ms = summary.times().map_or(self.marks.last_ms, |(first_ms, _)| first_ms);
-                    if std::mem::take(&mut has_unknown_loss) {
+                    let is_unreported = follows_hole
+                        && !has_manifest
+                        && self.marks.archive_from != UNKNOWN
+                        && self.marks.sampled_until <= first_ms;
+                    if std::mem::take(&mut has_unknown_loss)
+                        || is_unreported && !self.archive.segments.is_empty()
+                    {
                         lost_until_ms = lost_until_ms.max(Some(first_ms));
-                    } else if follows_hole && !has_manifest && self.marks.archive_from != UNKNOWN {
+                        holes.push((
+                            self.unarchived_from(),
+                            summary.first_position().map_or(end_position, |it| it - 1),
+                        ));
+                    } else if is_unreported {
                         // Retention may have removed them before `open.db` was lost.
-                        self.marks.sampled_until = self.marks.sampled_until.max(first_ms + 1);
+                        self.marks.sampled_until = first_ms + 1;
                     }
                     let is_unchanged = listed.is_some_and(|listed| listed.bytes == summary.bytes);
                     self.archive.put(summary);
@@ -187,6 +198,7 @@ impl Store {
                     let partition = self.partition.get();
                     tracing::error!(partition, file = %path.display(), "a segment of the history is lost: {error}");
                     has_unknown_loss = listed.is_none();
+                    holes.extend(listed.as_ref().and_then(|it| it.first_position().zip(it.last_position())));
                     lost_until_ms =
                         lost_until_ms.max(listed.and_then(|it| it.times()).map(|(_, last_ms)| last_ms));
                     database::quarantine(&path).map_err(io_error)?;
@@ -195,6 +207,7 @@ impl Store {
                 Err(error) => return Err(error),
             }
         }
+        holes.extend(has_unknown_loss.then(|| (self.unarchived_from(), end_position)));
         let (now_ms, marks) = (self.history.clock.wall().ms(), &mut self.marks);
         if let Some(until_ms) = lost_until_ms.max(has_unknown_loss.then_some(if marks.last_ms > 0 {
             marks.last_ms
@@ -202,15 +215,22 @@ impl Store {
             now_ms
         })) {
             marks.sampled_before_loss.get_or_insert(marks.sampled_until);
-            marks.gap_end_before_loss.get_or_insert(marks.gap_end);
-            (marks.sampled_until, marks.gap_end) =
-                (marks.sampled_until.max(until_ms + 1), (marks.place().next_position - 1).max(1));
+            marks.sampled_until = marks.sampled_until.max(until_ms + 1);
+            for (first, last) in holes {
+                marks.add_hole(first, last.max(first));
+                marks.gap_end = marks.gap_end.max(end_position).max(last);
+            }
         }
         self.may_rebuild = marks.sampled_before_loss.is_some();
         unused
             .into_iter()
             .try_for_each(|(number, is_legacy)| database::remove(&self.files.segment(number, is_legacy)))
             .map_err(io_error)
+    }
+
+    /// The position after the segments that have been opened.
+    fn unarchived_from(&self) -> i64 {
+        self.archive.last_position().map_or(1, |last| last + 1)
     }
 
     fn open_groups(&mut self, suspects: &BTreeSet<PathBuf>) -> Result<()> {

@@ -79,10 +79,15 @@ impl Store {
         let exported =
             self.history.external().and_then(|external| external.exported_position(self.partition));
         let wall_ms = self.history.clock.wall().ms();
+        let controlled_until =
+            if self.marks.is_clock_controlled() { Some(i64::MAX) } else { self.marks.controlled_until };
         for (at, segment) in segments.iter().enumerate().take(REMOVED_MAX.0) {
-            // A segment from a clock that was ahead is at least as old as the next one.
-            let mut ends = segments[at..].iter().filter_map(|it| Some(it.times()?.1));
-            let last_ms = segment.times().map(|(_, own_ms)| ends.find(|ms| *ms <= wall_ms).unwrap_or(own_ms));
+            // A segment from a clock that was ahead is at least as old as the next one with the right time.
+            let later = segments[at + 1..].iter().filter(|it| it.first_position() > controlled_until);
+            let last_ms = segment.times().map(|(_, own_ms)| {
+                let ends = later.filter_map(|it| Some(it.times()?.1));
+                std::iter::once(own_ms).chain(ends).find(|ms| *ms <= wall_ms).unwrap_or(own_ms)
+            });
             let is_last = count + 1 == segments.len();
             let next_position = segment.last_position().map_or(0, |last| last + 1);
             // Only the size limit removes instances that wait to be exported.

@@ -14,7 +14,7 @@ use tidemill_core::level::Level;
 
 use super::PeerClient;
 use super::messages::{HistoryRequest, HistoryResponse, LookupRequest, numbers, partition_ids};
-use crate::limits::SEARCH_PAGE_BYTES_MAX;
+use crate::limits::{SEARCH_PAGE_BYTES_MAX, SEARCH_TIME_MAX};
 use crate::part::first_beyond;
 use crate::{
     Completeness, Coverage, Found, Lookup, Page, Part, Query, Request, Response, Scope, Search, SearchError,
@@ -307,6 +307,8 @@ impl<H: LocalHistory> HistorySearch<H> {
             Ok::<_, SearchError>((found, coverage))
         };
         let ((mut found, mut coverage), mut offset) = (gather(request)?, query.page.offset());
+        // The first round may have waited for the history or for a peer.
+        let deadline_ns = self.peers.clock.monotonic_ns() + SEARCH_TIME_MAX.as_nanos() as u64;
         while let Some(last) =
             found.items.last().filter(|_| found.is_truncated).map(|item| item.sort_key.clone())
         {
@@ -314,6 +316,9 @@ impl<H: LocalHistory> HistorySearch<H> {
             let missing = (offset + query.page.limit).saturating_sub(found.items.len());
             if missing == 0 || first_beyond(&found.items, SEARCH_PAGE_BYTES_MAX).is_some() {
                 break;
+            }
+            if self.peers.clock.monotonic_ns() > deadline_ns {
+                return Err(SearchError::TimedOut);
             }
             let (next, also) =
                 gather(&request.continued(matches!(query.page.start, Start::Before(_)), &last, missing)?)?;
