@@ -145,6 +145,18 @@ pub struct RestoreArguments {
     /// To replace a disk in a cluster that has already run, do not restore. Start the broker with an empty directory instead.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     copy: Option<u32>,
+    /// Restore each broker only once under this name, for a command that runs before every start
+    ///
+    /// The command then succeeds without a change if the data directory is in use, or if the store has a record of this name and
+    /// node ID. A broker that later loses its disk therefore gets the cluster's current data instead of the backup.
+    #[arg(long, value_name = "NAME", value_parser = restore_name)]
+    once: Option<String>,
+}
+
+fn restore_name(text: &str) -> Result<String, &'static str> {
+    let is_valid =
+        (1..=100).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-');
+    is_valid.then(|| text.to_owned()).ok_or("use up to 100 letters, digits and hyphens")
 }
 
 impl Place {
@@ -322,6 +334,7 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
         store: arguments.place.settings()?,
         wanted,
         copy: arguments.copy,
+        once: arguments.once.clone(),
         data_dir: arguments.data_dir.clone(),
         node_id: BrokerId(arguments.node_id),
         cluster_size: arguments.cluster_size,
@@ -329,6 +342,11 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
         cluster_name: arguments.cluster_name.clone(),
         document_store: arguments.document_store.clone(),
     };
+    if restore.is_done().map_err(CliError::other)? {
+        let text = "nothing was restored, because the data directory is in use or this broker has been restored before";
+        output::text_or_json(text, json!({"nodeId": arguments.node_id, "skipped": true}));
+        return Ok(());
+    }
     let restored = restore.run(&Progress::default()).map_err(CliError::other)?;
     restored.warnings.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
     let (identity, brokers) = (&restored.identity, &restored.brokers);

@@ -96,7 +96,8 @@ impl Address {
         if self.port == 0 { Err(AddressError::BadPort("0".to_owned())) } else { Ok(self) }
     }
 
-    /// Resolves the address for a listener. IPv4 is preferred, because all clients support it.
+    /// Resolves the address for a listener. IPv4 is preferred, because all clients support it. `[::]` accepts both
+    /// versions, and becomes `0.0.0.0` if the kernel lacks IPv6.
     ///
     /// # Errors
     /// [`AddressError::Unresolved`].
@@ -105,7 +106,14 @@ impl Address {
         let found = (self.host.as_str(), self.port).to_socket_addrs();
         let mut all: Vec<SocketAddr> = found.map_err(|error| unresolved(error.to_string()))?.collect();
         all.sort_by_key(SocketAddr::is_ipv6);
-        all.first().copied().ok_or_else(|| unresolved("the resolver returned no addresses".to_owned()))
+        let address =
+            *all.first().ok_or_else(|| unresolved("the resolver returned no addresses".to_owned()))?;
+        let lacks_ipv6 = || {
+            std::net::TcpListener::bind((address.ip(), 0))
+                .is_err_and(|it| it.raw_os_error() == Some(libc::EAFNOSUPPORT))
+        };
+        let is_replaced = address.is_ipv6() && address.ip().is_unspecified() && lacks_ipv6();
+        Ok(if is_replaced { ([0; 4], self.port).into() } else { address })
     }
 }
 

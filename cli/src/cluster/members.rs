@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::{Value, json};
+use tidemill_cluster::BROKER_COUNT_MAX;
 use tidemill_core::time::Clock;
 
 use super::MOVE_COLUMNS;
@@ -35,6 +36,10 @@ pub struct Change {
     /// Node IDs of brokers to remove
     #[arg(long, value_name = "NODE,...", value_delimiter = ',', group = "what")]
     remove: Vec<u32>,
+    /// New number of brokers: add the node IDs below it, and remove the others
+    #[arg(long, value_name = "N", group = "what", conflicts_with_all = ["add", "remove"],
+        value_parser = clap::value_parser!(u32).range(1..=i64::from(BROKER_COUNT_MAX)))]
+    brokers: Option<u32>,
     /// New number of partitions of the topic given by --topic, or of the default topic. It can only be raised
     #[arg(long, value_name = "N", group = "what")]
     partitions: Option<u32>,
@@ -46,7 +51,7 @@ pub struct Change {
     prefer_zones: Option<String>,
     /// Cancel the last change if its moves are unfinished, and remove added partitions that are not in use yet. With
     /// --topic, other topics continue to grow
-    #[arg(long, group = "what", conflicts_with_all = ["add", "remove", "partitions", "replication_factor", "prefer_zones"])]
+    #[arg(long, group = "what", conflicts_with_all = ["add", "remove", "brokers", "partitions", "replication_factor", "prefer_zones"])]
     cancel: bool,
     #[command(flatten)]
     options: Options,
@@ -91,10 +96,15 @@ pub fn change_one(verb: &str, Arguments { node, options }: &Arguments) -> Result
 
 /// Runs `change`.
 pub fn change(arguments: &Change) -> Result<(), CliError> {
-    let Change { add, remove, partitions, replication_factor, prefer_zones, cancel, options } = arguments;
+    let Change { add, remove, brokers, partitions, replication_factor, prefer_zones, cancel, options } =
+        arguments;
     if *cancel {
         return cancel_change(options);
     }
+    let (add, remove) = match brokers {
+        Some(count) => (Vec::from_iter(0..*count), members_from(*count, &options.connection)?),
+        None => (add.clone(), remove.clone()),
+    };
     let zones =
         prefer_zones.as_ref().map(|list| list.split_terminator(',').map(str::trim).collect::<Vec<_>>());
     let request = json!({
@@ -102,6 +112,13 @@ pub fn change(arguments: &Change) -> Result<(), CliError> {
         "partitions": partitions, "preferredZones": zones, "dryRun": options.dry_run,
     });
     finish(options.connection.post_body("/cluster/change", &request)?, options)
+}
+
+/// The members whose node IDs are at least `first`.
+fn members_from(first: u32, connection: &Connection) -> Result<Vec<u32>, CliError> {
+    let cluster = connection.get_json("/cluster")?;
+    let members = json::items(&cluster["brokers"]).iter().filter(|it| it["member"] == true);
+    Ok(members.filter_map(|it| it["nodeId"].as_u64()?.try_into().ok()).filter(|id| *id >= first).collect())
 }
 
 fn cancel_change(options: &Options) -> Result<(), CliError> {

@@ -17,7 +17,8 @@ use tidemill_backup::BackupError::{Local, Setting, Unusable};
 use tidemill_backup::standby::Layout;
 use tidemill_backup::{
     BackupError, BackupId, BackupMetadata, Location, Progress, RestorePoint, RestoreTarget, Store,
-    StoredTopic, Verified, in_parallel, join_copy, record_restore, restore_token,
+    StoredTopic, Verified, has_named_restore, in_parallel, join_copy, record_named_restore, record_restore,
+    restore_token,
 };
 use tidemill_cluster::bootstrap::BootstrapRecord;
 use tidemill_cluster::{
@@ -47,6 +48,8 @@ pub struct Restore {
     pub wanted: RestoreTarget,
     /// Distinguishes clusters that are restored to the same state. By default, a number is claimed in the store.
     pub copy: Option<u32>,
+    /// The name under which the store records this restore; see [`Self::is_done`].
+    pub once: Option<String>,
     /// The data directory to create.
     pub data_dir: PathBuf,
     /// The broker's node ID in the new cluster.
@@ -216,6 +219,18 @@ impl Restore {
         Ok(copy)
     }
 
+    /// Whether a named restore must be skipped: the directory is in use, or the broker was restored and has lost its disk since.
+    ///
+    /// # Errors
+    /// The directory or the store cannot be read.
+    pub fn is_done(&self) -> Result<bool, BackupError> {
+        let Some(name) = self.once.as_ref().filter(|_| !self.data_dir.join(RESTORING).exists()) else {
+            return Ok(false);
+        };
+        Ok(self.data_dir.exists() && !contents(&self.data_dir)?.is_empty()
+            || has_named_restore(&*self.store.open()?, name, self.node_id)?)
+    }
+
     /// Restores the data directory.
     ///
     /// # Errors
@@ -269,6 +284,10 @@ impl Restore {
         let mut identity = self.identity(metadata)?;
         let has_documents = restore_point.has_documents(store)?;
         let token = prepare_directory(path)?;
+        if let Some(name) = &self.once {
+            record_named_restore(store, name, self.node_id)
+                .map_err(|error| Setting(format!("{error}; --once needs a store that can be written")))?;
+        }
         let copy = self.assign_cluster_id(&mut identity, (store, &restore_point), token)?;
         if standby_of.is_none() {
             // A read-only store has no record, and the first backup of the new cluster then counts as its start.
@@ -373,6 +392,7 @@ pub fn verify_backup(
         store: settings,
         wanted: RestoreTarget::Backup(id),
         copy: None,
+        once: None,
         data_dir: PathBuf::new(),
         node_id: BrokerId::FIRST,
         cluster_size: None,

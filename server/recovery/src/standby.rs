@@ -178,6 +178,7 @@ impl Standby {
     fn restore_of(&self, point: RecoveryPoint, copy: Option<u32>) -> Restore {
         let cluster = &self.settings;
         Restore {
+            once: None,
             store: self.settings.source.clone(),
             wanted: point.wanted(),
             copy,

@@ -89,7 +89,8 @@ impl Endpoint {
                 accepted = listener.accept() => accepted,
                 () = shutdown_requested(shutdown.clone()) => return,
             };
-            match accepted.and_then(|(stream, address)| Ok((stream.into_std()?, address.ip()))) {
+            match accepted.and_then(|(stream, address)| Ok((stream.into_std()?, address.ip().to_canonical())))
+            {
                 Ok((stream, address)) if self.admit() => {
                     // Threads with equal counts take turns.
                     let threads = (thread + 1..inboxes.len()).chain(0..=thread);

@@ -164,6 +164,12 @@ tidemill_core::settings! {
         /// always open
         #[arg(help_heading = CLUSTER)]
         machine accept_peers: bool = false,
+        /// After SIGTERM, keep running for up to this many seconds while a partition needs this broker for its quorum
+        ///
+        /// This protects a rolling restart that does not wait for the replicas to catch up. The supervisor must allow that much
+        /// more time for the stop.
+        #[arg(value_name = "SECONDS", help_heading = CLUSTER)]
+        machine stop_patience_seconds: u32 = 0,
         /// Availability zone or data center of this broker. If all brokers have one, the replicas of each partition are spread
         /// across the zones
         #[arg(value_name = "NAME", help_heading = CLUSTER)]

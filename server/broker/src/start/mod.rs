@@ -29,6 +29,7 @@ mod shards;
 mod sinks;
 mod standby;
 mod steady_time;
+mod stop_guard;
 mod supervisor;
 mod topics;
 
@@ -142,6 +143,7 @@ fn start_and_wait(config: &Config, on_ready: impl FnOnce(Endpoints)) -> Result<(
     tracing::info!("the console is at {}/", endpoints.url(endpoints.http));
     on_ready(endpoints);
     let signal = supervisor.wait(&signals, || running.turn_counts());
+    stop_guard::wait(running.view(), config.settings.stop_patience_seconds(), &supervisor);
     supervisor.stopping();
     tracing::info!(?signal, "shutting down; refusing new requests and finishing pending ones");
     running.stop()?;

@@ -17,6 +17,26 @@ pub fn restore_token() -> Result<u64, BackupError> {
     random_number().map(|number| number.max(1))
 }
 
+fn record_name(name: &str, node_id: BrokerId) -> String {
+    format!("restores/{name}-{node_id}")
+}
+
+/// Whether [`record_named_restore`] was called for this name and broker.
+///
+/// # Errors
+/// The store cannot be read.
+pub fn has_named_restore(store: &Store, name: &str, node_id: BrokerId) -> Result<bool, BackupError> {
+    store.read(&record_name(name, node_id)).map(|record| record.is_some())
+}
+
+/// Records that a broker has begun the restore with this name. The record outlives the backup.
+///
+/// # Errors
+/// The store cannot be written.
+pub fn record_named_restore(store: &Store, name: &str, node_id: BrokerId) -> Result<(), BackupError> {
+    store.put(&record_name(name, node_id), &[]).map(drop)
+}
+
 /// Claims the lowest copy number that broker `node_id` has not used. `cluster` keeps other names and sizes apart.
 ///
 /// # Errors

@@ -19,6 +19,7 @@
 //!          backups/ID/complete       written last, with the checksums of all other objects
 //!          backups/ID/restored-...   the brokers that were restored from this backup (copies.rs)
 //!          backups/ID/child-...      the clusters that were restored from this backup (histories.rs)
+//!          restores/NAME-NODE        the brokers that have begun a restore with `--once NAME` (copies.rs)
 //!          chunks/AB/AB12...         snapshot rows and log entries, named by the hash of their content
 //!          chunks/AB/AB12....corrupt the flag of a chunk that has failed verification (inventory.rs)
 //!          log/...                   the archived log (archive/mod.rs)
@@ -63,7 +64,7 @@ pub use archive::{
     ARCHIVE_INTERVAL, ArchiveGaps, DivergenceCheck, LogStream, Mark, StoreContents, load_marks, log_archiver,
     read_archived_records, save_marks,
 };
-pub use copies::{join_copy, restore_token};
+pub use copies::{has_named_restore, join_copy, record_named_restore, restore_token};
 pub use creation::{Completed, Creation, EarlierBackup, read_metadata, write_manifest};
 pub use deletion::{delete, delete_all, remove_unfinished};
 pub use error::BackupError;
