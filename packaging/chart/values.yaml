@@ -5,13 +5,34 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# These three values describe the initial cluster, and cannot be changed after it has started.
+# `helm upgrade` grows or shrinks the cluster when these two change. See docs/operate/kubernetes.md.
 brokers: 3
 replicationFactor: 3
+# The initial number of partitions. It cannot be changed here.
 partitions: 3
 
-# The number of pods, once you add or remove brokers. See docs/operate/kubernetes.md. It defaults to `brokers`.
+# The number of pods, if `brokers` must remain the initial size: under a tool that only renders the chart, or to restore a
+# cluster that was resized.
 pods: null
+
+# The variables of the job that resizes the cluster. With authentication, give it an administrator's TIDEMILL_USER and
+# TIDEMILL_PASSWORD, or TIDEMILL_TOKEN. With a private CA, set TIDEMILL_CA to /etc/tidemill/tls/ca.crt.
+resizeJob:
+  env: []
+  envFrom: []
+
+# Makes an installation restore a backup into its new volumes. Set `backup`, `to` or both, as for `tidemill backup restore`.
+restore:
+  # The ID of a backup.
+  backup: ""
+  # A time, such as 2026-01-31T14:30:00Z, or `latest`.
+  to: ""
+  # The store to read. It defaults to settings.backup-store.
+  store: ""
+  # The copy number, if an earlier restore of the same backup did not reach all brokers.
+  copy: null
+  # Each broker is restored once under this name. Helm generates one; tools that only render the chart must set it.
+  name: ""
 
 # Additional broker settings, using the keys of the broker's configuration file. They are stored in a ConfigMap, so
 # refer to credentials by file or environment variable.
@@ -102,8 +123,8 @@ extraVolumeMounts: []
 #  - {name: backups, mountPath: /mnt/backups}
 
 # TLS for clients: the name of a secret of type kubernetes.io/tls. The certificate must cover the host name that clients
-# use. It must also cover *.NAME-brokers.NAMESPACE.svc, where NAME is the name of the service, because the preStop hook
-# connects to that name. With a private CA, set TIDEMILL_CA in `env`, for example to /etc/tidemill/tls/ca.crt.
+# use. It must also cover *.NAME-brokers.NAMESPACE.svc, where NAME is the name of the service, because the job that
+# resizes the cluster connects to that name.
 tls:
   secret: ""
 
@@ -120,8 +141,7 @@ peerTls:
 users:
   secret: ""
 
-# Additional environment variables for the brokers. If authentication is enabled, the preStop hook needs credentials to
-# check the cluster's health: set either TIDEMILL_USER and TIDEMILL_PASSWORD, or TIDEMILL_TOKEN.
+# Additional environment variables for the brokers.
 env: []
 # Secrets and ConfigMaps whose keys become environment variables of the brokers.
 envFrom: []
@@ -137,8 +157,7 @@ platformAssignsUser: false
 # Fields to add to the security context of all pods, or to replace in it, such as runAsUser and fsGroup.
 podSecurityContext: {}
 
-# How long the preStop hook waits for all replicas to be healthy before a broker stops. This keeps a rolling upgrade
-# from costing a partition its quorum.
+# How long a broker delays its stop while a partition needs it for its quorum, for example during a rolling upgrade.
 upgradePatienceSeconds: 300
 
 metrics:

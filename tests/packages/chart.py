@@ -1,8 +1,6 @@
-"""The Helm chart: what helm makes of it, and whether Kubernetes takes that with all switches on. See `render_chart`."""
+"""The Helm chart: what helm makes of it, and whether Kubernetes takes that with all switches on. See `validate_chart`."""
 
-import hashlib
 import pathlib
-import re
 import subprocess
 import sys
 import tempfile
@@ -12,7 +10,6 @@ import yaml
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 CHART = ROOT / "packaging" / "chart"
-RENDERED = HERE / "rendered_chart.yaml"
 HELM = "helm.sh/helm/v3/cmd/helm@v3.22.2"
 # The oldest and the newest that people may have.
 KUBERNETES = ["1.28", "1.37"]
@@ -28,6 +25,7 @@ SWITCHES = {
         "extraVolumes": [{"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}],
         "extraVolumeMounts": [{"name": "backups", "mountPath": "/mnt/backups"}],
     },
+    "restore": {"restore": {"backup": "7", "to": "latest", "copy": 2}, "settings": {"backup-store": "s3://backups/prod"}},
     "metrics": {"metrics": {"serviceMonitor": True, "alerts": True, "labels": {"release": "prometheus"}}},
     "a place of their own": {
         "brokers": 5, "partitions": 8, "settings": {"history": "full", "history-bytes": 20_000_000_000},
@@ -62,20 +60,6 @@ SWITCHES = {
 }
 
 
-def digest() -> str:
-    """Of all files that the chart consists of."""
-    files = sorted(file for file in CHART.rglob("*") if file.is_file())
-    parts = (f"{file.relative_to(CHART)}\0".encode() + file.read_bytes() for file in files)
-    return hashlib.sha256(b"\0".join(parts)).hexdigest()
-
-
-def rendered() -> list[dict]:
-    """The documents that helm makes of the chart with its defaults."""
-    text = RENDERED.read_text()
-    assert text.split("\n")[0].endswith(digest()), "the chart has changed: run tests/packages/render_chart"
-    return documents(text)
-
-
 def documents(text: str) -> list[dict]:
     return [document for document in yaml.safe_load_all(text) if document]
 
@@ -95,7 +79,7 @@ def render(helm: str, chart: pathlib.Path, values: dict) -> str:
 
 
 def main():
-    """Checks the chart as ./package packs it, then renders its defaults."""
+    """Checks the chart as ./package packs it."""
     sys.path.insert(0, str(ROOT / "packaging"))
     import kubernetes_validate
     from release import chart
@@ -116,8 +100,6 @@ def main():
                 for version in KUBERNETES:
                     kubernetes_validate.validate(document, version, strict=True)
             print(f"{name}: {len(known)} of {len(made)} objects are valid in Kubernetes {' and '.join(KUBERNETES)}")
-        without_keys = re.sub(r"(?m)^(  (ca\.crt|tls\.crt|tls\.key):) .*", r'\1 ""', render(helm, CHART, {}))
-        RENDERED.write_text(f"# Made by render_chart of {digest()}\n{without_keys}")
 
 
 if __name__ == "__main__":

@@ -36,7 +36,7 @@ from tests.harness import (
     temporary_directory,
 )
 from tests.packages import chart
-from tests.packages.pods import INDEX_LABEL, expanded
+from tests.packages.kubelet import INDEX_LABEL, expanded
 
 suite = Suite("chart-values")
 NAME = "shop-tidemill"
@@ -173,6 +173,12 @@ def refusals():
         "connectors.settings.sinks is a table": connectors(settings={"sinks": {"a": 1}}),
         "need credentials": connectors() | {"users": {"secret": "users"}},
         "not in connectors.extraVolumes": connectors(extraVolumeMounts=[{"name": "tls", "mountPath": "/tls"}]),
+        "replicas": {"replicas": 3},
+        "brokers": {"brokers": 0},
+        "size": {"volume": {"size": "20GB"}},
+        "enabled": {"webhooks": {"enabled": "false"}},
+        "secretName": {"tls": {"secretName": "tls"}},
+        "restore needs restore.store": {"restore": {"to": "latest"}},
         "podLabels cannot contain": {"podLabels": {"app.kubernetes.io/name": "mine"}},
         "podAnnotations cannot contain": {"podAnnotations": {"checksum/settings": "mine"}},
         "ingress.enabled does not exist": {"ingress": {"enabled": True}},
@@ -222,7 +228,7 @@ class Loopback(contextlib.ExitStack):
 
     def localized(self, kind, text):
         text = re.sub(r"/(etc|var/lib)/tidemill", lambda found: f"{self.directory / kind}{found[0]}", text)
-        text = re.sub(rf"(0\.0\.0\.0|{NAME}-0\.[\w.-]+):(\d+)", lambda found: self.address(kind, int(found[2])), text)
+        text = re.sub(rf"(0\.0\.0\.0|\[::]|{NAME}-0\.[\w.-]+):(\d+)", lambda found: self.address(kind, int(found[2])), text)
         return re.sub(rf"(?<=//)({NAME}):(\d+)", lambda found: self.service(found[1], int(found[2])), text)
 
     def mount(self, kind, volume, mount):

@@ -5,10 +5,8 @@ import gzip
 import hashlib
 import io
 import json
-import os
 import pathlib
 import re
-import shutil
 import ssl
 import subprocess
 import sys
@@ -18,8 +16,7 @@ import tomllib
 
 from tests.packages.release.facts import Release
 
-from tests.harness import PROCESSES, ROOT, TIDEMILL, Broker, Cluster, Skipped, Suite, expect, require, same
-from tests.harness.certificates import server_certificate
+from tests.harness import ROOT, Broker, Skipped, Suite, expect, require, same
 from tests.packages import chart
 from tests.packages.release import image
 
@@ -48,9 +45,8 @@ def pod(objects):
     return objects["StatefulSet", "shop-tidemill"]["spec"]["template"]["spec"]
 
 
-@suite.check("the chart passes helm lint, and its stored rendering is current")
+@suite.check("the chart passes helm lint")
 def lint():
-    chart.rendered()
     for name, values in chart.SWITCHES.items():
         # The alerts are added when the chart is packed.
         if name != "metrics":
@@ -88,34 +84,6 @@ def too_many_replicas():
     expect("replicationFactor is 3, but cannot exceed brokers" in helm("template", {"brokers": 2}).stderr, "it was rendered")
 
 
-@suite.check("brokers with the chart's settings grow from one pod to three, and shrink again")
-def scaling():
-    values = {"brokers": 1, "replicationFactor": 1, "partitions": 1, "peerTls": {"generate": False}}
-    with Cluster(initial_size=1, partitions=None, start=False) as cluster:
-        first, path = cluster.brokers[0], cluster.directory / "tidemill.toml"
-        for broker in cluster.brokers:
-            broker.flags = ["--config", path]
-            broker.membership |= {"--cluster-size": None, "--replication-factor": None}
-
-        def upgrade(pods):
-            objects = render(values | {"pods": pods}, "--is-upgrade")
-            path.write_text(objects["ConfigMap", "shop-tidemill"]["data"]["tidemill.toml"])
-            for broker in cluster.running():
-                broker.stop()
-            cluster.start(cluster.brokers[: objects["StatefulSet", "shop-tidemill"]["spec"]["replicas"]])
-            first.run("status", "--wait", 120)
-            return len(cluster.running())
-
-        same(upgrade(None), 1)
-        first.run("deploy", PROCESSES / "one_task.bpmn")
-        key = first.create("one_task", {"type": "work"})
-        same(upgrade(3), 3)
-        first.run("cluster", "change", "--add", "1,2", "--replication-factor", 3)
-        first.run("cluster", "change", "--remove", 2, "--replication-factor", 2)
-        same(upgrade(2), 2)
-        expect(cluster.brokers[1].is_active(key), "the instance is lost")
-
-
 @suite.check("volumes, service account and session affinity reach their objects")
 def extras():
     values = chart.SWITCHES["backups"]
@@ -150,35 +118,6 @@ def secure_defaults():
         done = helm("template", values, *arguments, "shop")
         expect(done.returncode == 0 and "peer-tls" not in done.stdout, done.stdout + done.stderr)
     expect(all(kind != "Secret" for kind, _ in render({"peerTls": {"secret": "mine"}})), "a secret was generated")
-
-
-@suite.check("the preStop hook accepts the certificate that values.yaml asks for")
-def upgrade_guard():
-    if not shutil.which("unshare") or subprocess.run(["unshare", "-rm", "true"], capture_output=True).returncode:
-        raise Skipped("mount namespaces are not available")
-    (wildcard,) = re.findall(r"\*\.NAME[\w.-]*\w", (chart.CHART / "values.yaml").read_text())
-    wildcard = wildcard.replace("NAMESPACE", "prod").replace("NAME", "shop-tidemill")
-    (container,) = pod(render({"tls": {"secret": "tls"}}))["containers"]
-    with tempfile.TemporaryDirectory() as directory:
-        ca, certificate, key = server_certificate(directory, wildcard)
-        broker = Broker(partitions=1, flags=["--tls-cert", certificate, "--tls-key", key])
-        environment = {"PATH": os.environ["PATH"], "TIDEMILL_CA": ca}
-        for variable in container["env"]:
-            value = variable.get("value", "").replace("$(POD_NAME)", "shop-tidemill-0")
-            for port, address in ((":26500", broker.grpc), (":9600", broker.http)):
-                if value.endswith(port):
-                    environment[variable["name"]] = f"{value.removesuffix(port)}:{address.rsplit(':', 1)[1]}"
-        hosts = pathlib.Path(directory) / "hosts"
-        hosts.write_text(f"{broker.grpc.rsplit(':', 1)[0]} {wildcard.replace('*', 'shop-tidemill-0')}\n")
-        hook = [str(TIDEMILL), *container["lifecycle"]["preStop"]["exec"]["command"][1:]]
-        script = 'mount --bind "$0" /etc/hosts && exec "$@"'
-        # The certificate is not valid for the loopback address. The hook verifies the name.
-        broker.tls = ssl.create_default_context(cafile=ca)
-        broker.tls.check_hostname = False
-        with broker:
-            command = ["unshare", "-rm", "sh", "-c", script, str(hosts), *hook]
-            done = subprocess.run(command, env=environment, capture_output=True, text=True)
-            expect(done.returncode == 0, done.stdout + done.stderr)
 
 
 @suite.check("the image has CA certificates where the broker looks for them")

@@ -420,10 +420,8 @@ def release_checks() -> Iterator[Step]:
         # The builds share their tools and their directory.
         command: list[str | Path] = ["flock", TARGET / "macos.lock", PYTHON, "-m", "tests.packages.macos", processor]
         yield Step(f"macos/{processor}", RELEASE, command, ["install/crates"], ["micromamba"], cores=2, seconds_max=BUILD_SECONDS_MAX)
-    kubernetes = ["install/helm", "install/etcd", "install/kubernetes"]
-    yield slow(suite("chart-upgrades", "packages.chart_upgrades", after=kubernetes, needs=["openssl", GIT_HISTORY]))
-    # The containers have no shared libraries.
-    yield optimised(suite("rolling-restart", "packages.rolling_upgrade"))
+    kubernetes = ["install/helm", "install/etcd", "install/kubernetes", "install/release-0.4"]
+    yield optimised(suite("kubernetes", "packages.kubernetes", after=kubernetes, needs=["openssl", "root", GIT_HISTORY]))
     yield slow(suite("rest-connector-kills", "broker.rest_connector", "--kills", "50", "kills"))
     yield slow(suite("rest-connector-inputs", "broker.rest_connector", "--models", "1000", "generated"))
     yield optimised(suite("idle-memory", "broker.start_stop", "restart"))

@@ -59,3 +59,74 @@ capabilities: {drop: [ALL]}
   {{- end }}
 {{- end }}
 {{- end }}
+
+{{- /* The fields that the pods of the chart's jobs have in common. */ -}}
+{{- define "tidemill.jobPod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext: {{- include "tidemill.podSecurityContext" . | nindent 2 }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- define "tidemill.jobContainer" -}}
+{{ include "tidemill.image" . }}
+workingDir: /
+securityContext: {{- include "tidemill.containerSecurityContext" . | nindent 2 }}
+resources:
+  requests: {cpu: 10m, memory: 32Mi}
+  limits: {memory: 128Mi}
+{{- end }}
+
+{{- /* The variables and volumes that a broker shares with the container that restores its data. */ -}}
+{{- define "tidemill.brokerEnvironment" -}}
+env:
+  - name: POD_NAME
+    valueFrom: {fieldRef: {fieldPath: metadata.name}}
+  - name: POD_INDEX
+    valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+  # For `kubectl exec POD -- tidemill ...`.
+  {{- $host := printf "$(POD_NAME).%s" (include "tidemill.podDomain" .) }}
+  - {name: TIDEMILL_ADDRESS, value: "{{ ternary "http" "https" (empty .Values.tls.secret) }}://{{ $host }}:26500"}
+  {{- if .Values.tls.secret }}
+  - {name: TIDEMILL_HTTP_ADDRESS, value: "https://{{ $host }}:9600"}
+  {{- end }}
+  {{- $own := dict "TIDEMILL_STOP_PATIENCE_SECONDS" (int .Values.upgradePatienceSeconds) }}
+  {{- range $kind, $port := dict "GRPC" 26500 "HTTP" 9600 "REST" 8080 }}
+  {{- $_ := set $own (printf "TIDEMILL_%s_ADDR" $kind) (printf "[::]:%d" $port) }}
+  {{- end }}
+  {{- range .Values.env }}{{ $_ := unset $own .name }}{{ end }}
+  {{- range $name, $value := $own }}
+  - {name: {{ $name }}, value: "{{ $value }}"}
+  {{- end }}
+  {{- with .Values.env }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+{{- with .Values.envFrom }}
+envFrom: {{- toYaml . | nindent 2 }}
+{{- end }}
+securityContext: {{- include "tidemill.containerSecurityContext" . | nindent 2 }}
+resources: {{- toYaml .Values.resources | nindent 2 }}
+volumeMounts:
+  - {name: data, mountPath: /var/lib/tidemill}
+  - {name: settings, mountPath: /etc/tidemill/tidemill.toml, subPath: tidemill.toml}
+  {{- if .Values.tls.secret }}
+  - {name: tls, mountPath: /etc/tidemill/tls}
+  {{- end }}
+  {{- if include "tidemill.peerTlsSecret" . }}
+  - {name: peer-tls, mountPath: /etc/tidemill/peer-tls}
+  {{- end }}
+  {{- if .Values.users.secret }}
+  - {name: users, mountPath: /etc/tidemill/users}
+  {{- end }}
+  {{- with .Values.extraVolumeMounts }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+{{- end }}

@@ -1,5 +1,4 @@
 {{- $name := include "tidemill.name" . }}
-{{- $scheme := ternary "https" "http" (ne .Values.tls.secret "") }}
 {{- $host := printf "$(POD_NAME).%s" (include "tidemill.podDomain" .) }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -25,7 +24,7 @@ spec:
         {{- . | nindent 8 }}
         {{- end }}
     spec:
-      # Covers the preStop hook and the shutdown itself.
+      # Covers the broker's wait for other replicas, and the shutdown itself.
       terminationGracePeriodSeconds: {{ add (int .Values.upgradePatienceSeconds) 90 }}
       {{- with include "tidemill.serviceAccount" . }}
       serviceAccountName: {{ quote . }}
@@ -56,6 +55,9 @@ spec:
       {{- with .Values.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
+      {{- if include "tidemill.restores" . }}
+      initContainers: {{- include "tidemill.restoreContainer" . | trim | nindent 8 }}
+      {{- end }}
       containers:
         - name: tidemill
           {{- include "tidemill.image" . | nindent 10 }}
@@ -63,27 +65,12 @@ spec:
             - start
             - --config=/etc/tidemill/tidemill.toml
             - --node-id=$(POD_INDEX)
-            - --peer-addr=0.0.0.0:26502
-            - --metrics-addr=0.0.0.0:9601
+            - --peer-addr=[::]:26502
+            - --metrics-addr=[::]:9601
             - --advertised-peer-addr=$(POD_NAME).{{ $name }}-brokers:26502
             - --advertised-grpc-addr={{ $host }}:26500
-            - --contact-points={{ range $index := until (int .Values.brokers) }}{{ if $index }},{{ end }}{{ $name }}-{{ $index }}.{{ $name }}-brokers:26502{{ end }}
-          env:
-            - name: POD_NAME
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: POD_INDEX
-              valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
-            # Used by the preStop hook.
-            - {name: TIDEMILL_ADDRESS, value: "{{ $scheme }}://{{ $host }}:26500"}
-            {{- if .Values.tls.secret }}
-            - {name: TIDEMILL_HTTP_ADDRESS, value: "https://{{ $host }}:9600"}
-            {{- end }}
-            {{- with .Values.env }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
-          {{- with .Values.envFrom }}
-          envFrom: {{- toYaml . | nindent 12 }}
-          {{- end }}
+            - --contact-points={{ include "tidemill.contactPoints" . }}
+          {{- include "tidemill.brokerEnvironment" . | nindent 10 }}
           ports:
             - {name: grpc, containerPort: 26500}
             - {name: http, containerPort: 9600}
@@ -106,27 +93,8 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          lifecycle:
-            preStop:
-              exec:
-                command: [/usr/bin/tidemill, status, --wait, "{{ .Values.upgradePatienceSeconds }}"]
-          securityContext: {{- include "tidemill.containerSecurityContext" . | nindent 12 }}
-          resources: {{- toYaml .Values.resources | nindent 12 }}
-          volumeMounts:
-            - {name: data, mountPath: /var/lib/tidemill}
-            - {name: settings, mountPath: /etc/tidemill/tidemill.toml, subPath: tidemill.toml}
-            {{- if .Values.tls.secret }}
-            - {name: tls, mountPath: /etc/tidemill/tls}
-            {{- end }}
-            {{- if include "tidemill.peerTlsSecret" . }}
-            - {name: peer-tls, mountPath: /etc/tidemill/peer-tls}
-            {{- end }}
-            {{- if .Values.users.secret }}
-            - {name: users, mountPath: /etc/tidemill/users}
-            {{- end }}
-            {{- with .Values.extraVolumeMounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+            # A broker that does not respond cannot decide when to stop.
+            terminationGracePeriodSeconds: 30
       volumes:
         - name: settings
           configMap: {name: {{ $name }}}

@@ -5,10 +5,10 @@
 {{- $hasWebhooks := include "tidemill.webhookReceiver" . }}
 
 {{- /* `tidemill connectors` reads no configuration file, so its settings are flags. */}}
-{{- $flags := dict "metrics-addr" "0.0.0.0:9601" "connectors" (ternary (list "rest") list (not (empty $values.rest))) }}
+{{- $flags := dict "metrics-addr" "[::]:9601" "connectors" (ternary (list "rest") list (not (empty $values.rest))) }}
 {{- if $hasWebhooks }}
 {{- $_ := set $flags "connectors" (append $flags.connectors "webhook") }}
-{{- $_ := set $flags "webhook-addr" "0.0.0.0:8086" }}
+{{- $_ := set $flags "webhook-addr" "[::]:8086" }}
 {{- with include "tidemill.webhookUrl" . }}{{ $_ := set $flags "webhook-url" . }}{{ end }}
 {{- end }}
 {{- with get $brokerSettings "time-zone" }}{{ $_ := set $flags "time-zone" . }}{{ end }}

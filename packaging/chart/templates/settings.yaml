@@ -1,5 +1,6 @@
 {{- /* All settings go through one dictionary, because TOML does not allow a key twice. .Values.settings takes precedence. */ -}}
 {{- $all := dict "cluster-name" (include "tidemill.name" .) }}
+{{- $size := include "tidemill.size" . | fromJson }}
 {{- if .Values.tls.secret }}
 {{- $_ := set $all "tls-cert" "/etc/tidemill/tls/tls.crt" }}
 {{- $_ := set $all "tls-key" "/etc/tidemill/tls/tls.key" }}
@@ -16,12 +17,12 @@
 {{- if get (.Values.settings | default dict) "oidc-issuer" }}
 {{- $_ := set $all "auth" "oidc" }}
 {{- end }}
-{{- if gt (int .Values.brokers) 1 }}
+{{- if gt (int $size.initialBrokers) 1 }}
 {{- $_ := set $all "await-bootstrap" true }}
 {{- end }}
 {{- /* Added pods must join, and the others no longer need to bootstrap a cluster. */ -}}
-{{- if .Values.pods }}
-{{- if and .Release.IsInstall (not (get (.Values.settings | default dict) "join")) }}
+{{- if $size.joins }}
+{{- if and .Release.IsInstall (not (get (.Values.settings | default dict) "join")) (not (include "tidemill.restores" .)) }}
 {{- fail "`pods` cannot be set at the first install, because no pod would bootstrap the cluster; set `brokers` instead. If the cluster or its volumes already exist, also set settings.join=true" }}
 {{- end }}
 {{- $_ := set $all "join" true }}
@@ -29,7 +30,7 @@
 {{- end }}
 {{- $receiver := include "tidemill.webhookReceiver" . }}
 {{- if eq $receiver "brokers" }}
-{{- $_ := set $all "webhook-addr" "0.0.0.0:8086" }}
+{{- $_ := set $all "webhook-addr" "[::]:8086" }}
 {{- with include "tidemill.webhookUrl" . }}{{ $_ := set $all "webhook-url" . }}{{ end }}
 {{- else if eq $receiver "connectors" }}
 {{- $_ := set $all "check-webhooks" true }}
@@ -50,8 +51,10 @@
 {{- if hasKey $all $name }}
 {{- fail (printf "settings.%s cannot be used; set the chart's value `%s` instead" $name $valueName) }}
 {{- end }}
-{{- $_ := set $all $name (int (get $.Values $valueName)) }}
 {{- end }}
+{{- $_ := set $all "partitions" (int $size.partitions) }}
+{{- $_ := set $all "cluster-size" (int $size.initialBrokers) }}
+{{- $_ := set $all "replication-factor" (int $size.initialFactor) }}
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -3,21 +3,15 @@
 {{- $receiver := include "tidemill.webhookReceiver" . }}
 {{- $auth := include "tidemill.auth" . }}
 
-{{- if gt (int .Values.replicationFactor) (int .Values.brokers) }}
-  {{- fail (printf "replicationFactor is %v, but cannot exceed brokers, which is %v" .Values.replicationFactor .Values.brokers) }}
+{{- $size := include "tidemill.size" . | fromJson }}
+{{- if and (gt (int $size.factor) (int .Values.brokers)) (or (not .Values.pods) (gt $size.factor $size.pods) (not $size.installedPods)) }}
+  {{- fail (printf "replicationFactor is %v, but cannot exceed brokers, which is %v" $size.factor (int .Values.brokers)) }}
 {{- end }}
-
-{{- /* Brokers with other initial settings ignore each other, and refuse their own volumes. */}}
-{{- $name := include "tidemill.name" . }}
-{{- if lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-  {{- $installed := dig "data" "tidemill.toml" "" (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
-  {{- $advice := dict "brokers" "set `pods` to add or remove brokers" "replicationFactor" "run `tidemill cluster change`" "partitions" "run `tidemill cluster change`" }}
-  {{- range $setting, $value := dict "cluster-size" "brokers" "replication-factor" "replicationFactor" "partitions" "partitions" }}
-    {{- $initial := regexFind (printf `(?m)^%s = \d+$` $setting) $installed | regexFind `\d+` }}
-    {{- if and $initial (ne (int $initial) (int (get $.Values $value))) }}
-      {{- fail (printf "%s must stay %s, because it describes the cluster as it was created; %s" $value $initial (get $advice $value)) }}
-    {{- end }}
-  {{- end }}
+{{- if and .Values.pods (not (has (int .Values.brokers) (list (int $size.initialBrokers) (int $size.pods)))) }}
+  {{- fail "brokers has no effect while pods is set; change pods instead" }}
+{{- end }}
+{{- if ne (int .Values.partitions) (int $size.partitions) }}
+  {{- fail (printf "partitions must stay %v, because it describes the cluster as it was created; run `tidemill cluster change --partitions`" $size.partitions) }}
 {{- end }}
 
 {{- $volumes := list "data" "settings" }}

@@ -1,0 +1,57 @@
+{{- /* "true" if the values ask for a restore. */ -}}
+{{- define "tidemill.restores" -}}
+{{- if or (.Values.restore).backup (.Values.restore).to }}true{{ end }}
+{{- end }}
+
+{{- /* The init container that restores a broker's volume. Its name for `--once` lasts as long as the StatefulSet. */ -}}
+{{- define "tidemill.restoreContainer" -}}
+{{- $name := include "tidemill.name" . }}
+{{- $size := include "tidemill.size" . | fromJson }}
+{{- $settings := .Values.settings | default dict }}
+{{- $target := list }}
+{{- with .Values.restore.backup }}{{ $target = append $target (include "tidemill.text" .) }}{{ end }}
+{{- with .Values.restore.to }}{{ $target = append $target (printf "--to=%s" .) }}{{ end }}
+{{- $once := .Values.restore.name | default (randAlphaNum 16 | lower) }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+  {{- $installed := dict }}
+  {{- range .spec.template.spec.initContainers }}{{ if eq .name "restore" }}{{ $installed = . }}{{ end }}{{ end }}
+  {{- $arguments := $installed.args | default list }}
+  {{- $isSame := and $arguments (eq (slice $arguments 3 (add 3 (len $target) | min (len $arguments) | int) | join " ") (join " " $target)) }}
+  {{- if or (not $arguments) (and (not $isSame) (.status).readyReplicas) }}
+    {{- fail "restore cannot be set or changed for a running cluster; uninstall the release, delete its volumes and install it again" }}
+  {{- end }}
+  {{- $once = index $arguments 2 | trimPrefix "--once=" }}
+{{- else }}
+  {{- range $index := until (int $size.pods) }}
+    {{- $claim := printf "data-%s-%d" $name $index }}
+    {{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim }}
+      {{- fail (printf "restore needs new volumes, but the claim %s exists; delete it, or use another release name" $claim) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- $hasVariable := false }}
+{{- range .Values.env }}{{ if eq .name "TIDEMILL_BACKUP_STORE" }}{{ $hasVariable = true }}{{ end }}{{ end }}
+{{- if not (or .Values.restore.store (get $settings "backup-store") $hasVariable .Values.envFrom) }}
+  {{- fail "restore needs restore.store or settings.backup-store" }}
+{{- end }}
+{{- $flags := pick $settings "backup-store" "backup-key-file" "document-store" "cluster-name" }}
+{{- with .Values.restore.store }}{{ $_ := set $flags "backup-store" . }}{{ end }}
+{{- with .Values.restore.copy }}{{ $_ := set $flags "copy" (int .) }}{{ end }}
+{{- $flags = merge $flags (dict "cluster-name" $name "cluster-size" $size.initialBrokers "replication-factor" $size.initialFactor) }}
+- name: restore
+  {{- include "tidemill.image" . | nindent 2 }}
+  args:
+    - backup
+    - restore
+    - {{ printf "--once=%s" $once | quote }}
+    {{- range $target }}
+    - {{ quote . }}
+    {{- end }}
+    - --node-id=$(POD_INDEX)
+    {{- range $flag, $value := $flags }}
+    {{- if $value }}
+    - {{ printf "--%s=%s" $flag (include "tidemill.text" $value) | replace "$" "$$" | quote }}
+    {{- end }}
+    {{- end }}
+  {{- include "tidemill.brokerEnvironment" . | nindent 2 }}
+{{- end }}

@@ -1,0 +1,255 @@
+"""Runs the chart on Kubernetes' API server and controllers, with `kubelet.py` as its only node. It needs root.
+
+  python -m tests.packages.kubernetes [WORD...]
+"""
+
+import base64
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+import types
+
+from tests.cluster.load import Load
+from tests.harness import (
+    PASSWORD,
+    PROCESSES,
+    ROOT,
+    TIDEMILL,
+    Api,
+    Broker,
+    Skipped,
+    Suite,
+    add_user,
+    basic,
+    contains,
+    eventually,
+    expect,
+    require,
+    same,
+    temporary_directory,
+)
+from tests.packages.api_server import ApiServer
+from tests.packages.chart import CHART
+from tests.packages.kubelet import Node
+from tests.runner.install import RELEASES, TOOLS
+
+suite = Suite("kubernetes")
+# The arguments are the command. Pods get their own network namespaces inside this one.
+ISOLATED = 'ip link set lo up; mkdir -p /run/netns; mount -t tmpfs tmpfs /run/netns; exec env TEST_IS_ISOLATED=1 "$@"'
+IMAGES = {"tidemill:0.0.0": TIDEMILL, "tidemill:0.4": TOOLS / "release-0.4" / "tidemill"}
+SMALL = {"resources": {"limits": {"memory": "1Gi"}}, "settings": {"memory": "512MiB"}}
+BACKUPS = {
+    "extraVolumes": [{"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}],
+    "extraVolumeMounts": [{"name": "backups", "mountPath": "/mnt/backups"}],
+    "settings": {"backup-store": "file:///mnt/backups/store", "backup-log": True},
+}
+
+
+class Release:
+    """The Helm release `tidemill`, and the instances that its clients have seen acknowledged."""
+
+    def __init__(self, node):
+        self.node, self.api, self.directory = node, node.api, node.directory
+        self.values, self.instances, self.headers, self.variables = {}, set(), {}, {}
+
+    def helm(self, *words, values=(), error=None):
+        command = [require("helm"), "--kubeconfig", self.api.config, *words, "--timeout", "5m", "--wait"]
+        for number, content in enumerate(values):
+            (self.directory / f"values-{number}").write_text(json.dumps(content))
+            command += ["--values", self.directory / f"values-{number}"]
+        done = subprocess.run(command, capture_output=True, text=True)
+        expect(bool(done.returncode) == bool(error), done.stdout + done.stderr)
+        contains(done.stderr, error or "")
+
+    def install(self, *values, chart=CHART):
+        self.values = [SMALL, *values]
+        self.helm("install", "tidemill", chart, values=self.values)
+        self.run("status", "--wait", 120)
+
+    def upgrade(self, **values):
+        self.values.append(values)
+        self.helm("upgrade", "tidemill", CHART, values=self.values)
+        self.run("status", "--wait", 120)
+
+    def refuses(self, error, *words, **values):
+        before = self.api.get("statefulsets/tidemill")["spec"]
+        self.helm(*(words or ["upgrade", "tidemill", CHART]), values=[] if words else [*self.values, values], error=error)
+        same(self.api.get("statefulsets/tidemill")["spec"], before)
+
+    def uninstall(self):
+        self.helm("uninstall", "tidemill")
+        eventually("the end of the pods", lambda: not self.api.get("pods")["items"])
+
+    def run(self, *words):
+        address = ["--address", "tidemill:26500", "--http-address", "tidemill:9600"]
+        done = subprocess.run([TIDEMILL, *map(str, words), *address], env=self.variables, capture_output=True, text=True)
+        expect(done.returncode == 0, done.stdout + done.stderr)
+        return done.stdout
+
+    def client(self, host="tidemill"):
+        return Api(f"{host}:9600", self.headers)
+
+    def create(self):
+        self.run("deploy", PROCESSES / "one_task.bpmn")
+        keys = {int(self.client().create("one_task", {"type": "work"})) for _ in range(9)}
+        self.instances |= keys
+        return keys
+
+    def found(self):
+        keys, page = set(), {"limit": 5_000}
+        while items := (response := self.client().post("process-instances/search", {"page": page}))["items"]:
+            keys |= {int(it["processInstanceKey"]) for it in items}
+            page["after"] = response["page"]["endCursor"]
+        return keys
+
+    def expect_size(self, count, factor):
+        """Also checks that each acknowledged instance exists."""
+        cluster = self.client().get("/cluster")
+        same([it["nodeId"] for it in cluster["brokers"] if it["member"]], list(range(count)))
+        same({len(it["replicas"]) for it in cluster["partitions"]}, {factor})
+        eventually(f"{count} pods", lambda: self.api.get("statefulsets/tidemill")["status"]["replicas"] == count)
+        eventually(lambda: f"the instances {sorted(self.instances - self.found())[:5]}", lambda: self.instances <= self.found())
+
+    def delete_claim(self, number):
+        self.api.call("DELETE", f"persistentvolumeclaims/data-tidemill-{number}")
+
+    def lose_volume(self, number):
+        name = f"tidemill-{number}"
+        before = self.node.pod(name)
+        data = before.volume("data")
+        self.delete_claim(number)
+        self.api.call("DELETE", f"pods/{name}")
+        before.is_deleted.set()
+        before.process.kill()
+        eventually("the new pod", lambda: self.node.pod(name) is not before and self.node.pod(name).status == ("Running", True))
+        self.run("status", "--wait", 120)
+        expect(self.node.pod(name).volume("data") != data, "the pod has its old volume")
+
+    def reinstall(self, count, *values):
+        self.uninstall()
+        self.helm("install", "tidemill", CHART, values=values, error="restore needs new volumes")
+        for number in range(count):
+            self.delete_claim(number)
+        eventually("the deletion", lambda: len(self.api.get("persistentvolumeclaims")["items"]) == 1)
+        self.install(*values)
+
+    @contextlib.contextmanager
+    def load(self):
+        """Each acknowledged instance must complete exactly once."""
+        with contextlib.closing(Broker()) as client:
+            cluster = types.SimpleNamespace(directory=self.directory, brokers=[client])
+            load = Load(cluster, 3600, brokers=[types.SimpleNamespace(grpc="tidemill:26500")] * 2, rate=10)
+            load.wait_until_started()
+            yield
+            load.process.send_signal(signal.SIGINT)
+            report, keys = load.finish()
+        expect(report["ledger"]["exactly_once"], report["ledger"])
+        self.instances |= keys["instance"]
+
+
+@contextlib.contextmanager
+def kubernetes(is_ipv6=False):
+    if "TEST_IS_ISOLATED" not in os.environ:
+        raise Skipped("network namespaces need root")
+    with temporary_directory() as directory, ApiServer(directory, is_ipv6) as api, Node(api, IMAGES) as node:
+        api.start()
+        node.start()
+        claim = {"accessModes": ["ReadWriteMany"], "resources": {"requests": {"storage": "1Gi"}}}
+        api.call("POST", "persistentvolumeclaims", {"metadata": {"name": "backups"}, "spec": claim})
+        try:
+            yield Release(node)
+        except Exception as error:
+            error.add_note(node.logs())
+            raise
+
+
+@suite.check("a release of 0.4 upgrades in place under load, and survives a lost volume")
+def upgrade():
+    with kubernetes() as release:
+        archive = subprocess.run(["git", "archive", RELEASES["0.4"], "packaging/chart"], cwd=ROOT, capture_output=True, check=True)
+        subprocess.run(["tar", "--extract", "--directory", release.directory], input=archive.stdout, check=True)
+        release.install({"image": {"tag": "0.4"}}, chart=release.directory / "packaging/chart")
+        keys = release.api.get("secrets/tidemill-peer-tls")["data"]
+        with release.load():
+            release.upgrade(image={"tag": ""})
+            same(release.node.exits, [(f"tidemill-{number}", "tidemill", 0) for number in (2, 1, 0)])
+            release.run("cluster", "upgrade", "--finish")
+            release.lose_volume(1)
+        release.expect_size(3, 3)
+        same(release.api.get("secrets/tidemill-peer-tls")["data"], keys)
+        release.refuses("partitions must stay 3", partitions=30)
+        release.refuses("cannot exceed brokers", brokers=2)
+        release.refuses("restore cannot be set", restore={"to": "latest", "store": "file:///mnt/backups"})
+
+
+@suite.check("on IPv6, one broker grows to three, shrinks and grows again under load, and is restored")
+def scaling():
+    with kubernetes(is_ipv6=True) as release:
+        initial = {"brokers": 1, "replicationFactor": 1}
+        release.install(BACKUPS, initial)
+        release.refuses("no peer port", brokers=3)
+        with release.load():
+            release.upgrade(settings={"accept-peers": True})
+            for count in (3, 1, 3):
+                release.upgrade(brokers=count, replicationFactor=count)
+                release.expect_size(count, count)
+            release.refuses("has-more-brokers-than-1", "rollback", "tidemill")
+        release.expect_size(3, 3)
+        release.run("backup", "create", 90_000_000_000_000)
+        kept, later = set(release.instances), release.create()
+        release.reinstall(3, BACKUPS, initial, {"pods": 3, "restore": {"backup": 90_000_000_000_000}})
+        release.instances = kept
+        release.expect_size(3, 3)
+        same(release.found() & later, set())
+
+
+@suite.check("with passwords, a pod waits for its quorum, a restore happens once, and a resize needs credentials")
+def secured():
+    with kubernetes() as release:
+        node, api, users = release.node, release.api, release.directory / "users.toml"
+        add_user(users, "admin", "--role", "admin")
+        release.headers, release.variables = basic("admin"), {"TIDEMILL_USER": "admin", "TIDEMILL_PASSWORD": PASSWORD}
+        api.call("POST", "secrets", {"metadata": {"name": "users"}, "data": {"users.toml": base64.b64encode(users.read_bytes()).decode()}})
+        api.call("POST", "secrets", {"metadata": {"name": "login"}, "stringData": release.variables})
+        values = [BACKUPS, {"users": {"secret": "users"}}]
+        release.install(*values)
+
+        frozen, needed = node.pod("tidemill-2").process, node.pod("tidemill-1")
+        frozen.send_signal(signal.SIGSTOP)
+        eventually("the failure", lambda: release.client("tidemill-1.tidemill-brokers").get("/cluster")["brokers"][2]["state"] == "DEAD")
+        api.call("DELETE", "pods/tidemill-1")
+        eventually("the delay", lambda: "delaying the shutdown" in (needed.directory / "log").read_text())
+        time.sleep(3)
+        release.create()
+        same(needed.process.poll(), None)
+        # The liveness probe ends the frozen broker.
+        eventually("both stops", lambda: needed.process.poll() is not None, seconds=200)
+        same(node.exits[-2:], [("tidemill-2", "tidemill", -signal.SIGKILL), ("tidemill-1", "tidemill", 0)])
+        release.run("status", "--wait", 120)
+
+        release.run("backup", "create")
+        release.create()
+        since_ms = time.time() * 1000 + 1000
+        eventually("the archived log", lambda: (release.client().get("/health")["backups"]["restorable_ms"] or 0) > since_ms)
+        release.reinstall(3, *values, {"restore": {"to": "latest"}})
+        release.create()
+        release.lose_volume(0)
+        contains((node.pod("tidemill-0").directory / "log").read_text(), "nothing was restored")
+        release.expect_size(3, 3)
+        release.refuses("restore cannot be set or changed", restore={"to": "2027-01-01T00:00:00Z"})
+
+        release.refuses("resizeJob.env", brokers=2, replicationFactor=2)
+        wrong = [{"name": "TIDEMILL_USER", "value": "admin"}, {"name": "TIDEMILL_PASSWORD", "value": "wrong"}]
+        release.refuses("pre-upgrade", brokers=2, replicationFactor=2, resizeJob={"env": wrong})
+        release.upgrade(brokers=2, replicationFactor=2, resizeJob={"envFrom": [{"secretRef": {"name": "login"}}]})
+        release.expect_size(2, 2)
+
+
+if __name__ == "__main__":
+    if os.geteuid() == 0 and "TEST_IS_ISOLATED" not in os.environ:
+        os.execvp("unshare", ["unshare", "--net", "--mount", "sh", "-euc", ISOLATED, "-", *sys.orig_argv])
+    sys.exit(suite.main())
