@@ -128,16 +128,19 @@ def omitted_flags():
         same((effective(broker, "history-mask"), effective(broker, "history-days")), ({""}, {"30"}))
 
 
-@suite.check("after a mask is removed, a rebuild, a new replica and a new sink still hide the values from before")
+@suite.check("after a mask is removed, a rebuild, a new replica, a sink and the records still hide the values from before")
 def removed_mask():
     with Cluster(partitions=1) as cluster:
         first, second, _ = cluster.brokers
         first.run("deploy", PROCESS)
         first.run("config", "set", "history-mask", "card")
         eventually("the mask", lambda: effective(first, "history-mask") == {"card"})
-        create(first, card="SECRET")
+        key = create(first, card="SECRET")
         first.run("config", "unset", "history-mask", "--yes")
         eventually("the removal", lambda: create(first, card="plain") and values(first, "card")[-1] == '"plain"')
+        same((list(first.records("SECRET")), bool(list(first.records("plain")))), ([], True))
+        for path in (f"process-instances/{key}/records", "/records/tail"):
+            expect("SECRET" not in str(first.get(path)), path)
         wipe(second)
         second.start()
         cluster.wait_until_healthy()
@@ -152,6 +155,19 @@ def removed_mask():
         wait_until_exported(first, "out", 1)
         exported = "".join(path.read_text() for path in first.data_dir.glob("sinks/files/out/*/*.jsonl"))
         expect("plain" in exported and "SECRET" not in exported, exported[-500:])
+
+
+@suite.check("a backfill hides the values of a removed mask")
+def removed_mask_backfill():
+    with Broker(partitions=1, flags=[*MASK, "--snapshot-log-bytes", "1MiB", "--log-retention-bytes", "1MiB"]) as broker:
+        broker.run("deploy", PROCESS)
+        create(broker, card="SECRET")
+        restart(broker, [*broker.flags[2:], "--history-mask", ""])
+        eventually("the compaction", lambda: create(broker, text="x" * 500_000) and next(iter(broker.records()))["position"] > 20, pause=0.05)
+        broker.stop()
+        (broker.data_dir / "history/1/open.db").unlink()
+        broker.start()
+        same(eventually("the backfill", lambda: values(broker, "card")), ['"***"'])
 
 
 @suite.check("a change that deletes history needs confirmation")

@@ -179,6 +179,7 @@ def broker_suites() -> Iterator[Step]:
     yield suite("sinks/opensearch", "sinks.opensearch", *golden, after=after, needs=["openssl"], cores=0.8)
     yield suite("history/analytics", "history.analytics")
     yield suite("history/lifecycle", "history.lifecycle")
+    yield suite("history/losses", "history.losses", cores=0.3)
     yield suite("history/durability", "history.durability")
     yield history_oracle("history/oracle", "--seeds", "0..16", "--per-cluster", "8")
     yield history_oracle("history/oracle-tiny", "--tiny", "--seeds", "16..32", "--per-cluster", "8")

@@ -175,12 +175,10 @@ mod tests {
             let (mut entry, mut buffer, mut found): (passwd, _, _) =
                 (unsafe { std::mem::zeroed() }, [0; 4096], null_mut());
             // SAFETY: all pointers are writable.
-            assert_eq!(
-                unsafe {
-                    getpwuid_r(user, &raw mut entry, buffer.as_mut_ptr(), buffer.len(), &raw mut found)
-                },
-                0
-            );
+            let status = unsafe {
+                getpwuid_r(user, &raw mut entry, buffer.as_mut_ptr(), buffer.len(), &raw mut found)
+            };
+            assert_eq!(status, 0);
             // SAFETY: the name is in the buffer.
             (!found.is_null()).then(|| unsafe { CStr::from_ptr(entry.pw_name) }.to_owned())
         };

@@ -6,6 +6,7 @@
 //! A data directory that was once started with the flag votes for the default instead, if that is safer. An omitted flag
 //! therefore never deletes or exposes data. The mode is always inherited, because omitting it has never changed it.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,6 +57,11 @@ impl HistorySettings {
     pub const POLL_COUNT_MAX: usize = 2_400;
     /// The error message of such a request.
     pub const PENDING: &str = "this broker has not received the cluster's masks from partition 1 yet";
+
+    /// The masks for a record with this timestamp.
+    pub fn masks_at(&self, time_ms: i64) -> Cow<'_, Masks> {
+        self.removed_masks.at(time_ms, &self.masks)
+    }
 
     /// Whether the mode is `off`.
     pub fn is_off(&self) -> bool {

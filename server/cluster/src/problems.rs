@@ -38,11 +38,13 @@ pub enum Problem {
     DuplicateNode,
     /// Committed data was lost.
     DataLoss,
+    /// The history of a partition that has moved away is kept, because its replicas lack a part of it.
+    LeftoverHistory,
 }
 
 impl Problem {
     /// All kinds.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::Bootstrap,
         Self::ForeignBrokers,
         Self::LostPartitions,
@@ -58,6 +60,7 @@ impl Problem {
         Self::Links,
         Self::DuplicateNode,
         Self::DataLoss,
+        Self::LeftoverHistory,
     ];
 
     /// The name in JSON and in metric labels.
@@ -78,6 +81,7 @@ impl Problem {
             Self::Links => "links",
             Self::DuplicateNode => "duplicate-node",
             Self::DataLoss => "data-loss",
+            Self::LeftoverHistory => "leftover-history",
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Copies the history of a partition from another broker, over the peer RPC.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::unix::fs::FileExt;
@@ -10,8 +10,8 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
-use tidemill_cluster::ClusterView;
 use tidemill_cluster::peer_rpc::{CallError, PeerRequest, PeerRpc, ServiceId};
+use tidemill_cluster::{ClusterView, Problem, joined};
 use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
@@ -35,6 +35,8 @@ const SESSIONS_MAX: usize = 4;
 const SESSION_IDLE_NS: u64 = 30_000_000_000;
 /// A copy blocks a thread while a file is prepared, and status requests must not wait for that.
 const THREAD_COUNT: usize = SESSIONS_MAX + 1;
+/// A move ends after the history was copied, so its replicas should cover the old one within this time.
+const LEFTOVER_DELAY_NS: u64 = 30_000_000_000;
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Serialize, Deserialize)]
@@ -270,12 +272,21 @@ struct Server {
     clock: Clock,
     /// A session is taken out while it is read.
     sessions: Mutex<HashMap<u64, Session>>,
+    /// Since when the replicas of each partition that has moved away have lacked a part of its history here.
+    leftover_since_ns: Mutex<BTreeMap<PartitionId, u64>>,
 }
 
 /// Serves copies to peers, and removes the history of partitions that have moved away.
 pub fn serve_copies(history: History, sinks: Sinks, peers: HistoryPeers, clock: Clock) -> io::Result<()> {
     let Some(rpc) = peers.rpc.clone() else { return Ok(()) };
-    let server = Arc::new(Server { history, sinks, peers, clock, sessions: Mutex::default() });
+    let server = Arc::new(Server {
+        history,
+        sinks,
+        peers,
+        clock,
+        sessions: Mutex::default(),
+        leftover_since_ns: Mutex::default(),
+    });
     Task::start_for("history-cleanup", &server, |server| {
         server.clean_up();
         Next::After(CLEANUP_INTERVAL)
@@ -345,14 +356,15 @@ impl Server {
         let has_moved = |partition: &PartitionId| {
             map.contains(*partition) && !map.is_held(*partition) && !self.sinks.follows(*partition)
         };
+        let mut leftovers = Vec::new();
         for partition in self.history.stored_partitions().into_iter().filter(has_moved) {
             let Ok(Some(own)) = self.status(partition) else { continue };
-            let has_all = |broker: &BrokerId| {
-                let other =
-                    self.peers.replica(*broker, partition).and_then(|replica| replica.status().ok()?);
-                other.is_some_and(|other| other.covers(&own))
-            };
-            if map.members(partition).iter().all(has_all) && has_moved(&partition) {
+            let status_of = |broker| self.peers.replica(broker, partition)?.status().ok()?;
+            let others: Option<Vec<Status>> = map.members(partition).into_iter().map(status_of).collect();
+            let Some(others) = others else { continue };
+            if !others.iter().all(|other| other.covers(&own)) {
+                leftovers.push(partition);
+            } else if has_moved(&partition) {
                 match self.history.remove(partition) {
                     Ok(()) => tracing::info!(
                         partition = partition.get(),
@@ -365,5 +377,24 @@ impl Server {
                 }
             }
         }
+        self.report_leftovers(leftovers, now_ns);
+    }
+
+    /// Neither deletions nor retention reach such a history, so an operator must decide.
+    fn report_leftovers(&self, partitions: Vec<PartitionId>, now_ns: u64) {
+        let mut since_ns = locked(&self.leftover_since_ns);
+        *since_ns =
+            partitions.into_iter().map(|it| (it, since_ns.get(&it).copied().unwrap_or(now_ns))).collect();
+        let lasting = Vec::from_iter(
+            since_ns.iter().filter(|(_, ns)| now_ns - **ns >= LEFTOVER_DELAY_NS).map(|(it, _)| it),
+        );
+        let message = (!lasting.is_empty()).then(|| {
+            format!(
+                "this broker keeps the history of partition(s) {}, because their replicas lack a part of it; deletions and \
+                 retention do not reach it, so save or delete history/PARTITION in its data directory",
+                joined(&lasting)
+            )
+        });
+        self.peers.view.problems().set(Problem::LeftoverHistory, message);
     }
 }

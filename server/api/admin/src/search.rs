@@ -51,7 +51,8 @@ impl BrokerHistory {
             return Err(SearchError::not_found(&PROCESS_INSTANCES, query.instance));
         };
         let processes = scope.visibility.as_ref().map(Visibility::patterns);
-        let masks = &history.confirmed_policy().map_err(SearchError::storage)?.masks;
+        let policy = history.confirmed_policy().map_err(SearchError::storage)?;
+        let masks = &policy.removed_masks.at(span.started, &policy.masks);
         let instance = Instance { partition, span, masks, processes, clock: &self.clock };
         Ok(Response::json(&trail::read(&journal, query, &instance).map_err(SearchError::storage)?))
     }

@@ -103,10 +103,15 @@ pub(crate) struct RestState {
 impl RestState {
     /// The variables that routes for people hide. A broker that has just started may have to wait for them.
     pub(crate) async fn masks(&self) -> Result<Masks, ApiError> {
+        self.history_settings().await.map(|it| it.masks.clone())
+    }
+
+    /// Like [`Self::masks`], for routes that read the log and therefore also need the removed masks.
+    pub(crate) async fn history_settings(&self) -> Result<Arc<HistorySettings>, ApiError> {
         for _ in 0..HistorySettings::POLL_COUNT_MAX {
             let settings = self.config.topics.settings().history();
             if !settings.is_pending {
-                return Ok(settings.masks.clone());
+                return Ok(settings);
             }
             tokio::time::sleep(HistorySettings::POLL_INTERVAL).await;
         }

@@ -35,6 +35,11 @@ impl Holes {
         if self.0.len() > COUNT_MAX { Self::default() } else { self }
     }
 
+    /// Removes the ranges that lie within this one.
+    pub(crate) fn remove_within(&mut self, first: i64, last: i64) {
+        self.0.retain(|(from, to)| *from < first || last < *to);
+    }
+
     pub(crate) fn ranges(&self) -> &[(i64, i64)] {
         &self.0
     }

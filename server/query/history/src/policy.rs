@@ -1,6 +1,9 @@
 //! The settings of the history that can change while it runs.
 
+use std::collections::BTreeSet;
+
 use tidemill_sinks::Failure;
+use twox_hash::XxHash3_64;
 
 use crate::{Masks, Mode, RemovedMasks};
 
@@ -17,6 +20,17 @@ pub struct Policy {
     pub removed_masks: RemovedMasks,
     /// Whether these values are preliminary, so that nothing may be stored or removed because of them.
     pub is_pending: bool,
+}
+
+impl Policy {
+    /// Describes what is missing if the log is read again with this policy; `None` if nothing is.
+    pub(crate) fn fingerprint(&self) -> Option<i64> {
+        let Masks { masked, left_out } = self.removed_masks.at(i64::MIN, &self.masks).into_owned();
+        let parts = (self.mode, BTreeSet::from_iter(masked), BTreeSet::from_iter(left_out));
+        let keeps_all = parts.0 == Some(Mode::Full) && parts.1.is_empty() && parts.2.is_empty();
+        let text = serde_json::json!([parts.0.map(|mode| mode as u8), parts.1, parts.2]).to_string();
+        (!keeps_all).then(|| XxHash3_64::oneshot(text.as_bytes()) as i64)
+    }
 }
 
 /// The source of a [`Policy`], which replaces the corresponding [`Settings`](crate::Settings).

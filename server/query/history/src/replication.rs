@@ -125,6 +125,7 @@ impl Export {
         let first_ms = catalog.segments.first().and_then(|it| it.times()).map(|(first_ms, _)| first_ms);
         let status =
             Status::of(&catalog.marks, first_ms.or(catalog.finished().next().map(|(_, it)| it.ended_ms())));
+        let status = status.with_erasures(&catalog.marks, !catalog.erasures.is_empty());
         let Catalog { databases, marks, segments, tail, .. } = catalog;
         let (pinned, listed) = (
             databases.map(|it| [Some(it.running), Some(it.definitions)])?,

@@ -23,6 +23,9 @@ pub struct Status {
     /// Retention has removed the instances that ended before this position. Release 0.4 omits it.
     #[serde(default)]
     expired_position: i64,
+    /// Whether its segments have none of the rows that the log has deleted up to `place`. Release 0.4 omits it.
+    #[serde(default)]
+    pub(crate) is_erased: bool,
 }
 
 impl Status {
@@ -40,7 +43,19 @@ impl Status {
             starts_ms,
             holes: marks.holes.clone(),
             expired_position,
+            is_erased: false,
         }
+    }
+
+    /// Notes whether segments still wait for an erasure. A history with a gap in the log may have missed one.
+    pub(crate) fn with_erasures(self, marks: &Marks, are_pending: bool) -> Self {
+        Self { is_erased: !are_pending && marks.known_since.is_none(), ..self }
+    }
+
+    /// Whether it has all instances that ended in a range of positions.
+    pub(crate) fn has_range(&self, (first, last): (i64, i64)) -> bool {
+        self.expired_position <= first
+            && self.possible_holes().ranges().iter().all(|(from, to)| *to < first || last < *from)
     }
 
     fn has_unknown_holes(&self) -> bool {

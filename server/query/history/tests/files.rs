@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_core::time::{Clock, Timestamp};
-use tidemill_history::History;
+use tidemill_history::{History, Mode};
 use tidemill_search::SearchError;
 use tidemill_sinks::{OpenSink, Sink};
 
@@ -253,4 +253,22 @@ fn the_log_restores_a_segment_that_was_lost_together_with_the_manifest() {
         .for_each(|path| fs::remove_file(path).unwrap());
     log.feed(&mut repaired(&history, 1));
     assert!(everything(&history).unwrap() == expected && history.completeness().since_ms == 0);
+}
+
+#[test]
+fn a_rebuild_does_not_apply_a_stricter_policy_to_intact_segments() {
+    for (mode, left_out) in [(Mode::Counts, Vec::new()), (Mode::Full, vec!["*".to_owned()])] {
+        let folder = Folder::new("stricter-policy");
+        let (_, log) = filled(&folder, Clock::system());
+        let (mut segments, mut stricter) = (paths(&folder, "seg"), settings(&folder.0));
+        fs::remove_file(segments.remove(1)).unwrap();
+        let before = Vec::from_iter(segments.iter().map(|path| fs::read(path).unwrap()));
+        (stricter.mode, stricter.masks.left_out) = (mode, left_out);
+        let history = History::new(stricter, Clock::system());
+        log.feed(&mut repaired(&history, 1));
+        assert!(
+            segments.iter().map(|path| fs::read(path).unwrap()).eq(before)
+                && history.completeness().since_ms > 0
+        );
+    }
 }

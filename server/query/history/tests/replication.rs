@@ -243,15 +243,18 @@ fn a_new_replica_copies_the_remaining_segments_of_a_history_with_a_loss() {
 }
 
 #[test]
-fn a_replica_keeps_the_only_copy_of_a_segment_although_it_has_lost_another() {
-    let (source, target, mut log) =
-        (Folder::new("two-losses-source"), Folder::new("two-losses-target"), log());
-    let last = log.entries.pop().unwrap();
+fn a_segment_is_not_taken_from_a_replica_that_has_not_executed_a_deletion() {
+    let (source, target, mut log) = (Folder::new("undeleted-source"), Folder::new("undeleted-target"), log());
     let (peer, mut writer) = with_loss(&source, &log, 1, None);
-    log.entries.push(last);
-    log.feed(&mut writer);
-    let (_history, mut store) = with_loss(&target, &log, 3, Some(peer_of(&peer, |_| Ok(()))));
-    assert!(!store.repair(2) && target.0.join("1/ended/000001.seg").exists());
+    let instances = &peer.contents(PartitionId::FIRST).unwrap()["ended/instance"];
+    log.append_deletion("PROCESS_INSTANCE", instances[0].0);
+    let (history, mut store) = with_loss(&target, &log, 3, Some(peer_of(&peer, |_| Ok(()))));
+    assert!(!store.repair(2));
+    log.batches(writer.acknowledged(), 1)
+        .for_each(|batch| writer.deliver(&batch).and_then(|()| writer.publish()).unwrap());
+    assert!(!store.repair(2), "the erasure is pending");
+    crate::streams::settle(&mut writer);
+    assert!(store.repair(2) && history.completeness().since_ms == 0);
 }
 
 fn status(history: &History) -> Status {
@@ -260,11 +263,13 @@ fn status(history: &History) -> Status {
 
 /// Each pair of losses, found at the same position or at different ones.
 #[test]
-fn a_history_replaces_another_only_if_it_has_all_of_its_segments() {
+fn a_replica_gets_each_segment_that_the_other_one_has_and_loses_none() {
     let (whole, mut log) = (Folder::new("subsets-whole"), log());
     let last = log.entries.pop().unwrap();
     log.feed(&mut crate::streams::tiny(&whole.0).open(PartitionId::FIRST).unwrap());
     log.entries.push(last);
+    let intact = Folder::new("subsets-intact");
+    log.feed(&mut crate::streams::tiny(&intact.0).open(PartitionId::FIRST).unwrap());
     let losses: [&[u32]; 5] = [&[], &[0], &[1], &[3], &[1, 3]];
     for (own, other) in losses.into_iter().flat_map(|own| losses.map(|other| (own, other))) {
         let (source, target) = (Folder::new("subsets-source"), Folder::new("subsets-target"));
@@ -288,14 +293,21 @@ fn a_history_replaces_another_only_if_it_has_all_of_its_segments() {
         };
         let peer = crate::streams::tiny(&source.0);
         let history = crate::streams::tiny(&target.0).with_cluster(Arc::new(peer_of(&peer, |_| Ok(()))));
-        let (_writer, mut store) = (open(&source, other, &peer), open(&target, own, &history));
+        let (_writer, store) = (open(&source, other, &peer), open(&target, own, &history));
         let has_all = other.iter().all(|it| own.contains(it));
         assert_eq!(status(&peer).covers(&status(&history)), has_all, "{own:?} {other:?}");
-        assert_eq!(store.repair(2), has_all && own != other, "{own:?} {other:?}");
         drop(store);
-        drop(history.open(PartitionId::FIRST).unwrap());
+        drop(crate::files::repaired(&history, 2));
         let missing = Vec::from_iter((0..5).filter(|segment| !path(&target, segment).exists()));
-        assert_eq!(missing, if has_all { other } else { own });
+        assert_eq!(
+            missing,
+            Vec::from_iter(own.iter().copied().filter(|it| other.contains(it))),
+            "{own:?} {other:?}"
+        );
+        assert_eq!(history.completeness().since_ms == 0, missing.is_empty(), "{own:?} {other:?}");
+        if missing.is_empty() {
+            assert_same(&target.0, &intact.0);
+        }
     }
 }
 

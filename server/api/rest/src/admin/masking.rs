@@ -3,22 +3,25 @@
 use serde::Deserialize;
 use serde_json::Result;
 use serde_json::value::RawValue;
+use tidemill_cluster::HistorySettings;
 use tidemill_record::ValueType;
-use tidemill_record::masks::{self, MASKED_VALUE, Masks, replace_member};
+use tidemill_record::masks::{self, MASKED_VALUE, replace_member};
 
 use crate::visibility::HIDDEN_NAME;
 
 /// A variable that is left out keeps its record, because readers continue after the last position that they have received.
-fn record(masks: &Masks, json: &str) -> Result<String> {
+fn record(settings: &HistorySettings, json: &str) -> Result<String> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Header {
         value_type: String,
+        #[serde(default)]
+        timestamp: i64,
     }
-    let name = serde_json::from_str::<Header>(json)?.value_type;
+    let Header { value_type: name, timestamp } = serde_json::from_str(json)?;
     let value_type =
         ValueType::from_name(&name).ok_or_else(|| serde::de::Error::custom("unknown value type"))?;
-    if let Some(masked) = masks::apply(masks, value_type, json)? {
+    if let Some(masked) = masks::apply(&settings.masks_at(timestamp), value_type, json)? {
         return Ok(masked);
     }
     replace_member(json, "value", |variable| {
@@ -41,15 +44,19 @@ pub(crate) fn replace_items(
 }
 
 /// The response of `/records`.
-pub(super) fn record_lines(masks: &Masks, lines: String) -> Result<String> {
-    if masks.is_empty() {
+pub(super) fn record_lines(settings: &HistorySettings, lines: String) -> Result<String> {
+    if settings.masks_at(i64::MIN).is_empty() {
         Ok(lines)
     } else {
-        lines.lines().map(|line| Ok(record(masks, line)? + "\n")).collect()
+        lines.lines().map(|line| Ok(record(settings, line)? + "\n")).collect()
     }
 }
 
 /// The response of `/records/tail`.
-pub(super) fn record_tail(masks: &Masks, json: String) -> Result<String> {
-    if masks.is_empty() { Ok(json) } else { replace_items(&json, "records", |item| record(masks, item)) }
+pub(super) fn record_tail(settings: &HistorySettings, json: String) -> Result<String> {
+    if settings.masks_at(i64::MIN).is_empty() {
+        Ok(json)
+    } else {
+        replace_items(&json, "records", |item| record(settings, item))
+    }
 }

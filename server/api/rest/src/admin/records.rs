@@ -152,14 +152,14 @@ async fn records(State(state): AppState, Caller(principal): Caller, query: Query
     let (source, mut deadline) = (&state.backends.records, pin!(sleep(wait)));
     loop {
         let (mark, reader, mut lines) = (source.mark(partition_id), source.clone(), String::new());
-        let masks = state.masks().await?;
+        let settings = state.history_settings().await?;
         let read = move || {
             let read = if is_for_replay {
                 read_for_replay(&*reader, &request, &mut lines)
             } else {
                 reader.read(&request, &mut lines)
             };
-            read.map(|()| masking::record_lines(&masks, lines))
+            read.map(|()| masking::record_lines(&settings, lines))
         };
         let lines =
             state.helpers.run(Work::Records, read).await?.map_err(bad_request)?.map_err(unreadable)?;
@@ -216,8 +216,8 @@ async fn tail(State(state): AppState, Caller(principal): Caller, query: QueryPar
     let is_current = |position: &TailPosition| source.mark(position.partition) < position.next_index;
     let has_nothing_new = || !request.positions.is_empty() && request.positions.iter().all(is_current);
     let _ = timeout(wait_time(&query)?, poll_while(has_nothing_new)).await;
-    let masks = state.masks().await?;
-    let read = move || source.tail(&request).map(|json| masking::record_tail(&masks, json));
+    let settings = state.history_settings().await?;
+    let read = move || source.tail(&request).map(|json| masking::record_tail(&settings, json));
     let json = state.helpers.run(Work::Records, read).await?.map_err(bad_request)?.map_err(unreadable)?;
     Ok(HttpResponse::raw_json(visibility::filter_record_tail(&principal, json)))
 }

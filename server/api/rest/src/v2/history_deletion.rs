@@ -4,7 +4,7 @@ use axum::extract::State;
 use serde_json::json;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::DeleteHistory;
-use tidemill_dispatch::{RequestContext, call};
+use tidemill_dispatch::{ErrorCode, RequestContext, call};
 use tidemill_record::HistoryDeletionType;
 use tidemill_search::entity::{DECISION_INSTANCES, PROCESS_INSTANCES};
 use tidemill_search::{Request, Response, Scope, SearchError};
@@ -67,6 +67,7 @@ async fn delete(
     let scope =
         Scope { partitions: searched_partitions(context, &[key])?, ..history_scope(context, &request)? };
     let is_exported = scope.partitions.iter().any(|partition| history.is_exported(*partition));
+    let sees_all = scope.visibility.is_none() && !scope.partitions.is_empty();
     let Response::Page(found) =
         state.helpers.run(Work::of(&request), move || history.search(&request, &scope)).await??
     else {
@@ -79,6 +80,17 @@ async fn delete(
         && coverage.missing_partitions.is_empty()
         && coverage.incomplete_partitions.is_empty()
     {
+        // Another replica or a quarantined file may still have it. The engine refuses unknown keys and running elements.
+        if sees_all {
+            match call(DeleteHistory { key, kind, process_id: String::new(), operation_reference }, context)
+                .await
+            {
+                Err(error) if ![ErrorCode::NotFound, ErrorCode::FailedPrecondition].contains(&error.code) => {
+                    return Err(error.into());
+                }
+                _ => {}
+            }
+        }
         return Err(SearchError::not_found(entity, key).into());
     }
     let item =

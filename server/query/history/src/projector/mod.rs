@@ -73,6 +73,13 @@ impl Projector {
         (self.mode, self.masks, self.removed_masks) = (mode, masks, removed_masks);
     }
 
+    /// Makes the removed masks hide the values of the next records too, because a backfill does not know their age.
+    pub fn forget_mask_times(&mut self) {
+        for (_, masks) in &self.removed_masks.0 {
+            self.masks.masked.extend(masks.masked.iter().chain(&masks.left_out).cloned());
+        }
+    }
+
     /// Whether the draft should be written to free its memory.
     pub fn is_full(&self, bytes_max: usize) -> bool {
         self.draft.row_count() > HISTORY_ROWS_PENDING_MAX || self.pending_bytes > bytes_max

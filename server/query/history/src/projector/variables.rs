@@ -27,8 +27,14 @@ impl Projector {
             return Ok(());
         }
         let text = match self.shown(record, value.name) {
-            Shown::LeftOut => return Ok(()),
-            Shown::Masked => MASKED_VALUE.to_owned(),
+            Shown::LeftOut
+                if record.header.intent == VariableIntent::Created.into()
+                    || self.draft.variables.get(key, instance, stored)?.is_none() =>
+            {
+                return Ok(());
+            }
+            // A variable from before it was left out must not keep an outdated value.
+            Shown::Masked | Shown::LeftOut => MASKED_VALUE.to_owned(),
             Shown::Whole => json_of(value.value.0),
         };
         // The estimate of the instance's size uses the values of records, which are the same whenever a list is written.

@@ -51,7 +51,7 @@ impl Store {
             let is_as_complete = !is_full || other.complete_since_ms <= own.complete_since_ms;
             other.adds_to(&own) && if other.preserves(&own) { is_as_complete } else { is_new }
         };
-        better.retain(|(other, _)| is_better(other));
+        let (mut better, others): (Vec<_>, _) = better.into_iter().partition(|(other, _)| is_better(other));
         better.sort_by_key(|(other, _)| (other.gap_end, other.complete_since_ms));
         // The local log must continue the copy.
         better.retain(|(other, _)| {
@@ -70,6 +70,9 @@ impl Store {
                     "cannot copy the history from {replica}: {error}"
                 ),
             }
+        }
+        if self.patch_from(others) {
+            return true;
         }
         self.gate.is_copying.store(is_expected, Ordering::Release);
         self.copy_due_ns =

@@ -13,12 +13,14 @@ mod job;
 mod maintenance;
 pub(crate) mod marks;
 mod migration;
+mod patching;
 mod placement;
 mod purge;
 mod recovery;
 mod retention;
 pub(crate) mod saved;
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 
@@ -39,7 +41,7 @@ use crate::gate::{Catalog, Databases, Gate};
 use crate::projector::Projector;
 use crate::recent::{Recent, Update};
 use crate::tables::{TABLES, Table};
-use crate::{History, replication};
+use crate::{History, HistoryFile, replication};
 use checkpoint::Checkpoints;
 use copying::COPY_BACKOFF;
 use erasure::{Deletions, Erasures};
@@ -91,6 +93,8 @@ pub struct Store {
     /// The day on which old counters were last summed up.
     folded_day: Option<i64>,
     copy_backoff: Backoff,
+    /// The segments of other replicas that have turned out not to fit into a hole.
+    misfits: BTreeSet<HistoryFile>,
     /// When the next attempt to copy the history is due, monotonic ns.
     copy_due_ns: u64,
     /// Whether the operator prefers a gap to waiting for a copy.
@@ -163,6 +167,7 @@ impl Store {
             folded_day: None,
             copy_backoff: COPY_BACKOFF,
             copy_due_ns: 0,
+            misfits: BTreeSet::new(),
             accepts_gaps: false,
             may_rebuild: false,
             opened_ms: history.clock.wall().ms(),
@@ -276,8 +281,18 @@ impl Store {
     fn apply_policy(&mut self) -> Result<(), Failure> {
         let policy = self.history.confirmed_policy()?;
         let mode = policy.mode.ok_or_else(|| Failure::of("the history was turned off"))?;
+        if self.marks.place().index == 0 && [0, UNKNOWN].contains(&self.marks.archive_from) {
+            self.marks.first_policy = policy.fingerprint();
+        }
         self.projector.configure(mode, policy.masks, policy.removed_masks);
         Ok(())
+    }
+
+    /// Whether reading the log again stores everything that the intact segments have.
+    fn can_reproduce_rows(&self) -> bool {
+        self.history
+            .confirmed_policy()
+            .is_ok_and(|it| [None, self.marks.first_policy].contains(&it.fingerprint()))
     }
 
     fn project(&mut self, batch: &Batch) -> rusqlite::Result<()> {
@@ -382,8 +397,7 @@ impl Sink for Store {
     fn skip(&mut self, gap: Gap, next: SinkPosition) -> Result<(), Failure> {
         if gap.record_count() > 0 {
             // After the loss of `open.db`, the archive has a part of the gap, or all of it.
-            let archived_until = Some(self.marks.archive_from).filter(|it| *it != UNKNOWN).unwrap_or(0);
-            let first = gap.first_position.max(archived_until).min(gap.last_position);
+            let first = gap.first_position.max(self.unarchived_from()).min(gap.last_position);
             let marks = &mut self.marks;
             marks.add_hole(first, gap.last_position);
             (marks.gap_end, marks.known_since, marks.unsure_key) =
@@ -418,6 +432,7 @@ impl Sink for Store {
         let may_rebuild = std::mem::take(&mut self.may_rebuild);
         if may_rebuild
             && first_index <= 1
+            && self.can_reproduce_rows()
             && let Some(sampled_until) = self.marks.sampled_before_loss
         {
             tracing::warn!(partition = self.partition.get(), "rebuilding the history from the log");
@@ -447,6 +462,7 @@ impl Sink for Store {
 
     fn backfill(&mut self, state: &mut dyn BackfillSource) -> Result<(), Failure> {
         self.apply_policy()?;
+        self.projector.forget_mask_times();
         self.fill(state)
     }
 }

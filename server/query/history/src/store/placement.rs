@@ -91,6 +91,8 @@ impl Store {
             }
             if ended.level != Level::Full {
                 self.marks.sampled_until = self.marks.sampled_until.max(ended.time_ms + 1);
+                self.marks.sampled_before_loss =
+                    self.marks.sampled_before_loss.map(|it| it.max(ended.time_ms + 1));
                 document = Document { instances: document.instances, ..Document::default() };
             }
             if ended.level != Level::Counts && !is_archived {

@@ -18,7 +18,7 @@ impl Store {
         (marks.known_since, marks.unsure_key, marks.expired_position) = (None, None, 0);
         (marks.clock_pinned, marks.clock_offset) = (None, None);
         (marks.first_segment, marks.sampled_before_loss) = (self.archive.next_number, None);
-        (marks.holes, marks.resumed_index) = Default::default();
+        (marks.holes, marks.resumed_index, marks.archive_from) = Default::default();
         (self.erasures, self.archive.tail, self.known_values) = Default::default();
         while let Some(last) = self.archive.segments.len().checked_sub(1) {
             self.discard_segment(last);
@@ -26,6 +26,6 @@ impl Store {
         definitions::clear(&self.definitions)?;
         self.clear_running(&["count", "deletion", "erased_resource"])?;
         self.expect_copy();
-        self.remove_day_files(i64::MIN).map_err(io_error)
+        self.files.remove_damaged().and_then(|()| self.remove_day_files(i64::MIN)).map_err(io_error)
     }
 }

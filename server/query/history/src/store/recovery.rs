@@ -179,7 +179,8 @@ impl Store {
                         && self.marks.archive_from != UNKNOWN
                         && self.marks.sampled_until <= first_ms;
                     if std::mem::take(&mut has_unknown_loss)
-                        || is_unreported && !self.archive.segments.is_empty()
+                        || is_unreported
+                            && (self.marks.place().index > 0 || !self.archive.segments.is_empty())
                     {
                         lost_until_ms = lost_until_ms.max(Some(first_ms));
                         holes.push((
@@ -229,7 +230,7 @@ impl Store {
     }
 
     /// The position after the segments that have been opened.
-    fn unarchived_from(&self) -> i64 {
+    pub(super) fn unarchived_from(&self) -> i64 {
         self.archive.last_position().map_or(1, |last| last + 1)
     }
 
