@@ -248,13 +248,15 @@ fn a_segment_is_not_taken_from_a_replica_that_has_not_executed_a_deletion() {
     let (peer, mut writer) = with_loss(&source, &log, 1, None);
     let instances = &peer.contents(PartitionId::FIRST).unwrap()["ended/instance"];
     log.append_deletion("PROCESS_INSTANCE", instances[0].0);
-    let (history, mut store) = with_loss(&target, &log, 3, Some(peer_of(&peer, |_| Ok(()))));
-    assert!(!store.repair(2));
+    let (history, store) = with_loss(&target, &log, 3, Some(peer_of(&peer, |_| Ok(()))));
+    drop(store);
+    let repair = || history.open(PartitionId::FIRST).unwrap().repair(2);
+    assert!(!repair());
     log.batches(writer.acknowledged(), 1)
         .for_each(|batch| writer.deliver(&batch).and_then(|()| writer.publish()).unwrap());
-    assert!(!store.repair(2), "the erasure is pending");
+    assert!(!repair(), "the erasure is pending");
     crate::streams::settle(&mut writer);
-    assert!(store.repair(2) && history.completeness().since_ms == 0);
+    assert!(repair() && history.completeness().since_ms == 0);
 }
 
 fn status(history: &History) -> Status {
