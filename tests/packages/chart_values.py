@@ -179,6 +179,7 @@ def refusals():
         "enabled": {"webhooks": {"enabled": "false"}},
         "secretName": {"tls": {"secretName": "tls"}},
         "restore needs restore.store": {"restore": {"to": "latest"}},
+        "restore has no effect": {"restore": {"store": "s3://backups"}},
         "podLabels cannot contain": {"podLabels": {"app.kubernetes.io/name": "mine"}},
         "podAnnotations cannot contain": {"podAnnotations": {"checksum/settings": "mine"}},
         "ingress.enabled does not exist": {"ingress": {"enabled": True}},

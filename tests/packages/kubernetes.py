@@ -197,7 +197,13 @@ def scaling():
             for count in (3, 1, 3):
                 release.upgrade(brokers=count, replicationFactor=count)
                 release.expect_size(count, count)
-            release.refuses("has-more-brokers-than-1", "rollback", "tidemill")
+            release.refuses("not-1-brokers-with-1-replicas", "rollback", "tidemill")
+            # A revision of the same size is accepted, although the cluster had another one in between.
+            release.helm("rollback", "tidemill", "3")
+        release.uninstall()
+        release.helm("install", "tidemill", CHART, values=[BACKUPS, initial], error="belong to a cluster with brokers=3")
+        release.install(BACKUPS)
+        release.lose_volume(2)
         release.expect_size(3, 3)
         release.run("backup", "create", 90_000_000_000_000)
         kept, later = set(release.instances), release.create()
@@ -245,8 +251,12 @@ def secured():
         release.refuses("resizeJob.env", brokers=2, replicationFactor=2)
         wrong = [{"name": "TIDEMILL_USER", "value": "admin"}, {"name": "TIDEMILL_PASSWORD", "value": "wrong"}]
         release.refuses("pre-upgrade", brokers=2, replicationFactor=2, resizeJob={"env": wrong})
-        release.upgrade(brokers=2, replicationFactor=2, resizeJob={"envFrom": [{"secretRef": {"name": "login"}}]})
-        release.expect_size(2, 2)
+        # As if the job had succeeded after Helm's timeout.
+        release.run("cluster", "change", "--brokers", 2, "--replication-factor", 2)
+        release.upgrade(resizeJob={"envFrom": [{"secretRef": {"name": "login"}}]})
+        release.expect_size(3, 3)
+        release.upgrade(brokers=4)
+        release.expect_size(4, 3)
 
 
 if __name__ == "__main__":

@@ -75,6 +75,9 @@ def opens():
     expect(before and markers(broker), "the archive is incomplete")
     with broker:
         contains(restore(broker, broker.directory / "restored"), "nothing was restored")
+        (broker.directory / "other/.snapshot").mkdir(parents=True)
+        store = ["--backup-store", f"file://{broker.directory}/backups", "--data-dir", broker.directory / "other"]
+        broker.fails("not empty", "backup", "restore", 1, "--once", "other", *store)
         add(broker, "out", {"type": "file", "path": "out", "value-types": ["variable"]})
         create(broker, card="plain")
         wait_until_exported(broker, "out", 1)

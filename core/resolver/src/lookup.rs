@@ -61,10 +61,9 @@ fn find(
     if !listed.is_empty() {
         return Ok(listed);
     }
-    if name.is_empty() || Name::from_str_relaxed(name).is_err() {
-        return Err(LookupError::NotFound);
-    }
-    Some(dns()?.look_up(name)?).filter(|found| !found.is_empty()).ok_or(LookupError::NotFound)
+    let parsed =
+        Name::from_str_relaxed(name).ok().filter(|it| it.num_labels() > 0).ok_or(LookupError::NotFound)?;
+    dns()?.look_up(&parsed)
 }
 
 /// The library consults this file only after some search domains, and would still query the other address family.

@@ -1,9 +1,9 @@
-{{- /* "true" if the values ask for a restore. */ -}}
+{{- /* The backup and the time that the values ask to restore, if any. */ -}}
 {{- define "tidemill.restores" -}}
-{{- if or (.Values.restore).backup (.Values.restore).to }}true{{ end }}
+{{- with .Values.restore }}{{ printf "%s %s" (include "tidemill.text" (.backup | default "")) (.to | default "") | trim }}{{ end }}
 {{- end }}
 
-{{- /* The init container that restores a broker's volume. Its name for `--once` lasts as long as the StatefulSet. */ -}}
+{{- /* The init container that restores a broker's volume. The first upgrade after all pods have become ready removes it. */ -}}
 {{- define "tidemill.restoreContainer" -}}
 {{- $name := include "tidemill.name" . }}
 {{- $size := include "tidemill.size" . | fromJson }}
@@ -13,14 +13,18 @@
 {{- with .Values.restore.to }}{{ $target = append $target (printf "--to=%s" .) }}{{ end }}
 {{- $once := .Values.restore.name | default (randAlphaNum 16 | lower) }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
-  {{- $installed := dict }}
-  {{- range .spec.template.spec.initContainers }}{{ if eq .name "restore" }}{{ $installed = . }}{{ end }}{{ end }}
-  {{- $arguments := $installed.args | default list }}
-  {{- $isSame := and $arguments (eq (slice $arguments 3 (add 3 (len $target) | min (len $arguments) | int) | join " ") (join " " $target)) }}
-  {{- if or (not $arguments) (and (not $isSame) (.status).readyReplicas) }}
-    {{- fail "restore cannot be set or changed for a running cluster; uninstall the release, delete its volumes and install it again" }}
+  {{- if ne $size.restored (include "tidemill.restores" $) }}
+    {{- fail "restore cannot be set or changed for an installed release; uninstall it, delete its volumes and install it again" }}
   {{- end }}
-  {{- $once = index $arguments 2 | trimPrefix "--once=" }}
+  {{- $once = "" }}
+  {{- if lt (int (.status).readyReplicas) (int .spec.replicas) }}
+    {{- range .spec.template.spec.initContainers }}
+      {{- if eq .name "restore" }}{{ $once = index .args 2 | trimPrefix "--once=" }}{{ end }}
+    {{- end }}
+  {{- end }}
+  {{- if and $once (ne $size.pods $size.installedPods) }}
+    {{- fail "brokers and pods cannot be changed until all restored pods are ready" }}
+  {{- end }}
 {{- else }}
   {{- range $index := until (int $size.pods) }}
     {{- $claim := printf "data-%s-%d" $name $index }}
@@ -38,6 +42,7 @@
 {{- with .Values.restore.store }}{{ $_ := set $flags "backup-store" . }}{{ end }}
 {{- with .Values.restore.copy }}{{ $_ := set $flags "copy" (int .) }}{{ end }}
 {{- $flags = merge $flags (dict "cluster-name" $name "cluster-size" $size.initialBrokers "replication-factor" $size.initialFactor) }}
+{{- if $once }}
 - name: restore
   {{- include "tidemill.image" . | nindent 2 }}
   args:
@@ -54,4 +59,5 @@
     {{- end }}
     {{- end }}
   {{- include "tidemill.brokerEnvironment" . | nindent 2 }}
+{{- end }}
 {{- end }}

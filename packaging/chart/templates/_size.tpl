@@ -1,36 +1,37 @@
 {{- /*
 The size of the cluster, as JSON. Without access to Kubernetes, as in `helm template`, the values describe the initial cluster.
 
-  pods, factor                     what the values ask for
-  initialBrokers, initialFactor    how the cluster was created, which its brokers must keep in their settings
-  installedPods                    the replicas of the installed StatefulSet; 0 without one
-  appliedPods, appliedFactor       the values of the last upgrade whose change of the cluster has succeeded
-  joins                            whether new pods join the cluster instead of creating it
-  hasPeerPort                      whether the installed brokers accept other brokers
+  pods, factor                                 what the values ask for
+  initialBrokers, initialFactor, partitions    how the cluster was created, which its brokers must keep in their settings
+  installedPods, installedFactor               the size of the installed release, or of the one that has left its volumes
+  joins                                        whether new pods join the cluster instead of creating it
+  hasPeerPort                                  whether the installed brokers accept other brokers
+  restored                                     what was restored at the installation
 */ -}}
 {{- define "tidemill.size" -}}
 {{- $name := include "tidemill.name" . }}
 {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $record := dig "data" dict (lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-cluster" $name)) }}
+{{- $exists := not (empty $set) }}
+{{- range $index := until (int (ternary 0 $record.pods $exists)) }}
+  {{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name $index) }}{{ $exists = true }}{{ end }}
+{{- end }}
+{{- $record = ternary $record dict $exists }}
+{{- /* A release of the chart of 0.4 has no record. */}}
 {{- $installed := "" }}
-{{- $applied := dict }}
-{{- if $set }}
-  {{- $installed = dig "data" "tidemill.toml" "" (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
-  {{- $applied = dig "data" dict (lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-size" $name)) }}
-{{- end }}
+{{- if $set }}{{ $installed = dig "data" "tidemill.toml" "" (lookup "v1" "ConfigMap" .Release.Namespace $name) }}{{ end }}
 {{- $size := dict "pods" (int (.Values.pods | default .Values.brokers)) "factor" (int .Values.replicationFactor) }}
+{{- $values := dict "initialBrokers" .Values.brokers "initialFactor" .Values.replicationFactor "partitions" .Values.partitions }}
 {{- range $key, $setting := dict "initialBrokers" "cluster-size" "initialFactor" "replication-factor" "partitions" "partitions" }}
-  {{- $value := get (dict "initialBrokers" $.Values.brokers "initialFactor" $.Values.replicationFactor "partitions" $.Values.partitions) $key }}
-  {{- $_ := set $size $key (regexFind (printf `(?m)^%s = \d+$` $setting) $installed | regexFind `\d+` | default $value | int) }}
+  {{- $configured := regexFind (printf `(?m)^%s = \d+$` $setting) $installed | regexFind `\d+` }}
+  {{- $_ := set $size $key (coalesce $configured (get $record $key) (get $values $key) | int) }}
 {{- end }}
-{{- $_ := set $size "installedPods" (dig "spec" "replicas" 0 $set | int) }}
-{{- $_ := set $size "appliedPods" ($applied.pods | default $size.installedPods | int) }}
-{{- if and (not $applied) (not .Values.pods) }}
-  {{- $_ := set $size "appliedPods" $size.initialBrokers }}
-{{- end }}
-{{- $_ := set $size "appliedFactor" ($applied.replicationFactor | default $size.initialFactor | int) }}
-{{- $hasJoined := regexMatch `(?m)^join = true$` $installed }}
+{{- $_ := set $size "installedPods" ($record.pods | default (dig "spec" "replicas" 0 $set) | int) }}
+{{- $_ := set $size "installedFactor" ($record.factor | default $size.initialFactor | int) }}
+{{- $hasJoined := or (eq (get $record "joins") "true") (regexMatch `(?m)^join = true$` $installed) }}
 {{- $_ := set $size "joins" (or (not (empty .Values.pods)) (ne $size.pods $size.initialBrokers) $hasJoined) }}
 {{- $_ := set $size "hasPeerPort" (or (gt $size.initialBrokers 1) (regexMatch `(?m)^accept-peers = true$` $installed)) }}
+{{- $_ := set $size "restored" (ternary (get $record "restored") (include "tidemill.restores" .) $exists) }}
 {{- toJson $size }}
 {{- end }}
 

@@ -1,5 +1,5 @@
 {{- /* Not a hook: `helm install --wait` runs those only after the brokers are ready. An upgrade removes the job. */ -}}
-{{- if and .Release.IsInstall (gt (int .Values.brokers) 1) (not (get (.Values.settings | default dict) "join")) (not (include "tidemill.restores" .)) }}
+{{- if and .Release.IsInstall (gt (int .Values.brokers) 1) (not (get (.Values.settings | default dict) "join")) (not (include "tidemill.restores" .)) (not (include "tidemill.size" . | fromJson).joins) }}
 {{- $name := include "tidemill.name" . }}
 apiVersion: batch/v1
 kind: Job

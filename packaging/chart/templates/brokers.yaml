@@ -55,8 +55,8 @@ spec:
       {{- with .Values.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- if include "tidemill.restores" . }}
-      initContainers: {{- include "tidemill.restoreContainer" . | trim | nindent 8 }}
+      {{- with and (include "tidemill.restores" .) (include "tidemill.restoreContainer" . | trim) }}
+      initContainers: {{- . | nindent 8 }}
       {{- end }}
       containers:
         - name: tidemill

@@ -1,13 +1,55 @@
 {{- $name := include "tidemill.name" . }}
 {{- $size := include "tidemill.size" . | fromJson }}
+{{- /* The marker of a size exists while the cluster may have another size. It also says whether the factor may differ. */}}
+{{- $marker := printf "%s-not-%v-brokers-with-%v-replicas" $name $size.pods $size.factor }}
+{{- $installedMarker := printf "%s-not-%v-brokers-with-%v-replicas" $name $size.installedPods $size.installedFactor }}
 {{- $shrinks := lt $size.pods $size.installedPods }}
-{{- $changesFactor := ne $size.factor $size.appliedFactor }}
-{{- if and $size.installedPods (or $shrinks $changesFactor (ne $size.pods $size.appliedPods)) }}
+{{- $changes := ne $marker $installedMarker }}
+{{- $changesFactor := ne $size.factor $size.installedFactor }}
+{{- range list $marker $installedMarker }}
+  {{- with and $size.installedPods $size.hasPeerPort $.Release.IsUpgrade (lookup "v1" "ConfigMap" $.Release.Namespace .) }}
+    {{- $changes = true }}
+    {{- $changesFactor = or $changesFactor (eq .data.changesFactor "true") }}
+  {{- end }}
+{{- end }}
+# Outlives the release, as its volumes do.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-cluster
+  labels: {{- include "tidemill.labels" . | nindent 4 }}
+  annotations: {helm.sh/resource-policy: keep}
+data: {{- include "tidemill.strings" (pick $size "initialBrokers" "initialFactor" "partitions" "pods" "factor" "joins" "restored") | nindent 2 }}
+{{- /* The first hook removes the marker of this size. A rollback cannot resize the cluster, so the second one fails if it meets it. */}}
+{{- range $events, $policy := dict "pre-install,post-upgrade" "before-hook-creation,hook-succeeded" "pre-rollback" "hook-succeeded" }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $marker }}
+  annotations: {helm.sh/hook: "{{ $events }}", helm.sh/hook-delete-policy: "{{ $policy }}", helm.sh/hook-weight: "1"}
+data: {changesFactor: unknown}
+{{- end }}
+{{- if and $size.installedPods $changes }}
+{{- if .Release.IsInstall }}
+  {{- fail (printf "the existing volumes belong to a cluster with brokers=%v and replicationFactor=%v; install it with these values, or delete the volumes" $size.installedPods $size.installedFactor) }}
+{{- end }}
+{{- range list $marker $installedMarker | uniq }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ . }}
+  annotations: {helm.sh/hook: pre-upgrade, helm.sh/hook-weight: "-1"}
+immutable: true
+data: {changesFactor: "{{ $changesFactor }}"}
+{{- end }}
 {{- if and (gt $size.pods 1.0) (not $size.hasPeerPort) }}
   {{- /* Kubernetes would restart that broker only after the new pods are ready, which they cannot become without it. */}}
   {{- fail "brokers and pods cannot be raised yet, because the single broker has no peer port; first upgrade with settings.accept-peers=true, and with settings.document-store if you use documents" }}
 {{- end }}
 {{- if include "tidemill.canResize" . }}
+---
 # Partitions leave a broker before its pod is removed, and move to a new one after it was created.
 apiVersion: batch/v1
 kind: Job
@@ -56,32 +98,4 @@ spec:
 {{- else if or $changesFactor (not .Values.pods) }}
   {{- fail "brokers and replicationFactor cannot be changed without an administrator's credentials in resizeJob.env or resizeJob.envFrom" }}
 {{- end }}
-{{- end }}
----
-# Written after the job has succeeded, so that the next upgrade repeats a change that has failed.
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ $name }}-size
-  labels: {{- include "tidemill.labels" . | nindent 4 }}
-  annotations:
-    helm.sh/hook: post-install,post-upgrade
-    helm.sh/hook-weight: "1"
-data: {pods: "{{ $size.pods }}", replicationFactor: "{{ $size.factor }}"}
-{{- /* A rollback runs no job, so it would remove the pods of members. Its hook fails if it meets one of these objects. */}}
-{{- range $count := untilStep 1 (add1 $size.pods | int) 1 }}
-{{- $isHook := eq $count (int $size.pods) }}
----
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ $name }}-has-more-brokers-than-{{ $count }}
-  labels: {{- include "tidemill.selector" $ | nindent 4 }}
-  {{- if $isHook }}
-  annotations:
-    helm.sh/hook: pre-rollback
-    helm.sh/hook-delete-policy: hook-succeeded
-  {{- end }}
-immutable: true
-data: {purpose: {{ ternary "checks" "prevents" $isHook }} a rollback that would remove brokers}
 {{- end }}

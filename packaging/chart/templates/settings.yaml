@@ -22,7 +22,7 @@
 {{- end }}
 {{- /* Added pods must join, and the others no longer need to bootstrap a cluster. */ -}}
 {{- if $size.joins }}
-{{- if and .Release.IsInstall (not (get (.Values.settings | default dict) "join")) (not (include "tidemill.restores" .)) }}
+{{- if and .Release.IsInstall (not $size.installedPods) (not (get (.Values.settings | default dict) "join")) (not (include "tidemill.restores" .)) }}
 {{- fail "`pods` cannot be set at the first install, because no pod would bootstrap the cluster; set `brokers` instead. If the cluster or its volumes already exist, also set settings.join=true" }}
 {{- end }}
 {{- $_ := set $all "join" true }}

@@ -14,6 +14,10 @@
   {{- fail (printf "partitions must stay %v, because it describes the cluster as it was created; run `tidemill cluster change --partitions`" $size.partitions) }}
 {{- end }}
 
+{{- if and (or (.Values.restore).store (.Values.restore).copy (.Values.restore).name) (not (include "tidemill.restores" .)) }}
+  {{- fail "restore has no effect without restore.backup or restore.to" }}
+{{- end }}
+
 {{- $volumes := list "data" "settings" }}
 {{- range $name, $secret := dict "tls" .Values.tls.secret "peer-tls" (include "tidemill.peerTlsSecret" .) "users" .Values.users.secret }}
   {{- if $secret }}{{ $volumes = append $volumes $name }}{{ end }}

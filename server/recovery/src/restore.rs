@@ -227,7 +227,7 @@ impl Restore {
         let Some(name) = self.once.as_ref().filter(|_| !self.data_dir.join(RESTORING).exists()) else {
             return Ok(false);
         };
-        Ok(self.data_dir.exists() && !contents(&self.data_dir)?.is_empty()
+        Ok(self.data_dir.join("tidemill.toml").exists()
             || has_named_restore(&*self.store.open()?, name, self.node_id)?)
     }
 
