@@ -7,6 +7,7 @@ known.
 """
 
 import contextlib
+import fcntl
 import json
 import os
 import pathlib
@@ -22,6 +23,8 @@ from tests.harness import ORDER, Skipped, Suite
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 SUITE = "bookworm"
+# other_libc.py uses the name service module.
+PACKAGES = "dbus,libnss-myhostname,rpm,systemd-sysv"
 # Of the broker's processor alone can something be started.
 DEB = {"x86_64": "amd64", "aarch64": "arm64"}
 SECONDS_MAX = 300
@@ -46,6 +49,9 @@ grep -q '^partitions = 1' /etc/tidemill/tidemill.toml
 run
 key=$(sed 's/.*"processInstanceKey":\\([0-9]*\\).*/\\1/' /key)
 tidemill instance $key | grep -q check-credit
+tidemill worker check-credit --jobs 1 --variables '{"approved": true}' >/dev/null
+tidemill worker ship --jobs 1 >/dev/null
+until tidemill instance $key | grep -q '^instance .*: COMPLETED'; do sleep 0.1; done
 stop
 """
 # Run by systemd itself, in a machine that it has booted.
@@ -82,8 +88,8 @@ StandardError=inherit
 [Install]
 WantedBy=multi-user.target
 """
-# $1 is qemu, $2 the binary, $3 a process, $4 a folder.
-EMULATED = """
+# $1 is qemu or env, $2 the binary, $3 a process, $4 a folder.
+COMPLETE_ORDER = """
 ip link set lo up
 "$1" "$2" --version
 "$1" "$2" start --data-dir "$4/data" --partitions 1 >"$4/log" 2>&1 & broker=$!
@@ -132,16 +138,17 @@ def run(*command, **options):
 
 
 def base():
-    """A small Debian, made once."""
+    """A small Debian, made once. Several steps can request it at the same time."""
     folder = ROOT / "target" / "tools" / f"root-{SUITE}"
-    if not (folder / "made").exists():
-        shutil.rmtree(folder, ignore_errors=True)
-        folder.parent.mkdir(parents=True, exist_ok=True)
-        command = ["debootstrap", "--variant=minbase", "--include=dbus,rpm,systemd-sysv", SUITE, folder]
-        made = subprocess.run(command, stdout=subprocess.DEVNULL)
-        if made.returncode:
-            raise Skipped("debootstrap could not make a Debian here")
-        (folder / "made").touch()
+    folder.parent.mkdir(parents=True, exist_ok=True)
+    with open(f"{folder}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (folder / "made").exists() or (folder / "made").read_text() != PACKAGES:
+            shutil.rmtree(folder, ignore_errors=True)
+            command = ["debootstrap", "--variant=minbase", f"--include={PACKAGES}", SUITE, folder]
+            if subprocess.run(command, stdout=subprocess.DEVNULL).returncode:
+                raise Skipped("debootstrap could not make a Debian here")
+            (folder / "made").write_text(PACKAGES)
     return folder
 
 
@@ -163,9 +170,9 @@ class Machine:
 
 
 @contextlib.contextmanager
-def machine():
+def machine(parent=None):
     """A copy of the small Debian that goes when it is no longer needed."""
-    with tempfile.TemporaryDirectory(prefix="tidemill-packages-") as folder:
+    with tempfile.TemporaryDirectory(prefix="tidemill-packages-", dir=parent) as folder:
         upper, work, merged = (pathlib.Path(folder) / name for name in ("upper", "work", "merged"))
         for made in (upper, work, merged):
             made.mkdir()
@@ -246,6 +253,23 @@ def archive(out, processor):
         assert said.splitlines()[0] == f"tidemill {file.name.split('-')[1]}", said
 
 
+def complete_order(binary, folder, emulator="env"):
+    """Runs the sample process with the default ports, in `folder` and without this environment. Returns the output."""
+    private = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
+    script = ["sh", "-euc", COMPLETE_ORDER, "-", emulator, binary, shutil.copy(ORDER, folder), folder]
+    said = run(*private, *script, cwd=folder, env={"PATH": os.environ["PATH"]})
+    assert '"shipped"' in said, said
+    return said
+
+
+def wheel(out, processor):
+    (file,) = out.glob(f"*-manylinux*_{processor}.whl")
+    with tempfile.TemporaryDirectory() as folder:
+        run(sys.executable, "-m", "venv", f"{folder}/venv")
+        run(f"{folder}/venv/bin/pip", "install", "--no-index", file, cwd=folder)
+        complete_order(f"{folder}/venv/bin/tidemill", folder)
+
+
 def image(out, processor):
     output = run_image(out, processor, "tidemill")
     assert "HEALTHY" in output and output.endswith("403\n403\n"), output
@@ -256,10 +280,9 @@ def development_image(out, processor):
     assert output.endswith("200\n202\n"), output
 
 
-def run_image(out, processor, name):
-    """Unpacks an image as an engine does, and uses it as Camunda Process Test does, with nothing else in the root."""
-    (file,) = out.glob(f"{name}-[0-9]*-image.tar")
-    with tempfile.TemporaryDirectory() as folder, tarfile.open(file) as layout:
+def unpack_image(file, processor, folder):
+    """Unpacks an image as an engine does, and returns its configuration."""
+    with tarfile.open(file) as layout:
 
         def blob(entry):
             return layout.extractfile(f"blobs/{entry['digest'].replace(':', '/')}")
@@ -268,12 +291,19 @@ def run_image(out, processor, name):
         manifests = json.load(blob(index))["manifests"]
         (meant,) = [it for it in manifests if it["platform"]["architecture"] == DEB[processor]]
         manifest = json.load(blob(meant))
-        config = json.load(blob(manifest["config"]))["config"]
         for layer in manifest["layers"]:
             with tarfile.open(fileobj=blob(layer), mode="r:gz") as files:
                 # The other filters would make /tmp read-only for the user.
                 files.extractall(folder, filter="fully_trusted")
         os.chmod(folder, 0o755)
+        return json.load(blob(manifest["config"]))["config"]
+
+
+def run_image(out, processor, name):
+    """Uses an image as Camunda Process Test does, with nothing else in the root."""
+    (file,) = out.glob(f"{name}-[0-9]*-image.tar")
+    with tempfile.TemporaryDirectory() as folder:
+        config = unpack_image(file, processor, folder)
         user = config["User"].split(":")[0]
         words = " ".join(config["Entrypoint"])
         settings = shlex.join([*config["Env"], *PROCESS_TEST_ENVIRONMENT])
@@ -302,14 +332,14 @@ def emulated(out, processor):
         with tempfile.TemporaryDirectory() as folder, tarfile.open(file) as packed:
             packed.extractall(folder, filter="data")
             (binary,) = pathlib.Path(folder).glob("*/bin/tidemill")
-            said = run("unshare", "--net", "sh", "-euc", EMULATED, "-", qemu, binary, ROOT / "samples/order.bpmn", folder)
-            assert f"target: {machine}-" in said and '"shipped"' in said, said
+            said = complete_order(binary, folder, qemu)
+            assert f"target: {machine}-" in said, said
 
 
 def main(out, binary=None):
     """Runs all checks, of the binary if there is one; the exit code."""
     # The packages of a single binary have no other architecture to emulate.
-    checks = (archive, deb, rpm, service, image, development_image, *([] if binary else [emulated]))
+    checks = (archive, wheel, deb, rpm, service, image, development_image, *([] if binary else [emulated]))
     tools = ["debootstrap", *(["go"] if binary else [])]
     if os.geteuid() != 0 or not all(map(shutil.which, tools)):
         print(f"packages: 0 passed, 0 failed, {len(checks)} skipped (they need root, {' and '.join(tools)})")
