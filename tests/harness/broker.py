@@ -11,9 +11,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Self
 
+from . import launchers
 from .api import Api
 from .certificates import P256, Authority
-from .checks import contains, expect
+from .checks import Skipped, contains, expect
 from .cli import PASSWORD, add_user, inherited_environment, tidemill
 from .errors import DISCONNECTED
 from .http_client import basic
@@ -27,6 +28,7 @@ class Broker(Api):
     """A broker and a client of it. `with` starts it, and finally kills it and adds its log to any exception.
 
     It has the default settings, except for `flags`. Its attributes can be changed between starts.
+    TEST_LAUNCHER runs it under the systemd unit or in the image; see launchers.py.
 
     partitions   None leaves the number to the broker
     directory    contains the data directory and the log; by default, a temporary one
@@ -58,7 +60,7 @@ class Broker(Api):
         # A `Cluster` sets these. `membership` maps the cluster flags to their values.
         self.node = 0
         self.membership: dict[str, object] = {}
-        self.client_variables: dict[str, str] = {}
+        self.client_variables = dict(launchers.CLIENT_VARIABLES)
         self.spawned: list[subprocess.Popen[str]] = []
         self.users_file = self.directory / "users.toml"
         if users:
@@ -106,6 +108,11 @@ class Broker(Api):
         expect(not self.is_running(), f"broker {self.node} is already running")
         # Release 0.1 would reject the flag --rest-addr.
         environment = inherited_environment() | {"TIDEMILL_REST_ADDR": self.rest} | self.environment
+        if launchers.KIND:
+            if self.prefix or self.popen or self.binary != TIDEMILL:
+                raise Skipped(f"the launcher `{launchers.KIND}` cannot apply a prefix, process options or another binary")
+            self.process = launchers.launch(self.command()[1:], environment, self.log_path)
+            return
         with open(self.log_path, "ab") as log:
             options: dict[str, Any] = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log, "env": environment}
             self.process = subprocess.Popen([str(word) for word in self.command()], **(options | self.popen))
@@ -200,6 +207,8 @@ class Broker(Api):
 
     def run(self, *words: object, environment: Mapping[str, str] | None = None, **options: Any) -> subprocess.CompletedProcess[str]:
         """Runs a subcommand against this broker, with additional variables and the options of `tidemill`."""
+        if launchers.KIND:
+            launchers.hand_over()
         return tidemill(*words, binary=self.client_binary, env={**self.client_environment(), **(environment or {})}, **options)
 
     def json(self, *words: object, **options: Any) -> Any:

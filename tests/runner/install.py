@@ -70,6 +70,8 @@ CACHED = {
     "helm": Tool(installers.helm, "4.2.0"),
     "etcd": Tool(installers.conda_package, "etcd=3.4.16"),
     "kubernetes": Tool(installers.conda_package, "kubernetes-server=1.34.3"),
+    "runc": Tool(installers.conda_package, "runc=1.4.1"),
+    **{f"glibc-{version}": Tool(installers.conda_package, f"sysroot_linux-64={version}") for version in ("2.34", "2.39")},
     "promtool": Tool(installers.promtool),
     "opensearch": Tool(installers.conda_package, "opensearch=3.5.0"),
     "gcs": Tool(installers.go_program, "github.com/fsouza/fake-gcs-server@v1.56.1"),
