@@ -419,6 +419,14 @@ def release_checks() -> Iterator[Step]:
     yield Step("instructions", RELEASE, instructions, ["release-build"], ["valgrind"])
     packages: list[str | Path] = [PYTHON, "-m", "tests.packages.check", RELEASE_BINARY]
     yield Step("packages", RELEASE, packages, ["release-build"], ["root", "debootstrap", "go"])
+    for kind, tools, programs in (("unit", [], ["debootstrap", "systemd-nspawn", "nsenter"]), ("image", ["install/runc"], ["git"])):
+        needs = ["root", "ip", "unshare", "openssl", *programs]
+        yield optimised(suite(f"restricted/{kind}", "packages.restricted", kind, after=["install/moto", *tools], needs=needs, cores=0.8))
+    sysroots = ["install/glibc-2.34", "install/glibc-2.39"]
+    yield optimised(suite("other-libc", "packages.other_libc", after=sysroots, needs=["root", "debootstrap", "ip", "unshare"]))
+    yield suite("name-lookups", "broker.name_lookups", needs=["ip", "unshare", "getent"], cores=0.2)
+    from_git = [PYTHON, "-m", "tests.packages.cargo_install"]
+    yield Step("cargo-install", RELEASE, from_git, needs=["root", "ip", "unshare", GIT_HISTORY], cores=2, seconds_max=BUILD_SECONDS_MAX)
     for processor in ("aarch64", "x86_64"):
         # The builds share their tools and their directory.
         command: list[str | Path] = ["flock", TARGET / "macos.lock", PYTHON, "-m", "tests.packages.macos", processor]
