@@ -47,7 +47,7 @@ def other_root(version, hosts_line):
     (sysroot,) = (TARGET / "tools" / f"glibc-{version}").glob("*/sysroot")
     (module,) = check.base().glob("usr/lib/*/libnss_myhostname.so.2")
     with temporary_directory() as root:
-        for name in ("etc", "lib64", "proc", "usr/bin", "data"):
+        for name in ("dev", "etc", "lib64", "proc", "usr/bin", "data"):
             (root / name).mkdir(parents=True)
         root.chmod(0o755)
         os.chown(root / "data", USER, USER)
@@ -62,11 +62,15 @@ def other_root(version, hosts_line):
             (root / "etc" / name).write_text(text)
         # The binary finds the libraries through this cache, because its own glibc searches other directories.
         check.run(require("chroot"), root, "/usr/bin/ldconfig")
+        devices = [root / "dev" / name for name in ("random", "urandom")]
+        for device in devices:
+            device.touch()
+            check.run("mount", "--bind", f"/dev/{device.name}", device)
         check.run("mount", "-t", "proc", "proc", root / "proc")
         try:
             yield ["env", "-u", "HOME", "-u", "XDG_CONFIG_HOME", require("chroot"), f"--userspec={USER}:{USER}", root]
         finally:
-            check.run("umount", root / "proc")
+            check.run("umount", root / "proc", *devices)
 
 
 def loads_nothing(process):
