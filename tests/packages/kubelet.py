@@ -1,7 +1,7 @@
 """A stand-in for the scheduler, the kubelet, the volume provisioner, the cluster's DNS and kube-proxy.
 
 Each pod has its own network namespace and address. Its containers run as their user in a read-only root that has only the
-binary and the volumes. The name of a service resolves to its ready pods. The process needs its own network namespace.
+binary, random devices and the volumes. The name of a service resolves to its ready pods. The process needs its own network namespace.
 """
 
 import base64
@@ -169,6 +169,7 @@ class Pod(threading.Thread):
         root, environment = self.directory / "root", self.environment(container)
         binary = self.node.images[container["image"]]
         mounts = {"/usr/bin/tidemill": binary, "/etc/resolv.conf": self.node.resolv_conf}
+        mounts |= {path: Path(path) for path in ("/dev/random", "/dev/urandom")}
         # A development build is not static.
         if subprocess.run(["ldd", binary], capture_output=True, text=True).stdout.count("libc.so"):
             mounts |= {str(path): path for path in map(Path, ("/lib", "/lib64")) if path.exists()}
@@ -178,7 +179,8 @@ class Pod(threading.Thread):
         for target, source in mounts.items():
             path = root / target.lstrip("/")
             (path if source.is_dir() else path.parent).mkdir(parents=True, exist_ok=True)
-            path.touch()
+            if not path.exists():
+                path.touch()
         context = self.spec["securityContext"]
         command = [
             "ip", "netns", "exec", self.space, "sh", "-euc", IN_ROOT, "-", root,
