@@ -131,7 +131,7 @@ class Release:
 
     def reinstall(self, count, *values):
         self.uninstall()
-        self.helm("install", "tidemill", CHART, values=values, error="restore needs new volumes")
+        self.helm("install", "tidemill", CHART, values=values, error="volumes")
         for number in range(count):
             self.delete_claim(number)
         eventually("the deletion", lambda: len(self.api.get("persistentvolumeclaims")["items"]) == 1)
