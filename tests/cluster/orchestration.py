@@ -42,6 +42,9 @@ def counts():
         for count in (3, 3, 1, 1, 2):
             first.run("cluster", "change", "--brokers", count)
             same([it["nodeId"] for it in first.get("/cluster")["brokers"] if it["member"]], list(range(count)))
+        for minimum in (2, 1):
+            first.run("cluster", "change", "--min-replication-factor", minimum)
+            same(first.get("/cluster")["replicationFactor"], 2)
         first.fails("not reachable", "cluster", "change", "--brokers", 4)
         first.fails("--brokers", "cluster", "change", "--brokers", 0, code=2)
 

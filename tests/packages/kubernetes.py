@@ -56,8 +56,8 @@ class Release:
         self.node, self.api, self.directory = node, node.api, node.directory
         self.values, self.instances, self.headers, self.variables = {}, set(), {}, {}
 
-    def helm(self, *words, values=(), error=None):
-        command = [require("helm"), "--kubeconfig", self.api.config, *words, "--timeout", "5m", "--wait"]
+    def helm(self, *words, values=(), error=None, waits=True, timeout="5m"):
+        command = [require("helm"), "--kubeconfig", self.api.config, *words, "--timeout", timeout, *(["--wait"] if waits else [])]
         for number, content in enumerate(values):
             (self.directory / f"values-{number}").write_text(json.dumps(content))
             command += ["--values", self.directory / f"values-{number}"]
@@ -257,6 +257,31 @@ def secured():
         release.expect_size(3, 3)
         release.upgrade(brokers=4)
         release.expect_size(4, 3)
+
+
+@suite.check("a failed installation and an interrupted resize are completed later, and other topics keep their factors")
+def repairs():
+    with kubernetes() as release:
+        api, small = release.api, {"brokers": 2, "replicationFactor": 1, "partitions": 1}
+        release.values = [SMALL, small]
+        release.helm("install", "tidemill", CHART, values=[*release.values, {"settings": {"histroy-days": 1}}], waits=False)
+        eventually("the failures", lambda: ("tidemill-0", "tidemill", 10) in release.node.exits)
+        release.helm("upgrade", "tidemill", CHART, values=release.values, waits=False)
+        for number in range(2):
+            api.call("DELETE", f"pods/tidemill-{number}")
+        release.upgrade()
+        release.create()
+        unreachable = {"replicationFactor": 2, "resizeJob": {"env": [{"name": "TIDEMILL_CA", "value": "/missing"}]}}
+        release.helm("upgrade", "tidemill", CHART, values=[*release.values, unreachable], error="post-upgrade", timeout="20s")
+        api.call("DELETE", "jobs/tidemill-resize", {"propagationPolicy": "Foreground"})
+        release.uninstall()
+        release.install(small, {"replicationFactor": 2})
+        release.expect_size(2, 2)
+        release.upgrade(replicationFactor=1)
+        release.run("topic", "create", "payments", "--partitions", 1, "--replication-factor", 2)
+        for count in (3, 2):
+            release.upgrade(brokers=count)
+            same([len(it["replicas"]) for it in release.client().get("/cluster")["partitions"]], [1, 2])
 
 
 if __name__ == "__main__":

@@ -46,6 +46,9 @@ pub struct Change {
     /// New number of replicas of each partition
     #[arg(long, value_name = "N", group = "what")]
     replication_factor: Option<u32>,
+    /// Like --replication-factor, but only if the default topic has fewer replicas than this
+    #[arg(long, value_name = "N", group = "what", conflicts_with_all = ["replication_factor", "cancel"])]
+    min_replication_factor: Option<u32>,
     /// Zones in which leaders should be, best first. An empty value removes the preference
     #[arg(long, value_name = "ZONE,...", group = "what")]
     prefer_zones: Option<String>,
@@ -96,14 +99,29 @@ pub fn change_one(verb: &str, Arguments { node, options }: &Arguments) -> Result
 
 /// Runs `change`.
 pub fn change(arguments: &Change) -> Result<(), CliError> {
-    let Change { add, remove, brokers, partitions, replication_factor, prefer_zones, cancel, options } =
-        arguments;
+    let Change {
+        add,
+        remove,
+        brokers,
+        partitions,
+        replication_factor,
+        min_replication_factor,
+        prefer_zones,
+        cancel,
+        options,
+    } = arguments;
     if *cancel {
         return cancel_change(options);
     }
     let (add, remove) = match brokers {
         Some(count) => (Vec::from_iter(0..*count), members_from(*count, &options.connection)?),
         None => (add.clone(), remove.clone()),
+    };
+    let replication_factor = match *min_replication_factor {
+        Some(min) => (options.connection.get_json("/cluster")?["replicationFactor"].as_u64()
+            < Some(min.into()))
+        .then_some(min),
+        None => *replication_factor,
     };
     let zones =
         prefer_zones.as_ref().map(|list| list.split_terminator(',').map(str::trim).collect::<Vec<_>>());

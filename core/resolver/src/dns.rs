@@ -38,8 +38,8 @@ impl Dns {
         let without_invalid = |line: &str| {
             let has_domains = matches!(line.split_whitespace().next(), Some("search" | "domain"));
             let words = line.split(['#', ';']).next().unwrap_or_default().split_whitespace();
-            Vec::from_iter(words.filter(|it| !has_domains || Name::from_str_relaxed(it).is_ok())).join(" ")
-                + "\n"
+            let words = Vec::from_iter(words.filter(|it| !has_domains || Name::from_str_relaxed(it).is_ok()));
+            if words.len() > 1 { words.join(" ") + "\n" } else { String::new() }
         };
         let text: String = text.lines().map(without_invalid).collect();
         let parsed = parse_resolv_conf(&text).or_else(|_| parse_resolv_conf(text + "nameserver 127.0.0.1"));
@@ -137,7 +137,7 @@ mod tests {
 
     #[test]
     fn the_number_of_dots_decides_where_the_search_starts() {
-        let dns = Dns::parse("search one.test a..b my_net # three\noptions ndots:2").unwrap();
+        let dns = Dns::parse("search one.test a..b my_net # three\nsearch\noptions ndots:2").unwrap();
         let candidates = |name| {
             Vec::from_iter(dns.candidates(&Name::from_str_relaxed(name).unwrap()).iter().map(Name::to_ascii))
                 .join(" ")

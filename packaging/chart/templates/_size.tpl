@@ -30,7 +30,7 @@ The size of the cluster, as JSON. Without access to Kubernetes, as in `helm temp
 {{- $_ := set $size "installedFactor" ($record.factor | default $size.initialFactor | int) }}
 {{- $hasJoined := or (eq (get $record "joins") "true") (regexMatch `(?m)^join = true$` $installed) }}
 {{- $_ := set $size "joins" (or (not (empty .Values.pods)) (ne $size.pods $size.initialBrokers) $hasJoined) }}
-{{- $_ := set $size "hasPeerPort" (or (gt $size.initialBrokers 1) (regexMatch `(?m)^accept-peers = true$` $installed)) }}
+{{- $_ := set $size "hasPeerPort" (or (gt $size.initialBrokers 1) $hasJoined (regexMatch `(?m)^accept-peers = true$` $installed)) }}
 {{- $_ := set $size "restored" (ternary (get $record "restored") (include "tidemill.restores" .) $exists) }}
 {{- toJson $size }}
 {{- end }}
@@ -51,4 +51,42 @@ The size of the cluster, as JSON. Without access to Kubernetes, as in `helm temp
 {{- range $job.env }}{{ $_ := set $variables .name true }}{{ end }}
 {{- $credentials := pick $variables "TIDEMILL_PASSWORD" "TIDEMILL_TOKEN" "TIDEMILL_CLIENT_SECRET" }}
 {{- if or $credentials $job.envFrom (has (include "tidemill.auth" .) (list "" "none")) }}true{{ end }}
+{{- end }}
+
+{{- /* A hook that leaves a ConfigMap behind. Arguments: its `name` and `data`, and the events `at` which it runs. */ -}}
+{{- define "tidemill.marker" }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .name }}
+  annotations: {helm.sh/hook: {{ quote .at }}, helm.sh/hook-weight: "-1"}
+immutable: true
+data: {{- include "tidemill.strings" .data | nindent 2 }}
+{{- end }}
+
+{{- /* A hook that removes such a ConfigMap, after the job of the same event has succeeded. */ -}}
+{{- define "tidemill.removal" }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .name }}
+  annotations: {helm.sh/hook: {{ quote .at }}, helm.sh/hook-delete-policy: "before-hook-creation,hook-succeeded", helm.sh/hook-weight: "1"}
+{{- end }}
+
+{{- /* The name of the job that creates the cluster, if it is needed. An upgrade replaces one that has not succeeded. */ -}}
+{{- define "tidemill.bootstrapJob" -}}
+{{- $name := include "tidemill.name" . }}
+{{- $size := include "tidemill.size" . | fromJson }}
+{{- if and (gt $size.initialBrokers 1.0) (not (or $size.joins $size.restored (get (.Values.settings | default dict) "join"))) }}
+  {{- if .Release.IsInstall }}{{ $name }}-bootstrap
+  {{- else }}
+    {{- with dig "data" "bootstrapJob" "" (lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-cluster" $name)) }}
+      {{- $job := lookup "batch/v1" "Job" $.Release.Namespace . }}
+      {{- $isReady := dig "status" "readyReplicas" 0 (lookup "apps/v1" "StatefulSet" $.Release.Namespace $name) }}
+      {{- if and $job (not (dig "status" "succeeded" 0 $job)) (not $isReady) }}{{ $name }}-bootstrap-{{ $.Release.Revision }}{{ end }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- end }}

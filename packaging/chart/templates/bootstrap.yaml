@@ -1,10 +1,9 @@
-{{- /* Not a hook: `helm install --wait` runs those only after the brokers are ready. An upgrade removes the job. */ -}}
-{{- if and .Release.IsInstall (gt (int .Values.brokers) 1) (not (get (.Values.settings | default dict) "join")) (not (include "tidemill.restores" .)) (not (include "tidemill.size" . | fromJson).joins) }}
-{{- $name := include "tidemill.name" . }}
+{{- /* Not a hook: `helm install --wait` runs those only after the brokers are ready. A later upgrade removes the job. */ -}}
+{{- if include "tidemill.bootstrapJob" . }}
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}-bootstrap
+  name: {{ include "tidemill.bootstrapJob" . }}
   labels: {{- include "tidemill.labels" . | nindent 4 }}
 spec:
   template:

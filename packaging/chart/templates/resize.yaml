@@ -1,17 +1,14 @@
 {{- $name := include "tidemill.name" . }}
 {{- $size := include "tidemill.size" . | fromJson }}
-{{- /* The marker of a size exists while the cluster may have another size. It also says whether the factor may differ. */}}
-{{- $marker := printf "%s-not-%v-brokers-with-%v-replicas" $name $size.pods $size.factor }}
-{{- $installedMarker := printf "%s-not-%v-brokers-with-%v-replicas" $name $size.installedPods $size.installedFactor }}
 {{- $shrinks := lt $size.pods $size.installedPods }}
-{{- $changes := ne $marker $installedMarker }}
-{{- $changesFactor := ne $size.factor $size.installedFactor }}
-{{- range list $marker $installedMarker }}
-  {{- with and $size.installedPods $size.hasPeerPort $.Release.IsUpgrade (lookup "v1" "ConfigMap" $.Release.Namespace .) }}
-    {{- $changes = true }}
-    {{- $changesFactor = or $changesFactor (eq .data.changesFactor "true") }}
-  {{- end }}
+{{- $differs := and $size.installedPods (or (ne $size.pods $size.installedPods) (ne $size.factor $size.installedFactor)) }}
+{{- $pending := dict }}
+{{- if and $size.installedPods $size.hasPeerPort }}
+  {{- $pending = dig "data" dict (lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-pending" $name)) }}
 {{- end }}
+{{- $changesFactor := or (ne $size.factor $size.installedFactor) (eq (get $pending "changesFactor") "true") }}
+{{- $runsJob := and (or $differs $pending) (include "tidemill.canResize" .) }}
+{{- $bootstrapJob := include "tidemill.bootstrapJob" . }}
 # Outlives the release, as its volumes do.
 apiVersion: v1
 kind: ConfigMap
@@ -20,35 +17,43 @@ metadata:
   labels: {{- include "tidemill.labels" . | nindent 4 }}
   annotations: {helm.sh/resource-policy: keep}
 data: {{- include "tidemill.strings" (pick $size "initialBrokers" "initialFactor" "partitions" "pods" "factor" "joins" "restored") | nindent 2 }}
-{{- /* The first hook removes the marker of this size. A rollback cannot resize the cluster, so the second one fails if it meets it. */}}
-{{- range $events, $policy := dict "pre-install,post-upgrade" "before-hook-creation,hook-succeeded" "pre-rollback" "hook-succeeded" }}
+  bootstrapJob: {{ quote $bootstrapJob }}
+
+{{- /* NAME-pending exists while the cluster may differ from the values, so that the next upgrade runs the job. */}}
+{{- $isNew := not $size.installedPods }}
+{{- if or $runsJob (and $isNew $size.restored) }}
+{{- include "tidemill.marker" (dict "name" (printf "%s-pending" $name) "at" "pre-install,pre-upgrade" "data" (dict "changesFactor" $changesFactor)) }}
+{{- end }}
+{{- if or $runsJob (and $isNew (not $size.restored)) }}
+{{- include "tidemill.removal" (dict "name" (printf "%s-pending" $name) "at" (ternary "pre-install" "post-install,post-upgrade" $isNew)) }}
+{{- end }}
+
+{{- /* A size has a marker from the time when the cluster leaves it. A rollback cannot resize the cluster, so it fails at that marker. */}}
+{{- $marker := printf "%s-not-%v-brokers-with-%v-replicas" $name $size.pods $size.factor }}
+{{- include "tidemill.removal" (dict "name" $marker "at" "pre-install,post-upgrade") }}
 ---
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $marker }}
-  annotations: {helm.sh/hook: "{{ $events }}", helm.sh/hook-delete-policy: "{{ $policy }}", helm.sh/hook-weight: "1"}
-data: {changesFactor: unknown}
-{{- end }}
-{{- if and $size.installedPods $changes }}
+  annotations: {helm.sh/hook: pre-rollback, helm.sh/hook-delete-policy: hook-succeeded}
+data: {state: checked}
+{{- if $differs }}
 {{- if .Release.IsInstall }}
-  {{- fail (printf "the existing volumes belong to a cluster with brokers=%v and replicationFactor=%v; install it with these values, or delete the volumes" $size.installedPods $size.installedFactor) }}
+  {{- fail (printf "the existing volumes belong to a release with brokers=%v and replicationFactor=%v; install it with these values, or delete the volumes" $size.installedPods $size.installedFactor) }}
 {{- end }}
-{{- range list $marker $installedMarker | uniq }}
----
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ . }}
-  annotations: {helm.sh/hook: pre-upgrade, helm.sh/hook-weight: "-1"}
-immutable: true
-data: {changesFactor: "{{ $changesFactor }}"}
+{{- range list $marker (printf "%s-not-%v-brokers-with-%v-replicas" $name $size.installedPods $size.installedFactor) }}
+{{- include "tidemill.marker" (dict "name" . "at" "pre-upgrade" "data" (dict "state" "left")) }}
 {{- end }}
 {{- if and (gt $size.pods 1.0) (not $size.hasPeerPort) }}
   {{- /* Kubernetes would restart that broker only after the new pods are ready, which they cannot become without it. */}}
   {{- fail "brokers and pods cannot be raised yet, because the single broker has no peer port; first upgrade with settings.accept-peers=true, and with settings.document-store if you use documents" }}
 {{- end }}
-{{- if include "tidemill.canResize" . }}
+{{- if and (not $runsJob) (or $changesFactor (not .Values.pods)) }}
+  {{- fail "brokers and replicationFactor cannot be changed without an administrator's credentials in resizeJob.env or resizeJob.envFrom" }}
+{{- end }}
+{{- end }}
+{{- if $runsJob }}
 ---
 # Partitions leave a broker before its pod is removed, and move to a new one after it was created.
 apiVersion: batch/v1
@@ -57,7 +62,7 @@ metadata:
   name: {{ $name }}-resize
   labels: {{- include "tidemill.labels" . | nindent 4 }}
   annotations:
-    helm.sh/hook: {{ ternary "pre-upgrade" "post-upgrade" $shrinks }}
+    helm.sh/hook: {{ ternary "pre-upgrade" "post-install,post-upgrade" $shrinks }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   # After an upgrade, the attempts must outlast the start of the new pods.
@@ -81,6 +86,8 @@ spec:
             - --brokers={{ $size.pods }}
             {{- if $changesFactor }}
             - --replication-factor={{ $size.factor }}
+            {{- else }}
+            - --min-replication-factor={{ min $size.factor $size.pods }}
             {{- end }}
           {{- with (.Values.resizeJob).env }}
           env: {{- toYaml . | nindent 12 }}
@@ -95,7 +102,4 @@ spec:
         - name: tls
           secret: {secretName: {{ . }}, optional: true, items: [{key: ca.crt, path: ca.crt}]}
           {{- end }}
-{{- else if or $changesFactor (not .Values.pods) }}
-  {{- fail "brokers and replicationFactor cannot be changed without an administrator's credentials in resizeJob.env or resizeJob.envFrom" }}
-{{- end }}
 {{- end }}

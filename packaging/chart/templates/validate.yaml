@@ -18,6 +18,10 @@
   {{- fail "restore has no effect without restore.backup or restore.to" }}
 {{- end }}
 
+{{- if hasKey $settings "stop-patience-seconds" }}
+  {{- fail "settings.stop-patience-seconds cannot be used; set upgradePatienceSeconds instead" }}
+{{- end }}
+
 {{- $volumes := list "data" "settings" }}
 {{- range $name, $secret := dict "tls" .Values.tls.secret "peer-tls" (include "tidemill.peerTlsSecret" .) "users" .Values.users.secret }}
   {{- if $secret }}{{ $volumes = append $volumes $name }}{{ end }}
