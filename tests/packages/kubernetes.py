@@ -271,8 +271,8 @@ def repairs():
             api.call("DELETE", f"pods/tidemill-{number}")
         release.upgrade()
         release.create()
-        unreachable = {"replicationFactor": 2, "resizeJob": {"env": [{"name": "TIDEMILL_CA", "value": "/missing"}]}}
-        release.helm("upgrade", "tidemill", CHART, values=[*release.values, unreachable], error="post-upgrade", timeout="20s")
+        failing = {"replicationFactor": 2, "resizeJob": {"env": [{"name": "TIDEMILL_TOPIC", "value": "missing"}]}}
+        release.helm("upgrade", "tidemill", CHART, values=[*release.values, failing], error="post-upgrade", timeout="20s")
         api.call("DELETE", "jobs/tidemill-resize", {"propagationPolicy": "Foreground"})
         release.uninstall()
         release.install(small, {"replicationFactor": 2})
