@@ -324,5 +324,23 @@ def cut_link():
         same([key for key in late if not third.is_active(key)], [])
 
 
+@suite.check("a peer that has seen a restarted broker remembers its start, however soon it stops")
+def remembered_start():
+    def epochs(broker):
+        return json.loads((broker.data_dir / "epochs.json").read_text())
+
+    with Cluster(partitions=1) as cluster:
+        _, restarted, witness = cluster.brokers
+        for _ in range(3):
+            cluster.wait_until_healthy()
+            restarted.stop()
+            eventually("the absence", lambda: witness.get("/cluster")["brokers"][1]["state"] != "ALIVE")
+            restarted.launch()
+            eventually("the return", lambda: witness.get("/cluster")["brokers"][1]["state"] == "ALIVE", pause=0.005)
+            witness.stop()
+            same(epochs(witness)["peers"]["1"]["token"], epochs(restarted)["own"]["starts"][-1][0])
+            witness.start()
+
+
 if __name__ == "__main__":
     sys.exit(suite.main())

@@ -54,7 +54,8 @@ pub struct Change {
     prefer_zones: Option<String>,
     /// Cancel the last change if its moves are unfinished, and remove added partitions that are not in use yet. With
     /// --topic, other topics continue to grow
-    #[arg(long, group = "what", conflicts_with_all = ["add", "remove", "brokers", "partitions", "replication_factor", "prefer_zones"])]
+    #[arg(long, group = "what",
+        conflicts_with_all = ["add", "remove", "brokers", "partitions", "replication_factor", "prefer_zones"])]
     cancel: bool,
     #[command(flatten)]
     options: Options,

@@ -10,6 +10,7 @@ use libc::{addrinfo, passwd, sockaddr_in, sockaddr_in6};
 
 use crate::lookup::{LookupError, look_up};
 
+// SAFETY: the signature is that of `inet_aton(3)`.
 unsafe extern "C" {
     fn inet_aton(text: *const c_char, address: *mut libc::in_addr) -> c_int;
 }
@@ -80,6 +81,7 @@ fn prepend(next: *mut addrinfo, address: &SocketAddr, port: u16, socket_type: c_
 ///
 /// # Safety
 /// `node` and `service` are null or terminated, `hints` is null or valid, and `result` is writable.
+// SAFETY: the signature is that of the function in glibc.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getaddrinfo(
     node: *const c_char,
@@ -111,6 +113,7 @@ unsafe extern "C" fn getaddrinfo(
 
 /// # Safety
 /// `list` is a result of [`getaddrinfo`] that has not been freed.
+// SAFETY: the signature is that of the function in glibc.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn freeaddrinfo(mut list: *mut addrinfo) {
     while !list.is_null() {
@@ -123,6 +126,7 @@ unsafe extern "C" fn freeaddrinfo(mut list: *mut addrinfo) {
 ///
 /// # Safety
 /// `entry` and `result` are writable, and `buffer` has `length` writable bytes.
+// SAFETY: the signature is that of the function in glibc.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getpwuid_r(
     user: libc::uid_t,

@@ -4,7 +4,7 @@
 //! distributions. A binary that links this crate uses the functions in [`exports`] instead of glibc's, also in its
 //! dependencies. They read `/etc/hosts`, `/etc/resolv.conf` and `/etc/passwd`, and ignore `/etc/nsswitch.conf`.
 
-#![cfg(all(target_os = "linux", target_env = "gnu"))]
+#![cfg(target_env = "gnu")]
 
 mod dns;
 mod exports;

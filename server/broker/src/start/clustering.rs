@@ -86,6 +86,14 @@ fn load_epochs(config: &Config, directory: &DataDirectory) -> std::io::Result<Ep
     Ok(EpochRecord { address, contact_points, ..stored })
 }
 
+/// Stores this start before any connection, so that a peer knows of it as soon as it sees the broker. If that fails, the
+/// reconciler does it later.
+fn record_start(stored: EpochRecord, process: u64, directory: &DataDirectory) -> EpochRecord {
+    let mut record = stored.clone();
+    record.own.advance(process);
+    epochs_file::save(directory.path(), &record).map_or(stored, |()| record)
+}
+
 impl Clustering {
     /// Creates the components for the shards in `sides`.
     ///
@@ -124,10 +132,11 @@ impl Clustering {
         let seed = identity.cluster_id ^ started_ms << 16 ^ u64::from(node);
         let epochs =
             load_epochs(config, directory).map_err(|error| Fatal::new(ExitCode::DataDirectory, error))?;
+        let process = storable(super::bootstrap::random());
         clustering.view.reports().start(
             clock.clone(),
-            storable(super::bootstrap::random()),
-            epochs,
+            process,
+            record_start(epochs, process, directory),
             Default::default(),
         );
         let me = Member {

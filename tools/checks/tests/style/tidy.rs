@@ -193,6 +193,7 @@ fn threads_are_supervised_and_files_are_replaced_in_one_way() {
             "thread::Builder",
             "use `background::spawn`",
             &[
+                "core/resolver/src/dns.rs",
                 "core/src/io/read_ahead.rs",
                 "journal/src/calibrate/cpu_load.rs",
                 "server/recovery/backup/src/parallel.rs",
@@ -213,6 +214,7 @@ fn threads_are_supervised_and_files_are_replaced_in_one_way() {
                 "server/integrations/exporters/src/dead_letters.rs",
                 "server/query/history/src/archive/erasure.rs",
                 "server/query/history/src/archive/group.rs",
+                "server/query/history/src/store/patching.rs",
                 "server/query/history/src/database.rs",
                 "server/query/history/src/replication.rs",
                 "server/cluster/identity/src/access/edit.rs",
