@@ -3,6 +3,7 @@
 Usage: python -m tests.cluster.surroundings [WORD...]. The cut link needs root.
 """
 
+import json
 import shutil
 import socket
 import sys
