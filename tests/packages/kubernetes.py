@@ -257,6 +257,8 @@ def secured():
         release.expect_size(3, 3)
         release.upgrade(brokers=4)
         release.expect_size(4, 3)
+        release.uninstall()
+        release.helm("install", "tidemill", CHART, values=release.values, error="restore needs new volumes")
 
 
 @suite.check("a failed installation and an interrupted resize are completed later, and other topics keep their factors")
@@ -264,8 +266,10 @@ def repairs():
     with kubernetes() as release:
         api, small = release.api, {"brokers": 2, "replicationFactor": 1, "partitions": 1}
         release.values = [SMALL, small]
-        release.helm("install", "tidemill", CHART, values=[*release.values, {"settings": {"histroy-days": 1}}], waits=False)
+        release.helm("install", "tidemill", CHART, values=[*release.values, {"tolerations": [{"operator": "Exist"}]}], error="Exist")
+        release.helm("upgrade", "tidemill", CHART, values=[*release.values, {"settings": {"histroy-days": 1}}], waits=False)
         eventually("the failures", lambda: ("tidemill-0", "tidemill", 10) in release.node.exits)
+        release.refuses("has not been created", brokers=3)
         release.helm("upgrade", "tidemill", CHART, values=release.values, waits=False)
         for number in range(2):
             api.call("DELETE", f"pods/tidemill-{number}")
@@ -282,6 +286,9 @@ def repairs():
         for count in (3, 2):
             release.upgrade(brokers=count)
             same([len(it["replicas"]) for it in release.client().get("/cluster")["partitions"]], [1, 2])
+        # The topic prevents this, and the release must stay usable.
+        release.refuses("pre-upgrade", brokers=1)
+        release.helm("rollback", "tidemill")
 
 
 if __name__ == "__main__":

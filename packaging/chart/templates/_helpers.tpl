@@ -25,7 +25,7 @@
 
 {{- define "tidemill.selector" -}}
 app.kubernetes.io/name: tidemill
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ quote .Release.Name }}
 {{- end }}
 
 {{- define "tidemill.labels" -}}
@@ -42,7 +42,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- /* The name differs from the brokers', so that their services and disruption budget do not select these pods. */ -}}
 {{- define "tidemill.connectors.selector" -}}
 app.kubernetes.io/name: tidemill-connectors
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ quote .Release.Name }}
 {{- end }}
 
 {{- define "tidemill.connectors.labels" -}}

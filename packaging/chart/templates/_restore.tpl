@@ -26,12 +26,10 @@
     {{- fail "brokers and pods cannot be changed until all restored pods are ready" }}
   {{- end }}
 {{- else }}
-  {{- /* A release that is installed again continues with its restored volumes. */}}
-  {{- if and $size.installedPods (eq $size.restored (include "tidemill.restores" .)) }}{{ $once = "" }}{{ end }}
   {{- range $index := until (int $size.pods) }}
     {{- $claim := printf "data-%s-%d" $name $index }}
-    {{- if and $once (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim) }}
-      {{- fail (printf "restore needs new volumes, but the claim %s exists; delete it, or use another release name" $claim) }}
+    {{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim }}
+      {{- fail (printf "restore needs new volumes, but the claim %s exists; to keep the data of an earlier release, remove `restore`, and otherwise delete its claims or use another release name" $claim) }}
     {{- end }}
   {{- end }}
 {{- end }}

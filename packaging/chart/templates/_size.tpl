@@ -81,12 +81,16 @@ metadata:
 {{- $size := include "tidemill.size" . | fromJson }}
 {{- if and (gt $size.initialBrokers 1.0) (not (or $size.joins $size.restored (get (.Values.settings | default dict) "join"))) }}
   {{- if .Release.IsInstall }}{{ $name }}-bootstrap
-  {{- else }}
-    {{- with dig "data" "bootstrapJob" "" (lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-cluster" $name)) }}
-      {{- $job := lookup "batch/v1" "Job" $.Release.Namespace . }}
-      {{- $isReady := dig "status" "readyReplicas" 0 (lookup "apps/v1" "StatefulSet" $.Release.Namespace $name) }}
-      {{- if and $job (not (dig "status" "succeeded" 0 $job)) (not $isReady) }}{{ $name }}-bootstrap-{{ $.Release.Revision }}{{ end }}
-    {{- end }}
+  {{- else if include "tidemill.awaitsBootstrap" . }}{{ $name }}-bootstrap-{{ .Release.Revision }}
   {{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* "true" if the installed release has a job to create the cluster, and nothing shows that it has succeeded. */ -}}
+{{- define "tidemill.awaitsBootstrap" -}}
+{{- $name := include "tidemill.name" . }}
+{{- with dig "data" "bootstrapJob" "" (lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-cluster" $name)) }}
+  {{- $hasSucceeded := dig "status" "succeeded" 0 (lookup "batch/v1" "Job" $.Release.Namespace .) }}
+  {{- if not (or $hasSucceeded (dig "status" "readyReplicas" 0 (lookup "apps/v1" "StatefulSet" $.Release.Namespace $name))) }}true{{ end }}
 {{- end }}
 {{- end }}

@@ -10,7 +10,7 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: tidemill-bootstrap
-        app.kubernetes.io/instance: {{ .Release.Name }}
+        app.kubernetes.io/instance: {{ quote .Release.Name }}
     spec:
       restartPolicy: OnFailure
       {{- include "tidemill.jobPod" . | nindent 6 }}

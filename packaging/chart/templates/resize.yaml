@@ -28,9 +28,9 @@ data: {{- include "tidemill.strings" (pick $size "initialBrokers" "initialFactor
 {{- include "tidemill.removal" (dict "name" (printf "%s-pending" $name) "at" (ternary "pre-install" "post-install,post-upgrade" $isNew)) }}
 {{- end }}
 
-{{- /* A size has a marker from the time when the cluster leaves it. A rollback cannot resize the cluster, so it fails at that marker. */}}
+{{- /* A rollback cannot resize the cluster, so it fails at the marker of its size. The size of the StatefulSet never has one. */}}
 {{- $marker := printf "%s-not-%v-brokers-with-%v-replicas" $name $size.pods $size.factor }}
-{{- include "tidemill.removal" (dict "name" $marker "at" "pre-install,post-upgrade") }}
+{{- include "tidemill.removal" (dict "name" $marker "at" (ternary "post-upgrade" "pre-install,pre-upgrade" $shrinks)) }}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -42,8 +42,12 @@ data: {state: checked}
 {{- if .Release.IsInstall }}
   {{- fail (printf "the existing volumes belong to a release with brokers=%v and replicationFactor=%v; install it with these values, or delete the volumes" $size.installedPods $size.installedFactor) }}
 {{- end }}
-{{- range list $marker (printf "%s-not-%v-brokers-with-%v-replicas" $name $size.installedPods $size.installedFactor) }}
-{{- include "tidemill.marker" (dict "name" . "at" "pre-upgrade" "data" (dict "state" "left")) }}
+{{- if include "tidemill.awaitsBootstrap" . }}
+  {{- fail (printf "the cluster has not been created yet, so brokers must stay %v and replicationFactor %v; or uninstall the release and delete its volumes" $size.installedPods $size.installedFactor) }}
+{{- end }}
+{{- $former := printf "%s-not-%v-brokers-with-%v-replicas" $name $size.installedPods $size.installedFactor }}
+{{- range $it, $at := ternary (dict $marker "pre-upgrade" $former "post-upgrade") (dict $former "pre-upgrade") $shrinks }}
+{{- include "tidemill.marker" (dict "name" $it "at" $at "data" (dict "state" "left")) }}
 {{- end }}
 {{- if and (gt $size.pods 1.0) (not $size.hasPeerPort) }}
   {{- /* Kubernetes would restart that broker only after the new pods are ready, which they cannot become without it. */}}
@@ -71,7 +75,7 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: tidemill-resize
-        app.kubernetes.io/instance: {{ .Release.Name }}
+        app.kubernetes.io/instance: {{ quote .Release.Name }}
     spec:
       restartPolicy: Never
       {{- include "tidemill.jobPod" . | nindent 6 }}
