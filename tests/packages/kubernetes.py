@@ -201,7 +201,7 @@ def scaling():
             # A revision of the same size is accepted, although the cluster had another one in between.
             release.helm("rollback", "tidemill", "3")
         release.uninstall()
-        release.helm("install", "tidemill", CHART, values=[BACKUPS, initial], error="belong to a cluster with brokers=3")
+        release.helm("install", "tidemill", CHART, values=[BACKUPS, initial], error="belong to a release with brokers=3")
         release.install(BACKUPS)
         release.lose_volume(2)
         release.expect_size(3, 3)
@@ -233,7 +233,7 @@ def secured():
         release.create()
         same(needed.process.poll(), None)
         # The liveness probe ends the frozen broker.
-        eventually("both stops", lambda: needed.process.poll() is not None, seconds=200)
+        eventually("both stops", lambda: ("tidemill-1", "tidemill", 0) in node.exits, seconds=200)
         same(node.exits[-2:], [("tidemill-2", "tidemill", -signal.SIGKILL), ("tidemill-1", "tidemill", 0)])
         release.run("status", "--wait", 120)
 
