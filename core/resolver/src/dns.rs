@@ -47,7 +47,7 @@ impl Dns {
         Ok(Self { config, options })
     }
 
-    /// Blocks on a thread of its own, because the caller's may belong to another runtime.
+    /// Runs the lookup on a separate thread and waits, because the caller may be inside a Tokio runtime.
     pub fn look_up(&self, name: &Name) -> Result<Vec<IpAddr>, LookupError> {
         let run = || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_io().enable_time().build();

@@ -23,7 +23,7 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Describes what is missing if the log is read again with this policy; `None` if nothing is.
+    /// A hash of the mode and of all current and removed masks; `None` in full mode without masks.
     pub(crate) fn fingerprint(&self) -> Option<i64> {
         let Masks { masked, left_out } = self.removed_masks.at(i64::MIN, &self.masks).into_owned();
         let parts = (self.mode, BTreeSet::from_iter(masked), BTreeSet::from_iter(left_out));

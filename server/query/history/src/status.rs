@@ -17,7 +17,7 @@ pub struct Status {
     pub complete_since_ms: i64,
     /// A gap may have removed the instances that ended before this time; 0 if only retention has.
     pub starts_ms: i64,
-    /// What is missing up to `gap_end`; empty if that is unknown. Release 0.4 omits it.
+    /// The missing position ranges up to `gap_end`; empty if they are unknown. Release 0.4 omits this field.
     #[serde(default)]
     holes: Holes,
     /// Retention has removed the instances that ended before this position. Release 0.4 omits it.

@@ -63,7 +63,7 @@ pub struct Marks {
     pub idle_ms: i64,
     /// The value of `sampled_until` before segments were lost. It applies again if the log restores them.
     pub sampled_before_loss: Option<i64>,
-    /// What is missing up to `gap_end`. It is empty if that is unknown, as after a gap in release 0.4.
+    /// The missing position ranges up to `gap_end`; empty if they are unknown, as after a gap in release 0.4.
     #[serde(skip)]
     pub holes: Holes,
     /// The index in the log after which reading has resumed after the last gap.
