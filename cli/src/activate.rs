@@ -37,7 +37,10 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let body =
         format!("{{\"elements\":[{}],\"cancelRemainingInstances\":{cancel_remaining}}}", items.join(","));
     connection
-        .post_text(&format!("/v2/element-instances/ad-hoc-activities/{key}/activation"), body)
+        .post_text::<serde::de::IgnoredAny>(
+            &format!("/v2/element-instances/ad-hoc-activities/{key}/activation"),
+            body,
+        )
         .map_err(CliError::not_done_over_http(format!("cannot activate elements in {key}")))?;
     let text = match elements.as_slice() {
         [] => format!("terminated the active elements in {key}"),

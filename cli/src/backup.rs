@@ -10,7 +10,11 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use tidemill_backup::{BackupId, Key, Location, Overview, Progress, RestoreTarget, delete, list, time_text};
+use tidemill_api::Message;
+use tidemill_api::backups::{BackupList, BackupRequest, BackupStatus};
+use tidemill_backup::{
+    BackupId, Key, Location, Overview, Progress, RestoreTarget, State, delete, list, time_text,
+};
 use tidemill_core::ids::BrokerId;
 use tidemill_recovery::{Restore, StoreSettings, verify_backup};
 
@@ -20,8 +24,6 @@ use moment::To;
 
 /// The time between two requests for the state of a running backup.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Lists the backups without reading their manifests.
-const UNCHECKED_LIST: &str = "/backups?unchecked=true";
 
 /// Subcommands.
 #[derive(Subcommand, Debug)]
@@ -167,42 +169,47 @@ impl Place {
     }
 }
 
-fn time(ms: &Value) -> String {
-    ms.as_i64().map_or_else(|| "-".to_owned(), |ms| time_text(ms / 1000 * 1000))
+fn time(ms: Option<i64>) -> String {
+    ms.map_or_else(|| "-".to_owned(), |ms| time_text(ms / 1000 * 1000))
+}
+
+/// Lists the backups without reading their manifests.
+fn unchecked(connection: &Connection) -> Result<Vec<Overview>, CliError> {
+    Ok(connection.get_json::<BackupList>("/backups?unchecked=true")?.backups)
 }
 
 fn create(arguments: &Create) -> Result<(), CliError> {
     let connection = &arguments.connection;
     let id = match arguments.id {
         Some(id) => id,
-        None => next_id(&connection.get_json(UNCHECKED_LIST)?)?,
+        None => next_id(unchecked(connection)?.iter().map(|it| it.id.get()))?,
     };
-    connection.post_body("/actuator/backups", &json!({"backupId": id}))?;
+    connection.post_body::<Message>("/actuator/backups", &BackupRequest { backup_id: json!(id) })?;
     loop {
-        let told = connection.get_json(&format!("/actuator/backups/{id}"))?;
-        match told["state"].as_str() {
-            Some("IN_PROGRESS") => std::thread::sleep(POLL_INTERVAL),
-            Some("COMPLETED") => break,
+        let status: BackupStatus = connection.get_json(&format!("/actuator/backups/{id}"))?;
+        match status.state.as_str() {
+            "IN_PROGRESS" => std::thread::sleep(POLL_INTERVAL),
+            "COMPLETED" => break,
             _ => {
-                let reason =
-                    told["failureReason"].as_str().unwrap_or("the broker that was taking it is unavailable");
+                let reason = status
+                    .failure_reason
+                    .as_deref()
+                    .unwrap_or("the broker that was taking it is unavailable");
                 return Err(CliError::Other(format!("backup {id} failed: {reason}")));
             }
         }
     }
-    let all = connection.get_json(UNCHECKED_LIST)?;
-    let made = all["backups"].as_array().and_then(|all| all.iter().find(|backup| backup["id"] == json!(id)));
+    let made = unchecked(connection)?.into_iter().find(|backup| backup.id == id);
     let made =
         made.ok_or_else(|| CliError::Other(format!("backup {id} was deleted before the command finished")))?;
-    let (all, sent) = (output::cell(&made["bytes"]), output::cell(&made["sentBytes"]));
+    let (all, sent) = (made.bytes, made.sent_bytes);
     let text = format!("backup {id} is complete: {all} bytes of data, {sent} bytes uploaded");
-    output::text_or_json(&text, made.clone());
+    output::text_or_json(&text, json!(made));
     Ok(())
 }
 
 /// The time as a number, or the one above the newest backup where that has been taken within the same second.
-fn next_id(all: &Value) -> Result<BackupId, CliError> {
-    let ids = json::items(&all["backups"]).iter().filter_map(|backup| backup["id"].as_u64());
+fn next_id(ids: impl Iterator<Item = u64>) -> Result<BackupId, CliError> {
     let number = id_of_now()?.get().max(ids.max().unwrap_or(0) + 1);
     BackupId::new(number)
         .ok_or_else(|| CliError::other("the newest backup already has the highest possible ID"))
@@ -217,11 +224,10 @@ fn id_of_now() -> Result<BackupId, CliError> {
 }
 
 /// The periods that one backup can restore, epoch ms.
-fn spans_of(backup: &Value) -> Option<Vec<(i64, i64)>> {
-    let mut spans = vec![(backup["beganMs"].as_i64()?, backup["logToMs"].as_i64()?)];
-    for error in json::items(&backup["clockErrors"]) {
-        let (before_ms, after_ms) =
-            (error[0].as_i64()?.saturating_sub(1), error[1].as_i64()?.saturating_add(1));
+fn spans_of(backup: &Overview) -> Option<Vec<(i64, i64)>> {
+    let mut spans = vec![(backup.began_ms?, backup.log_to_ms?)];
+    for (first_ms, last_ms) in &backup.clock_errors {
+        let (before_ms, after_ms) = (first_ms.saturating_sub(1), last_ms.saturating_add(1));
         let split =
             |(from_ms, to_ms): (i64, i64)| [(from_ms, to_ms.min(before_ms)), (from_ms.max(after_ms), to_ms)];
         spans = spans.into_iter().flat_map(split).filter(|(from_ms, to_ms)| from_ms <= to_ms).collect();
@@ -230,9 +236,9 @@ fn spans_of(backup: &Value) -> Option<Vec<(i64, i64)>> {
     Some(spans)
 }
 
-/// From when to when one can go back to any moment, epoch ms: backups whose log leads to the next one belong together.
-fn moments(backups: &Value) -> Vec<(i64, i64)> {
-    let mut spans: Vec<(i64, i64)> = json::items(backups).iter().filter_map(spans_of).flatten().collect();
+/// The recovery windows, epoch ms. Overlapping periods of several backups are joined.
+fn moments(backups: &[Overview]) -> Vec<(i64, i64)> {
+    let mut spans: Vec<(i64, i64)> = backups.iter().filter_map(spans_of).flatten().collect();
     spans.sort_unstable();
     let mut joined: Vec<(i64, i64)> = Vec::new();
     for (from_ms, to_ms) in spans {
@@ -244,45 +250,28 @@ fn moments(backups: &Value) -> Vec<(i64, i64)> {
     joined
 }
 
-fn show(backups: &Value) {
+fn show(backups: &[Overview]) {
     if json::is_requested() {
         let span = |(from_ms, to_ms)| json!({"fromMs": from_ms, "toMs": to_ms});
         let moments: Vec<Value> = moments(backups).into_iter().map(span).collect();
         let data = json!({"items": backups, "recoveryWindows": moments});
         return json::print_either(data, json!({"backups": backups, "moments": moments}));
     }
-    let row = |backup: &Value| {
-        let state = match &backup["state"] {
-            Value::String(state) => state.clone(),
-            failed => format!("failed: {}", output::cell(&failed["failed"])),
-        };
-        let partitions = backup["partitions"].as_array().map_or(0, Vec::len);
-        let cell = |name: &str| output::cell(&backup[name]);
-        vec![
-            cell("id"),
-            state,
-            time(&backup["beganMs"]),
-            time(&backup["logToMs"]),
-            partitions.to_string(),
-            cell("bytes"),
-            cell("sentBytes"),
-            backup["clusterId"].as_str().unwrap_or("-").to_owned(),
-        ]
+    let state = |backup: &Overview| match &backup.state {
+        State::Failed(reason) => format!("failed: {reason}"),
+        state => output::cell(state),
     };
-    let rows: Vec<Vec<String>> = json::items(backups).iter().map(row).collect();
-    output::table(
-        &["BACKUP", "STATE", "STARTED", "LOG UP TO", "PARTITIONS", "BYTES", "BYTES UPLOADED", "CLUSTER ID"],
-        &rows,
-    );
-    let items = json::items(backups);
-    let unchecked = items.iter().filter(|it| it["state"] == "complete" && it["checked"] == false).count();
+    output::table_of!(backups, |it| "BACKUP": it.id, "STATE": state(it), "STARTED": time(it.began_ms),
+        "LOG UP TO": time(it.log_to_ms), "PARTITIONS": it.partitions.len(), "BYTES": it.bytes, "BYTES UPLOADED": it.sent_bytes,
+        "CLUSTER ID": it.cluster_id.as_deref().unwrap_or("-"));
+    let unchecked = backups.iter().filter(|it| it.state == State::Complete && !it.is_checked).count();
     if unchecked > 0 {
         output::note(&format!(
             "the objects of the {unchecked} oldest backup(s) were not checked; run `tidemill backup verify` before you rely \
              on them"
         ));
     }
-    if items.iter().any(|backup| backup["clockErrors"].is_array()) {
+    if backups.iter().any(|backup| !backup.clock_errors.is_empty()) {
         output::note(
             "some times cannot be restored, because a clock error has dated log entries in the future",
         );
@@ -295,13 +284,12 @@ fn show(backups: &Value) {
     }
 }
 
-fn request_backups(place: &Place, connection: &Connection) -> Result<Value, CliError> {
+fn request_backups(place: &Place, connection: &Connection) -> Result<Vec<Overview>, CliError> {
     if place.backup_store.is_none() {
-        return Ok(connection.get_json("/backups")?["backups"].take());
+        return Ok(connection.get_json::<BackupList>("/backups")?.backups);
     }
     let store = place.settings()?.open().map_err(CliError::other)?;
-    let backups: Vec<Overview> = list(&store).map_err(CliError::other)?;
-    Ok(serde_json::to_value(backups).expect("plain data"))
+    list(&store).map_err(CliError::other)
 }
 
 fn list_all(arguments: &List) -> Result<(), CliError> {
@@ -374,14 +362,14 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
         let topics: Vec<Value> = topics
             .map(|topic| json!({"name": topic.name, "replicationFactor": topic.replication_factor}))
             .collect();
-        let told = json!({
+        let data = json!({
             "id": restored.backup, "timeMs": restored.time_ms, "copy": restored.copy,
             "nodeId": identity.node_id, "clusterSize": identity.cluster_size, "brokers": brokers,
             "replicationFactor": identity.replication_factor, "partitions": identity.partitions,
             "withData": restored.with_data, "withoutData": restored.without_data, "topics": topics,
             "documents": restored.documents.as_ref().map_or(0, |(count, _)| *count),
         });
-        json::print(told);
+        json::print(data);
         return Ok(());
     }
     let (with, without) = (restored.with_data.len(), restored.without_data.len());
@@ -412,11 +400,10 @@ fn restore(arguments: &RestoreArguments) -> Result<(), CliError> {
     Ok(())
 }
 
-fn is_only_backup(backups: &Value, id: BackupId) -> bool {
-    let complete = json::items(backups).iter().filter(|backup| backup["state"] == "complete");
-    let found = complete.clone().find(|backup| backup["id"] == json!(id));
-    found
-        .is_some_and(|found| complete.filter(|backup| backup["clusterId"] == found["clusterId"]).count() == 1)
+fn is_only_backup(backups: &[Overview], id: BackupId) -> bool {
+    let complete = || backups.iter().filter(|backup| backup.state == State::Complete);
+    let found = complete().find(|backup| backup.id == id);
+    found.is_some_and(|found| complete().filter(|backup| backup.cluster_id == found.cluster_id).count() == 1)
 }
 
 fn remove(arguments: &Delete) -> Result<(), CliError> {
@@ -428,9 +415,7 @@ fn remove(arguments: &Delete) -> Result<(), CliError> {
     let is_only = match &store {
         Some(store) => tidemill_backup::is_only_backup(store, id).map_err(CliError::other)?,
         // A caller may be allowed to delete backups, but not to list them.
-        None => {
-            is_only_backup(&arguments.connection.get_json(UNCHECKED_LIST).unwrap_or_default()["backups"], id)
-        }
+        None => is_only_backup(&unchecked(&arguments.connection).unwrap_or_default(), id),
     };
     if is_only {
         let warning = format!(
@@ -459,9 +444,9 @@ fn remove(arguments: &Delete) -> Result<(), CliError> {
 
 fn write_key(path: &Path) -> Result<(), CliError> {
     let text = Key::generate().map_err(CliError::other)?;
-    let told = |error: std::io::Error| CliError::Other(format!("{}: {error}", path.display()));
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).map_err(told)?;
-    file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(told)?;
+    let failed = |error: std::io::Error| CliError::Other(format!("{}: {error}", path.display()));
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).map_err(failed)?;
+    file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(failed)?;
     output::result(
         json!({"file": path.to_string_lossy()}),
         &format!("wrote a new key to {}", path.display()),
@@ -486,9 +471,15 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
 mod tests {
     use super::*;
 
+    fn backup(id: u64, state: &str, cluster: &str) -> Overview {
+        let json = json!({"id": id, "state": state, "clusterId": cluster, "version": "", "clusterName": "", "partitions": [],
+            "bytes": 0, "sentBytes": 0});
+        serde_json::from_value(json).unwrap()
+    }
+
     #[test]
     fn two_backups_of_one_second_have_two_numbers() {
-        let next = |newest: u64| next_id(&json!({"backups": [{"id": 5}, {"id": newest}]})).map(BackupId::get);
+        let next = |newest: u64| next_id([5, newest].into_iter()).map(BackupId::get);
         let now = next(7).unwrap();
         assert!(now > 20_260_000_000_000, "{now}");
         assert_eq!(next(now + 1_000_000_000).unwrap(), now + 1_000_000_001);
@@ -497,23 +488,23 @@ mod tests {
 
     #[test]
     fn the_times_of_a_clock_error_are_not_offered() {
-        let backups = json!([
-            {"beganMs": 10, "logToMs": 90, "clockErrors": [[30, 49]]},
-            {"beganMs": 9000, "logToMs": 90},
-        ]);
+        let from = |began_ms| Overview {
+            began_ms: Some(began_ms),
+            log_to_ms: Some(90),
+            ..backup(1, "complete", "a")
+        };
+        let backups = [Overview { clock_errors: vec![(30, 49)], ..from(10) }, from(9000)];
         assert_eq!(moments(&backups), [(10, 29), (50, 90)]);
     }
 
     #[test]
     fn only_complete_backups_of_the_same_cluster_replace_a_backup() {
-        let backup =
-            |id: u64, state: &str, cluster: &str| json!({"id": id, "state": state, "clusterId": cluster});
-        let backups = json!([
+        let backups = [
             backup(1, "complete", "a"),
             backup(2, "unfinished", "a"),
             backup(3, "complete", "b"),
             backup(4, "complete", "b"),
-        ]);
+        ];
         let only = (1..=5).filter(|id| is_only_backup(&backups, BackupId::new(*id).unwrap()));
         assert_eq!(Vec::from_iter(only), [1]);
     }

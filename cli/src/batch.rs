@@ -1,7 +1,9 @@
 //! `tidemill batch`: shows and controls batch operations.
 
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
+use serde_json::json;
+use tidemill_api::Page;
+use tidemill_api::batches::{BatchItem, BatchOperationResponse, Pace, ResumptionRequest};
 
 use super::connection::Connection;
 use super::{CliError, json, output};
@@ -38,68 +40,63 @@ pub struct OneOperation {
     connection: Connection,
 }
 
-const COLUMNS: [(&str, &str); 9] = [
-    ("KEY", "batchOperationKey"),
-    ("TYPE", "batchOperationType"),
-    ("STATE", "state"),
-    ("ITEMS", "operationsTotalCount"),
-    ("DONE", "operationsCompletedCount"),
-    ("FAILED", "operationsFailedCount"),
-    ("SKIPPED", "operationsSkippedCount"),
-    ("STARTED", "startDate"),
-    ("REASON", "suspensionReason"),
-];
-
 /// Runs the subcommand.
 pub fn run(verb: &Verb) -> Result<(), CliError> {
     match verb {
         Verb::List(connection) => {
             let request =
                 json!({"sort": [{"field": "batchOperationKey", "order": "DESC"}], "page": {"limit": 1_000}});
-            let answer = connection.post_body("/v2/batch-operations/search", &request)?;
-            print(&answer["items"]);
+            let found: Page<_> = connection.post_body("/v2/batch-operations/search", &request)?;
+            if json::is_requested() {
+                json::print(json!(found.items))
+            } else {
+                print(&found.items)
+            }
             Ok(())
         }
         Verb::Show(operation) => show(operation),
         Verb::Suspend(operation) => change(operation, ("suspension", "suspended"), &json!({})),
         Verb::Resume { operation, rate } => {
-            let Some(rate) = rate else { return change(operation, ("resumption", "resumed"), &json!({})) };
             // A new pace replaces the whole old one, including the canary and the failure limit.
-            let mut current =
-                operation.connection.get_json(&format!("/v2/batch-operations/{}", operation.key))?;
-            let mut pace = current["pace"].take();
-            pace["itemsPerSecond"] = json!(rate);
-            pace["watchSeconds"] = json!(pace["watchSeconds"].as_i64().unwrap_or(0));
-            change(operation, ("resumption", "resumed"), &json!({ "pace": pace }))
+            let current = rate.map(|_| get(operation)).transpose()?.map(|it| it.pace);
+            let pace = current.map(|it| Pace {
+                items_per_second: *rate,
+                watch_seconds: it.watch_seconds.or(Some(0)),
+                ..it
+            });
+            change(operation, ("resumption", "resumed"), &ResumptionRequest { pace })
         }
         Verb::Cancel(operation) => change(operation, ("cancellation", "canceled"), &json!({})),
     }
 }
 
-fn print(operations: &Value) {
-    if json::is_requested() {
-        return json::print(operations.clone());
-    }
-    output::field_table(&COLUMNS, json::items(operations));
+fn print(operations: &[BatchOperationResponse]) {
+    output::table_of!(operations, |it| "KEY": it.batch_operation_key, "TYPE": it.batch_operation_type, "STATE": it.state,
+        "ITEMS": it.operations_total_count, "DONE": it.operations_completed_count, "FAILED": it.operations_failed_count,
+        "SKIPPED": it.operations_skipped_count, "STARTED": it.start_date, "REASON": it.suspension_reason);
 }
 
-fn show(OneOperation { key, connection }: &OneOperation) -> Result<(), CliError> {
-    let operation = connection.get_json(&format!("/v2/batch-operations/{key}"))?;
+fn get(OneOperation { key, connection }: &OneOperation) -> Result<BatchOperationResponse, CliError> {
+    connection.get_json(&format!("/v2/batch-operations/{key}"))
+}
+
+fn show(one @ OneOperation { key, connection }: &OneOperation) -> Result<(), CliError> {
+    let operation = get(one)?;
     let filter = json!({"batchOperationKey": key.to_string(), "state": {"$in": ["FAILED", "SKIPPED"]}});
     let request = json!({"filter": filter, "page": {"limit": FAILURES_SHOWN}});
-    let mut found = connection.post_body("/v2/batch-operation-items/search", &request)?;
+    let failures =
+        connection.post_body::<Page<BatchItem>>("/v2/batch-operation-items/search", &request)?.items;
     if json::is_requested() {
-        let mut document = operation;
-        document["failures"] = found["items"].take();
+        let mut document = json!(operation);
+        document["failures"] = json!(failures);
         json::print(document);
         return Ok(());
     }
-    print(&json!([operation]));
-    let failures = json::items(&found["items"]);
+    print(&[operation]);
     if !failures.is_empty() {
         output::line("\nfailures");
-        let fields = ["itemKey", "processInstanceKey", "state", "errorMessage"];
-        output::table(&["ITEM", "INSTANCE", "STATE", "MESSAGE"], &output::rows(failures, &fields));
+        output::table_of!(&failures, |it| "ITEM": it.item_key, "INSTANCE": it.process_instance_key, "STATE": it.state,
+            "MESSAGE": it.error_message);
     }
     Ok(())
 }
@@ -107,7 +104,7 @@ fn show(OneOperation { key, connection }: &OneOperation) -> Result<(), CliError>
 fn change(
     OneOperation { key, connection }: &OneOperation,
     (what, done): (&str, &str),
-    request: &Value,
+    request: &impl serde::Serialize,
 ) -> Result<(), CliError> {
     connection.post_command(&format!("/v2/batch-operations/{key}/{what}"), request)?;
     match json::is_requested() {

@@ -4,6 +4,7 @@ use std::io::{IsTerminal, Write};
 
 use clap::Args;
 use serde_json::{Map, Value, json};
+use tidemill_api::batches::{BatchCreationResponse, Pace, Plan, ResumptionRequest};
 use tidemill_model::timer::units::Seconds;
 
 use super::connection::Connection;
@@ -66,22 +67,22 @@ pub fn run(connection: &Connection, options: &Options, action: Action<'_>) -> Re
     }
     let mut request = action.request;
     request["planOnly"] = true.into();
-    let answer = connection.post_body(action.path, &request).inspect_err(|error| {
-        if error.has_reason(tidemill_dispatch::Reason::EmptyFilter) {
-            output::note(&format!("the filter is empty; use --all to select all {things}"));
-        }
-    })?;
-    let key = output::cell(&answer["batchOperationKey"]);
+    let created: BatchCreationResponse =
+        connection.post_body(action.path, &request).inspect_err(|error| {
+            if error.has_reason(tidemill_dispatch::Reason::EmptyFilter) {
+                output::note(&format!("the filter is empty; use --all to select all {things}"));
+            }
+        })?;
+    let key = output::cell(&created.batch_operation_key);
     let path = format!("/v2/batch-operations/{key}");
-    if let Some(partitions) = answer["incompletePartitions"].as_array() {
-        let partitions: Vec<String> = partitions.iter().map(Value::to_string).collect();
-        let partitions = partitions.join(", ");
+    if !created.incomplete_partitions.is_empty() {
+        let partitions = Vec::from_iter(created.incomplete_partitions.iter().map(u32::to_string)).join(", ");
         output::note(&format!(
             "the history of partition {partitions} is lagging, so its most recent {things} are not included"
         ));
     }
-    let plan = &answer["plan"];
-    let count = plan["itemsCount"].as_u64().unwrap_or_default();
+    let plan = &created.plan.unwrap_or_default();
+    let count = plan.items_count;
     if options.dry_run || count == 0 {
         connection.post_command(&format!("{path}/cancellation"), &json!({}))?;
         match json::is_envelope() {
@@ -101,9 +102,13 @@ pub fn run(connection: &Connection, options: &Options, action: Action<'_>) -> Re
             return Ok(());
         }
     }
-    let pace = json!({"itemsPerSecond": options.rate, "canaryItems": options.canary,
-        "stopAboveFailedPercent": options.stop_above, "watchSeconds": options.watch});
-    connection.post_command(&format!("{path}/resumption"), &json!({ "pace": pace }))?;
+    let pace = Pace {
+        items_per_second: options.rate,
+        canary_items: options.canary,
+        stop_above_failed_percent: options.stop_above,
+        watch_seconds: options.watch,
+    };
+    connection.post_command(&format!("{path}/resumption"), &ResumptionRequest { pace: Some(pace) })?;
     if json::is_requested() {
         json::print(json!({"batchOperationKey": key, "itemsCount": count}));
     } else {
@@ -114,28 +119,21 @@ pub fn run(connection: &Connection, options: &Options, action: Action<'_>) -> Re
 }
 
 /// The result if no batch operation was started.
-fn without_operation(plan: &Value) -> Value {
-    let mut result = plan.clone();
+fn without_operation(plan: &Plan) -> Value {
+    let mut result = json!(plan);
     result["batchOperationKey"] = Value::Null;
     result
 }
 
-fn show(plan: &Value, things: &str) {
+fn show(plan: &Plan, things: &str) {
     if json::is_legacy() {
-        return json::print(plan.clone());
+        return json::print(json!(plan));
     }
-    let fields = ["itemsCount", "processDefinitionId", "elementId", "errorType", "errorMessagePattern"];
-    let rows = output::rows(json::items(&plan["groups"]), &fields);
-    output::table(&["COUNT", "PROCESS", "ELEMENT", "ERROR", "MESSAGE"], &rows);
-    let examples = json::items(&plan["examples"]);
-    let keys: Vec<String> =
-        examples.iter().take(5).map(|example| output::cell(&example["itemKey"])).collect();
+    output::table_of!(&plan.groups, |it| "COUNT": it.items_count, "PROCESS": it.process_definition_id, "ELEMENT": it.element_id,
+        "ERROR": it.error_type, "MESSAGE": it.error_message_pattern);
+    let keys = Vec::from_iter(plan.examples.iter().take(5).map(|example| output::cell(&example.item_key)));
     if !keys.is_empty() {
-        output::note(&format!(
-            "matching {things}: {} (for example {})",
-            output::cell(&plan["itemsCount"]),
-            keys.join(", ")
-        ));
+        output::note(&format!("matching {things}: {} (for example {})", plan.items_count, keys.join(", ")));
     }
 }
 

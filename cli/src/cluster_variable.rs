@@ -3,6 +3,8 @@
 use clap::{Args, Subcommand};
 use http::Method;
 use serde_json::{Value, json};
+use tidemill_api::Page;
+use tidemill_api::workflow::ClusterVariable;
 use tonic::Code;
 
 use super::connection::{Connection, in_query};
@@ -52,12 +54,12 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
         Verb::Set(set) => set.run(),
         Verb::List(connection) => list(connection),
         Verb::Get(variable) => {
-            let found = variable.send(Method::GET, String::new())?;
-            output::result(found.clone(), found["value"].as_str().unwrap_or_default());
+            let found: ClusterVariable = variable.send(Method::GET, String::new())?;
+            output::result(json!(found), &found.value);
             Ok(())
         }
         Verb::Delete(variable) => {
-            variable.send(Method::DELETE, String::new())?;
+            variable.send::<()>(Method::DELETE, String::new())?;
             output::result(
                 json!({"name": variable.name}),
                 &format!("deleted cluster variable {}", variable.name),
@@ -73,7 +75,7 @@ impl Variable {
         self.tenant.as_ref().map_or_else(|| format!("{ROUTE}/global"), of_tenant)
     }
 
-    fn send(&self, method: Method, body: String) -> Result<Value, CliError> {
+    fn send<T: serde::de::DeserializeOwned>(&self, method: Method, body: String) -> Result<T, CliError> {
         self.connection.request_json(method, &format!("{}/{}", self.scope_path(), in_query(&self.name)), body)
     }
 }
@@ -88,9 +90,9 @@ impl Set {
             );
             return Err(CliError::invalid(message));
         }
-        let (stored, done) = match variable.send(Method::GET, String::new()) {
+        let (stored, done) = match variable.send::<ClusterVariable>(Method::GET, String::new()) {
             Ok(found) => {
-                let body = format!(r#"{{"value":{value},"metadata":{}}}"#, found["metadata"]);
+                let body = format!(r#"{{"value":{value},"metadata":{}}}"#, found.metadata);
                 (variable.send(Method::PUT, body)?, "updated")
             }
             Err(error) if error.code() == Code::NotFound => {
@@ -105,28 +107,27 @@ impl Set {
 }
 
 fn list(connection: &Connection) -> Result<(), CliError> {
-    let (mut variables, mut after) = (Vec::new(), Value::Null);
+    let (mut variables, mut after) = (Vec::new(), None);
     loop {
         let body = json!({"sort": [{"field": "name"}], "page": {"limit": PAGE_ITEMS, "after": after}});
-        let page = connection.post_body(&format!("{ROUTE}/search?truncateValues=false"), &body)?;
-        let items = json::items(&page["items"]);
-        variables.extend_from_slice(items);
-        if items.len() < PAGE_ITEMS {
+        let found: Page<ClusterVariable> =
+            connection.post_body(&format!("{ROUTE}/search?truncateValues=false"), &body)?;
+        variables.extend_from_slice(&found.items);
+        if found.items.len() < PAGE_ITEMS {
             break;
         }
-        after = page["page"]["endCursor"].clone();
+        after = found.page.end_cursor;
     }
     if json::is_requested() {
-        json::print(variables.into());
+        json::print(json!(variables));
         return Ok(());
     }
-    let row = |variable: &Value| {
-        let value = variable["value"].as_str().unwrap_or_default();
-        let cut = value.char_indices().nth(SHOWN_CHARS_MAX).map(|(end, _)| format!("{}...", &value[..end]));
-        let mut cells = ["name", "scope", "tenantId"].map(|name| output::cell(&variable[name])).to_vec();
-        cells.push(cut.unwrap_or_else(|| value.to_owned()));
-        cells
+    let shown = |value: &str| {
+        value
+            .char_indices()
+            .nth(SHOWN_CHARS_MAX)
+            .map_or(value.to_owned(), |(end, _)| format!("{}...", &value[..end]))
     };
-    output::table(&["NAME", "SCOPE", "TENANT", "VALUE"], &variables.iter().map(row).collect::<Vec<_>>());
+    output::table_of!(&variables, |it| "NAME": it.name, "SCOPE": it.scope, "TENANT": it.tenant_id, "VALUE": shown(&it.value));
     Ok(())
 }

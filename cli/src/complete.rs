@@ -42,13 +42,13 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     };
     // The variables were validated, and are embedded as text so that their numbers and order are preserved.
     let body = format!("{{\"variables\":{variables}}}");
-    connection.post_text(&format!("/v2/user-tasks/{key}/completion"), body).map_err(|error| {
-        match (&error, denial) {
+    connection
+        .post_text::<serde::de::IgnoredAny>(&format!("/v2/user-tasks/{key}/completion"), body)
+        .map_err(|error| match (&error, denial) {
             (CliError::Answered { status: 404, .. }, Some(denial)) => job_error(denial),
             (_, None) if error.is_missing_key() => CliError::unknown_key(KIND, *key),
             _ => CliError::not_done_over_http(format!("cannot complete {key}"))(error),
-        }
-    })?;
+        })?;
     output::result(json!({"jobKey": null, "userTaskKey": key}), &format!("completed user task {key}"));
     Ok(())
 }

@@ -5,9 +5,11 @@ use std::io::IsTerminal;
 
 use clap::{Args, Subcommand};
 use http::Method;
-use serde_json::{Value, json};
+use serde_json::Value;
+use tidemill_api::operations::{SettingChange, SettingsReport};
 
 use super::connection::{Connection, in_query};
+use super::json::Received;
 use super::{CliError, json, output};
 
 /// Command-line options.
@@ -68,17 +70,18 @@ fn change(
     connection: &Connection,
     (name, value): (&str, Option<&String>),
     &Confirmation { dry_run, yes }: &Confirmation,
-) -> Result<Value, CliError> {
-    let request = |dry_run: bool, confirm: bool| {
+) -> Result<Received<SettingsReport>, CliError> {
+    let request = |dry_run: bool, confirm: bool| -> Result<Received<SettingsReport>, CliError> {
         let path = format!("/config/{}?dry_run={dry_run}&confirm={confirm}", in_query(name));
         match value {
-            Some(value) => connection.put_body(&path, &json!({ "value": value })),
+            Some(value) => connection.put_body(&path, &SettingChange { value: value.as_str().into() }),
             None => connection.request_json(Method::DELETE, &path, String::new()),
         }
     };
     let may_ask = !yes && std::io::stdin().is_terminal();
     // A broker of release 0.4 would make the change instead of previewing it.
-    let has_preview = (dry_run || may_ask) && connection.get_json("/config")?.get("deletes").is_some();
+    let has_preview =
+        (dry_run || may_ask) && connection.get_json::<Value>("/config")?.get("deletes").is_some();
     if !has_preview {
         return match dry_run {
             true => Err(CliError::other("this broker runs a release that does not support --dry-run")),
@@ -86,7 +89,7 @@ fn change(
         };
     }
     let preview = request(true, false)?;
-    match preview["deletes"].as_str() {
+    match preview.body.deletes.as_deref() {
         _ if dry_run => Ok(preview),
         Some(data) if !crate::bulk::is_agreed(&format!("delete {}? [y/N] ", output::escaped(data))) => {
             Err(CliError::other("nothing was changed"))
@@ -107,45 +110,39 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             (change(connection, (name, None), confirmation)?, confirmation.dry_run)
         }
     };
-    if json::is_requested() {
-        json::print(report);
-        return Ok(());
-    }
-    let deletes = report["deletes"].as_str();
+    let Some(report) = json::print_or_take(report) else { return Ok(()) };
+    let deletes = report.deletes.as_deref();
     if is_dry_run {
         output::line(&format!("would delete {}", output::escaped(deletes.unwrap_or("nothing"))));
     } else {
         print(&report);
         deletes.into_iter().for_each(|data| output::note(&format!("deleting {}", output::escaped(data))));
     }
-    json::items(&report["notes"]).iter().for_each(|note| output::note(&output::escaped(&output::cell(note))));
-    for broker in json::items(&report["unreachable"]) {
-        output::note(&format!(
-            "broker {broker} did not report its settings; it is down, or runs an earlier release"
-        ));
+    report.notes.iter().for_each(|note| output::note(&output::escaped(note)));
+    for broker in &report.unreachable {
+        output::note(&format!("broker {broker} did not report its settings; it is down or unreachable"));
     }
     Ok(())
 }
 
 /// Prints one row per setting, and one column per broker.
-fn print(report: &Value) {
-    let brokers = json::items(&report["brokers"]);
-    let tables = brokers.iter().flat_map(|broker| [&broker["settings"], &broker["shared"]]);
-    let names: BTreeSet<&String> =
-        tables.filter_map(Value::as_object).flat_map(|table| table.keys()).collect();
+fn print(report: &SettingsReport) {
+    let brokers = &report.brokers;
+    let names = BTreeSet::from_iter(
+        brokers.iter().flat_map(|broker| broker.settings.keys().chain(broker.shared.keys())),
+    );
     let row = |name: &String| {
-        let is_shared = brokers.iter().any(|broker| !broker["shared"][name].is_null());
+        let is_shared = brokers.iter().any(|broker| broker.shared.contains_key(name));
         let scope = match () {
-            () if json::items(&report["differences"]).iter().any(|other| other == name) => "DIFFERS",
-            () if !report["cluster"][name].is_null() => "override",
+            () if report.differences.contains(name) => "DIFFERS",
+            () if report.cluster.contains_key(name) => "override",
             () if is_shared => "cluster",
             () => "broker",
         };
-        let values =
-            brokers.iter().map(|it| output::cell(it["settings"].get(name).unwrap_or(&it["shared"][name])));
+        let values = brokers.iter().map(|it| output::cell(&it.settings.get(name).or(it.shared.get(name))));
         [output::escaped(name).to_string(), scope.to_owned()].into_iter().chain(values).collect()
     };
-    let columns: Vec<String> = brokers.iter().map(|broker| format!("BROKER {}", broker["nodeId"])).collect();
+    let columns: Vec<String> = brokers.iter().map(|broker| format!("BROKER {}", broker.node_id)).collect();
     let headers: Vec<&str> =
         ["SETTING", "SCOPE"].into_iter().chain(columns.iter().map(String::as_str)).collect();
     output::table(&headers, &names.into_iter().map(row).collect::<Vec<_>>());

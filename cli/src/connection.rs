@@ -12,7 +12,8 @@ use clap::Args;
 use http::request::Builder;
 use http::{Method, Request};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::Value;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tidemill_core::address::BrokerAddress;
 use tidemill_grpc::Client;
 use tidemill_grpc::metadata::{HINTS_METADATA, TOPIC_METADATA};
@@ -169,10 +170,14 @@ fn bytes_of(body: impl Read) -> Result<Vec<u8>, CliError> {
 }
 
 /// Parses the body of a response. An empty body is `null`.
-fn json_of(body: impl Read) -> Result<Value, CliError> {
+fn json_of<T: DeserializeOwned>(body: impl Read) -> Result<T, CliError> {
     let bytes = bytes_of(body)?;
     serde_json::from_slice(if bytes.is_empty() { b"null" } else { &bytes })
-        .map_err(CliError::failed("the response is not valid JSON"))
+        .map_err(CliError::failed("the response does not have the expected format"))
+}
+
+fn text_of(body: &impl Serialize) -> String {
+    serde_json::to_string(body).expect("requests are plain data")
 }
 
 /// The HTTP methods block, and may start a runtime to find the HTTP address. Do not call them from async code. All of them
@@ -283,22 +288,27 @@ impl Connection {
     }
 
     /// Sends a POST request without a body, and returns the JSON response.
-    pub fn post_json(&self, path: &str) -> Result<Value, CliError> {
+    pub fn post_json<T: DeserializeOwned>(&self, path: &str) -> Result<T, CliError> {
         json_of(self.send_to_broker(Method::POST, path, None, None)?)
     }
 
     /// Sends a JSON document to the topic in a POST request, and returns the JSON response.
-    pub fn post_body(&self, path: &str, body: &Value) -> Result<Value, CliError> {
-        self.post_text(path, body.to_string())
+    pub fn post_body<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<T, CliError> {
+        self.post_text(path, text_of(body))
     }
 
     /// Like [`Self::post_body`], for a document that is already serialized.
-    pub fn post_text(&self, path: &str, body: String) -> Result<Value, CliError> {
+    pub fn post_text<T: DeserializeOwned>(&self, path: &str, body: String) -> Result<T, CliError> {
         self.post_bytes(path, "application/json", body.into_bytes())
     }
 
     /// Like [`Self::post_body`], for any media type.
-    pub fn post_bytes(&self, path: &str, media_type: &str, bytes: Vec<u8>) -> Result<Value, CliError> {
+    pub fn post_bytes<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        media_type: &str,
+        bytes: Vec<u8>,
+    ) -> Result<T, CliError> {
         json_of(self.send_to_topic(Method::POST, path, Some(Content { media_type, bytes }))?)
     }
 
@@ -318,28 +328,33 @@ impl Connection {
     }
 
     /// Sends a request to the topic, with a JSON document unless `body` is empty. Returns the JSON response; null for none.
-    pub fn request_json(&self, method: Method, path: &str, body: String) -> Result<Value, CliError> {
+    pub fn request_json<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: String,
+    ) -> Result<T, CliError> {
         json_of(self.send_to_topic(method, path, Content::json(body))?)
     }
 
     /// Sends a JSON document in a POST request that does not depend on the topic and has no result.
-    pub fn post_command(&self, path: &str, body: &Value) -> Result<(), CliError> {
-        self.send_to_broker(Method::POST, path, Content::json(body.to_string()), None).map(drop)
+    pub fn post_command(&self, path: &str, body: &impl Serialize) -> Result<(), CliError> {
+        self.send_to_broker(Method::POST, path, Content::json(text_of(body)), None).map(drop)
     }
 
     /// Sends a JSON document in a PUT request, and returns the JSON response.
-    pub fn put_body(&self, path: &str, body: &Value) -> Result<Value, CliError> {
-        self.request_json(Method::PUT, path, body.to_string())
+    pub fn put_body<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<T, CliError> {
+        self.request_json(Method::PUT, path, text_of(body))
     }
 
     /// Sends a request with a timeout, and with a JSON document unless `body` is empty. Returns the JSON response.
-    pub fn request_within(
+    pub fn request_within<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
         body: String,
         timeout: Duration,
-    ) -> Result<Value, CliError> {
+    ) -> Result<T, CliError> {
         json_of(self.send_to_broker(method, path, Content::json(body), Some(timeout))?)
     }
 
@@ -350,14 +365,14 @@ impl Connection {
 
     /// Requests an optional JSON document, whatever the status of the response. Returns `None` if there is no prompt
     /// response.
-    pub fn glance(&self, path: &str) -> Option<Value> {
+    pub fn glance<T: DeserializeOwned>(&self, path: &str) -> Option<T> {
         let address = self.http_address(GLANCE_TIMEOUT).ok()?;
         let request = self.with_credentials(&address, request(Method::GET, &address, path)).ok()?;
         json_of(self.exchange(&address, request, Vec::new(), Some(GLANCE_TIMEOUT)).ok()?.1).ok()
     }
 
     /// Sends a GET request and returns the JSON response.
-    pub fn get_json(&self, path: &str) -> Result<Value, CliError> {
+    pub fn get_json<T: DeserializeOwned>(&self, path: &str) -> Result<T, CliError> {
         json_of(self.send_to_broker(Method::GET, path, None, None)?)
     }
 

@@ -5,12 +5,13 @@ use serde_json::{Value, json};
 use tidemill_grpc::metadata::{IDEMPOTENCY_METADATA, INSTANCE_METADATA};
 use tidemill_grpc::proto::gateway::{CreateProcessInstanceRequest, CreateProcessInstanceWithResultRequest};
 use tidemill_model::timer::units::Seconds;
+use tidemill_record::query::response::Instance;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::{Code, Request, Status};
 
 use super::connection::{Connection, block_on, with_hints};
 use super::error::without_rejection_prefix;
-use super::{CliError, incidents, json, output, variables};
+use super::{CliError, json, output, variables};
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -69,13 +70,15 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
             let mut text =
                 format!("instance {key} of {} was created, but has no result: {why}", arguments.process);
             // The caller may not have the permission to read the instance.
-            let instance = arguments.connection.glance(&format!("/query/instance/{key}")).unwrap_or_default();
-            if let Some([incident, element, message]) =
-                incidents::rows(&instance["incidents"], &["elementId", "errorMessage"])
-                    .first()
-                    .map(Vec::as_slice)
-            {
-                text += &format!("\nit is blocked by incident {incident} at '{element}': {message}");
+            let instance = arguments
+                .connection
+                .glance::<Instance>(&format!("/query/instance/{key}"))
+                .unwrap_or_default();
+            if let Some((incident, it)) = instance.incidents.first().map(|it| (it.key, it.fields())) {
+                text += &format!(
+                    "\nit is blocked by incident {incident} at '{}': {}",
+                    it.element_id, it.error_message
+                );
                 text += &format!("\nafter fixing the cause, run `tidemill resolve {incident}`");
             }
             return Err(CliError::Coded(code, text));

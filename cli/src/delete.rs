@@ -73,7 +73,8 @@ fn delete_resource(connection: &Connection, key: i64, with_history: bool) -> Res
 
 fn delete_instance(connection: &Connection, key: i64) -> Result<(), CliError> {
     let failed = CliError::not_done_over_http(format!("cannot delete process instance {key}"));
-    let response = connection.post_body(&format!("/v2/process-instances/{key}/deletion"), &json!({}));
+    let response = connection
+        .post_body::<serde::de::IgnoredAny>(&format!("/v2/process-instances/{key}/deletion"), &json!({}));
     response.map_err(|error| failed(error).for_key("process instance", key))?;
     output::result(
         json!({"processInstanceKey": key}),

@@ -75,8 +75,12 @@ fn with_rest_names(mut deployed: Value) -> Value {
         ("dmnDecisionRequirementsName", "name"),
     ];
     for (list, ..) in TYPES {
-        deployed[list] =
-            json::items(&deployed[list]).iter().map(|item| json::renamed(item.clone(), &names)).collect();
+        deployed[list] = deployed[list]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|item| json::renamed(item.clone(), &names))
+            .collect();
     }
     json::renamed(deployed, &[("key", "deploymentKey")])
 }

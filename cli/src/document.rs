@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use http::Method;
 use serde_json::{Value, json};
+use tidemill_api::workflow::{DocumentLink, DocumentPage, DocumentReference};
 use tidemill_model::timer::units::Seconds;
 
 use super::connection::{Connection, in_query};
@@ -92,10 +93,10 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
         Verb::List(connection) => list(connection),
         Verb::Link(Link { target, hash, time_to_live }) => {
             let (_, path) = target.path("/links", hash.as_deref())?;
-            let link = target
+            let link: DocumentLink = target
                 .connection
                 .post_body(&path, &json!({"timeToLive": u64::from(*time_to_live) * 1000}))?;
-            output::result(link.clone(), link["url"].as_str().unwrap_or_default());
+            output::result(json!(link), &link.url);
             Ok(())
         }
         Verb::Delete(target) => {
@@ -166,26 +167,34 @@ impl Upload {
 }
 
 impl Target {
-    fn reference(&self) -> Result<Value, CliError> {
+    fn reference(&self) -> Result<DocumentReference, CliError> {
         let text = match self.document.strip_prefix('@').map(Path::new) {
             Some(path) => fs::read_to_string(path).map_err(files::failed("read", path))?,
             None if self.document.starts_with('{') => self.document.clone(),
-            None => return Ok(json!({"documentId": self.document})),
+            None => {
+                return Ok(DocumentReference { document_id: self.document.clone(), ..Default::default() });
+            }
         };
         let parsed: Value = serde_json::from_str(text.trim_start_matches('\u{feff}'))
             .map_err(|error| CliError::invalid(format!("the reference is not valid JSON: {error}")))?;
         // `upload --output json` prints the reference in an envelope.
-        Ok(parsed.get("data").unwrap_or(&parsed).clone())
+        let mut reference = parsed.get("data").unwrap_or(&parsed).clone();
+        // Other programs may write other metadata, or null for a missing field.
+        reference.as_object_mut().into_iter().for_each(|fields| fields.retain(|_, value| value.is_string()));
+        serde_json::from_value(reference)
+            .map_err(|error| CliError::invalid(format!("the reference is invalid: {error}")))
     }
 
     /// The document's id, and the path of a request for it.
     fn path(&self, suffix: &str, hash: Option<&str>) -> Result<(String, String), CliError> {
         let reference = self.reference()?;
-        let id = reference["documentId"].as_str().filter(|id| !id.is_empty());
+        let [id, store_id, content_hash] =
+            [&reference.document_id, &reference.store_id, &reference.content_hash]
+                .map(|it| Some(it.as_str()).filter(|it| !it.is_empty()));
         let id = id.ok_or_else(|| CliError::invalid("the reference has no documentId"))?;
         let query = query([
-            ("storeId", self.store_id.as_deref().or(reference["storeId"].as_str())),
-            ("contentHash", hash.or(reference["contentHash"].as_str())),
+            ("storeId", self.store_id.as_deref().or(store_id)),
+            ("contentHash", hash.or(content_hash)),
         ]);
         Ok((id.to_owned(), format!("/v2/documents/{}{suffix}?{query}", in_query(id))))
     }
@@ -218,28 +227,15 @@ fn list(connection: &Connection) -> Result<(), CliError> {
     let (mut references, mut after) = (Vec::new(), Some(String::new()));
     while let Some(cursor) = after {
         let path = format!("/documents?after={}", in_query(&cursor));
-        let page = connection.request_json(Method::GET, &path, String::new())?;
-        references.extend_from_slice(json::items(&page["documents"]));
-        after = page["next"].as_str().map(str::to_owned);
+        let page: DocumentPage = connection.request_json(Method::GET, &path, String::new())?;
+        references.extend(page.documents);
+        after = page.next;
     }
     if json::is_requested() {
         print_json(json!({"items": references}));
         return Ok(());
     }
-    let row = |reference: &Value| {
-        let metadata = &reference["metadata"];
-        let cells = [
-            &reference["documentId"],
-            &reference["storeId"],
-            &metadata["fileName"],
-            &metadata["size"],
-            &metadata["expiresAt"],
-        ];
-        cells.map(output::cell).to_vec()
-    };
-    output::table(
-        &["DOCUMENT", "STORE", "FILE", "BYTES", "EXPIRES"],
-        &references.iter().map(row).collect::<Vec<_>>(),
-    );
+    output::table_of!(&references, |it| "DOCUMENT": it.document_id, "STORE": it.store_id, "FILE": it.metadata.file_name,
+        "BYTES": it.metadata.size, "EXPIRES": it.metadata.expires_at);
     Ok(())
 }

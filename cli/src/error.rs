@@ -104,22 +104,14 @@ impl CliError {
 
     /// Whether the broker has named this reason.
     pub fn has_reason(&self, expected: Reason) -> bool {
-        let (reason, message) = match self {
+        let reason = match self {
             Self::Refused { status, .. } => {
-                (status.metadata().get(REASON_HEADER).and_then(|it| it.to_str().ok()), status.message())
+                status.metadata().get(REASON_HEADER).and_then(|it| it.to_str().ok())
             }
-            Self::Answered { reason, text, .. } => (reason.as_deref(), text.as_str()),
-            _ => return false,
+            Self::Answered { reason, .. } => reason.as_deref(),
+            _ => None,
         };
-        match (reason, expected) {
-            (Some(reason), _) => reason == expected.name(),
-            // Brokers up to release 0.3 name no reasons. These are parts of their messages.
-            (None, Reason::UnknownPartition) => message.contains("the gateway is not yet aware of it"),
-            (None, Reason::InstanceNotRunning) => message.contains("no process instance has"),
-            (None, Reason::WrongTopic) => message.contains("topic"),
-            (None, Reason::EmptyFilter) => message.contains("filter criteria"),
-            (None, _) => false,
-        }
+        reason == Some(expected.name())
     }
 
     /// Whether the requested key does not exist. If it may belong to another topic, the broker's message is more helpful.

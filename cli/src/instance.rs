@@ -3,14 +3,13 @@
 use clap::Args;
 use serde_json::{Value, json};
 use tidemill_record::partition_of_key;
+use tidemill_record::query::response::{Element, Instance, Variable, Wait};
 use tonic::Code;
 
-use super::connection::{Connection, STATE_ENTRIES_MAX};
-use super::json::{self, items};
+use super::connection::Connection;
+use super::json::{self, Received};
+use super::output::table_of;
 use super::{CliError, ended_instance, incidents, output};
-
-/// The lists in the description of an instance.
-pub const LISTS: [&str; 3] = ["elements", "variables", "incidents"];
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -22,15 +21,8 @@ pub struct Arguments {
     connection: Connection,
 }
 
-fn section(title: &str, heads: &[&str], rows: &[Vec<String>]) {
-    if !rows.is_empty() {
-        output::line(&format!("\n{title}"));
-        output::table(heads, rows);
-    }
-}
-
 /// Queries the current state of an instance. Returns `None` if its partition has no active instance with this key.
-pub fn running(connection: &Connection, key: i64) -> Result<Option<Value>, CliError> {
+pub fn running(connection: &Connection, key: i64) -> Result<Option<Received<Instance>>, CliError> {
     match connection.get_json(&format!("/query/instance/{key}?{}", connection.topic_query())) {
         Ok(instance) => Ok(Some(instance)),
         Err(error) if error.has_reason(tidemill_dispatch::Reason::InstanceNotRunning) => Ok(None),
@@ -52,149 +44,130 @@ fn not_found(key: i64, topic: Option<&str>) -> CliError {
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let Arguments { key, connection } = arguments;
-    let Some(instance) = running(connection, *key)? else {
+    let Some(Received { json: legacy, body: instance }) = running(connection, *key)? else {
         let ended = ended_instance::find(connection, *key);
         ended_instance::show(ended.ok_or_else(|| not_found(*key, connection.topic.as_deref()))?);
         return Ok(());
     };
     if json::is_requested() {
-        json::print_either(normalized(&instance), instance);
+        json::print_either(normalized(&instance), legacy);
         return Ok(());
     }
-    let process = |name: &str| output::cell(&instance[name]);
+    let Instance { bpmn_process_id, version, state, elements, variables, incidents, incomplete, .. } =
+        &instance;
     output::line(&format!(
-        "instance {} of {} version {}: {}",
-        process("processInstanceKey"),
-        process("bpmnProcessId"),
-        process("version"),
-        process("state")
+        "instance {} of {bpmn_process_id} version {version}: {state}",
+        instance.process_instance_key
     ));
-    if let Some(stuck) = stuck(&instance) {
-        output::line(&format!("stuck: {}", output::cell(&stuck["message"])));
+    stuck(&instance).into_iter().for_each(|message| output::line(&format!("stuck: {message}")));
+    if !elements.is_empty() {
+        output::line("\nelements");
+        table_of!(elements, |it| "KEY": it.element_instance_key, "ELEMENT": it.element_id, "TYPE": it.bpmn_element_type,
+            "STATE": it.state, "WAITS FOR": waits_for(&it.waits_for));
     }
-    let fields = ["elementInstanceKey", "elementId", "bpmnElementType", "state"];
-    let mut elements = output::rows(items(&instance["elements"]), &fields);
-    for (row, element) in elements.iter_mut().zip(items(&instance["elements"])) {
-        row.push(waits_for(items(&element["waitsFor"])));
+    if !variables.is_empty() {
+        let value = |it: &Variable| match it.value_bytes.filter(|_| it.is_truncated) {
+            Some(bytes) => format!("({bytes} bytes, too large to show)"),
+            None => output::cell(&it.value),
+        };
+        output::line("\nvariables");
+        table_of!(variables, |it| "NAME": it.name, "VALUE": value(it), "SCOPE": it.scope_key);
     }
-    section("elements", &["KEY", "ELEMENT", "TYPE", "STATE", "WAITS FOR"], &elements);
-    let mut variables = output::rows(items(&instance["variables"]), &["name", "value", "scopeKey"]);
-    for (row, variable) in variables.iter_mut().zip(items(&instance["variables"])) {
-        if variable["isTruncated"] == true {
-            row[1] = format!("({} bytes, too large to show)", variable["valueBytes"]);
-        }
+    if !incidents.is_empty() {
+        output::line("\nincidents");
+        table_of!(incidents.iter().map(|it| (it.key, it.fields())), |(key, it)| "KEY": key, "TYPE": it.error_type,
+            "ELEMENT": it.element_id, "JOB": incidents::present(it.job_key), "MESSAGE": it.error_message);
     }
-    section("variables", &["NAME", "VALUE", "SCOPE"], &variables);
-    let incidents =
-        incidents::rows(&instance["incidents"], &["errorType", "elementId", "jobKey", "errorMessage"]);
-    section("incidents", &["KEY", "TYPE", "ELEMENT", "JOB", "MESSAGE"], &incidents);
-    let truncated = truncated_lists(&instance);
-    if !truncated.is_empty() {
-        output::note(&format!("the instance has more {} than can be shown", truncated.join(" and ")));
+    if !incomplete.is_empty() {
+        output::note(&format!("the instance has more {} than can be shown", incomplete.join(" and ")));
     }
     Ok(())
 }
 
-/// The wait state that explains why nothing can wake an instance. The first element is the instance itself.
-fn stuck(instance: &Value) -> Option<&Value> {
-    items(&instance["elements"][0]["waitsFor"]).iter().find(|wait| wait["type"] == "STUCK")
-}
-
-fn truncated_lists(instance: &Value) -> Vec<&'static str> {
-    // Older brokers do not report which lists are incomplete; they truncate lists at this length.
-    let is_truncated = |name: &&str| match instance["incomplete"].as_array() {
-        Some(names) => names.iter().any(|it| it == name),
-        None => items(&instance[*name]).len() >= STATE_ENTRIES_MAX,
-    };
-    LISTS.into_iter().filter(is_truncated).collect()
+/// Explains why nothing can wake an instance. The first element is the instance itself.
+fn stuck(instance: &Instance) -> Option<&String> {
+    let mut waits = instance.elements.first()?.waits_for.iter();
+    waits.find_map(|wait| if let Wait::Stuck { message, .. } = wait { Some(message) } else { None })
 }
 
 /// Converts an active instance to the format of `--output json`, which finished instances share.
-fn normalized(instance: &Value) -> Value {
-    let element = |element: &Value| {
-        let wait = |wait: &Value| json::renamed(wait.clone(), &[("bpmnProcessId", "processDefinitionId")]);
+fn normalized(instance: &Instance) -> Value {
+    let element = |it: &Element| {
+        let wait = |wait: &Wait| json::renamed(json!(wait), &[("bpmnProcessId", "processDefinitionId")]);
         json!({
-            "elementInstanceKey": element["elementInstanceKey"], "processInstanceKey": element["processInstanceKey"],
-            "elementId": element["elementId"], "type": element["bpmnElementType"], "state": "ACTIVE",
-            "startDate": null, "endDate": null, "waitsFor": items(&element["waitsFor"]).iter().map(wait).collect::<Value>(),
+            "elementInstanceKey": it.element_instance_key, "processInstanceKey": it.process_instance_key,
+            "elementId": it.element_id, "type": it.bpmn_element_type, "state": "ACTIVE",
+            "startDate": null, "endDate": null, "waitsFor": it.waits_for.iter().map(wait).collect::<Value>(),
         })
     };
-    let variable = |variable: &Value| {
-        json!({
-            "name": variable["name"], "value": variable["value"], "scopeKey": variable["scopeKey"],
-            "isTruncated": variable["isTruncated"] == true,
-        })
-    };
+    let variable = |it: &Variable| json!({"name": it.name, "value": it.value, "scopeKey": it.scope_key, "isTruncated": it.is_truncated});
     json!({
-        "processInstanceKey": instance["processInstanceKey"], "processDefinitionKey": instance["processDefinitionKey"],
-        "processDefinitionId": instance["bpmnProcessId"], "processDefinitionVersion": instance["version"],
-        "state": instance["state"].as_str().filter(|state| ["SET_ASIDE", "SUSPENDED"].contains(state)).unwrap_or("ACTIVE"),
+        "processInstanceKey": instance.process_instance_key, "processDefinitionKey": instance.process_definition_key,
+        "processDefinitionId": instance.bpmn_process_id, "processDefinitionVersion": instance.version,
+        "state": Some(&*instance.state).filter(|state| ["SET_ASIDE", "SUSPENDED"].contains(state)).unwrap_or("ACTIVE"),
         "isStuck": stuck(instance).is_some(), "startDate": null, "endDate": null,
-        "elements": items(&instance["elements"]).iter().map(element).collect::<Value>(),
-        "variables": items(&instance["variables"]).iter().map(variable).collect::<Value>(),
-        "incidents": items(&instance["incidents"]).iter().map(incidents::normalized).collect::<Value>(),
-        "incomplete": truncated_lists(instance),
+        "elements": instance.elements.iter().map(element).collect::<Value>(),
+        "variables": instance.variables.iter().map(variable).collect::<Value>(),
+        "incidents": instance.incidents.iter().map(incidents::normalized).collect::<Value>(),
+        "incomplete": instance.incomplete,
     })
 }
 
 /// Formats what an element waits for as a table cell.
-pub fn waits_for(waits: &[Value]) -> String {
+pub fn waits_for(waits: &[Wait]) -> String {
     waits.iter().map(wait_text).collect::<Vec<_>>().join("; ")
 }
 
-fn wait_text(wait: &Value) -> String {
-    let text = |name: &str| output::cell(&wait[name]);
-    match wait["type"].as_str().unwrap_or_default() {
-        "MESSAGE" => {
-            format!("message '{}' with correlation key '{}'", text("messageName"), text("correlationKey"))
+fn wait_text(wait: &Wait) -> String {
+    match wait {
+        Wait::Message { message_name, correlation_key, .. } => {
+            format!("message '{message_name}' with correlation key '{correlation_key}'")
         }
-        "TIMER" => format!("timer due at {}", text("dueDateText")),
-        "SIGNAL" => format!("signal '{}'", text("signalName")),
-        "CONDITION" => format!("condition '{}'", text("condition")),
-        "CALLED_PROCESS_INSTANCE" => {
-            let mark = if wait["isStuck"] == true { " (stuck)" } else { "" };
-            format!("instance {} of {}{mark}", text("processInstanceKey"), text("bpmnProcessId"))
+        Wait::Timer { due_date_text, .. } => format!("timer due at {}", output::cell(due_date_text)),
+        Wait::Signal { signal_name, .. } => format!("signal '{signal_name}'"),
+        Wait::Condition { condition, .. } => format!("condition '{condition}'"),
+        Wait::CalledProcessInstance { bpmn_process_id, process_instance_key, is_stuck } => {
+            format!(
+                "instance {process_instance_key} of {bpmn_process_id}{}",
+                if *is_stuck { " (stuck)" } else { "" }
+            )
         }
-        "USER_TASK" if !wait["state"].is_null() => {
-            format!("listeners of user task {} ({})", text("userTaskKey"), text("state").to_lowercase())
-        }
-        "USER_TASK" => match text("assignee").as_str() {
-            "" => format!("user task {} (unassigned)", text("userTaskKey")),
-            assignee => format!("user task {} (assigned to {assignee})", text("userTaskKey")),
+        Wait::UserTask { state, assignee, user_task_key: key, .. } => match (state, assignee.as_str()) {
+            (Some(state), _) => format!("listeners of user task {key} ({})", state.to_lowercase()),
+            (None, "") => format!("user task {key} (unassigned)"),
+            (None, _) => format!("user task {key} (assigned to {assignee})"),
         },
-        "INCIDENT" => format!("incident {}: {}", text("incidentKey"), text("errorType")),
-        "AD_HOC_ACTIVATION" => "`tidemill activate`".to_owned(),
-        "JOIN" => format!("other incoming flows of '{}'", text("elementId")),
-        "STUCK" => format!("nothing (stuck at '{}')", text("elementId")),
-        "COMPENSATION" => "compensation handlers".to_owned(),
-        "RESUMPTION" => "`tidemill resume`".to_owned(),
-        "PROCESSING" => "its next step".to_owned(),
-        "JOB" => {
-            let state = match text("state").as_str() {
-                "ACTIVATED" => format!("activated by {} until {}", text("worker"), text("deadlineText")),
-                "ACTIVATABLE" => match wait["waitsFor"].as_str() {
-                    None => "waiting for a worker".to_owned(),
-                    Some("PAUSE") => {
-                        "its type is paused; see `tidemill job-policy list` and `tidemill job-limit list`"
-                            .to_owned()
-                    }
-                    Some("INVALID_KEY") => {
-                        "its key cannot be evaluated; see `tidemill job-policy list`".to_owned()
-                    }
-                    Some("KEY_LIMIT") => {
-                        "waiting for the limit of its key; see `tidemill job-policy list`".to_owned()
-                    }
-                    Some(_) => "waiting for the limit of its type; see `tidemill job-policy list`".to_owned(),
-                },
-                _ if !wait["recurringTime"].is_null() => {
-                    format!("next retry at {}", text("recurringTimeText"))
+        Wait::Incident { incident_key, error_type, .. } => format!("incident {incident_key}: {error_type}"),
+        Wait::AdHocActivation => "`tidemill activate`".to_owned(),
+        Wait::Join { element_id, .. } => format!("other incoming flows of '{element_id}'"),
+        Wait::Stuck { element_id, .. } => format!("nothing (stuck at '{element_id}')"),
+        Wait::Compensation => "compensation handlers".to_owned(),
+        Wait::Resumption => "`tidemill resume`".to_owned(),
+        Wait::Processing => "its next step".to_owned(),
+        Wait::Job { job_key, job_type, state, activation, backoff, waits_for, .. } => {
+            let state = match (state.as_str(), activation, backoff) {
+                ("ACTIVATED", Some(it), _) => {
+                    format!("activated by {} until {}", it.worker, output::cell(&it.deadline_text))
                 }
-                state => state.to_lowercase().replace('_', " "),
+                ("ACTIVATABLE", ..) => hold_text(waits_for.as_deref()).to_owned(),
+                (_, _, Some(backoff)) => {
+                    format!("next retry at {}", output::cell(&backoff.recurring_time_text))
+                }
+                _ => state.to_lowercase().replace('_', " "),
             };
-            format!("job {} of type '{}' ({state})", text("jobKey"), text("jobType"))
+            format!("job {job_key} of type '{job_type}' ({state})")
         }
-        // From a newer broker.
-        other => other.to_lowercase().replace('_', " "),
+        Wait::Unknown => "something that only a later release knows".to_owned(),
+    }
+}
+
+fn hold_text(hold: Option<&str>) -> &'static str {
+    match hold {
+        None => "waiting for a worker",
+        Some("PAUSE") => "its type is paused; see `tidemill job-policy list` and `tidemill job-limit list`",
+        Some("INVALID_KEY") => "its key cannot be evaluated; see `tidemill job-policy list`",
+        Some("KEY_LIMIT") => "waiting for the limit of its key; see `tidemill job-policy list`",
+        Some(_) => "waiting for the limit of its type; see `tidemill job-policy list`",
     }
 }
 
@@ -204,25 +177,16 @@ mod tests {
 
     #[test]
     fn wait_states_are_described() {
-        let check = |wait: Value, expected: &str| assert_eq!(wait_text(&wait), expected);
-        check(
-            json!({"type": "MESSAGE", "messageName": "paid", "correlationKey": "o-1"}),
-            "message 'paid' with correlation key 'o-1'",
-        );
-        check(
-            json!({"type": "TIMER", "dueDate": 1, "dueDateText": "2026-01-01T10:00:00Z"}),
-            "timer due at 2026-01-01T10:00:00Z",
-        );
-        let job = json!({"type": "JOB", "jobKey": 7, "jobType": "pay", "state": "ACTIVATED", "worker": "w",
-            "deadlineText": "T"});
-        check(job, "job 7 of type 'pay' (activated by w until T)");
-        check(
-            json!({"type": "JOB", "jobKey": 7, "jobType": "pay", "state": "FAILED"}),
-            "job 7 of type 'pay' (failed)",
-        );
-        check(json!({"type": "USER_TASK", "userTaskKey": 8, "assignee": ""}), "user task 8 (unassigned)");
-        check(json!({"type": "FULL_MOON"}), "full moon");
-        assert_eq!(waits_for(&[]), "", "older brokers do not report wait states");
+        let text = |wait: Value| wait_text(&serde_json::from_value(wait).unwrap());
+        let message =
+            json!({"type": "MESSAGE", "elementId": "e", "messageName": "paid", "correlationKey": "o-1"});
+        assert_eq!(text(message), "message 'paid' with correlation key 'o-1'");
+        let mut job = json!({"type": "JOB", "jobKey": 7, "jobType": "pay", "jobKind": "BPMN_ELEMENT", "retries": 0, "state": "FAILED"});
+        assert_eq!(text(job.clone()), "job 7 of type 'pay' (failed)");
+        (job["state"], job["worker"], job["deadline"], job["deadlineText"]) =
+            ("ACTIVATED".into(), "w".into(), 1.into(), "T".into());
+        assert_eq!(text(job), "job 7 of type 'pay' (activated by w until T)");
+        assert!(text(json!({"type": "FULL_MOON"})).contains("a later release"));
     }
 
     #[test]

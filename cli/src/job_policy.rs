@@ -3,7 +3,11 @@
 use clap::{Args, Subcommand};
 use http::Method;
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
+use tidemill_api::operations::TopicList;
+use tidemill_api::workflow::{
+    JobCounts, JobLimit, JobLimitList, JobPolicy, JobPolicyList, JobPolicySettings,
+};
 
 use super::connection::{Connection, in_query};
 use super::{CliError, json, output};
@@ -188,11 +192,11 @@ impl JobType {
             return Err(CliError::invalid("the job type is empty"));
         }
         // A caller who may not list the topics can still change one.
-        let listing = self
+        let listing: TopicList = self
             .connection
             .get_json("/topics")
-            .or_else(|error| if self.all_topics { Err(error) } else { Ok(Value::Null) })?;
-        let all = Vec::from_iter(json::items(&listing["topics"]).iter().filter_map(|it| it["name"].as_str()));
+            .or_else(|error| if self.all_topics { Err(error) } else { Ok(TopicList::default()) })?;
+        let all = Vec::from_iter(listing.topics.iter().map(|it| it.name.as_str()));
         let own = self.connection.topic.as_deref().or((all.len() == 1).then(|| all[0])).unwrap_or("default");
         let (mut results, mut lines) = (Vec::new(), Vec::new());
         for topic in if self.all_topics { &all[..] } else { std::slice::from_ref(&own) } {
@@ -203,18 +207,24 @@ impl JobType {
             if is_optional && !has_policy(&connection, job_type)? {
                 continue;
             }
-            let policy =
+            let policy: Option<JobPolicy> =
                 connection.request_json(method.clone(), &path, body.to_owned()).inspect_err(|_| {
                     lines.iter().for_each(|line: &String| output::note(line));
                 })?;
-            lines.push(match describe(&policy["settings"]).as_str() {
+            let policy =
+                policy.unwrap_or_else(|| JobPolicy { r#type: job_type.clone(), ..JobPolicy::default() });
+            lines.push(match describe(&policy.settings).as_str() {
                 "" => format!("{job_type} has no policy"),
                 settings => format!("{job_type}: {settings}"),
             });
-            lines.push(format!("  Topic {topic}{}", describe_jobs(&policy["jobs"])));
-            lines.extend(remarks(&policy).map(|remark| format!("  {remark}")));
-            let mut result =
-                if policy.is_null() { serde_json::json!({"type": job_type, "settings": {}}) } else { policy };
+            lines.push(format!(
+                "  Topic {topic}{}",
+                policy.jobs.iter().map(|it| describe_jobs(it.active, it.held + it.ready)).collect::<String>()
+            ));
+            lines.extend(
+                remarks(policy.jobs.as_ref(), &policy.pending_partitions).map(|remark| format!("  {remark}")),
+            );
+            let mut result = json!(policy);
             if self.all_topics {
                 result["topic"] = (*topic).into();
             }
@@ -235,36 +245,33 @@ impl JobType {
 }
 
 fn has_policy(connection: &Connection, job_type: &str) -> Result<bool, CliError> {
-    let policies = connection.request_json(Method::GET, POLICIES, String::new())?;
-    Ok(json::items(&policies["items"]).iter().any(|it| it["type"] == job_type))
+    let policies: JobPolicyList = connection.request_json(Method::GET, POLICIES, String::new())?;
+    Ok(policies.items.iter().any(|it| it.r#type == job_type))
 }
 
-fn describe_jobs(jobs: &Value) -> String {
-    let count = |name: &str| jobs[name].as_i64().unwrap_or(0);
-    let waiting = count("held") + count("ready") + count("waiting");
-    match jobs["active"].as_i64() {
-        _ if jobs.is_null() => String::new(),
-        Some(active) => format!(": {active} active and {waiting} waiting jobs"),
-        None => format!(": {waiting} waiting jobs"),
-    }
+fn describe_jobs(active: Option<i64>, waiting: i64) -> String {
+    let active = active.map_or(String::new(), |active| format!("{active} active and "));
+    format!(": {active}{waiting} waiting jobs")
 }
 
-/// What needs attention in a policy or a named limit.
-fn remarks(policy: &Value) -> impl Iterator<Item = String> {
-    let jobs = &policy["jobs"];
-    let count = |name: &str| jobs[name].as_i64();
-    let pending = Vec::from_iter(json::items(&policy["pendingPartitions"]).iter().map(Value::to_string));
-    [
-        count("invalidKeys").map(|count| {
-            format!("{count} jobs are held until their key is valid. {}", output::cell(&jobs["keyError"]))
+/// The conditions of a policy or a named limit that need attention.
+fn remarks(jobs: Option<&JobCounts>, pending: &[u32]) -> impl Iterator<Item = String> {
+    let pending = Vec::from_iter(pending.iter().map(u32::to_string)).join(", ");
+    let remarks = [
+        jobs.and_then(|it| {
+            Some(format!(
+                "{} jobs are held until their key is valid. {}",
+                it.invalid_keys?,
+                output::cell(&it.key_error)
+            ))
         }),
-        count("nullKeys").map(|count| format!("{count} waiting jobs share one key, because theirs is null")),
-        (!pending.is_empty()).then(|| {
-            format!("These partitions get the change when they are available again: {}", pending.join(", "))
+        jobs.and_then(|it| {
+            Some(format!("{} waiting jobs share one key, because theirs is null", it.null_keys?))
         }),
-    ]
-    .into_iter()
-    .flatten()
+        (!pending.is_empty())
+            .then(|| format!("These partitions get the change when they are available again: {pending}")),
+    ];
+    remarks.into_iter().flatten()
 }
 
 impl LimitName {
@@ -273,48 +280,41 @@ impl LimitName {
         if name.is_empty() {
             return Err(CliError::invalid("the name is empty"));
         }
-        let limit =
+        let limit: Option<JobLimit> =
             self.connection.request_json(method, &format!("{LIMITS}/{}{action}", in_query(name)), body)?;
-        let mut lines = match (describe(&limit["settings"]), job_types(&limit)) {
+        let data = limit.as_ref().map_or_else(|| json!({"name": name, "settings": {}}), |limit| json!(limit));
+        let limit = limit.unwrap_or_default();
+        let jobs = String::from_iter(limit.jobs.iter().map(|it| describe_jobs(Some(it.active), it.waiting)));
+        let mut lines = match (describe(&limit.settings), job_types(&limit)) {
             (settings, _) if settings.is_empty() => vec![format!("The limit {name} is removed")],
             (settings, types) if types.is_empty() => {
                 vec![format!("{name}: {settings}"), "  No job type has used it yet".to_owned()]
             }
-            (settings, types) => {
-                vec![format!("{name}: {settings}"), format!("  {types}{}", describe_jobs(&limit["jobs"]))]
-            }
+            (settings, types) => vec![format!("{name}: {settings}"), format!("  {types}{jobs}")],
         };
-        lines.extend(remarks(&limit).map(|remark| format!("  {remark}")));
-        output::result_lines(
-            if limit.is_null() { serde_json::json!({"name": name, "settings": {}}) } else { limit },
-            &lines,
-        );
+        lines.extend(remarks(None, &limit.pending_partitions).map(|remark| format!("  {remark}")));
+        output::result_lines(data, &lines);
         Ok(())
     }
 }
 
-fn job_types(limit: &Value) -> String {
-    let text = |it: &Value| format!("{} in {}", output::cell(&it["type"]), output::cell(&it["topic"]));
-    Vec::from_iter(json::items(&limit["jobTypes"]).iter().map(text)).join(", ")
+fn job_types(limit: &JobLimit) -> String {
+    Vec::from_iter(limit.job_types.iter().map(|it| format!("{} in {}", it.r#type, it.topic))).join(", ")
 }
 
 fn list_limits(connection: &Connection) -> Result<(), CliError> {
-    let limits = connection.request_json(Method::GET, LIMITS, String::new())?["items"].take();
+    let JobLimitList { items } = connection.request_json(Method::GET, LIMITS, String::new())?;
     if json::is_requested() {
-        json::print(limits);
-        return Ok(());
+        json::print(json!(items));
+    } else {
+        output::table_of!(&items, |it| "NAME": it.name, "ACTIVE": it.jobs.as_ref().map(|jobs| jobs.active),
+            "WAITING": it.jobs.as_ref().map(|jobs| jobs.waiting), "SETTINGS": describe(&it.settings), "JOB TYPES": job_types(it));
     }
-    let row = |limit: &Value| {
-        let [active, waiting] = ["active", "waiting"].map(|name| output::cell(&limit["jobs"][name]));
-        vec![output::cell(&limit["name"]), active, waiting, describe(&limit["settings"]), job_types(limit)]
-    };
-    let rows: Vec<Vec<String>> = json::items(&limits).iter().map(row).collect();
-    output::table(&["NAME", "ACTIVE", "WAITING", "SETTINGS", "JOB TYPES"], &rows);
     Ok(())
 }
 
 /// The settings under the names of their flags.
-fn describe(settings: &Value) -> String {
+fn describe(settings: &JobPolicySettings) -> String {
     let setting = |(name, value): (&String, &Value)| {
         let words = name
             .chars()
@@ -322,29 +322,21 @@ fn describe(settings: &Value) -> String {
         let flag = words.collect::<String>().to_ascii_lowercase();
         if *value == true { flag } else { format!("{flag} {}", output::cell(value)) }
     };
-    settings.as_object().into_iter().flatten().map(setting).collect::<Vec<_>>().join(", ")
+    settings.0.iter().map(setting).collect::<Vec<_>>().join(", ")
 }
 
 fn list(connection: &Connection) -> Result<(), CliError> {
-    let policies = connection.request_json(Method::GET, POLICIES, String::new())?["items"].take();
+    let JobPolicyList { items } = connection.request_json(Method::GET, POLICIES, String::new())?;
     if json::is_requested() {
-        json::print(policies);
+        json::print(json!(items));
         return Ok(());
     }
-    let row = |policy: &Value| {
-        let counts = ["active", "held", "ready"].map(|name| output::cell(&policy["jobs"][name]));
-        [output::cell(&policy["type"])]
-            .into_iter()
-            .chain(counts)
-            .chain([describe(&policy["settings"])])
-            .collect()
-    };
-    let rows: Vec<Vec<String>> = json::items(&policies).iter().map(row).collect();
-    output::table(&["TYPE", "ACTIVE", "WAITING FOR A LIMIT", "WAITING FOR A WORKER", "SETTINGS"], &rows);
-    for policy in json::items(&policies) {
-        remarks(policy).for_each(|remark| {
-            output::result(Value::Null, &format!("{}: {remark}", output::cell(&policy["type"])))
-        });
+    output::table_of!(items.iter().map(|it| (it, it.jobs.as_ref())), |(it, jobs)| "TYPE": it.r#type,
+        "ACTIVE": jobs.map(|it| it.active), "WAITING FOR A LIMIT": jobs.map(|it| it.held),
+        "WAITING FOR A WORKER": jobs.map(|it| it.ready), "SETTINGS": describe(&it.settings));
+    for JobPolicy { r#type: name, jobs, .. } in &items {
+        remarks(jobs.as_ref(), &[])
+            .for_each(|remark| output::result(Value::Null, &format!("{name}: {remark}")));
     }
     Ok(())
 }

@@ -11,6 +11,7 @@
 use std::sync::{Mutex, MutexGuard, OnceLock};
 
 use clap::{Arg, ArgAction, ArgMatches, Command, ValueEnum};
+use serde::de::{Deserialize, DeserializeOwned, Deserializer};
 use serde_json::{Map, Value, json};
 use tidemill_core::background::locked;
 use tidemill_record::{KEY_TEXT_SUFFIX, is_key_name};
@@ -222,15 +223,36 @@ pub fn renamed(mut object: Value, names: &[(&str, &str)]) -> Value {
     object
 }
 
-/// An object with only these fields of another one. Missing fields are `null`.
-pub fn selected(object: &Value, names: &[&str]) -> Value {
-    Value::Object(names.iter().map(|name| ((*name).to_owned(), object[*name].clone())).collect())
+/// A parsed response with its original JSON, which is printed with the fields that this release does not know.
+#[derive(Debug, Default)]
+pub struct Received<T> {
+    pub json: Value,
+    pub body: T,
 }
 
-/// The items of an array. Any other value has none.
-pub fn items(list: &Value) -> &[Value] {
-    list.as_array().map(Vec::as_slice).unwrap_or_default()
+impl<'de, T: DeserializeOwned> Deserialize<'de> for Received<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let json = Value::deserialize(deserializer)?;
+        Ok(Self { body: T::deserialize(&json).map_err(serde::de::Error::custom)?, json })
+    }
 }
+
+/// Prints a response if JSON was requested. Otherwise, returns its body.
+pub fn print_or_take<T>(response: Received<T>) -> Option<T> {
+    if !is_requested() {
+        return Some(response.body);
+    }
+    print(response.json);
+    None
+}
+
+/// The name of a field of a search entity's items. It fails to compile if there is no such field.
+macro_rules! field {
+    ($entity:ident, $name:literal) => {
+        const { tidemill_search::entity::$entity.returned($name) }
+    };
+}
+pub(crate) use field;
 
 /// Reads a key, which the REST API returns as a string and the state queries as a number.
 pub fn key_of(value: &Value) -> Option<i64> {

@@ -2,6 +2,8 @@
 
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
+use tidemill_api::Page;
+use tidemill_api::workflow::GlobalListenerResponse;
 
 use super::connection::{Connection, in_query};
 use super::{CliError, json, output};
@@ -87,18 +89,13 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
 }
 
 fn list(connection: &Connection) -> Result<(), CliError> {
-    let page = connection.post_body(&format!("{PATH}/search"), &json!({"page": {"limit": PAGE_LIMIT}}))?;
+    let page: Page<GlobalListenerResponse> =
+        connection.post_body(&format!("{PATH}/search"), &json!({"page": {"limit": PAGE_LIMIT}}))?;
     if json::is_requested() {
-        json::print(json!({"items": page["items"]}));
+        json::print(json!({"items": page.items}));
         return Ok(());
     }
-    let cell = |value: &Value| match value {
-        Value::Array(names) => names.iter().map(output::cell).collect::<Vec<_>>().join(","),
-        other => output::cell(other),
-    };
-    let fields = ["id", "type", "eventTypes", "retries", "priority", "afterNonGlobal", "source"];
-    let row = |listener: &Value| fields.iter().map(|field| cell(&listener[*field])).collect();
-    let headers = ["ID", "TYPE", "EVENTS", "RETRIES", "PRIORITY", "AFTER MODEL", "SOURCE"];
-    output::table(&headers, &json::items(&page["items"]).iter().map(row).collect::<Vec<_>>());
+    output::table_of!(&page.items, |it| "ID": it.id, "TYPE": it.r#type, "EVENTS": it.event_types.join(","), "RETRIES": it.retries,
+        "PRIORITY": it.priority, "AFTER MODEL": it.after_non_global, "SOURCE": it.source);
     Ok(())
 }

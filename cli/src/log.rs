@@ -1,7 +1,7 @@
 //! `tidemill log`: shows or changes the log levels of a running broker.
 
 use clap::Args;
-use serde_json::{Value, json};
+use tidemill_api::operations::{LoggerChange, LoggerList};
 
 use super::connection::Connection;
 use super::{CliError, json, output};
@@ -32,15 +32,11 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
                 "invalid module name '{module}'; expected a value such as tidemill_raft=debug"
             )));
         }
-        connection.post_body(&format!("/actuator/loggers/{module}"), &json!({ "configuredLevel": level }))?;
+        let change = LoggerChange { configured_level: level.map(str::to_owned) };
+        connection.post_command(&format!("/actuator/loggers/{module}"), &change)?;
     }
-    let answer = connection.get_json("/actuator/loggers")?;
-    if json::is_requested() {
-        json::print(answer);
-        return Ok(());
+    if let Some(LoggerList { loggers, .. }) = json::print_or_take(connection.get_json("/actuator/loggers")?) {
+        output::table_of!(&loggers, |(name, logger)| "MODULE": name, "LEVEL": logger.effective_level);
     }
-    let loggers = answer["loggers"].as_object().into_iter().flatten();
-    let row = |(name, levels): (&String, &Value)| vec![name.clone(), output::cell(&levels["effectiveLevel"])];
-    output::table(&["MODULE", "LEVEL"], &loggers.map(row).collect::<Vec<_>>());
     Ok(())
 }

@@ -6,10 +6,12 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use serde_json::{Value, json};
+use tidemill_api::Page;
+use tidemill_api::batches::InstancePlan;
 use tonic::Code;
 
 use super::connection::Connection;
-use super::json::{items, key_of};
+use super::json::{field, key_of};
 use super::{CliError, instance, modify, output, plan};
 
 /// Command-line options.
@@ -68,11 +70,14 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let target = target_key(arguments)?;
     let (path, request) = (format!("/v2/process-instances/{key}/migration"), arguments.request(target)?);
     let failure = format!("cannot migrate process instance {key}");
-    let plan =
+    let mut plan: InstancePlan =
         connection.post_body(&format!("{path}/plan"), &request).map_err(|error| error.context(&failure))?;
-    let unmapped = items(&plan["unmappedElementIds"]).first().and_then(Value::as_str);
     // An invalid --map is reported first.
-    if let Some(id) = unmapped.filter(|_| plan["rejection"]["status"] == 409) {
+    if let Some(id) = plan
+        .unmapped_element_ids
+        .first()
+        .filter(|_| plan.rejection.as_ref().is_some_and(|it| it.status == 409))
+    {
         let message = format!(
             "{failure}: the element '{id}' is active, but the target process has no element with that ID and type; map it \
              with --map {id}=TARGET"
@@ -81,13 +86,15 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     }
     plan::check(&plan).map_err(|error| error.context(&failure))?;
     if !arguments.dry_run {
-        connection.post_body(&path, &request).map_err(CliError::not_done_over_http(failure))?;
+        connection.post_body::<()>(&path, &request).map_err(CliError::not_done_over_http(failure))?;
     }
-    let mut mappings = items(&plan["mappingInstructions"]).to_vec();
-    mappings.sort_by_key(|it| output::cell(&it["sourceElementId"]));
+    plan.mapping_instructions.sort_by_key(|it| it.source_element_id.clone());
+    let mappings = &plan.mapping_instructions;
     let text = match arguments.dry_run {
         true => {
-            plan::show(["SOURCE", "TARGET"], ["sourceElementId", "targetElementId"], &mappings);
+            if plan::is_shown(mappings) {
+                output::table_of!(mappings, |it| "SOURCE": it.source_element_id, "TARGET": it.target_element_id);
+            }
             format!(
                 "process instance {key} can be migrated to process definition {target}; nothing was changed"
             )
@@ -115,7 +122,9 @@ fn target_key(arguments: &Arguments) -> Result<i64, CliError> {
     }
     let request = json!({"filter": filter, "page": {"limit": 1}});
     let found = arguments.connection.post_body("/v2/process-definitions/search", &request);
-    let found = found.map_err(|error| error.context(&format!("cannot look up the key of {name}")))?;
-    let key = key_of(&found["items"][0]["processDefinitionKey"]);
+    let found: Page<Value> =
+        found.map_err(|error| error.context(&format!("cannot look up the key of {name}")))?;
+    let key =
+        found.items.first().and_then(|it| key_of(&it[field!(PROCESS_DEFINITIONS, "processDefinitionKey")]));
     key.ok_or_else(|| CliError::Coded(Code::NotFound, format!("{name} is not deployed")))
 }

@@ -5,13 +5,13 @@ use std::time::Duration;
 use clap::{ArgGroup, Args};
 use http::Method;
 use serde_json::{Value, json};
+use tidemill_api::batches::InstancePlan;
 use tidemill_grpc::proto::gateway::ModifyProcessInstanceRequest;
 use tidemill_grpc::proto::gateway::modify_process_instance_request::{
     ActivateInstruction, MoveInstruction, TerminateInstruction, VariableInstruction,
 };
 
 use super::connection::{Connection, block_on};
-use super::json::items;
 use super::{CliError, output, plan, variables};
 
 /// How long a modification waits for its warnings.
@@ -159,9 +159,13 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     if arguments.dry_run {
         let plan = connection.post_text(&path, body).and_then(|plan| plan::check(&plan).map(|()| plan));
         let plan = plan.map_err(|error| error.context(&failure).for_key("process instance", key))?;
-        let (activated, terminated) = (&plan["activatedElements"], &plan["terminatedElements"]);
-        plan::show(["TERMINATE", "COUNT"], ["elementId", "count"], items(terminated));
-        plan::show(["ACTIVATE", "COUNT"], ["elementId", "count"], items(activated));
+        let (activated, terminated) = (&plan.activated_elements, &plan.terminated_elements);
+        if plan::is_shown(terminated) {
+            output::table_of!(terminated, |it| "TERMINATE": it.element_id, "COUNT": it.count);
+        }
+        if plan::is_shown(activated) {
+            output::table_of!(activated, |it| "ACTIVATE": it.element_id, "COUNT": it.count);
+        }
         let data = json!({"processInstanceKey": key, "activatedElements": activated, "terminatedElements": terminated});
         plan::report(&plan, data, &format!("process instance {key} can be modified; nothing was changed"));
         return Ok(());
@@ -174,7 +178,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     })?;
     let plan = plan.unwrap_or_else(|error| {
         output::note(&format!("tidemill: cannot get the warnings of the modification: {error}"));
-        Value::Null
+        InstancePlan::default()
     });
     plan::report(&plan, json!({"processInstanceKey": key}), &format!("modified process instance {key}"));
     Ok(())

@@ -89,16 +89,24 @@ pub fn table(headers: &[&str], rows: &[Vec<String>]) {
     line(&format_table(headers, rows));
 }
 
-/// Prints a table with one row per JSON object. Each column is a header and the name of a field.
-pub fn field_table<'a>(columns: &[(&str, &str)], objects: impl IntoIterator<Item = &'a Value>) {
-    let (headers, fields): (Vec<&str>, Vec<&str>) = columns.iter().copied().unzip();
-    table(&headers, &rows(objects, &fields));
+/// Prints a table with one row per item: `table_of!(items, |it| "HEADER": it.field, ...)`.
+macro_rules! table_of {
+    ($items:expr, |$item:pat_param| $($header:literal: $cell:expr),+ $(,)?) => {
+        $crate::output::table(
+            &[$($header),+],
+            &Vec::from_iter(IntoIterator::into_iter($items).map(|$item| vec![$($crate::output::cell(&$cell)),+])),
+        )
+    };
 }
+pub(crate) use table_of;
 
-/// Formats these fields of each JSON object as a row of cells.
-pub fn rows<'a>(objects: impl IntoIterator<Item = &'a Value>, fields: &[&str]) -> Vec<Vec<String>> {
-    objects.into_iter().map(|object| fields.iter().map(|field| cell(&object[*field])).collect()).collect()
+/// Prints a table of the items of a search entity: `entity_table!(JOBS, items, "HEADER": "field", ...)`.
+macro_rules! entity_table {
+    ($entity:ident, $items:expr, $($header:literal: $field:literal),+ $(,)?) => {
+        $crate::output::table_of!($items, |item| $($header: item[$crate::json::field!($entity, $field)]),+)
+    };
 }
+pub(crate) use entity_table;
 
 /// Formats a table, without a final newline. Each column is as wide as its widest cell, and long cells are truncated.
 pub fn format_table(headers: &[&str], rows: &[Vec<String>]) -> String {
@@ -115,12 +123,14 @@ pub fn format_table(headers: &[&str], rows: &[Vec<String>]) -> String {
     rows.iter().map(format_row).collect::<Vec<_>>().join("\n")
 }
 
-/// Formats a JSON value as a cell: strings without quotes, everything else as JSON.
-pub fn cell(value: &Value) -> String {
-    match value {
-        Value::String(text) => text.clone(),
-        Value::Null => String::new(),
-        other => other.to_string(),
+/// Formats a value as a cell: strings without quotes, null as nothing, and everything else as JSON.
+pub fn cell(value: &impl serde::Serialize) -> String {
+    match serde_json::to_value(value) {
+        Ok(Value::String(text)) => text,
+        Ok(Value::Null) => String::new(),
+        Ok(other) => other.to_string(),
+        // A variable can be nested too deeply to be parsed.
+        Err(_) => serde_json::to_string(value).unwrap_or_default(),
     }
 }
 

@@ -4,8 +4,11 @@ use std::collections::HashMap;
 
 use clap::Args;
 use serde_json::{Value, json};
+use tidemill_api::Page;
+use tidemill_search::responses::ProcessCount;
 
 use super::connection::Connection;
+use super::json::field;
 use super::{CliError, json, output};
 
 /// Maximum length of the list.
@@ -27,21 +30,21 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let filter = if arguments.all { json!({}) } else { json!({"isLatestVersion": true}) };
     let sort = json!([{"field": "processDefinitionId"}, {"field": "version", "order": "DESC"}]);
     let request = json!({"filter": filter, "sort": sort, "page": {"limit": LISTED_MAX}});
-    let mut answer = connection.post_body("/v2/process-definitions/search", &request)?;
-    let Value::Array(mut definitions) = answer["items"].take() else { return Ok(()) };
+    let mut definitions =
+        connection.post_body::<Page<Value>>("/v2/process-definitions/search", &request)?.items;
     let request = json!({"page": {"limit": LISTED_MAX}});
-    let running = connection.post_body("/v2/process-definitions/statistics/process-instances", &request)?;
-    let running = json::items(&running["items"]);
-    let running: HashMap<Option<&str>, &Value> =
-        running.iter().map(|process| (process["processDefinitionId"].as_str(), process)).collect();
-    let count = |definition: &Value, name: &str| {
-        running.get(&definition["processDefinitionId"].as_str()).and_then(|it| it[name].as_u64()).unwrap_or(0)
-    };
+    let running: Page<ProcessCount> =
+        connection.post_body("/v2/process-definitions/statistics/process-instances", &request)?;
+    let running: HashMap<_, _> =
+        running.items.iter().map(|it| (it.process_definition_id.as_str(), it)).collect();
     for definition in &mut definitions {
-        let stopped = count(definition, "activeInstancesWithIncidentCount");
-        let all = stopped + count(definition, "activeInstancesWithoutIncidentCount");
-        definition["runningInstances"] = all.into();
-        definition["runningInstancesWithIncident"] = stopped.into();
+        let count = definition[field!(PROCESS_DEFINITIONS, "processDefinitionId")]
+            .as_str()
+            .and_then(|id| running.get(id));
+        let stopped = count.map_or(0, |it| it.active_instances_with_incident_count);
+        let all = stopped + count.map_or(0, |it| it.active_instances_without_incident_count);
+        (definition["runningInstances"], definition["runningInstancesWithIncident"]) =
+            (all.into(), stopped.into());
     }
     if json::is_legacy() {
         definitions.into_iter().for_each(json::print);
@@ -51,14 +54,9 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         json::print(definitions.into());
         return Ok(());
     }
-    let columns = [
-        ("KEY", "processDefinitionKey"),
-        ("PROCESS", "processDefinitionId"),
-        ("VERSION", "version"),
-        ("NAME", "name"),
-        ("ACTIVE", "runningInstances"),
-        ("WITH INCIDENT", "runningInstancesWithIncident"),
-    ];
-    output::field_table(&columns, &definitions);
+    output::table_of!(&definitions, |it| "KEY": it[field!(PROCESS_DEFINITIONS, "processDefinitionKey")],
+        "PROCESS": it[field!(PROCESS_DEFINITIONS, "processDefinitionId")], "VERSION": it[field!(PROCESS_DEFINITIONS, "version")],
+        "NAME": it[field!(PROCESS_DEFINITIONS, "name")], "ACTIVE": it["runningInstances"],
+        "WITH INCIDENT": it["runningInstancesWithIncident"]);
     Ok(())
 }

@@ -1,14 +1,15 @@
 //! `tidemill resolve`: resolves an incident, after setting variables or the retries of its job if necessary.
 
 use clap::Args;
+use serde_json::Value;
 use serde_json::json;
-use tidemill_dispatch::{JOB_HEADER, REASON_HEADER};
+use tidemill_dispatch::JOB_HEADER;
 use tidemill_grpc::Client;
 use tidemill_grpc::proto::gateway::{ResolveIncidentRequest, UpdateJobRetriesRequest};
 use tonic::{Code, Status};
 
 use super::connection::{Connection, block_on};
-use super::json::{self, items, key_of};
+use super::json::{self, field, key_of};
 use super::{CliError, incidents, output, set_variables, variables};
 
 /// Command-line options.
@@ -84,13 +85,13 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
 
 /// Finds the element instance of an open incident: in the history if there is one, and otherwise in the current state.
 fn element_of(connection: &Connection, key: i64) -> Result<i64, CliError> {
-    let stored = connection.get_json(&format!("/v2/incidents/{key}")).unwrap_or_default();
-    if let Some(element) = key_of(&stored["elementInstanceKey"]).filter(|_| stored["state"] == "ACTIVE") {
+    let stored: Value = connection.get_json(&format!("/v2/incidents/{key}")).unwrap_or_default();
+    let is_active = stored[field!(INCIDENTS, "state")] == "ACTIVE";
+    if let Some(element) = key_of(&stored[field!(INCIDENTS, "elementInstanceKey")]).filter(|_| is_active) {
         return Ok(element);
     }
-    let open = incidents::list(connection)?;
-    let incident = items(&open).iter().find(|item| item["key"] == key);
-    incident.and_then(|item| key_of(&item["incident"]["elementInstanceKey"])).ok_or_else(|| {
+    let incident = incidents::list(connection)?.body.into_iter().find(|it| it.key == key);
+    incident.map(|it| it.fields().element_instance_key).ok_or_else(|| {
         let message = format!(
             "cannot find an open incident with the key {key}; check the key, or specify where to set the variables with \
              --scope"
@@ -137,9 +138,5 @@ async fn set_retries(
 
 /// The job that must get retries before the incident can be resolved.
 fn job_without_retries(status: &Status) -> Option<i64> {
-    match status.metadata().contains_key(REASON_HEADER) {
-        true => status.metadata().get(JOB_HEADER)?.to_str().ok()?.parse().ok(),
-        // Brokers up to release 0.3 name it only in their message.
-        false => tidemill_dispatch::error::job_without_retries(status.message()),
-    }
+    status.metadata().get(JOB_HEADER)?.to_str().ok()?.parse().ok()
 }

@@ -5,8 +5,11 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use serde_json::{Map, Value, json};
+use tidemill_api::Page;
+use tidemill_search::Coverage;
 
 use super::connection::Connection;
+use super::output::entity_table;
 use super::{CliError, json, output};
 
 /// Maximum number of items per request.
@@ -42,61 +45,34 @@ enum Kind {
 }
 
 impl Kind {
-    /// The path of the API, and the columns of the table: header and field.
-    fn shown(self) -> (&'static str, &'static [(&'static str, &'static str)]) {
+    fn path(self) -> &'static str {
         match self {
-            Self::Instances => (
-                "/v2/process-instances/search",
-                &[
-                    ("KEY", "processInstanceKey"),
-                    ("PROCESS", "processDefinitionId"),
-                    ("VERSION", "processDefinitionVersion"),
-                    ("STATE", "state"),
-                    ("INCIDENT", "hasIncident"),
-                    ("STARTED", "startDate"),
-                    ("ENDED", "endDate"),
-                    ("STUCK", "stuckReason"),
-                ],
-            ),
-            Self::Incidents => (
-                "/v2/incidents/search",
-                &[
-                    ("KEY", "incidentKey"),
-                    ("TYPE", "errorType"),
-                    ("STATE", "state"),
-                    ("PROCESS", "processDefinitionId"),
-                    ("INSTANCE", "processInstanceKey"),
-                    ("ELEMENT", "elementId"),
-                    ("CREATED", "creationTime"),
-                    ("MESSAGE", "errorMessage"),
-                ],
-            ),
-            Self::Jobs => (
-                "/v2/jobs/search",
-                &[
-                    ("KEY", "jobKey"),
-                    ("TYPE", "type"),
-                    ("STATE", "state"),
-                    ("WORKER", "worker"),
-                    ("RETRIES", "retries"),
-                    ("INSTANCE", "processInstanceKey"),
-                    ("CREATED", "creationTime"),
-                    ("ERROR", "errorMessage"),
-                ],
-            ),
-            Self::Tasks => (
-                "/v2/user-tasks/search",
-                &[
-                    ("KEY", "userTaskKey"),
-                    ("NAME", "name"),
-                    ("STATE", "state"),
-                    ("ASSIGNEE", "assignee"),
-                    ("DUE", "dueDate"),
-                    ("PRIORITY", "priority"),
-                    ("PROCESS", "processDefinitionId"),
-                    ("INSTANCE", "processInstanceKey"),
-                ],
-            ),
+            Self::Instances => "/v2/process-instances/search",
+            Self::Incidents => "/v2/incidents/search",
+            Self::Jobs => "/v2/jobs/search",
+            Self::Tasks => "/v2/user-tasks/search",
+        }
+    }
+
+    fn print(self, items: &[Value]) {
+        match self {
+            Self::Instances => entity_table!(PROCESS_INSTANCES, items, "KEY": "processInstanceKey",
+                "PROCESS": "processDefinitionId", "VERSION": "processDefinitionVersion", "STATE": "state",
+                "INCIDENT": "hasIncident", "STARTED": "startDate", "ENDED": "endDate", "STUCK": "stuckReason"),
+            Self::Incidents => {
+                entity_table!(INCIDENTS, items, "KEY": "incidentKey", "TYPE": "errorType", "STATE": "state",
+                "PROCESS": "processDefinitionId", "INSTANCE": "processInstanceKey", "ELEMENT": "elementId",
+                "CREATED": "creationTime", "MESSAGE": "errorMessage")
+            }
+            Self::Jobs => {
+                entity_table!(JOBS, items, "KEY": "jobKey", "TYPE": "type", "STATE": "state", "WORKER": "worker",
+                "RETRIES": "retries", "INSTANCE": "processInstanceKey", "CREATED": "creationTime", "ERROR": "errorMessage")
+            }
+            Self::Tasks => {
+                entity_table!(USER_TASKS, items, "KEY": "userTaskKey", "NAME": "name", "STATE": "state",
+                "ASSIGNEE": "assignee", "DUE": "dueDate", "PRIORITY": "priority", "PROCESS": "processDefinitionId",
+                "INSTANCE": "processInstanceKey")
+            }
         }
     }
 }
@@ -134,7 +110,7 @@ pub struct Arguments {
 struct Found {
     items: Vec<Value>,
     /// Number of matches; the API stops counting at a limit.
-    total: Value,
+    total: Option<u64>,
     /// Notes on missing or incomplete data.
     limits: BTreeSet<String>,
 }
@@ -162,28 +138,24 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
 
 /// Requests pages until the limit or the end is reached.
 fn find(arguments: &Arguments, filter: &Map<String, Value>) -> Result<Found, CliError> {
-    let (path, _) = arguments.kind.shown();
     let sort = arguments.sort.iter().map(|field| match field.strip_prefix('-') {
         Some(field) => json!({"field": field, "order": "DESC"}),
         None => json!({"field": field}),
     });
     let sort: Vec<Value> = sort.collect();
-    let (mut found, mut after) = (Found::default(), Value::Null);
+    let (mut found, mut after) = (Found::default(), None);
     while found.items.len() < arguments.limit {
         let limit = (arguments.limit - found.items.len()).min(PAGE);
         let page = json!({"limit": limit, "after": after});
         let request = json!({"filter": filter, "sort": sort, "page": page});
-        let mut answer = arguments.connection.post_body(path, &request)?;
-        let Value::Array(items) = answer["items"].take() else { break };
-        (after, found.total) = (answer["page"]["endCursor"].take(), answer["page"]["totalItems"].take());
-        found.limits.extend(limits(&answer["page"]));
+        let Page { items, page } = arguments.connection.post_body(arguments.kind.path(), &request)?;
+        (after, found.total) = (page.end_cursor, Some(page.total_items));
+        found.limits.extend(limits(&page.coverage));
         if items.is_empty() {
             break;
         }
         found.items.extend(items);
-        let is_exact = answer["page"]["hasMoreTotalItems"] != true;
-        let is_last = is_exact && found.total.as_u64().is_some_and(|total| found.items.len() as u64 >= total);
-        if after.is_null() || is_last {
+        if after.is_none() || (!page.has_more_total_items && found.items.len() as u64 >= page.total_items) {
             break;
         }
     }
@@ -191,18 +163,24 @@ fn find(arguments: &Arguments, filter: &Map<String, Value>) -> Result<Found, Cli
 }
 
 /// Returns a note for each reason why a page may be incomplete.
-fn limits(page: &Value) -> impl Iterator<Item = String> {
+fn limits(coverage: &Coverage) -> impl Iterator<Item = String> {
+    let [missing, lagging] = [&coverage.missing_partitions, &coverage.incomplete_partitions]
+        .map(|it| (!it.is_empty()).then(|| output::cell(it)));
+    let history = coverage.history.unwrap_or_default();
+    let since = (history.since_ms > 0).then(|| tidemill_search::rfc3339(history.since_ms));
     let notes = [
-        (
-            "missingPartitions",
-            "results from partitions {} are missing, because their brokers are unreachable",
-        ),
-        ("incompletePartitions", "the history of partitions {} is catching up, so results may be missing"),
-        ("isSampled", "the history does not keep every ended instance; see the broker's --history setting"),
-        ("completeSince", "the history is complete only for instances that started after {}"),
+        missing.map(|list| {
+            format!("results from partitions {list} are missing, because their brokers are unreachable")
+        }),
+        lagging.map(|list| {
+            format!("the history of partitions {list} is catching up, so results may be missing")
+        }),
+        history.is_sampled.then(|| {
+            "the history does not keep every ended instance; see the broker's --history setting".to_owned()
+        }),
+        since.map(|time| format!("the history is complete only for instances that started after {time}")),
     ];
-    let present = notes.into_iter().filter(|(field, _)| !page[*field].is_null());
-    present.map(|(field, note)| note.replace("{}", &output::cell(&page[field])))
+    notes.into_iter().flatten()
 }
 
 /// Prints the results as a table, or those that are new or changed as JSON lines.
@@ -218,9 +196,8 @@ fn show(arguments: &Arguments, found: &Found, before: &[Value]) {
         news.for_each(|item| output::line(&item.to_string()));
         return;
     }
-    let (_, columns) = arguments.kind.shown();
-    output::field_table(columns, items);
-    if total.as_u64().is_some_and(|total| total > items.len() as u64) {
+    arguments.kind.print(items);
+    if let Some(total) = total.filter(|total| *total > items.len() as u64) {
         output::note(&format!(
             "showing {} of at least {total} results; use --limit to see more",
             items.len()

@@ -4,27 +4,12 @@ mod add;
 mod dead_letters;
 
 use clap::{Args, Subcommand};
-use serde_json::Value;
+use serde_json::{Value, json};
+use tidemill_api::sinks::{SinkList, SinkReport, SinkTest};
 use tidemill_model::timer::units::Seconds;
 
 use super::connection::{Connection, in_query};
 use super::{CliError, json, output};
-
-const COLUMNS: [(&str, &str); 13] = [
-    ("SINK", "sink"),
-    ("TYPE", "type"),
-    ("PARTITION", "partition"),
-    ("BROKER", "broker"),
-    ("STATE", "state"),
-    ("LAG RECORDS", "lagRecords"),
-    ("LAG SECONDS", "lagSeconds"),
-    ("HELD LOG BYTES", "heldLogBytes"),
-    ("SKIPPED", "skippedRecords"),
-    ("ERRORS", "errors"),
-    ("DEAD LETTERS", "deadLetters"),
-    ("BACKPRESSURE", "appliesBackpressure"),
-    ("REASON", "reason"),
-];
 
 /// Command-line options.
 #[derive(Args, Debug)]
@@ -98,7 +83,7 @@ enum Verb {
     },
 }
 
-fn test(connection: &Connection, name: &str) -> Result<Value, CliError> {
+fn test(connection: &Connection, name: &str) -> Result<SinkTest, CliError> {
     connection.post_json(&format!("/sinks/{}/test", in_query(name)))
 }
 
@@ -108,14 +93,14 @@ fn define(
     name: &str,
     (route, action): (&str, &str),
     settings: &Value,
-) -> Result<Value, CliError> {
-    connection.post_body(&format!("/sinks/{}{route}", in_query(name)), settings)?;
+) -> Result<SinkList, CliError> {
+    connection.post_body::<SinkList>(&format!("/sinks/{}{route}", in_query(name)), settings)?;
     if connection.topic.is_some() {
         output::note("--topic does not restrict a sink; use --topics");
     }
     // The definition stays, because its target may be down only for a moment.
     match test(connection, name) {
-        Ok(response) => output::note(&output::cell(&response["result"])),
+        Ok(response) => output::note(&response.result),
         Err(error) => {
             output::note(&output::escaped(&format!("the sink was {action}, but its test failed: {error}")))
         }
@@ -123,15 +108,10 @@ fn define(
     connection.get_json("/sinks")
 }
 
-/// The rows of a response of `/sinks`, including the built-in sinks of the other brokers.
-pub(crate) fn all_statuses(response: &Value) -> impl Iterator<Item = &Value> {
-    ["sinks", "peerSinks"].into_iter().filter_map(|field| response[field].as_array()).flatten()
-}
-
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let connection = &arguments.connection;
-    let answer = match &arguments.verb {
+    let list = match &arguments.verb {
         None | Some(Verb::List) => connection.get_json("/sinks"),
         Some(Verb::Add(sink)) => define(connection, &sink.name, ("", "added"), &sink.settings()?),
         Some(Verb::Change(sink)) => define(connection, &sink.name, ("/change", "changed"), &sink.patch()?),
@@ -139,7 +119,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         Some(Verb::Replay { name }) => return dead_letters::replay(connection, name),
         Some(Verb::Test { name }) => {
             let response = test(connection, name)?;
-            output::text_or_json(&output::cell(&response["result"]), response);
+            output::text_or_json(&response.result, json!(response));
             return Ok(());
         }
         Some(Verb::Pause { name, seconds }) => {
@@ -150,9 +130,12 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         Some(Verb::Remove { name }) => connection.post_json(&format!("/sinks/{}/remove", in_query(name))),
     }?;
     if json::is_requested() {
-        json::print_either(json::renamed(answer.clone(), &[("sinks", "items")]), answer);
+        json::print_either(json::renamed(json!(list), &[("sinks", "items")]), json!(list));
         return Ok(());
     }
-    output::field_table(&COLUMNS, all_statuses(&answer));
+    output::table_of!(list.all(), |SinkReport { status: it, broker, kind, .. }| "SINK": it.sink, "TYPE": kind,
+        "PARTITION": it.partition, "BROKER": broker, "STATE": it.state, "LAG RECORDS": it.lag_records,
+        "LAG SECONDS": it.lag_seconds, "HELD LOG BYTES": it.held_log_bytes, "SKIPPED": it.skipped_records, "ERRORS": it.errors,
+        "DEAD LETTERS": it.dead_letters, "BACKPRESSURE": it.applies_backpressure, "REASON": it.reason);
     Ok(())
 }

@@ -92,20 +92,14 @@ impl Brokers {
 impl Remote {
     fn call<T: DeserializeOwned>(&self, method: Method, path: &str, body: String) -> Result<T, CliError> {
         let address = &self.address;
-        let response = self.connection.request_within(method, path, body, REQUEST_TIMEOUT).map_err(
-            |error| match error {
-                CliError::Answered { status: 404, .. } => {
-                    Self::refusal(format!("the broker at {address} is not a standby"))
-                }
-                CliError::Answered { status: 409, text, .. } => Self::refusal(format!("{address}: {text}")),
-                CliError::Answered { status, text, reason } => {
-                    CliError::Answered { status, text: format!("{address}: {text}"), reason }
-                }
-                error => error,
-            },
-        )?;
-        serde_json::from_value(response)
-            .map_err(|error| CliError::Other(format!("unexpected response from {address}: {error}")))
+        self.connection.request_within(method, path, body, REQUEST_TIMEOUT).map_err(|error| match error {
+            CliError::Answered { status: 404, .. } => {
+                Self::refusal(format!("the broker at {address} is not a standby"))
+            }
+            CliError::Answered { status: 409, text, .. } => Self::refusal(format!("{address}: {text}")),
+            CliError::Answered { .. } | CliError::Other(_) => error.context(&address.to_string()),
+            error => error,
+        })
     }
 }
 
@@ -190,8 +184,7 @@ fn status(brokers: &Brokers) -> Result<(), CliError> {
 
 /// Requests the status of one broker, which may not be a standby.
 pub fn request_status(connection: &Connection, timeout: Duration) -> Result<Status, CliError> {
-    let response = connection.request_within(Method::GET, "/standby", String::new(), timeout)?;
-    serde_json::from_value(response).map_err(CliError::failed("unexpected response"))
+    connection.request_within(Method::GET, "/standby", String::new(), timeout)
 }
 
 /// Shows one standby broker for `tidemill status`. Fails if it has no recovery point, or reports a problem.

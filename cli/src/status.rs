@@ -7,6 +7,9 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use http::Method;
 use serde_json::{Value, json};
+use tidemill_api::health::Health;
+use tidemill_api::sinks::{SinkList, SinkReport, SinkState};
+use tidemill_backup::time_text;
 use tidemill_cluster::DEFAULT_TOPIC;
 use tidemill_grpc::metadata::{NEXT_TOPIC_METADATA, TOPIC_METADATA};
 use tidemill_grpc::proto::gateway::partition::{PartitionBrokerHealth, PartitionBrokerRole};
@@ -218,50 +221,59 @@ fn summary_json(topics: &[Topic]) -> Value {
 }
 
 fn show(arguments: &Arguments, topics: &[Topic]) -> Result<(), CliError> {
-    let health = arguments.connection.glance("/health").unwrap_or_default();
+    // Without a login, it has no details.
+    let health = arguments.connection.glance::<Health>("/health");
     let request_sinks =
-        || arguments.connection.request_within(Method::GET, "/sinks", String::new(), HTTP_TIMEOUT).ok();
-    let sinks = health.is_object().then(request_sinks).flatten().unwrap_or_default();
+        |_| arguments.connection.request_within(Method::GET, "/sinks", String::new(), HTTP_TIMEOUT).ok();
+    let sinks: Option<SinkList> = health.as_ref().and_then(request_sinks);
     if json::is_requested() {
-        let mut summary = summary_json(topics);
-        let backups = &health["backups"];
-        summary["clusterId"] = health["cluster_id"].clone();
-        summary["problems"] = health["problems"].clone();
-        summary["warnings"] = health["warnings"].clone();
-        let certificate =
-            |it: &Value| json!({"certificate": it["certificate"], "expiresMs": it["expires_ms"]});
-        summary["certificates"] = json::items(&health["certificates"]).iter().map(certificate).collect();
-        summary["sinks"] = sinks["sinks"].clone();
-        summary["peerSinks"] = sinks["peerSinks"].clone();
-        summary["deadLetters"] = sinks["deadLetters"].clone();
-        summary["backups"] = json!(backups.is_object().then(|| json!({
-            "lastBackup": backups["last_backup"], "lastBackupMs": backups["last_backup_ms"],
-            "restorableMs": backups["restorable_ms"],
+        let (mut summary, details) =
+            (summary_json(topics), health.as_ref().filter(|it| !it.version.is_empty()));
+        let certificates = details.iter().flat_map(|it| &it.certificates);
+        summary["clusterId"] = json!(details.map(|it| &it.cluster_id));
+        summary["problems"] = json!(details.map(|it| &it.problems));
+        summary["warnings"] = json!(details.map(|it| &it.warnings));
+        summary["certificates"] = certificates
+            .map(|it| json!({"certificate": it.certificate, "expiresMs": it.expires_ms}))
+            .collect();
+        summary["sinks"] = json!(sinks.as_ref().map(|it| &it.sinks));
+        summary["peerSinks"] = json!(sinks.as_ref().map(|it| &it.peer_sinks));
+        summary["deadLetters"] = json!(sinks.as_ref().map(|it| &it.dead_letters));
+        summary["backups"] = json!(details.and_then(|it| it.backups).map(|it| json!({
+            "lastBackup": it.last_backup, "lastBackupMs": it.last_backup_ms, "restorableMs": it.restorable_ms,
         })));
         json::print(summary);
     } else {
         print(topics);
-        if health.is_null() {
+        if health.is_none() {
             output::note(
                 "backups, sinks and settings were not checked, because the HTTP port did not respond",
             );
-        } else if !sinks["sinks"].is_array() {
+        } else if sinks.is_none() {
             output::note("the sinks were not checked; run `tidemill sinks`");
         }
-        describe_backups(&health);
-        describe_sinks(&sinks);
-        describe_certificates(&health);
+        health.iter().filter(|it| !it.version.is_empty()).for_each(describe_backups);
+        sinks.iter().for_each(describe_sinks);
+        health.iter().for_each(describe_certificates);
     }
-    for warning in json::items(&health["warnings"]) {
-        output::note(&format!("warning: {}", output::escaped(&output::cell(warning))));
-    }
+    let (health, sinks) = (health.unwrap_or_default(), sinks.unwrap_or_default());
+    health
+        .warnings
+        .iter()
+        .for_each(|warning| output::note(&format!("warning: {}", output::escaped(warning))));
     warn_of_dead_letters(&sinks);
-    describe_loading(&health);
-    warn_of_full_disks(&health);
+    for loading in &health.partitions_loading {
+        output::note(&format!("partition {} is loading: {}%", loading.partition, loading.percent));
+    }
+    // A full disk does not fail the command: its broker still replicates, and a rolling upgrade must be able to continue.
+    for broker in &health.brokers_with_full_disk {
+        output::note(&format!(
+            "the disk of broker {broker} is nearly full, so the broker is refusing new work; free some space"
+        ));
+    }
     describe_memory(&health);
-    warn_of_exposed_addresses(&health);
-    let problems = json::items(&health["problems"]).iter().map(|it| output::cell(&it["message"]));
-    let problems = problems.chain(check_sinks(&sinks));
+    health.open_to_network.iter().for_each(|warning| output::note(&output::escaped(warning)));
+    let problems = health.problems.into_iter().map(|it| it.message).chain(check_sinks(&sinks));
     let problems: Vec<String> = problems.map(|message| output::escaped(&message).to_string()).collect();
     let mut complaints = Vec::from_iter(complaint_about(topics));
     match arguments.wait {
@@ -278,59 +290,60 @@ fn show(arguments: &Arguments, topics: &[Topic]) -> Result<(), CliError> {
     }
 }
 
-fn describe_backups(health: &Value) {
-    // Earlier releases do not report them.
-    let Some(backups) = health.get("backups") else { return };
-    let time = |field: &str| backups[field].as_i64().map(tidemill_backup::time_text);
-    match time("last_backup_ms").zip(time("restorable_ms")) {
-        Some((taken, restorable)) => output::note(&format!(
-            "backups: the last one is {}, taken at {taken}; the cluster can be restored to {restorable}",
-            backups["last_backup"]
-        )),
-        None if backups["last_backup"].is_number() => output::note(&format!(
-            "backups: the last one is {}, but the latest restorable time is unknown",
-            backups["last_backup"]
-        )),
-        None if backups.is_object() => output::note("backups: no usable one was found for this cluster"),
-        None => output::note("backups: the broker has no --backup-store"),
-    }
+fn describe_backups(health: &Health) {
+    let Some(backups) = health.backups else {
+        return output::note("backups: the broker has no --backup-store");
+    };
+    let Some(id) = backups.last_backup else {
+        return output::note("backups: no usable one was found for this cluster");
+    };
+    output::note(&match backups.last_backup_ms.map(time_text).zip(backups.restorable_ms.map(time_text)) {
+        Some((taken, restorable)) => format!(
+            "backups: the last one is {id}, taken at {taken}; the cluster can be restored to {restorable}"
+        ),
+        None => format!("backups: the last one is {id}, but the latest restorable time is unknown"),
+    });
 }
 
-fn describe_certificates(health: &Value) {
-    for certificate in json::items(&health["certificates"]) {
-        if let Some(time) = certificate["expires_ms"].as_i64().map(tidemill_backup::time_text) {
-            let name = output::cell(&certificate["certificate"]);
-            output::note(&format!("the {} TLS certificate expires at {time}", output::escaped(&name)));
+fn describe_certificates(health: &Health) {
+    for certificate in &health.certificates {
+        if let Some(time) = certificate.expires_ms.map(time_text) {
+            output::note(&format!(
+                "the {} TLS certificate expires at {time}",
+                output::escaped(&certificate.certificate)
+            ));
         }
     }
 }
 
 /// Shows each sink with its worst state and its largest lag.
-fn describe_sinks(response: &Value) {
-    const STATES: [&str; 4] = ["standby", "running", "paused", "failing"];
-    let mut sinks = BTreeMap::<String, (usize, f64)>::new();
-    for status in crate::sinks::all_statuses(response) {
-        let (state, lag) = sinks.entry(output::cell(&status["sink"])).or_default();
-        *state = STATES.iter().position(|name| status["state"] == *name).unwrap_or(0).max(*state);
-        *lag = status["lagSeconds"].as_f64().unwrap_or(0.0).max(*lag);
+fn describe_sinks(response: &SinkList) {
+    const STATES: [SinkState; 4] =
+        [SinkState::Standby, SinkState::Running, SinkState::Paused, SinkState::Failing];
+    let mut sinks = BTreeMap::<&str, (usize, f64)>::new();
+    for SinkReport { status, .. } in response.all() {
+        let (state, lag) = sinks.entry(&status.sink).or_default();
+        *state = STATES.iter().position(|it| *it == status.state).unwrap_or(0).max(*state);
+        *lag = status.lag_seconds.max(*lag);
     }
-    let texts =
-        sinks.iter().map(|(name, (state, lag))| format!("{name} {} (lag {lag:.0} s)", STATES[*state]));
+    let texts = sinks
+        .iter()
+        .map(|(name, (state, lag))| format!("{name} {} (lag {lag:.0} s)", output::cell(&STATES[*state])));
     if !sinks.is_empty() {
         output::note(&format!("sinks: {}", Vec::from_iter(texts).join(", ")));
     }
 }
 
 /// Dead letters are no problem of the cluster, so they do not change the exit code.
-fn warn_of_dead_letters(response: &Value) {
-    let mut sinks = BTreeMap::<String, (u64, BTreeSet<u64>)>::new();
-    for stored in json::items(&response["deadLetters"]) {
-        let (count, brokers) = sinks.entry(output::cell(&stored["sink"])).or_default();
-        *count += stored["count"].as_u64().unwrap_or(0);
-        brokers.extend(stored["broker"].as_u64());
+fn warn_of_dead_letters(response: &SinkList) {
+    let mut sinks = BTreeMap::<&str, (u64, BTreeSet<_>)>::new();
+    for stored in &response.dead_letters {
+        let (count, brokers) = sinks.entry(&stored.sink).or_default();
+        *count += stored.count;
+        brokers.insert(stored.broker);
     }
     for (name, (count, brokers)) in sinks {
-        let brokers = Vec::from_iter(brokers.iter().map(u64::to_string)).join(", ");
+        let brokers = Vec::from_iter(brokers.iter().map(ToString::to_string)).join(", ");
         output::note(&output::escaped(&format!(
             "warning: sink {name} has {count} dead letter(s) on broker(s) {brokers}; see `tidemill sinks dead-letters {name}`"
         )));
@@ -338,24 +351,25 @@ fn warn_of_dead_letters(response: &Value) {
 }
 
 /// Warns of paused sinks, and returns a problem for each failing one.
-fn check_sinks(response: &Value) -> Vec<String> {
-    let mut stopped = BTreeMap::<(String, &str), Vec<&Value>>::new();
-    for status in crate::sinks::all_statuses(response) {
-        if let Some(state @ ("paused" | "failing")) = status["state"].as_str() {
-            stopped.entry((output::cell(&status["sink"]), state)).or_default().push(status);
+fn check_sinks(response: &SinkList) -> Vec<String> {
+    let mut stopped = BTreeMap::<(&str, bool), (BTreeSet<_>, &str)>::new();
+    for SinkReport { status, .. } in response.all() {
+        if let SinkState::Paused | SinkState::Failing = status.state {
+            let entry = stopped.entry((&status.sink, status.state == SinkState::Paused));
+            entry.or_insert((BTreeSet::new(), &status.reason)).0.insert(status.partition);
         }
     }
     let mut problems = Vec::new();
-    for ((name, state), statuses) in stopped {
-        let partitions = BTreeSet::from_iter(statuses.iter().filter_map(|it| it["partition"].as_u64()));
-        let partitions = Vec::from_iter(partitions.iter().map(u64::to_string)).join(", ");
-        let details = match state {
-            "paused" => format!("`tidemill sinks resume {name}` resumes it"),
-            _ => output::cell(&statuses[0]["reason"]),
+    for ((name, is_paused), (partitions, reason)) in stopped {
+        let partitions = Vec::from_iter(partitions.iter().map(ToString::to_string)).join(", ");
+        let text = match is_paused {
+            true => format!(
+                "sink {name} is paused on partition(s) {partitions}: `tidemill sinks resume {name}` resumes it"
+            ),
+            false => format!("sink {name} is failing on partition(s) {partitions}: {reason}"),
         };
-        let text = format!("sink {name} is {state} on partition(s) {partitions}: {details}");
         // The archiver fails until the first backup. The broker reports a problem if that lasts.
-        if state == "paused" || name == "backup-log" {
+        if is_paused || name == "backup-log" {
             output::note(&format!("warning: {}", output::escaped(&text)));
         } else {
             problems.push(text);
@@ -364,49 +378,23 @@ fn check_sinks(response: &Value) -> Vec<String> {
     problems
 }
 
-/// Shows the progress of the partitions that the broker is loading after its start.
-fn describe_loading(health: &Value) {
-    for loading in json::items(&health["partitions_loading"]) {
-        output::note(&format!("partition {} is loading: {}%", loading["partition"], loading["percent"]));
-    }
-}
-
-/// A full disk does not fail the command: its broker still replicates, and a rolling upgrade must be able to continue.
-fn warn_of_full_disks(health: &Value) {
-    for broker in json::items(&health["brokers_with_full_disk"]) {
-        output::note(&format!(
-            "the disk of broker {broker} is nearly full, so the broker is refusing new work; free some space"
-        ));
-    }
-}
-
 /// Shows the broker's memory use and budget.
-fn describe_memory(health: &Value) {
-    let mib = |bytes: &Value| bytes.as_u64().map(|bytes| format!("{} MiB", bytes >> 20));
-    let (taken, budget) = (mib(&health["memory_taken_bytes"]), mib(&health["memory_budget_bytes"]));
-    let (Some(taken), Some(budget)) = (taken, budget) else { return };
-    let uses = health["memory_use_bytes"].as_object().into_iter().flatten();
-    let uses: Vec<String> =
-        uses.filter_map(|(name, bytes)| Some(format!("{name} {}", mib(bytes)?))).collect();
-    output::note(&format!("memory: {taken} of {budget} used ({})", uses.join(", ")));
-    let on_disk = health["rows_on_disk_bytes"].as_object().into_iter().flatten();
-    let on_disk = on_disk.filter(|(_, bytes)| bytes.as_u64() > Some(0));
-    let on_disk: Vec<String> =
-        on_disk.filter_map(|(table, bytes)| Some(format!("{table} {}", mib(bytes)?))).collect();
+fn describe_memory(health: &Health) {
+    if health.memory_use_bytes.is_empty() {
+        return;
+    }
+    let part = |(name, bytes): (&String, &i64)| format!("{name} {} MiB", bytes >> 20);
+    let (used, budget) = (health.memory_taken_bytes >> 20, health.memory_budget_bytes >> 20);
+    let uses = Vec::from_iter(health.memory_use_bytes.iter().filter(|(_, bytes)| **bytes >= 0).map(part));
+    output::note(&format!("memory: {used} MiB of {budget} MiB used ({})", uses.join(", ")));
+    let on_disk = Vec::from_iter(health.rows_on_disk_bytes.iter().filter(|(_, bytes)| **bytes > 0).map(part));
     if !on_disk.is_empty() {
         output::note(&format!("spilled to disk: {}", on_disk.join(", ")));
     }
-    if health["memory_nearly_full"] == true {
+    if health.memory_nearly_full {
         output::note(
             "memory is nearly full, so new instances are refused; complete or cancel instances, or increase --memory",
         );
-    }
-}
-
-/// Warns if the broker accepts unauthenticated clients from the network.
-fn warn_of_exposed_addresses(health: &Value) {
-    for warning in json::items(&health["open_to_network"]).iter().filter_map(Value::as_str) {
-        output::note(&output::escaped(warning));
     }
 }
 

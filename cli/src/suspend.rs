@@ -50,8 +50,9 @@ fn run(arguments: &Arguments, route: &str, state: &str, (verb, done): (&str, &st
     };
     let failed =
         CliError::not_done_over_http(format!("cannot {} process instance {key}", verb.to_lowercase()));
-    let response =
-        arguments.connection.post_body(&format!("/v2/process-instances/{key}/{route}"), &json!({}));
+    let response = arguments
+        .connection
+        .post_body::<serde::de::IgnoredAny>(&format!("/v2/process-instances/{key}/{route}"), &json!({}));
     response.map_err(|error| failed(error).for_key("process instance", key))?;
     output::result(json!({"processInstanceKey": key}), &format!("{done} process instance {key}"));
     Ok(())

@@ -8,7 +8,6 @@ use serde_json::json;
 use tidemill_analysis::cases::{self, Failure, Outcome, Runner};
 use tidemill_broker::config::TimeZone;
 
-use crate::json::items;
 use crate::{CliError, files, instance, json, output};
 
 /// The number of elements that are listed for an instance, and of uncovered ones for a process.
@@ -46,22 +45,14 @@ pub struct Arguments {
 /// The message of a failure, and what its instances wait for.
 fn describe(Failure { mut message, instances }: Failure) -> String {
     for instance in &instances {
-        message += &format!("\nthe instance of {} waits for:", output::cell(&instance["bpmnProcessId"]));
-        let waiting =
-            items(&instance["elements"]).iter().filter(|element| !items(&element["waitsFor"]).is_empty());
-        let mut lines = waiting.map(|it| {
-            format!("\n  {}: {}", output::cell(&it["elementId"]), instance::waits_for(items(&it["waitsFor"])))
-        });
+        message += &format!("\nthe instance of {} waits for:", instance.bpmn_process_id);
+        let waiting = instance.elements.iter().filter(|element| !element.waits_for.is_empty());
+        let mut lines =
+            waiting.map(|it| format!("\n  {}: {}", it.element_id, instance::waits_for(&it.waits_for)));
         message.extend(lines.by_ref().take(LISTED_MAX));
         message.extend(lines.next().map(|_| "\n  ..."));
-        for incident in
-            items(&instance["incidents"]).iter().take(LISTED_MAX).map(crate::incidents::normalized)
-        {
-            message += &format!(
-                "\n  incident at {}: {}",
-                output::cell(&incident["elementId"]),
-                output::cell(&incident["errorMessage"])
-            );
+        for incident in instance.incidents.iter().take(LISTED_MAX).map(|it| it.fields()) {
+            message += &format!("\n  incident at {}: {}", incident.element_id, incident.error_message);
         }
     }
     message

@@ -4,7 +4,8 @@ use std::io::IsTerminal;
 
 use clap::{Args, Subcommand, ValueEnum};
 use http::Method;
-use serde_json::Value;
+use serde_json::json;
+use tidemill_api::operations::{TopicDeletion, TopicList, TopicSummary};
 
 use super::connection::Connection;
 use super::{CliError, json, output};
@@ -100,8 +101,8 @@ impl Create {
         if let Some(value) = self.placement.and_then(|choice| choice.to_possible_value()) {
             path.push_str(&format!("&placement={}", value.get_name()));
         }
-        let topic = self.connection.post_json(&path)?;
-        output::text_or_json(&format!("topic {name} has partitions {}", partitions_of(&topic)), topic);
+        let topic: TopicSummary = self.connection.post_json(&path)?;
+        output::text_or_json(&format!("topic {name} has partitions {}", partitions_of(&topic)), json!(topic));
         Ok(())
     }
 }
@@ -114,14 +115,13 @@ impl Delete {
             let path = format!("/topics?name={name}&dry_run={dry_run}&force={force}");
             self.connection.request_json(Method::DELETE, &path, String::new())
         };
-        let describe = |topic: &Value| {
-            let [instances, messages] = ["runningInstances", "bufferedMessages"].map(|key| {
-                topic[key].as_u64().map_or("an unknown number of".to_owned(), |count| count.to_string())
-            });
+        let describe = |deletion: &TopicDeletion| {
+            let [instances, messages] = [deletion.running_instances, deletion.buffered_messages]
+                .map(|count| count.map_or("an unknown number of".to_owned(), |count| count.to_string()));
             format!(
                 "topic {name}, with partitions {}, {instances} running instance(s), {messages} buffered message(s), its \
                  history, and any records that sinks have not exported",
-                partitions_of(topic)
+                partitions_of(&deletion.topic)
             )
         };
         if !self.dry_run && !self.yes {
@@ -136,33 +136,27 @@ impl Delete {
         }
         let topic = request(self.dry_run)?;
         let done = if self.dry_run { "would delete" } else { "deleted" };
-        output::text_or_json(&format!("{done} {}", describe(&topic)), topic);
+        output::text_or_json(&format!("{done} {}", describe(&topic)), json!(topic));
         Ok(())
     }
 }
 
-fn partitions_of(topic: &Value) -> String {
-    let partitions: Vec<u64> = json::items(&topic["partitions"]).iter().filter_map(Value::as_u64).collect();
-    let ranges = partitions.chunk_by(|one, next| one + 1 == *next).map(|range| match range {
-        [first, .., last] => format!("{first} to {last}"),
-        _ => range[0].to_string(),
-    });
+fn partitions_of(topic: &TopicSummary) -> String {
+    let ranges =
+        topic.partitions.chunk_by(|one, next| one.get() + 1 == next.get()).map(|range| match range {
+            [first, .., last] => format!("{first} to {last}"),
+            _ => range[0].to_string(),
+        });
     ranges.collect::<Vec<_>>().join(", ")
 }
 
 fn list(connection: &Connection) -> Result<(), CliError> {
-    let document = connection.get_json("/topics")?;
+    let list: TopicList = connection.get_json("/topics")?;
     if json::is_requested() {
-        json::print_either(document["topics"].clone(), document);
-        return Ok(());
+        json::print_either(json!(list.topics), json!(list));
+    } else {
+        output::table_of!(&list.topics, |it| "TOPIC": it.name, "PARTITIONS": partitions_of(it),
+            "REPLICATION FACTOR": it.replication_factor, "TENANT": it.tenant, "PLACEMENT": it.placement);
     }
-    let rows = json::items(&document["topics"]).iter().map(|topic| {
-        let cell = |name: &str| output::cell(&topic[name]);
-        vec![cell("name"), partitions_of(topic), cell("replicationFactor"), cell("tenant"), cell("placement")]
-    });
-    output::table(
-        &["TOPIC", "PARTITIONS", "REPLICATION FACTOR", "TENANT", "PLACEMENT"],
-        &rows.collect::<Vec<_>>(),
-    );
     Ok(())
 }

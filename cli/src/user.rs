@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use serde_json::json;
+use tidemill_api::users::{NewUser, PasswordChangeRequest, PasswordReset, UserCreation, UserList};
 use tidemill_identity::access::{Directory, Entry, List as Membership, UserChange, UserSummary};
 use tidemill_identity::{AccessError, AccessFile, PasswordPolicy};
 
@@ -145,12 +146,14 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
     match verb {
         Verb::Add(arguments) => add(arguments).and_then(|()| confirm(&arguments.name, "added user")),
         Verb::SetPassword(SetPassword { name, password, target, .. }) => {
-            let password = Some(password.read()?);
+            let password = password.read()?;
             if let Some(path) = &target.users_file {
-                edit(path, |users| users.change(name, &UserChange { password, ..UserChange::default() }))?;
+                edit(path, |users| {
+                    users.change(name, &UserChange { password: Some(password), ..UserChange::default() })
+                })?;
             } else {
                 let path = format!("/users/{}/password", in_query(name));
-                target.connection.put_body(&path, &json!({ "password": password }))?;
+                target.connection.put_body::<()>(&path, &PasswordReset { password })?;
             }
             confirm(name, "changed the password of user")
         }
@@ -160,8 +163,9 @@ pub fn run(verb: &Verb) -> Result<(), CliError> {
                     "set your user name with --user, and your current password in TIDEMILL_PASSWORD";
                 return Err(CliError::Other(message.to_owned()));
             };
-            let body = json!({"currentPassword": current.0, "newPassword": password.read()?});
-            connection.put_body("/v2/authentication/me/password", &body)?;
+            let body =
+                PasswordChangeRequest { current_password: current.0.clone(), new_password: password.read()? };
+            connection.put_body::<()>("/v2/authentication/me/password", &body)?;
             confirm(name, "changed the password of user")
         }
         Verb::Remove(Remove { name, target }) => {
@@ -180,12 +184,9 @@ fn add(Add { name, role, group, tenant, password_stdin, password, target }: &Add
     let tenants = (!tenant.is_empty()).then(|| tenant.clone());
     let Some(path) = &target.users_file else {
         let user =
-            json!({"name": name, "password": password, "roles": role, "groups": group, "tenants": tenants});
-        let response = target.connection.post_body("/users", &user)?;
-        let undefined = response["undefinedGroups"].as_array().into_iter().flatten();
-        undefined
-            .filter_map(|group| group.as_str())
-            .for_each(|group| warn_of_undefined_group("cluster", group));
+            NewUser { name: name.clone(), password, roles: role.clone(), groups: group.clone(), tenants };
+        let created: UserCreation = target.connection.post_body("/users", &user)?;
+        created.undefined_groups.iter().for_each(|group| warn_of_undefined_group("cluster", group));
         return Ok(());
     };
     edit(path, |users| {
@@ -203,8 +204,9 @@ fn add(Add { name, role, group, tenant, password_stdin, password, target }: &Add
 fn list(target: &Target) -> Result<(), CliError> {
     let users: Vec<UserSummary> = match &target.users_file {
         Some(path) => Directory::read(path).map_err(CliError::other)?.summaries(),
-        None => serde_json::from_value(target.connection.get_json("/users")?["users"].clone())
-            .map_err(CliError::failed("the response is not a list of users"))?,
+        None => {
+            target.connection.get_json::<UserList>("/users")?.users.into_iter().map(|it| it.summary).collect()
+        }
     };
     if json::is_requested() {
         json::print_either(json!(users), json!({ "users": users }));

@@ -33,5 +33,6 @@ pub mod time;
 pub mod wake;
 
 pub use tidemill_base::{
-    InvalidValue, alloc_counter, huge_pages, ids, invariant, level, limits, random, text,
+    InvalidValue, Omissible, alloc_counter, huge_pages, ids, invariant, level, limits, random, responses,
+    text,
 };

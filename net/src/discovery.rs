@@ -75,7 +75,7 @@ impl Discovery {
         (name_id != 0 && own != 0 && tag != 0 && tag != own).then_some(tag)
     }
 
-    /// Whether a hello with this name ID comes from a broker with the same settings. Releases 0.1 and 0.2 send 0.
+    /// Whether a hello with this name ID comes from a broker with the same settings.
     pub(crate) fn matches(&self, name_id: u64) -> bool {
         name_id != 0 && name_id == self.name_id
     }

@@ -5,8 +5,8 @@
 //!   welcome body:  0 cluster u64   8 incarnation u64   16 shard u16   18 shard count u16   20 level u16   22 zero u16
 //! ```
 //!
-//! The level is that of the newest formats that a broker knows ([`tidemill_core::level`]). Release 0.1 sends 0.
-//! [`crate::discovery`] explains the name id. Releases 0.1 and 0.2 send 0 and ignore it.
+//! The level is that of the newest formats that a broker knows ([`tidemill_core::level`]).
+//! [`crate::discovery`] explains the name id.
 
 use tidemill_core::ids::BrokerId;
 

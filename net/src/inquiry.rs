@@ -1,7 +1,7 @@
 //! Lets a broker without a node ID or cluster settings request them from a running broker.
 //!
 //! An inquiry takes the place of the hello, and has the same length. The listener responds with one frame and closes the
-//! connection. This crate does not interpret either body. Releases up to 0.3 close the connection without a response.
+//! connection. This crate does not interpret either body.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};

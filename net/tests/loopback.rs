@@ -43,7 +43,7 @@ fn hello_of_unknown_broker(link: u32) -> Hello {
         partition: 1,
         incarnation: 1,
         shard: 0,
-        level: 0,
+        level: tidemill_core::level::Level::LATEST.number().into(),
         link,
         name_id: 0,
     }

@@ -229,7 +229,7 @@ fn plain_frames_and_nonsense_are_refused() {
             partition: 1,
             incarnation: 1,
             shard: 0,
-            level: 0,
+            level: tidemill_core::level::Level::LATEST.number().into(),
             link: 1,
             name_id: 0,
         };

@@ -66,7 +66,7 @@ def error_headers(broker, client):
     except Refused as refused:
         by_grpc = dict(refused.__context__.trailing_metadata())
     for headers in (by_grpc, broker.request("POST", f"incidents/{key}/resolution", {}).headers):
-        same((headers["tidemill-reason"], headers["tidemill-job-key"]), ("UNSPECIFIED", job["jobKey"]))
+        same((headers["tidemill-reason"], headers["tidemill-job-key"]), ("INVALID_STATE", job["jobKey"]))
 
 
 @suite.check("gRPC jobs have their priority in Camunda's field, and in that of release 0.3")

@@ -1,4 +1,4 @@
-"""A rolling upgrade from release 0.3 or later keeps sinks and their positions, users, backups and a running standby.
+"""An upgrade from release 0.3 or later keeps sinks and their positions, users, backups and a running standby.
 
   python -m tests.cluster.upgraded_state OLD_BINARY [WORD...]
 """
@@ -9,6 +9,7 @@ import time
 
 from tests.broker.standby import catch_up, command
 from tests.cluster.metadata import SINGLE, wait_for_problems, wipe
+from tests.cluster.upgrades import is_previous
 from tests.harness import (
     OUTAGE,
     PROCESSES,
@@ -29,6 +30,17 @@ PROCESS = PROCESSES / "one_task.bpmn"
 USERS = {"ann": "--role admin"}
 
 
+def upgrade_steps(cluster, old):
+    """Replaces the brokers one at a time, or all at once if a release is skipped. Yields when the cluster is healthy again."""
+    for group in [[broker] for broker in cluster.brokers] if is_previous(old) else [cluster.brokers]:
+        for broker in group:
+            broker.stop()
+            broker.binary = broker.client_binary = TIDEMILL
+        cluster.start()
+        cluster.wait_until_healthy()
+        yield
+
+
 @suite.check("sinks, users, backups and a standby survive the upgrade, a lost disk and a promotion")
 def upgrade(old):
     keys = []
@@ -36,11 +48,6 @@ def upgrade(old):
     def work():
         keys.append(retry(OUTAGE, first.create, PROCESS.stem, {"type": "work"}))
         wait_until_exported(first, "hook", 1)
-
-    def replace(broker):
-        broker.stop()
-        broker.binary = TIDEMILL
-        broker.start()
 
     with temporary_directory() as directory:
         store, receiver = f"file://{directory}/store", Receiver(directory)
@@ -56,10 +63,10 @@ def upgrade(old):
             # Brokers share the position twice per second.
             time.sleep(2)
             exported = len(receiver.read())
-            replace(standby)
-            for broker in cluster.brokers:
-                replace(broker)
-                cluster.wait_until_healthy()
+            standby.stop()
+            standby.binary = TIDEMILL
+            standby.start()
+            for _ in upgrade_steps(cluster, old):
                 work()
             second.run("cluster", "upgrade", "--finish")
             eventually("the import of the sink", lambda: any(it["value"].get("name") == "sinks" for it in first.records("METADATA")))
@@ -102,11 +109,7 @@ def masks(old):
 @suite.check("clusters with the same name get different IDs, and then refuse each other's disks and stores")
 def identities(old):
     def upgrade_all(cluster):
-        for broker in cluster.brokers:
-            broker.stop()
-            broker.binary = broker.client_binary = TIDEMILL
-            broker.start()
-            cluster.wait_until_healthy()
+        list(upgrade_steps(cluster, old))
         before = cluster.brokers[0].health()["cluster_id"]
         cluster.brokers[0].run("cluster", "upgrade", "--finish")
 

@@ -1,11 +1,13 @@
 """Brokers of two releases in one cluster under load: each is replaced by the new release and by the old one again, many
-times over. Then the upgrade is finished, and the old release is refused."""
+times over. Then the upgrade is finished, and the old release is refused. A release before the previous one cannot run beside
+the new one, so all its brokers are replaced at once."""
 
 import json
+import subprocess
 
 from tests.cluster.load import Load
 from tests.cluster.records import ExactlyOnce
-from tests.harness import TIDEMILL
+from tests.harness import TIDEMILL, eventually
 
 LOAD_SECONDS = 30
 KEY_PARTITION_SHIFT = 51
@@ -66,7 +68,35 @@ def replace(cluster, once, loads, binary):
         print(f"  broker {broker.node} runs {binary}: {told.strip().splitlines()[-1]}", flush=True)
 
 
+def is_previous(old):
+    """Whether a binary has the minor version before this one."""
+    theirs, ours = (int(subprocess.check_output([binary, "-V"], text=True).split(".")[1]) for binary in (old, TIDEMILL))
+    return theirs + 1 >= ours
+
+
+def replace_all(cluster, once, loads, binary):
+    """Checks that a broker of the new release refuses the others, and then replaces them while no broker runs."""
+    loads.keep_running()
+    loads.finish()
+    once.wait_for_replicas()
+    for broker in cluster.brokers:
+        broker.stop()
+    for broker in cluster.brokers[: 1 if binary == TIDEMILL else None]:
+        broker.binary, broker.environment = binary, {"TIDEMILL_HISTORY": "full"} if binary == TIDEMILL else {}
+    if binary == TIDEMILL:
+        first, *others = cluster.brokers
+        cluster.start()
+        eventually("the refusal", lambda: first.log_lines("stop all brokers before you upgrade them"))
+        for broker in others:
+            broker.stop()
+        for broker in others:
+            broker.binary, broker.environment = binary, first.environment
+    cluster.start()
+    cluster.wait_for_leaders()
+
+
 def there_and_back(cluster, options):
+    switch = replace if is_previous(options.old) else replace_all
     for broker in cluster.brokers:
         broker.binary = options.old
     cluster.start()
@@ -74,9 +104,10 @@ def there_and_back(cluster, options):
     once, loads = ExactlyOnce(cluster), Loads(cluster, options.upgrade_rate)
     for number in range(options.upgrades):
         print(f"  round {number + 1}", flush=True)
-        replace(cluster, once, loads, TIDEMILL)
+        switch(cluster, once, loads, TIDEMILL)
         if number + 1 < options.upgrades:
-            replace(cluster, once, loads, options.old)
+            switch(cluster, once, loads, options.old)
+    loads.keep_running()
     loads.finish()
     cluster.wait_for_leaders()
     for broker in cluster.brokers:

@@ -6,6 +6,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use tidemill_api::Page;
+use tidemill_api::health::Health;
+use tidemill_api::sinks::{SinkList, SinkReport};
 use tidemill_core::address::BrokerAddress;
 use tidemill_core::exit::ExitCode;
 
@@ -168,8 +171,8 @@ impl Target {
         let begin = Instant::now();
         // A broker is ready as soon as one partition has a leader, but the measurement needs all of them.
         let has_all_leaders = |connection: Connection| {
-            let health = connection.get_json("/health/ready");
-            health.is_ok_and(|health| health["partitions_without_leader"] == serde_json::json!([]))
+            let health = connection.get_json::<Health>("/health/ready");
+            health.is_ok_and(|health| health.partitions_without_leader.is_empty())
         };
         while !measured.connections().all(has_all_leaders) {
             if let Some(status) = measured.processes.iter_mut().find_map(Child::ended) {
@@ -206,9 +209,11 @@ impl Measured {
     /// The broker does not respond.
     pub fn history_addresses(&self) -> Result<Vec<BrokerAddress>, CliError> {
         let Some(connection) = self.connections().next() else { return Ok(Vec::new()) };
-        let is_full = !connection.get_json("/sinks")?["history"].is_null()
-            && connection.post_text("/v2/process-instances/search", "{}".to_owned())?["page"]["isSampled"]
-                != true;
+        let search = || {
+            connection.post_text::<Page<serde_json::Value>>("/v2/process-instances/search", "{}".to_owned())
+        };
+        let is_full = connection.get_json::<SinkList>("/sinks")?.history.is_some()
+            && !search()?.page.coverage.history.is_some_and(|it| it.is_sampled);
         Ok(if is_full { self.http_addresses.clone() } else { Vec::new() })
     }
 
@@ -219,8 +224,8 @@ impl Measured {
     pub fn await_history(&self, timeout: Duration) -> Result<(), CliError> {
         let start = Instant::now();
         for connection in self.connections() {
-            let lags = |sink: &serde_json::Value| sink["sink"] == "history" && sink["lagRecords"] != 0;
-            while connection.get_json("/sinks")?["sinks"].as_array().into_iter().flatten().any(lags) {
+            let lags = |it: &SinkReport| it.status.sink == "history" && it.status.lag_records != 0;
+            while connection.get_json::<SinkList>("/sinks")?.sinks.iter().any(lags) {
                 if start.elapsed() > timeout {
                     return Err(CliError::other("the history did not catch up with the log"));
                 }

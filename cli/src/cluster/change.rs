@@ -1,8 +1,8 @@
 //! `tidemill cluster transfer|rebalance`: moves leaders in a running cluster.
 
 use clap::Args;
+use tidemill_api::cluster::Rebalancing;
 
-use super::MOVE_COLUMNS;
 use crate::connection::Connection;
 use crate::{CliError, json, output};
 
@@ -29,20 +29,18 @@ pub fn transfer(arguments: &Transfer) -> Result<(), CliError> {
 
 /// Moves the leadership of each partition to its preferred broker.
 pub fn rebalance(connection: &Connection) -> Result<(), CliError> {
-    let done = connection.post_json("/cluster/rebalance")?;
-    let list = |name: &str| done[name].as_array().cloned().unwrap_or_default();
-    let (moved, failed) = (list("moved"), list("failed"));
+    let json::Received::<Rebalancing> { json, body } = connection.post_json("/cluster/rebalance")?;
     if json::is_requested() {
-        json::print(done);
+        json::print(json)
     } else {
-        output::field_table(&MOVE_COLUMNS, &moved);
+        super::print_leader_moves(&body.moved)
     }
-    match failed.first() {
+    match body.failed.first() {
         None => Ok(()),
         Some(first) => Err(CliError::Other(format!(
             "cannot move the leadership of {} partition(s); the first error was: {}",
-            failed.len(),
-            output::cell(&first["error"])
+            body.failed.len(),
+            first.error
         ))),
     }
 }

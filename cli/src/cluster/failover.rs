@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use clap::Args;
-use serde_json::{Value, json};
+use serde_json::json;
+use tidemill_api::cluster::{FailoverPhase, FailoverPlan, FailoverProgress, FailoverRequest};
 use tidemill_core::time::Clock;
 use tidemill_model::timer::units::Seconds;
 
-use super::MOVE_COLUMNS;
-use super::status::rows;
 use crate::connection::Connection;
 use crate::{CliError, json, output};
 
@@ -44,58 +43,60 @@ fn print_progress(text: &str) {
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let Arguments { lost_zone, dry_run, skip_unsafe, connection, .. } = arguments;
-    let request = json!({"lostZone": lost_zone, "dryRun": dry_run, "skipUnsafe": skip_unsafe});
+    let request =
+        FailoverRequest { lost_zone: lost_zone.clone(), dry_run: *dry_run, skip_unsafe: *skip_unsafe };
     print_progress(&format!("checking that the zone '{lost_zone}' does not respond"));
-    let mut plan = connection.post_body(ROUTE, &request)?;
-    for warning in json::items(&plan["warnings"]) {
-        output::note(&format!("warning: {}", output::cell(warning)));
+    let mut plan: FailoverPlan = connection.post_body(ROUTE, &request)?;
+    for warning in &plan.warnings {
+        output::note(&format!("warning: {warning}"));
     }
     if !json::is_requested() {
-        let partitions = rows(&plan, "partitions", &["partition", "action", "survivors", "reason"]);
-        output::table(&["PARTITION", "ACTION", "SURVIVORS", "REASON"], &partitions);
-        output::line(&format!("remaining brokers: {}", output::cell(&plan["brokers"])));
+        output::table_of!(&plan.progress.partitions, |it| "PARTITION": it.partition, "ACTION": it.action,
+            "SURVIVORS": it.survivors, "REASON": it.reason);
+        output::line(&format!("remaining brokers: {}", output::cell(&plan.brokers)));
         output::line("replicas afterward:");
-        output::field_table(&MOVE_COLUMNS, json::items(&plan["moves"]));
+        super::print_moves(&plan.moves);
     }
     if *dry_run {
         print_progress("this was a dry run; nothing was changed");
     } else {
         let status =
             wait(arguments, &request).map_err(|error| error.context("the failover is incomplete"))?;
-        for field in ["phase", "pending", "reason"] {
-            plan[field] = status[field].clone();
-        }
+        plan.progress = FailoverProgress { partitions: plan.progress.partitions, ..status };
         print_progress(&format!(
             "the failover is complete; when the zone is back, run `tidemill cluster failback --zone {lost_zone}`"
         ));
     }
     if json::is_requested() {
-        json::print(plan);
+        json::print(json!(plan));
     }
     Ok(())
 }
 
 /// Returns the final status. The broker forgets the request when it restarts, and then gets it again.
-fn wait(Arguments { connection, wait_seconds, .. }: &Arguments, request: &Value) -> Result<Value, CliError> {
+fn wait(
+    Arguments { connection, wait_seconds, .. }: &Arguments,
+    request: &FailoverRequest,
+) -> Result<FailoverProgress, CliError> {
     let (clock, mut printed, mut is_known) = (Clock::system(), String::new(), true);
     let until_ns = clock.monotonic_ns().saturating_add(wait_seconds.saturating_mul(1_000_000_000));
     loop {
-        let response =
+        let response: Result<FailoverProgress, _> =
             if is_known { connection.get_json(ROUTE) } else { connection.post_body(ROUTE, request) };
-        is_known = response.as_ref().is_ok_and(|status| status["lostZone"] == request["lostZone"]);
+        is_known = response.as_ref().is_ok_and(|status| status.lost_zone == request.lost_zone);
         let progress = match response {
             Err(error) => format!("retrying: {error}"),
             Ok(_) if !is_known => "retrying: another failover was requested".to_owned(),
-            Ok(status) => match (status["phase"].as_str(), status["reason"].as_str()) {
-                (Some("completed"), _) => return Ok(status),
-                (Some("failed"), reason) => {
+            Ok(status) => match (status.phase, status.reason.as_deref()) {
+                (FailoverPhase::Completed, _) => return Ok(status),
+                (FailoverPhase::Failed, reason) => {
                     return Err(CliError::Other(reason.unwrap_or_default().to_owned()));
                 }
                 (_, Some(reason)) => reason.to_owned(),
-                (Some("electing"), _) => {
-                    format!("{} partition(s) left", json::items(&status["pending"]).len())
+                (FailoverPhase::Electing, _) => {
+                    format!("{} partition(s) left", status.pending.len())
                 }
-                (Some("recording"), _) => "removing the zone's brokers from the cluster".to_owned(),
+                (FailoverPhase::Recording, _) => "removing the zone's brokers from the cluster".to_owned(),
                 _ => "repeating the checks".to_owned(),
             },
         };

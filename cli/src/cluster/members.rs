@@ -4,18 +4,21 @@
 use std::time::Duration;
 
 use clap::Args;
-use serde_json::{Value, json};
+use serde_json::json;
+use tidemill_api::cluster::{
+    CancelRequest, ChangeRequest, ClusterChange, ClusterState, FailbackRequest, Rebalancing,
+};
 use tidemill_cluster::BROKER_COUNT_MAX;
+use tidemill_core::ids::BrokerId;
 use tidemill_core::time::Clock;
 use tidemill_model::timer::units::Seconds;
 
-use super::MOVE_COLUMNS;
 use crate::connection::Connection;
 use crate::{CliError, json, output};
 
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Obstacles to a move are printed after this time. An election, which is normal, is over by then.
-const TELL_AFTER_NS: u64 = 10_000_000_000;
+const OBSTACLE_DELAY_NS: u64 = 10_000_000_000;
 
 /// Options of `add-node` and `remove-node`.
 #[derive(Args, Debug)]
@@ -92,8 +95,9 @@ struct Options {
 /// Runs `add-node` or `remove-node`.
 pub fn change_one(verb: &str, Arguments { node, options }: &Arguments) -> Result<(), CliError> {
     let response = if options.dry_run {
-        let list = verb.trim_end_matches("-node");
-        options.connection.post_body("/cluster/change", &json!({list: [node], "dryRun": true}))?
+        let mut request = ChangeRequest { dry_run: true, ..ChangeRequest::default() };
+        if verb == "add-node" { &mut request.add } else { &mut request.remove }.push(BrokerId(*node));
+        options.connection.post_body("/cluster/change", &request)?
     } else {
         options.connection.post_json(&format!("/cluster/{verb}?node={node}"))?
     };
@@ -116,38 +120,38 @@ pub fn change(arguments: &Change) -> Result<(), CliError> {
     if *cancel {
         return cancel_change(options);
     }
-    let zones =
-        prefer_zones.as_ref().map(|list| list.split_terminator(',').map(str::trim).collect::<Vec<_>>());
-    let mut request = json!({
-        "add": add, "remove": remove, "replicationFactor": replication_factor, "topic": options.connection.topic,
-        "partitions": partitions, "preferredZones": zones, "dryRun": options.dry_run,
-    });
-    // Brokers of release 0.4 refuse these fields even if they are null.
-    for (field, value) in [("brokerCount", brokers), ("minReplicationFactor", min_replication_factor)] {
-        if let Some(value) = value {
-            request[field] = json!(value);
-        }
-    }
+    let request = ChangeRequest {
+        add: BrokerId::list(add),
+        remove: BrokerId::list(remove),
+        broker_count: *brokers,
+        replication_factor: *replication_factor,
+        min_replication_factor: *min_replication_factor,
+        partitions: *partitions,
+        topic: options.connection.topic.clone(),
+        preferred_zones: prefer_zones
+            .as_ref()
+            .map(|list| list.split_terminator(',').map(|it| it.trim().to_owned()).collect()),
+        dry_run: options.dry_run,
+    };
     finish(options.connection.post_body("/cluster/change", &request)?, options)
 }
 
 fn cancel_change(options: &Options) -> Result<(), CliError> {
-    let request = json!({"topic": options.connection.topic, "dryRun": options.dry_run});
-    let response = options.connection.post_body("/cluster/change/cancel", &request)?;
-    let (is_cancelled, has_moves) =
-        (response["cancelled"] == true, !json::items(&response["moves"]).is_empty());
+    let request = CancelRequest { topic: options.connection.topic.clone(), dry_run: options.dry_run };
+    let response: ClusterChange = options.connection.post_body("/cluster/change/cancel", &request)?;
+    let (is_cancelled, has_moves) = (response.cancelled == Some(true), !response.moves.is_empty());
     if !is_cancelled && !has_moves {
         let text = "there is nothing to cancel: the last change is finished or already cancelled";
-        output::text_or_json(text, response);
+        output::text_or_json(text, json!(response));
         return Ok(());
     }
     if !json::is_requested() {
         if !is_cancelled {
             output::line("there is nothing more to cancel, but partitions are still moving");
         }
-        if !json::items(&response["removedPartitions"]).is_empty() {
+        if let Some(removed @ [_, ..]) = response.removed_partitions.as_deref() {
             let label = if options.dry_run { "partitions to remove" } else { "partitions removed" };
-            output::line(&format!("{label}: {}", output::cell(&response["removedPartitions"])));
+            output::line(&format!("{label}: {}", output::cell(&removed)));
         }
     }
     finish(response, options)
@@ -155,58 +159,55 @@ fn cancel_change(options: &Options) -> Result<(), CliError> {
 
 /// Runs `failback`.
 pub fn fail_back(Failback { zone, options }: &Failback) -> Result<(), CliError> {
-    let request = json!({"zone": zone, "dryRun": options.dry_run});
+    let request = FailbackRequest { zone: zone.clone(), dry_run: options.dry_run };
     finish(options.connection.post_body("/cluster/failback", &request)?, options)
 }
 
 /// Waits until the partitions of an accepted change have moved, then rebalances the leaders.
-fn finish(mut done: Value, arguments: &Options) -> Result<(), CliError> {
+fn finish(change: ClusterChange, arguments: &Options) -> Result<(), CliError> {
     let (connection, waits) = (&arguments.connection, !arguments.no_wait && !arguments.dry_run);
-    let planned = done.as_object_mut().and_then(|done| done.remove("moves")).unwrap_or_default();
-    for warning in json::items(&done["warnings"]) {
-        output::note(&format!("warning: {}", output::cell(warning)));
-    }
+    change.warnings.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
+    let (mut data, mut leaders) = (json!(change), Rebalancing::default());
     if waits {
-        // The cluster goes on with an accepted change even if this command fails.
         wait(arguments)
             .map_err(|error| error.context("the change was accepted and continues in the background"))?;
-        let leaders = connection.post_json("/cluster/rebalance");
         let moved = "the partitions have moved, but rebalancing failed; run `tidemill cluster rebalance`";
-        done["leaders"] = leaders.map_err(|error| error.context(moved))?;
+        leaders = connection.post_json("/cluster/rebalance").map_err(|error| error.context(moved))?;
+        data = json::renamed(data, &[("moves", "moved")]);
+        data["leaders"] = json!(leaders);
     }
-    done[if waits { "moved" } else { "moves" }] = planned.clone();
     if json::is_requested() {
-        json::print(done);
+        json::print(data);
         return Ok(());
     }
-    output::line(&format!("brokers: {}", output::cell(&done["brokers"])));
-    if let added @ [_, ..] = json::items(&done["newPartitions"]) {
+    output::line(&format!("brokers: {}", output::cell(&change.brokers)));
+    if !change.new_partitions.is_empty() {
         output::line(if waits { "partitions added:" } else { "partitions to add:" });
-        output::field_table(&[("PARTITION", "partition"), ("REPLICAS", "replicas")], added);
+        output::table_of!(&change.new_partitions, |it| "PARTITION": it.partition, "REPLICAS": it.replicas);
     }
     output::line(if waits { "partitions moved:" } else { "partitions to move:" });
-    output::field_table(&MOVE_COLUMNS, json::items(&planned));
+    super::print_moves(&change.moves);
     if arguments.dry_run {
         output::line("this was a dry run; nothing was changed");
     }
     if waits {
         output::line("leaders moved:");
-        output::field_table(&MOVE_COLUMNS, json::items(&done["leaders"]["moved"]));
+        super::print_leader_moves(&leaders.moved);
     }
     Ok(())
 }
 
 /// Describes the remaining work. Empty if there is none.
-fn progress(cluster: &Value) -> String {
-    let growing = json::items(&cluster["growing"]).iter().map(|partition| {
-        let work = match partition["stage"].as_str() {
-            Some("CREATING" | "ANNOUNCING") => "starting",
-            Some("COPYING") => "copying deployments to",
+fn progress(cluster: &ClusterState) -> String {
+    let growing = cluster.growing.iter().map(|partition| {
+        let work = match partition.stage.as_str() {
+            "CREATING" | "ANNOUNCING" => "starting",
+            "COPYING" => "copying deployments to",
             _ => "moving messages to",
         };
-        format!("{work} the new partitions of the topic '{}'", output::cell(&partition["topic"]))
+        format!("{work} the new partitions of the topic '{}'", partition.topic)
     });
-    let moves = json::items(&cluster["moves"]).len();
+    let moves = cluster.moves.len();
     let mut parts: Vec<String> = (moves > 0)
         .then(|| format!("{moves} partition(s) left to move"))
         .into_iter()
@@ -217,15 +218,18 @@ fn progress(cluster: &Value) -> String {
 }
 
 /// Describes the moves that are blocked, and why. Empty if there are none.
-fn held_up(moves: &Value) -> String {
-    let lacking = json::items(moves).iter().filter_map(|it| Some((&it["partition"], it["lacks"].as_str()?)));
-    let told = lacking.map(|(partition, lacks)| format!("partition {partition} is waiting for {lacks}"));
-    told.collect::<Vec<_>>().join(", ")
+fn obstacles(cluster: &ClusterState) -> String {
+    let moves = cluster.moves.iter().map(|it| (it.partition, &it.lacks));
+    let all = moves.chain(cluster.growing.iter().map(|it| (it.partition, &it.lacks)));
+    let texts = all.filter_map(|(partition, lacks)| {
+        Some(format!("partition {partition} is waiting for {}", lacks.as_ref()?))
+    });
+    Vec::from_iter(texts).join(", ")
 }
 
 fn wait(arguments: &Options) -> Result<(), CliError> {
     let clock = Clock::system();
-    let (mut held, mut since_ns, mut told) = (String::new(), 0, String::new());
+    let (mut blocked, mut since_ns, mut printed) = (String::new(), 0, String::new());
     let mut reported = None;
     let until_ns = clock.monotonic_ns().saturating_add(arguments.wait_seconds.saturating_mul(1_000_000_000));
     loop {
@@ -239,10 +243,9 @@ fn wait(arguments: &Options) -> Result<(), CliError> {
                 if reported.as_ref() != Some(&progress) && !json::is_requested() {
                     output::line(reported.insert(progress));
                 }
-                let now =
-                    held_up(&["moves", "growing"].map(|key| json::items(&cluster[key])).concat().into());
-                if now != held {
-                    (held, since_ns) = (now, clock.monotonic_ns());
+                let now = obstacles(&cluster);
+                if now != blocked {
+                    (blocked, since_ns) = (now, clock.monotonic_ns());
                 }
                 None
             }
@@ -250,15 +253,15 @@ fn wait(arguments: &Options) -> Result<(), CliError> {
         };
         let now_ns = clock.monotonic_ns();
         if now_ns >= until_ns {
-            let why = if held.is_empty() { String::new() } else { format!(" ({held})") };
+            let why = if blocked.is_empty() { String::new() } else { format!(" ({blocked})") };
             let text = format!("partitions are still moving{why}; repeat the command to keep waiting");
             return Err(failed.unwrap_or(CliError::Other(text)));
         }
-        if !held.is_empty() && held != told && now_ns - since_ns >= TELL_AFTER_NS {
-            output::note(&held);
-            told.clone_from(&held);
+        if !blocked.is_empty() && blocked != printed && now_ns - since_ns >= OBSTACLE_DELAY_NS {
+            output::note(&blocked);
+            printed.clone_from(&blocked);
         }
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -268,17 +271,15 @@ mod tests {
 
     #[test]
     fn partitions_that_cannot_move_are_named() {
-        let moves = json!([
-            {"partition": 5, "lacks": "a leader"}, {"partition": 6, "lacks": null},
-            {"partition": 7, "lacks": "broker 4"},
-        ]);
+        let describe = |cluster| obstacles(&serde_json::from_value(cluster).unwrap());
+        let cluster = json!({
+            "moves": [{"partition": 5, "lacks": "a leader"}, {"partition": 6, "lacks": null}],
+            "growing": [{"partition": 7, "lacks": "broker 4"}],
+        });
         assert_eq!(
-            held_up(&moves),
+            describe(cluster),
             "partition 5 is waiting for a leader, partition 7 is waiting for broker 4"
         );
-        assert_eq!(
-            (held_up(&json!([])), held_up(&json!([{"partition": 1}]))),
-            (String::new(), String::new())
-        );
+        assert_eq!(describe(json!({"moves": [{"partition": 1}]})), "");
     }
 }

@@ -14,12 +14,19 @@ mod status;
 mod upgrade;
 
 use clap::Subcommand;
+use tidemill_api::cluster::{LeaderMove, ReplicaMove};
 
 use super::CliError;
 use super::connection::Connection;
+use super::output::table_of;
 
-/// The columns of a table of replicas or leaders that move.
-const MOVE_COLUMNS: [(&str, &str); 3] = [("PARTITION", "partition"), ("FROM", "from"), ("TO", "to")];
+fn print_moves(moves: &[ReplicaMove]) {
+    table_of!(moves, |it| "PARTITION": it.partition, "FROM": it.from, "TO": it.to);
+}
+
+fn print_leader_moves(moves: &[LeaderMove]) {
+    table_of!(moves, |it| "PARTITION": it.partition, "FROM": it.from, "TO": it.to);
+}
 
 /// Subcommands.
 #[derive(Subcommand, Debug)]

@@ -81,7 +81,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         .collect();
     let tolerance = |members: &[BrokerId]| {
         let zone = |broker: &BrokerId| zones.get(broker.index()).map(String::as_str);
-        json!(Tolerance::of(&members.iter().map(zone).collect::<Vec<_>>()))
+        Tolerance::of(&members.iter().map(zone).collect::<Vec<_>>())
     };
     let (mut led, mut held) = (vec![0; node_ids.len()], vec![0; node_ids.len()]);
     for members in &placement {

@@ -1,6 +1,7 @@
 //! `tidemill cluster reset-clock` and `acknowledge-loss`, which end the problems that only an operator can judge.
 
 use serde_json::json;
+use tidemill_api::cluster::AcknowledgedLosses;
 
 use crate::connection::Connection;
 use crate::{CliError, json, output};
@@ -16,14 +17,12 @@ pub(super) fn reset_clock(connection: &Connection) -> Result<(), CliError> {
 
 pub(super) fn acknowledge_loss(connection: &Connection) -> Result<(), CliError> {
     let response = connection.post_json("/cluster/acknowledge-loss")?;
-    if json::is_requested() {
-        json::print(response);
+    let Some(AcknowledgedLosses { acknowledged: losses }) = json::print_or_take(response) else {
         return Ok(());
-    }
-    let losses = json::items(&response["acknowledged"]);
+    };
     if losses.is_empty() {
         output::line("No loss is recorded.");
     }
-    losses.iter().for_each(|loss| output::line(&format!("acknowledged: {}", output::cell(loss))));
+    losses.iter().for_each(|loss| output::line(&format!("acknowledged: {loss}")));
     Ok(())
 }

@@ -1,32 +1,14 @@
 //! `tidemill cluster status`: shows the brokers and the leader of each partition.
 
-use serde_json::Value;
+use tidemill_api::cluster::{ClusterState, Tolerance};
 
 use crate::connection::Connection;
+use crate::output::table_of;
 use crate::{CliError, json, output};
 
-const PARTITION_COLUMNS: [(&str, &str); 8] = [
-    ("PARTITION", "partition"),
-    ("TOPIC", "topic"),
-    ("LEADER", "leader"),
-    ("TERM", "term"),
-    ("PREFERRED", "preferredLeader"),
-    ("REPLICAS", "replicas"),
-    ("NOT FOLLOWING", "notFollowing"),
-    ("SURVIVES LOSING", "survives"),
-];
-
-pub(super) fn rows(document: &Value, list: &str, columns: &[&str]) -> Vec<Vec<String>> {
-    output::rows(json::items(&document[list]), columns)
-}
-
-/// Describes the `survives` field of a partition.
-pub(super) fn survives(tolerance: &Value) -> String {
-    let Some(brokers) = tolerance["brokers"].as_u64() else { return String::new() };
-    let critical =
-        tolerance["criticalZones"].as_array().map(|zones| zones.iter().map(output::cell).collect::<Vec<_>>());
-    match critical {
-        _ if brokers == 0 => "nothing".to_owned(),
+pub(super) fn survives(Tolerance { brokers, critical_zones }: &Tolerance) -> String {
+    match critical_zones {
+        _ if *brokers == 0 => "nothing".to_owned(),
         None => format!("{brokers} broker(s)"),
         Some(zones) if zones.is_empty() => format!("{brokers} broker(s) or any zone"),
         Some(zones) => format!("{brokers} broker(s), but not zone {}", zones.join(" or ")),
@@ -35,37 +17,25 @@ pub(super) fn survives(tolerance: &Value) -> String {
 
 /// Runs the subcommand.
 pub fn run(connection: &Connection) -> Result<(), CliError> {
-    let mut document = connection.get_json("/cluster")?;
-    if json::is_requested() {
-        json::print(document);
+    let Some(cluster) = json::print_or_take::<ClusterState>(connection.get_json("/cluster")?) else {
         return Ok(());
-    }
-    let columns = ["nodeId", "state", "member", "grpcAddress", "peerAddress", "holds", "leads", "zone"];
-    output::table(
-        &["NODE", "STATE", "MEMBER", "GRPC", "PEER", "REPLICA OF", "LEADER OF", "ZONE"],
-        &rows(&document, "brokers", &columns),
-    );
+    };
+    table_of!(&cluster.brokers, |it| "NODE": it.node_id, "STATE": it.state, "MEMBER": it.member, "GRPC": it.grpc_address,
+        "PEER": it.peer_address, "REPLICA OF": it.holds, "LEADER OF": it.leads, "ZONE": it.zone);
     output::line("");
-    for partition in document["partitions"].as_array_mut().into_iter().flatten() {
-        partition["survives"] = survives(&partition["survives"]).into();
+    table_of!(&cluster.partitions, |it| "PARTITION": it.partition, "TOPIC": it.topic, "LEADER": it.leader, "TERM": it.term,
+        "PREFERRED": it.preferred_leader, "REPLICAS": it.replicas, "NOT FOLLOWING": it.not_following,
+        "SURVIVES LOSING": survives(&it.survives));
+    if !cluster.preferred_zones.is_empty() {
+        output::line(&format!("\nleaders prefer the zones: {}", cluster.preferred_zones.join(", ")));
     }
-    output::field_table(&PARTITION_COLUMNS, json::items(&document["partitions"]));
-    let preferred: Vec<String> = json::items(&document["preferredZones"]).iter().map(output::cell).collect();
-    if !preferred.is_empty() {
-        output::line("");
-        output::line(&format!("leaders prefer the zones: {}", preferred.join(", ")));
+    if !cluster.moves.is_empty() {
+        output::line("\npending moves:");
+        table_of!(&cluster.moves, |it| "PARTITION": it.partition, "FROM": it.from, "TO": it.to, "WAITING FOR": it.lacks);
     }
-    let moves = rows(&document, "moves", &["partition", "from", "to", "lacks"]);
-    if !moves.is_empty() {
-        output::line("");
-        output::line("pending moves:");
-        output::table(&["PARTITION", "FROM", "TO", "WAITING FOR"], &moves);
-    }
-    let growing = rows(&document, "growing", &["partition", "topic", "stage", "lacks"]);
-    if !growing.is_empty() {
-        output::line("");
-        output::line("partitions being added:");
-        output::table(&["PARTITION", "TOPIC", "STAGE", "WAITING FOR"], &growing);
+    if !cluster.growing.is_empty() {
+        output::line("\npartitions being added:");
+        table_of!(&cluster.growing, |it| "PARTITION": it.partition, "TOPIC": it.topic, "STAGE": it.stage, "WAITING FOR": it.lacks);
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! `tidemill cluster upgrade`: shows which broker runs which release, and finishes an upgrade.
 
 use clap::Args;
-use serde_json::Value;
+use tidemill_api::cluster::{ClusterState, Formats};
 
 use crate::connection::Connection;
 use crate::{CliError, json, output};
@@ -20,27 +20,21 @@ pub struct Arguments {
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let connection = &arguments.connection;
     if arguments.finish {
-        connection.post_json("/cluster/upgrade")?;
+        connection.post_json::<Formats>("/cluster/upgrade")?;
     }
-    let cluster = connection.get_json("/cluster")?;
-    if json::is_requested() {
-        json::print(cluster);
+    let Some(cluster) = json::print_or_take::<ClusterState>(connection.get_json("/cluster")?) else {
         return Ok(());
-    }
-    let columns = [("NODE", "nodeId"), ("STATE", "state"), ("RELEASE", "version"), ("FORMATS", "formats")];
-    output::field_table(&columns, json::items(&cluster["brokers"]));
+    };
+    output::table_of!(&cluster.brokers, |it| "NODE": it.node_id, "STATE": it.state, "RELEASE": it.version, "FORMATS": it.formats);
     output::line("");
-    output::line(&summary(&cluster["formats"]));
+    output::line(&summary(&cluster.formats));
     Ok(())
 }
 
-fn summary(formats: &Value) -> String {
-    let (Some(in_use), Some(newest)) = (formats["inUse"].as_str(), formats["newest"].as_str()) else {
-        return "This broker's release cannot finalize an upgrade. Connect to an upgraded broker.".to_owned();
-    };
-    let obstacles: Vec<&str> =
-        formats["obstacles"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-    if in_use == newest {
+fn summary(Formats { in_use, newest, obstacles }: &Formats) -> String {
+    if in_use.is_empty() {
+        "This broker's release cannot finalize an upgrade. Connect to an upgraded broker.".to_owned()
+    } else if in_use == newest {
         format!("The cluster uses the formats of {newest}. No upgrade is in progress.")
     } else if obstacles.is_empty() {
         format!(
@@ -54,18 +48,17 @@ fn summary(formats: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
-    fn the_next_step_is_told() {
-        let told = |in_use: &str, obstacles: &[&str]| {
-            summary(&json!({"inUse": in_use, "newest": "0.2.0", "obstacles": obstacles}))
+    fn the_summary_names_the_next_step() {
+        let text = |in_use: &str, obstacles: &[&str]| {
+            let obstacles = obstacles.iter().map(ToString::to_string).collect();
+            summary(&Formats { in_use: in_use.into(), newest: "0.2.0".into(), obstacles })
         };
-        assert!(told("0.2.0", &[]).contains("No upgrade is in progress"));
-        assert!(told("0.1.0", &[]).contains("upgrade --finish"));
-        assert!(told("0.1.0", &["broker 2 runs Tidemill 0.1.0"]).contains("yet: broker 2 runs"));
-        assert!(summary(&Value::Null).contains("Connect to an upgraded broker"));
+        assert!(text("0.2.0", &[]).contains("No upgrade is in progress"));
+        assert!(text("0.1.0", &[]).contains("upgrade --finish"));
+        assert!(text("0.1.0", &["broker 2 runs Tidemill 0.1.0"]).contains("yet: broker 2 runs"));
+        assert!(summary(&Formats::default()).contains("Connect to an upgraded broker"));
     }
 }

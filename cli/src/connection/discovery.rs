@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use http::Method;
+use tidemill_api::workflow::TopologyResponse as RestTopology;
 use tidemill_core::address::{BrokerAddress, GRPC_PORT, HTTP_PORT};
 use tidemill_grpc::proto::gateway::TopologyRequest;
 use tonic::Code;
 
 use super::{Connection, block_on, grpc_client, json_of, request};
-use crate::{CliError, json, output};
+use crate::{CliError, output};
 
 /// Timeout of each request that identifies an endpoint.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -131,10 +132,9 @@ impl Connection {
 
     fn brokers_over_http(&self, address: &BrokerAddress, timeout: Duration) -> Result<Brokers, CliError> {
         let request = self.with_topic(request(Method::GET, address, "/v2/topology"));
-        let topology = json_of(self.send(address, request, None, Some(timeout))?)?;
-        let brokers = json::items(&topology["brokers"]).iter().filter_map(|broker| {
-            Some((broker["host"].as_str()?.to_owned(), u16::try_from(broker["port"].as_u64()?).ok()?))
-        });
+        let topology: RestTopology = json_of(self.send(address, request, None, Some(timeout))?)?;
+        let brokers =
+            topology.brokers.into_iter().filter_map(|it| Some((it.host, u16::try_from(it.port).ok()?)));
         Ok(brokers.collect())
     }
 

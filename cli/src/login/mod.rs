@@ -10,7 +10,8 @@ mod token;
 pub use credentials::{HEADING, Login};
 
 use clap::Args;
-use serde_json::{Value, json};
+use serde_json::json;
+use tidemill_api::users::MeResponse;
 
 use super::connection::Connection;
 use super::{CliError, json, output};
@@ -49,15 +50,18 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     if login.token.is_some() || login.user.is_some() || login.client_secret.is_some() {
         output::note("credentials in the environment or the profile take precedence over this login");
     }
-    match arguments.connection.glance("/v2/authentication/me") {
+    match arguments
+        .connection
+        .glance::<MeResponse>("/v2/authentication/me")
+        .filter(|me| !me.username.is_empty())
+    {
         me if json::is_envelope() => {
-            json::print(json::selected(&me.unwrap_or_default(), &["username", "roles"]))
+            let (username, roles) = me.map(|me| (me.username, me.roles)).unzip();
+            json::print(json!({"username": username, "roles": roles}))
         }
-        Some(me) if me["username"].is_string() => {
-            let roles = me["roles"].as_array().into_iter().flatten().filter_map(Value::as_str);
-            let roles: Vec<&str> = roles.collect();
-            let roles = if roles.is_empty() { "none".to_owned() } else { roles.join(", ") };
-            let text = format!("logged in as {}; roles: {roles}", output::cell(&me["username"]));
+        Some(me) => {
+            let roles = if me.roles.is_empty() { "none".to_owned() } else { me.roles.join(", ") };
+            let text = format!("logged in as {}; roles: {roles}", me.username);
             output::line(&output::escaped(&text));
         }
         _ => output::line("logged in, but could not fetch your roles from the broker"),

@@ -7,6 +7,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tidemill_analysis::File;
 use tidemill_analysis::replay::Wanted;
+use tidemill_api::Page;
+use tidemill_api::operations::{RecordTail, TopicList};
+use tidemill_api::workflow::ClusterVariable;
 use tidemill_cluster::DEFAULT_TOPIC;
 use tidemill_record::frame::encoded;
 use tidemill_record::value::{ClusterVariableValue, Value as _};
@@ -14,11 +17,12 @@ use tidemill_record::{
     ClusterVariableIntent, ClusterVariableScope, DEFAULT_TENANT, PackedValue, RecordHeader, RecordView,
     ValueType, json_to_message_pack,
 };
+use tidemill_search::responses::Form;
 
 use super::source::{Item, Problems, Take, TakeRecord, read_pages};
 use crate::CliError;
 use crate::connection::Connection;
-use crate::json::items;
+use crate::json::{field, key_of};
 
 /// More than the cluster variables that a topic can see.
 const CLUSTER_VARIABLES_MAX: usize = 2_000;
@@ -36,9 +40,9 @@ fn header_of(line: &[u8]) -> Result<Header, String> {
 /// Reads the log of each partition of the topic, up to the position that it has now.
 pub fn read(connection: &Connection, take: Take<'_>) -> Result<Problems, CliError> {
     let (topic, mut problems) = (connection.topic_query(), Problems::default());
-    let tail = connection.get_json(&format!("/records/tail?{topic}"))?;
+    let tail: RecordTail = connection.get_json(&format!("/records/tail?{topic}"))?;
     let end_of = |partition: u64| {
-        let mut cursors = tail["cursor"].as_str().unwrap_or_default().split(',');
+        let mut cursors = tail.cursor.split(',');
         cursors
             .find_map(|cursor| {
                 cursor.strip_prefix(&format!("{partition}:"))?.rsplit(':').next()?.parse().ok()
@@ -46,9 +50,9 @@ pub fn read(connection: &Connection, take: Take<'_>) -> Result<Problems, CliErro
             .unwrap_or(i64::MAX)
     };
     let (topics, name) =
-        (connection.get_json("/topics")?, connection.topic.as_deref().unwrap_or(DEFAULT_TOPIC));
-    let own = items(&topics["topics"]).iter().filter(|topic| topic["name"] == name);
-    let partitions = own.flat_map(|topic| items(&topic["partitions"])).filter_map(|it| it.as_u64());
+        (connection.get_json::<TopicList>("/topics")?, connection.topic.as_deref().unwrap_or(DEFAULT_TOPIC));
+    let own = topics.topics.iter().filter(|topic| topic.name == name);
+    let partitions = own.flat_map(|topic| &topic.partitions).map(|it| u64::from(it.get()));
     let (logs, mut variables) =
         (Vec::from_iter(partitions.map(|partition| Log { connection, partition })), None);
     for log in &logs {
@@ -133,14 +137,13 @@ fn cluster_variables(connection: &Connection) -> Result<Vec<Vec<u8>>, CliError> 
         (ClusterVariableScope::Tenant, json!({"tenantId": tenant})),
     ] {
         let request = json!({"filter": filter, "page": {"limit": CLUSTER_VARIABLES_MAX}});
-        for item in items(
-            &connection.post_body("/v2/cluster-variables/search?truncateValues=false", &request)?["items"],
-        ) {
-            let (mut value, [name, json]) =
-                (Vec::new(), ["name", "value"].map(|it| item[it].as_str().unwrap_or_default()));
-            json_to_message_pack(json, &mut value).map_err(CliError::other)?;
+        let found: Page<ClusterVariable> =
+            connection.post_body("/v2/cluster-variables/search?truncateValues=false", &request)?;
+        for item in &found.items {
+            let mut value = Vec::new();
+            json_to_message_pack(&item.value, &mut value).map_err(CliError::other)?;
             all.push(encoded(&ClusterVariableValue {
-                name,
+                name: &item.name,
                 value: PackedValue(&value),
                 scope,
                 ..Default::default()
@@ -150,41 +153,46 @@ fn cluster_variables(connection: &Connection) -> Result<Vec<Vec<u8>>, CliError> 
     Ok(all)
 }
 
-fn key_of(json: &Value) -> Option<i64> {
-    json.as_str()?.parse().ok()
-}
-
 /// A deployed file with its key, from the history.
 pub fn fetch(connection: &Connection, wanted: Wanted<'_>) -> Result<Option<(i64, File)>, CliError> {
     let latest = |path: &str, field: &str, id: &str| {
         let request = json!({"filter": {field: id}, "sort": [{"field": "version", "order": "DESC"}], "page": {"limit": 1}});
-        connection.post_body(&format!("/v2/{path}/search"), &request).map(|page| page["items"][0].clone())
+        connection
+            .post_body(&format!("/v2/{path}/search"), &request)
+            .map(|page: Page<Value>| page.items.into_iter().next().unwrap_or_default())
     };
-    let get_json = |path: String| connection.request_json(http::Method::GET, &path, String::new());
-    let form = |json: Value| {
-        let (key, schema) = key_of(&json["formKey"]).zip(json["schema"].as_str())?;
-        Some((key, File { name: format!("{key}.form"), bytes: schema.into() }))
+
+    let form = |path: String| {
+        let form: Option<Form> = connection.request_json(http::Method::GET, &path, String::new())?;
+        Ok(form.and_then(|it| {
+            Some((
+                it.form_key.parse().ok()?,
+                File { name: format!("{}.form", it.form_key), bytes: it.schema.into() },
+            ))
+        }))
     };
     let (key, name, path) = match wanted {
         Wanted::Process(key) => (key, format!("{key}.bpmn"), format!("process-definitions/{key}/xml")),
         Wanted::Decisions(key) => (key, format!("{key}.dmn"), format!("decision-requirements/{key}/xml")),
         Wanted::Resource(key) => {
-            let name = get_json(format!("/v2/resources/{key}"))?["resourceName"]
-                .as_str()
-                .unwrap_or_default()
-                .to_owned();
+            let resource: Value =
+                connection.request_json(http::Method::GET, &format!("/v2/resources/{key}"), String::new())?;
+            let name = resource[field!(RESOURCES, "resourceName")].as_str().unwrap_or_default().to_owned();
             (key, name, format!("resources/{key}/content/binary"))
         }
-        Wanted::Form(key) => return get_json(format!("/v2/forms/{key}")).map(form),
-        Wanted::StartForm(key) => return get_json(format!("/v2/process-definitions/{key}/form")).map(form),
+        Wanted::Form(key) => return form(format!("/v2/forms/{key}")),
+        Wanted::StartForm(key) => return form(format!("/v2/process-definitions/{key}/form")),
         Wanted::LatestProcess(id) => {
-            let key =
-                key_of(&latest("process-definitions", "processDefinitionId", id)?["processDefinitionKey"]);
+            let key = key_of(
+                &latest("process-definitions", "processDefinitionId", id)?
+                    [field!(PROCESS_DEFINITIONS, "processDefinitionKey")],
+            );
             return key.map_or(Ok(None), |key| fetch(connection, Wanted::Process(key)));
         }
         Wanted::LatestDecision(id) => {
             let key = key_of(
-                &latest("decision-definitions", "decisionDefinitionId", id)?["decisionRequirementsKey"],
+                &latest("decision-definitions", "decisionDefinitionId", id)?
+                    [field!(DECISION_DEFINITIONS, "decisionRequirementsKey")],
             );
             return key.map_or(Ok(None), |key| fetch(connection, Wanted::Decisions(key)));
         }
@@ -196,13 +204,17 @@ pub fn fetch(connection: &Connection, wanted: Wanted<'_>) -> Result<Option<(i64,
 pub fn for_each_process(connection: &Connection, take: &mut dyn FnMut(i64, File)) -> Result<(), CliError> {
     let mut request = json!({"filter": {"isLatestVersion": true}, "page": {}});
     loop {
-        let found = connection.post_body("/v2/process-definitions/search", &request)?;
-        for key in items(&found["items"]).iter().filter_map(|it| key_of(&it["processDefinitionKey"])) {
+        let found: Page<Value> = connection.post_body("/v2/process-definitions/search", &request)?;
+        for key in found
+            .items
+            .iter()
+            .filter_map(|it| key_of(&it[field!(PROCESS_DEFINITIONS, "processDefinitionKey")]))
+        {
             fetch(connection, Wanted::Process(key))?.into_iter().for_each(|(key, file)| take(key, file));
         }
-        if items(&found["items"]).is_empty() || found["page"]["endCursor"].is_null() {
+        if found.items.is_empty() || found.page.end_cursor.is_none() {
             return Ok(());
         }
-        request["page"]["after"] = found["page"]["endCursor"].clone();
+        request["page"]["after"] = found.page.end_cursor.into();
     }
 }

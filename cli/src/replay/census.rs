@@ -139,11 +139,9 @@ impl Census {
                     json!({"decisionDefinitionId": id, "processInstanceKey": absent, "evaluationDate": period}),
                 ),
             };
-            let found = connection.post_body(path, &json!({"filter": filter, "page": {"limit": 1}}))?;
-            Ok::<_, CliError>((
-                found["page"]["totalItems"].as_u64().unwrap_or(0),
-                found["page"]["hasMoreTotalItems"] == true,
-            ))
+            let request = json!({"filter": filter, "page": {"limit": 1}});
+            let found: tidemill_api::Page<serde_json::Value> = connection.post_body(path, &request)?;
+            Ok::<_, CliError>((found.page.total_items, found.page.has_more_total_items))
         };
         // The history counts only up to a limit, so the instances that are missing for certain are counted apart.
         let (before, between) = (count(since_ms, start_ms)?, count(since_ms.max(start_ms), complete_ms)?);

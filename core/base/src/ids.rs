@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub const KEY_COUNTER_BITS: u32 = 51;
 
 /// Number of a partition, from 1.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(try_from = "u32", into = "u32")]
 #[repr(transparent)]
 pub struct PartitionId(u16);
@@ -93,7 +93,9 @@ impl fmt::Debug for PartitionId {
 /// Number of a broker, from 0, as users see it.
 ///
 /// Gossip, peer frames and Raft number the same brokers from 1, as *nodes*, and use 0 for none.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, utoipa::ToSchema,
+)]
 #[serde(transparent)]
 #[repr(transparent)]
 pub struct BrokerId(pub u32);

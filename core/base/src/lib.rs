@@ -11,6 +11,8 @@ pub mod invariant;
 pub mod level;
 pub mod limits;
 pub mod random;
+mod responses;
 pub mod text;
 
 pub use error::InvalidValue;
+pub use responses::Omissible;

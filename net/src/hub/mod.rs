@@ -148,7 +148,7 @@ impl PeerHub {
         self
     }
 
-    /// Refuses brokers that do not know the agreed formats.
+    /// Refuses brokers that do not know the agreed formats. Those before the previous release are always refused.
     pub fn with_level(mut self, level: AgreedLevel) -> Self {
         self.level = level;
         self
@@ -156,8 +156,8 @@ impl PeerHub {
 
     /// Whether a broker with this level can read what is sent here. If not, that is logged from time to time.
     fn is_readable_for(&mut self, node: u32, level: u16) -> bool {
-        let agreed = self.level.get();
-        if level >= u16::from(agreed.number()) {
+        let needed = self.level.get().max(Level::OLDEST_PEER);
+        if level >= u16::from(needed.number()) {
             return true;
         }
         if self.now_ns >= self.next_release_warning_ns {
@@ -165,7 +165,8 @@ impl PeerHub {
             let broker = BrokerId::of_node(node).map(BrokerId::get);
             tracing::error!(
                 broker,
-                "refusing a broker that runs an older release: this cluster needs Tidemill {agreed} or later"
+                "refusing a broker that runs an older release: this cluster needs Tidemill {needed} or later; to skip a release, \
+                 stop all brokers before you upgrade them"
             );
         }
         false

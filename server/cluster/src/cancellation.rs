@@ -13,7 +13,7 @@ use crate::zone_changes::{factor_of, set_factor};
 use crate::{ChangeError, ClusterRow, ClusterView, Layout, ReplicaPlacement, Topic};
 
 /// A request to cancel the unfinished changes.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, serde::Serialize, utoipa::ToSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct CancelRequest {
     /// If it is set, other topics continue to grow.

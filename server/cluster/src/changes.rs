@@ -10,8 +10,8 @@ use tidemill_record::limits::REPLICAS_MAX;
 use crate::zone_changes::set_factor;
 use crate::{BROKER_COUNT_MAX, ClusterRow, ClusterView, Layout, Release, ReplicaPlacement, Topic, joined};
 
-/// A change of the cluster. Fields that are not set keep their values.
-#[derive(Clone, Debug, Default, Deserialize)]
+/// A change of the cluster. Fields that are not set keep their values. Release 0.4 refuses unknown fields even if they are null.
+#[derive(Clone, Debug, Default, Deserialize, serde::Serialize, utoipa::ToSchema)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct ChangeRequest {
     /// Brokers to add.
@@ -19,10 +19,12 @@ pub struct ChangeRequest {
     /// Brokers to remove.
     pub remove: Vec<BrokerId>,
     /// The new number of brokers, instead of `add` and `remove`: the members are the node IDs below it.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub broker_count: Option<u32>,
     /// The new replication factor.
     pub replication_factor: Option<u32>,
     /// The new replication factor of only those topics that have a lower one.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub min_replication_factor: Option<u32>,
     /// The new number of partitions.
     pub partitions: Option<u32>,

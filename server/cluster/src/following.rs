@@ -21,7 +21,7 @@ pub struct LaggingReplica {
 }
 
 /// A replica that does not follow its leader, and why.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct ReplicaNotFollowing {
     /// The partition.
     pub partition: PartitionId,

@@ -117,7 +117,7 @@ impl Layout {
 }
 
 /// The losses after which a partition still has a quorum.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Default, serde::Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Tolerance {
     /// The number of brokers that may fail at once.

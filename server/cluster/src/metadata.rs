@@ -108,6 +108,9 @@ pub enum MetadataError {
     /// The change is invalid, or the store is full.
     #[error("{0}")]
     Invalid(String),
+    /// The entry that the change refers to does not exist.
+    #[error("{0}")]
+    NotFound(String),
     /// Brokers of an earlier release could not read the change.
     #[error("this change needs the formats of release 0.4; run `tidemill cluster upgrade --finish`")]
     UpgradeUnfinished,

@@ -51,7 +51,7 @@ pub enum PeerFrameKind {
     Question = 35,
     /// The answer to such a question.
     Reply = 36,
-    /// A query or an order of a zone failover, or its response. Since release 0.3.
+    /// A query or an order of a zone failover, or its response.
     Failover = 37,
     /// A change of a metadata entry, for the leader of partition 1. Since release 0.4.
     MetadataPut = 38,
@@ -90,7 +90,7 @@ impl PeerFrameKind {
     }
 }
 
-/// The body of a ping that tells its receiver that its frames arrive late. Releases up to 0.3 ignore it.
+/// The body of a ping that tells its receiver that its frames arrive late.
 pub const CONGESTION: &[u8] = &[1];
 /// Stands for all gateway threads.
 pub const ALL_GATEWAYS: u8 = u8::MAX;

@@ -1,7 +1,6 @@
 //! The releases of brokers, which they tell by gossip: `0.2.0`, and `0.2.0+0.2.0` once the broker uses the formats of
 //! 0.2.0. A broker with a zone appends it, as in `0.3.0+0.3.0+west`. A broker that has stored a change of the
 //! cluster then appends `+changed`, after an empty zone if it has none, and a candidate appends `+new=TOKEN-PROPOSAL`.
-//! Release 0.1 announces only its version.
 
 use tidemill_core::level::{Capability, Level};
 use tidemill_net::gossip::Member;

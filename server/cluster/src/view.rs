@@ -10,7 +10,7 @@ use crate::topology::{Broker, Health, Replica, Role, Topology, TopologySource};
 use crate::{Topic, TopicDirectory};
 use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
-use tidemill_core::level::{AgreedLevel, Level};
+use tidemill_core::level::AgreedLevel;
 use tidemill_core::limits::{PARTITION_COUNT_MAX, PARTITIONS_PER_SHARD_MAX};
 use tidemill_net::Discovery;
 use tidemill_net::gossip::{DiskHealth, Member, MemberState, PartitionRole, RoleKind, Status};
@@ -278,13 +278,6 @@ impl ClusterView {
     /// The formats that this broker writes and sends.
     pub fn level(&self) -> &AgreedLevel {
         &self.level
-    }
-
-    /// The newest formats that another broker knows; those of the first release while it is unknown.
-    pub fn known_level(&self, broker: BrokerId) -> Level {
-        let peers = self.locked();
-        let peer = peers.iter().find(|peer| peer.broker == broker);
-        peer.map_or(Level::RELEASE_0_1, |peer| Release::of(&peer.member).known)
     }
 
     /// The committed topics besides the default one.

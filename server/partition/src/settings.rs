@@ -18,7 +18,7 @@ pub enum EmptyReplica {
     Bootstraps,
     /// It waits until a leader adds it as a learner.
     Joins,
-    /// It queries the other initial members (`membership/bootstrap.rs`), as brokers up to release 0.3 expect.
+    /// It queries the other initial members (`membership/bootstrap.rs`), because the formats up to release 0.3 have no claims.
     QueriesPeers,
 }
 

@@ -3,11 +3,10 @@
 use std::sync::mpsc::Receiver;
 
 use tidemill_core::ids::{BrokerId, PartitionId};
-use tidemill_core::level::Capability;
 use tidemill_core::shard::Context;
 use tidemill_core::time::Now;
+use tidemill_net::Adoption;
 use tidemill_net::gossip::RoleKind;
-use tidemill_net::{Adoption, PeerHub};
 use tidemill_raft::NodeId;
 use tidemill_record::frame::{FrameKind, RefusalFrame};
 use tidemill_record::value::Value;
@@ -170,12 +169,7 @@ impl BrokerShard {
         }
         if let Some(port) = &cluster.rpc_port {
             for frame in port.outbound() {
-                // Release 0.1 has no history.
-                let is_known = remote.view.known_level(frame.broker).has(Capability::PeerQueries);
-                let send = |hub: &mut PeerHub| {
-                    hub.send(frame.broker.node(), 0, frame.kind.number(), &[&frame.bytes])
-                };
-                if !is_known || send(&mut remote.hub).is_err() {
+                if remote.hub.send(frame.broker.node(), 0, frame.kind.number(), &[&frame.bytes]).is_err() {
                     port.on_send_failure(&frame);
                 }
             }

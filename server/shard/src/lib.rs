@@ -57,7 +57,7 @@ pub use backfill::BackfillingSink;
 pub use cluster::ShardClusterState;
 use cut::not_before;
 pub use error::ShardError;
-pub use failover::{FailoverHandle, FailoverPhase, FailoverRequest, FailoverStatus};
+pub use failover::{FailoverHandle, FailoverPhase, FailoverRequest, FailoverStatus, PartitionPlan};
 pub use outbound::{Outbound, PASSED_FRAME_KIND, RequestOrigin, SEND_FRAME_KIND};
 pub use partition_moves::ClusterRequest;
 use peer_routing::ForwardError;

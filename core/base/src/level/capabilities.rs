@@ -44,8 +44,6 @@ capabilities! {
         MessageCorrelation,
         /// A poll continues after the jobs that it has skipped.
         JobCursors,
-        /// Requests between brokers, such as searches.
-        PeerQueries,
     }
     RELEASE_0_3 {
         /// The compact encoding of log entries.

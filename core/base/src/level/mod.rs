@@ -39,6 +39,9 @@ impl Level {
     /// The newest formats that this release knows.
     pub const LATEST: Self = Self::RELEASE_0_5;
 
+    /// The oldest release whose brokers can run beside this one. The stored formats of all releases are read.
+    pub const OLDEST_PEER: Self = Self(Self::LATEST.0 - 1);
+
     /// The level with this number; `None` when this release does not know it.
     pub const fn from_number(number: u8) -> Option<Self> {
         if number <= Self::LATEST.0 { Some(Self(number)) } else { None }

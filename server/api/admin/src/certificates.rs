@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use tidemill_api::health::CertificateExpiry;
 use tidemill_backup::time_text;
 use tidemill_cluster::{ClusterView, Problem};
 use tidemill_core::metrics::Registry;
@@ -61,10 +61,10 @@ impl Certificates {
     }
 
     /// The field `certificates` of `/health`.
-    pub(crate) fn describe(&self) -> Value {
+    pub(crate) fn describe(&self) -> Vec<CertificateExpiry> {
         let describe = |(name, watch): &(&str, Arc<CertificateWatch>)| {
             let expires_ms = watch.status().validity_ms.map(|(_, end_ms)| end_ms);
-            json!({"certificate": name, "expires_ms": expires_ms})
+            CertificateExpiry { certificate: (*name).to_owned(), expires_ms }
         };
         self.0.iter().map(describe).collect()
     }

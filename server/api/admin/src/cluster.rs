@@ -9,7 +9,8 @@ use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::time::Clock;
 use tidemill_shard::ClusterRequest;
 
-use serde_json::{Value, json};
+use tidemill_api::cluster::*;
+use tidemill_api::scaling::ScalingRequest;
 use tidemill_cluster::topology::TopologySource;
 use tidemill_core::wake::Waker;
 use tidemill_dispatch::auth::declare::*;
@@ -18,7 +19,7 @@ use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
 use super::routes::{add_change, bind, body};
 
-use tidemill_cluster::{ChangeRequest, ClusterView, Tolerance, ViewTopology};
+use tidemill_cluster::{ClusterView, ViewTopology};
 
 /// Timeout of a leader transfer.
 const TRANSFER_TIME: Duration = Duration::from_secs(5);
@@ -36,8 +37,9 @@ pub struct ShardControl {
     pub waker: Waker,
 }
 
-pub(super) fn respond(result: Result<Value, String>) -> HttpResult {
-    result.map(|value| HttpResponse::json(&value)).map_err(|text| HttpResponse::error(409, text))
+/// Reports that the state of the cluster does not allow a request.
+pub(super) fn respond<T>(result: Result<T, String>) -> HttpResult<T> {
+    result.map_err(|text| HttpResponse::error(409, text))
 }
 
 /// The routes.
@@ -72,7 +74,7 @@ impl ClusterRoutes {
         sent.map_err(|_| "too many cluster changes are in progress; try again".to_owned())
     }
 
-    fn describe(&self) -> Value {
+    fn describe(&self) -> ClusterState {
         let topology = ViewTopology(self.view.clone()).topology();
         let peers = self.view.peers();
         let own = self.view.broker_id();
@@ -94,19 +96,25 @@ impl ClusterRoutes {
                 Some(MemberState::Dead) => "DEAD",
                 Some(MemberState::Left) => "LEFT",
             };
-            let told = topology.brokers.iter().find(|broker| broker.node_id == node_id);
+            let announced = topology.brokers.iter().find(|broker| broker.node_id == node_id);
             let led = leaders.values().filter(|(leader, _)| *leader == node_id);
             let release = self.release(node_id);
-            json!({
-                "nodeId": node_id, "state": state, "member": decided.brokers().contains(&node_id),
-                "grpcAddress": told.map(|broker| format!("{}:{}", broker.host, broker.port)),
-                "peerAddress": peer.map(|peer| peer.member.peer_address.clone()),
-                "incarnation": peer.map(|peer| peer.member.incarnation),
-                "holds": map.hosted_by(node_id).len(), "leads": led.count(),
-                "version": release.as_ref().map(|release| release.version.clone()),
-                "zone": self.view.announced_zone(node_id).or_else(|| decided.zone_of(node_id).map(str::to_owned)),
-                "formats": release.map(|release| release.agreed.release()),
-            })
+            ClusterBroker {
+                node_id,
+                state: state.to_owned(),
+                member: decided.brokers().contains(&node_id),
+                grpc_address: announced.map(|broker| format!("{}:{}", broker.host, broker.port)),
+                peer_address: peer.map(|peer| peer.member.peer_address.clone()),
+                incarnation: peer.map(|peer| peer.member.incarnation),
+                holds: map.hosted_by(node_id).len(),
+                leads: led.count(),
+                version: release.as_ref().map(|release| release.version.clone()),
+                zone: self
+                    .view
+                    .announced_zone(node_id)
+                    .or_else(|| decided.zone_of(node_id).map(str::to_owned)),
+                formats: release.map(|release| release.agreed.release().to_string()),
+            }
         });
         let topics = self.view.topic_directory().topics();
         let not_following = self.view.replicas_not_following();
@@ -118,29 +126,38 @@ impl ClusterRoutes {
             let leader = leaders.get(&partition);
             let members = map.members(partition);
             let topic = topics.iter().find(|topic| topic.contains(partition));
-            let leaving: Vec<_> =
-                placement.former(partition).iter().filter(|it| !members.contains(it)).collect();
+            let leaving =
+                placement.former(partition).iter().copied().filter(|it| !members.contains(it)).collect();
             let not_following = not_following_in(partition);
             let working = members
                 .iter()
                 .filter(|it| self.view.is_reachable_broker(**it) && !not_following.contains(it));
             let zones = Vec::from_iter(working.map(|broker| placement.zone_of(*broker)));
-            json!({
-                "partition": partition, "topic": topic.map(|topic| topic.name.as_str()),
-                "leader": leader.map(|(broker, _)| *broker),
-                "term": leader.map(|(_, term)| term), "preferredLeader": members[0], "replicas": members,
-                "leaving": leaving, "survives": Tolerance::of_working(&zones, members.len()),
-                "notFollowing": not_following,
-            })
+            ClusterPartition {
+                partition,
+                topic: topic.map(|topic| topic.name.clone()),
+                leader: leader.map(|(broker, _)| *broker),
+                term: leader.map(|(_, term)| *term),
+                preferred_leader: members[0],
+                survives: Tolerance::of_working(&zones, members.len()),
+                replicas: members,
+                leaving,
+                not_following,
+            }
         });
-        json!({
-            "nodeId": own, "clusterSize": topology.cluster_size, "partitionsCount": topology.partition_count,
-            "replicationFactor": topology.replication_factor,
-            "brokers": brokers.collect::<Vec<_>>(), "partitions": partitions.collect::<Vec<_>>(),
-            "preferredZones": decided.layout().preferred_zones,
-            "formats": self.formats(), "change": decided.change(), "moves": self.moves_left(&decided),
-            "growing": self.growing(),
-        })
+        ClusterState {
+            node_id: own,
+            cluster_size: topology.cluster_size,
+            partitions_count: topology.partition_count,
+            replication_factor: topology.replication_factor,
+            brokers: brokers.collect(),
+            partitions: partitions.collect(),
+            preferred_zones: decided.layout().preferred_zones.clone(),
+            formats: self.formats(),
+            change: decided.change(),
+            moves: self.moves_left(&decided),
+            growing: self.growing(),
+        }
     }
 
     fn ask(&self, partition: PartitionId, node: BrokerId) -> Result<(), String> {
@@ -188,18 +205,15 @@ impl ClusterRoutes {
     }
 
     /// `/cluster/add-node` and `/cluster/remove-node`.
-    fn change_one(&self, request: &AdminRequest, is_added: bool) -> HttpResult {
+    fn change_one(&self, request: &AdminRequest, is_added: bool) -> HttpResult<ClusterChange> {
         let node: BrokerId = request.query.required("node")?;
         let (add, remove) = if is_added { (vec![node], Vec::new()) } else { (Vec::new(), vec![node]) };
         let change = ChangeRequest { add, remove, ..ChangeRequest::default() };
-        respond(self.change(&change).map(|mut response| {
-            response["node"] = node.get().into();
-            response
-        }))
+        respond(self.change(&change).map(|response| ClusterChange { node: Some(node), ..response }))
     }
 
     /// Transfers one partition at a time, so that few are leaderless at once.
-    fn rebalance(&self) -> Value {
+    fn rebalance(&self) -> Rebalancing {
         let map = self.view.map();
         let reachable = |node_id: BrokerId| {
             node_id == self.view.broker_id()
@@ -221,42 +235,42 @@ impl ClusterRoutes {
                 continue;
             }
             match self.transfer(partition.get(), best) {
-                Ok(()) => moved.push(json!({"partition": partition, "from": leader, "to": best})),
-                Err(error) => failed.push(json!({"partition": partition, "to": best, "error": error})),
+                Ok(()) => moved.push(LeaderMove { partition, from: leader, to: best }),
+                Err(error) => failed.push(FailedLeaderMove { partition, to: best, error }),
             }
         }
-        json!({"moved": moved, "failed": failed})
+        Rebalancing { moved, failed }
     }
 
     /// Declares the routes.
     #[rustfmt::skip]
     pub fn declare(self, routes: &mut Routes) {
-        let cluster = Arc::new(self);
+        let cluster = &Arc::new(self);
+        routes.tag = "Cluster management";
         cluster.declare_failover(routes);
-        let with = |handler| bind(&cluster, handler);
-        routes.add_blocking("GET /cluster", Full(SystemRead), with(|cluster, _| respond(Ok(cluster.describe()))),
+        routes.add_blocking("GET /cluster", Full(SystemRead), bind(cluster, |it, _| Ok(it.describe())),
             "List brokers, partitions and leaders");
-        let transfer = with(|cluster, request| {
-            let (partition, to) = (request.query.required("partition")?, request.query.required("to")?);
-            respond(cluster.transfer(partition, to).map(|()| json!({"partition": partition, "leader": to})))
+        let transfer = bind(cluster, |it, request| {
+            let (partition, leader) = (request.query.required("partition")?, request.query.required("to")?);
+            respond(it.transfer(partition, leader).map(|()| Transfer { partition: PartitionId::of(partition), leader }))
         });
-        add_change(routes, "POST /cluster/transfer", Update, transfer, "Transfer the leadership of a partition to a broker");
-        add_change(routes, "POST /cluster/rebalance", Update, with(|cluster, _| respond(Ok(cluster.rebalance()))),
+        add_change(routes, "POST /cluster/transfer", Update, transfer, "Transfer the leadership of a partition to a broker")
+            .query(&["partition", "to"]);
+        add_change(routes, "POST /cluster/rebalance", Update, bind(cluster, |it, _| Ok(it.rebalance())),
             "Transfer leadership to each partition's preferred leader");
-        add_change(routes, "POST /cluster/upgrade", Update, with(|cluster, _| respond(cluster.finish_upgrade())),
+        add_change(routes, "POST /cluster/upgrade", Update, bind(cluster, |it, _| respond(it.finish_upgrade())),
             "Finish an upgrade by switching all brokers to the newest formats");
-        add_change(routes, "POST /cluster/change", Update, with(|cluster, request| respond(cluster.change(&body(request)?))),
-            "Change the brokers, partitions, replication factors or preferred zones");
-        let cancel = with(|cluster, request| respond(cluster.cancel(&body(request)?)));
-        add_change(routes, "POST /cluster/change/cancel", Cancel, cancel, "Cancel an unfinished change");
-        let topology = with(|cluster, _| respond(Ok(cluster.scaling_topology())));
-        routes.add_blocking("GET /actuator/cluster", Full(SystemRead), topology,
+        add_change(routes, "POST /cluster/change", Update, bind(cluster, |it, request| respond(it.change(&body(request)?))),
+            "Change the brokers, partitions, replication factors or preferred zones").accepts::<ChangeRequest>();
+        let cancel = bind(cluster, |it, request| respond(it.cancel(&body(request)?)));
+        add_change(routes, "POST /cluster/change/cancel", Cancel, cancel, "Cancel an unfinished change").accepts::<CancelRequest>();
+        routes.add_blocking("GET /actuator/cluster", Full(SystemRead), bind(cluster, |it, _| Ok(it.scaling_topology())),
             "Show the placement and the progress of a change");
-        add_change(routes, "PATCH /actuator/cluster", Update, with(|cluster, request| cluster.scale(request)),
-            "Change the brokers, the partition count or the replication factor");
-        add_change(routes, "POST /cluster/add-node", Create, with(|cluster, request| cluster.change_one(request, true)),
-            "Add a broker and move partitions to it");
-        add_change(routes, "POST /cluster/remove-node", Delete, with(|cluster, request| cluster.change_one(request, false)),
-            "Remove a broker and move its partitions");
+        add_change(routes, "PATCH /actuator/cluster", Update, bind(cluster, |it, request| it.scale(request)),
+            "Change the brokers, the partition count or the replication factor").accepts::<ScalingRequest>().query(&["dryRun"]);
+        add_change(routes, "POST /cluster/add-node", Create, bind(cluster, |it, request| it.change_one(request, true)),
+            "Add a broker and move partitions to it").query(&["node"]);
+        add_change(routes, "POST /cluster/remove-node", Delete, bind(cluster, |it, request| it.change_one(request, false)),
+            "Remove a broker and move its partitions").query(&["node"]);
     }
 }

@@ -3,18 +3,19 @@
 use std::sync::Arc;
 
 use serde_json::Value;
+use tidemill_api::operations::{SettingChange, SettingsReport};
 use tidemill_cluster::MetadataError;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
 use crate::ClusterSettings;
-use crate::routes::{add_change, bind};
-use crate::settings::Report;
+use crate::routes::{add_change, bind, body};
 
 /// The response to a change of the metadata store that has failed.
 pub(super) fn refusal(error: MetadataError) -> HttpResponse {
     let status = match error {
         MetadataError::Invalid(_) => 400,
+        MetadataError::NotFound(_) => 404,
         MetadataError::UpgradeUnfinished => 409,
         MetadataError::Unavailable => 503,
         MetadataError::OutcomeUnknown => 504,
@@ -23,18 +24,14 @@ pub(super) fn refusal(error: MetadataError) -> HttpResponse {
 }
 
 /// Declares the routes.
+#[rustfmt::skip]
 pub fn declare(routes: &mut Routes, settings: &Arc<ClusterSettings>) {
-    let list = bind(settings, |settings, _| Ok(HttpResponse::json(&report(settings)?)));
+    routes.tag = "Settings";
+    routes.add_blocking("GET /config", Full(SystemRead), bind(settings, |it, _| report(it)), "List the settings of all brokers");
+    add_change(routes, "PUT /config/{name}", Update, bind(settings, set), "Override a setting on all brokers")
+        .accepts::<SettingChange>().query(&["dry_run", "confirm"]);
     let unset = bind(settings, |settings, request| change(settings, request, None));
-    routes.add_blocking("GET /config", Full(SystemRead), list, "List the settings of all brokers");
-    add_change(
-        routes,
-        "PUT /config/{name}",
-        Update,
-        bind(settings, set),
-        "Override a setting on all brokers",
-    );
-    add_change(routes, "DELETE /config/{name}", Delete, unset, "Remove the override of a setting");
+    add_change(routes, "DELETE /config/{name}", Delete, unset, "Remove the override of a setting").query(&["dry_run", "confirm"]);
 }
 
 fn check_overrides(settings: &ClusterSettings) -> Result<(), HttpResponse> {
@@ -44,14 +41,12 @@ fn check_overrides(settings: &ClusterSettings) -> Result<(), HttpResponse> {
     }
 }
 
-fn report(settings: &ClusterSettings) -> Result<Report, HttpResponse> {
+fn report(settings: &ClusterSettings) -> HttpResult<SettingsReport> {
     check_overrides(settings).map(|()| settings.report())
 }
 
-fn set(settings: &Arc<ClusterSettings>, request: &AdminRequest) -> HttpResult {
-    let body: Value = serde_json::from_slice(&request.body)
-        .map_err(|error| HttpResponse::error(400, format_args!("the body is not valid JSON: {error}")))?;
-    match &body["value"] {
+fn set(settings: &Arc<ClusterSettings>, request: &AdminRequest) -> HttpResult<SettingsReport> {
+    match &body::<SettingChange>(request)?.value {
         Value::Null => Err(HttpResponse::error(400, "the body has no value")),
         Value::String(text) => change(settings, request, Some(text)),
         Value::Array(items) if items.iter().all(Value::is_string) => {
@@ -62,7 +57,11 @@ fn set(settings: &Arc<ClusterSettings>, request: &AdminRequest) -> HttpResult {
 }
 
 /// Sets or removes an override, and responds with the report.
-fn change(settings: &ClusterSettings, request: &AdminRequest, value: Option<&str>) -> HttpResult {
+fn change(
+    settings: &ClusterSettings,
+    request: &AdminRequest,
+    value: Option<&str>,
+) -> HttpResult<SettingsReport> {
     let (is_dry_run, is_confirmed) = (request.query.flag("dry_run")?, request.query.flag("confirm")?);
     let change = settings.validate(&request.parameter, value).map_err(refusal)?;
     check_overrides(settings)?;
@@ -81,7 +80,5 @@ fn change(settings: &ClusterSettings, request: &AdminRequest, value: Option<&str
         }
         _ => settings.apply(&change).map_err(refusal)?,
     }
-    let mut report = report(settings)?;
-    (report.deletes, report.notes) = (deletes, notes);
-    Ok(HttpResponse::json(&report))
+    Ok(SettingsReport { deletes, notes, ..report(settings)? })
 }

@@ -1,9 +1,8 @@
 //! `/health`: serving state, leadership, replica lag, disk access mode and durability.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde_json::{Value, json};
+use tidemill_api::health::{Health, HealthProblem, LoadingPartition};
 use tidemill_cluster::topology::TopologySource;
 use tidemill_cluster::{ClusterView, OnlineSetting, Problem, ViewTopology};
 use tidemill_core::ids::PartitionId;
@@ -17,8 +16,8 @@ use crate::Certificates;
 
 /// The parts of the health document that do not change while the broker runs.
 pub struct BrokerFacts {
-    /// Fields of the document.
-    pub fields: Value,
+    /// A document with only these fields.
+    pub fields: Health,
     /// Whether the broker has started with an empty data directory, and so knows no topics.
     pub needs_catalog: bool,
     /// Whether the broker was started without `--replication-factor`.
@@ -111,7 +110,7 @@ pub fn health(
             .any(|kind| !matches!(kind, Problem::Backups | Problem::LogArchive | Problem::Certificates));
         let problems: Vec<_> = problems
             .into_iter()
-            .map(|(kind, message)| json!({"kind": kind.name(), "message": message}))
+            .map(|(kind, message)| HealthProblem { kind: kind.name().to_owned(), message })
             .collect();
         let lacks_catalog = needs_catalog && !topology.0.topic_directory().is_complete();
         let is_limited = lacks_catalog
@@ -125,28 +124,41 @@ pub fn health(
         health.is_ready &= !lacks_catalog;
         let loading = loading().into_iter();
         let loading: Vec<_> =
-            loading.map(|(partition, percent)| json!({"partition": partition, "percent": percent})).collect();
+            loading.map(|(partition, percent)| LoadingPartition { partition, percent }).collect();
         let lineage = topology.0.lineage();
         let ancestors =
             Vec::from_iter(lineage.iter().flat_map(|it| &it.ancestors).map(|id| format!("{id:016x}")));
-        let mut json = json!({
-            "status": status, "ready": health.is_ready, "version": env!("CARGO_PKG_VERSION"),
-            "time_zone": topology.0.settings().get(OnlineSetting::TimeZone),
-            "partitions_loading": loading, "partitions_without_leader": leaderless, "partitions_without_disk_space": lacking,
-            "replicas_not_following": not_following, "partitions_copying_history": copying,
-            "brokers_with_full_disk": full_brokers,
-            "disk_nearly_full": refuses, "disk_free_bytes": disk.free_bytes.get(),
-            "memory_nearly_full": lacks_memory, "memory_taken_bytes": memory.taken.get(),
-            "memory_budget_bytes": memory.budget.get(), "memory_use_bytes": memory.uses().collect::<BTreeMap<_, _>>(),
-            "rows_on_disk_bytes": memory.cold().collect::<BTreeMap<_, _>>(),
-            "cluster_id": lineage.map(|it| format!("{:016x}", it.id)), "cluster_ancestors": ancestors,
-            "problems": problems, "backups": coordinator.recoverability(), "certificates": certificates.describe(),
-            "warnings": Vec::from_iter(replication_warning(&topology.0, has_default_replication)),
-        });
-        for (name, value) in fields.as_object().into_iter().flatten() {
-            json[name] = value.clone();
-        }
-        out.push_str(&json.to_string());
+        let named = |(name, bytes): (&str, i64)| (name.to_owned(), bytes);
+        let document = Health {
+            status: status.to_owned(),
+            ready: health.is_ready,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            time_zone: topology.0.settings().get(OnlineSetting::TimeZone),
+            cluster_id: lineage.map(|it| format!("{:016x}", it.id)),
+            cluster_ancestors: ancestors,
+            problems,
+            warnings: Vec::from_iter(
+                replication_warning(&topology.0, has_default_replication).map(str::to_owned),
+            ),
+            partitions_loading: loading,
+            partitions_without_leader: leaderless,
+            partitions_without_disk_space: lacking,
+            partitions_copying_history: copying,
+            replicas_not_following: not_following,
+            brokers_with_full_disk: full_brokers,
+            disk_nearly_full: refuses,
+            disk_free_bytes: disk.free_bytes.get(),
+            memory_nearly_full: lacks_memory,
+            memory_taken_bytes: memory.taken.get(),
+            memory_budget_bytes: memory.budget.get(),
+            memory_use_bytes: memory.uses().map(named).collect(),
+            rows_on_disk_bytes: memory.cold().map(named).collect(),
+            backups: coordinator.recoverability(),
+            certificates: certificates.describe(),
+            ..fields.clone()
+        };
+        // The fields are sorted by name, as in earlier releases.
+        out.push_str(&serde_json::json!(document).to_string());
         health
     })
 }

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use serde_json::json;
+use tidemill_api::cluster::AcknowledgedLosses;
 use tidemill_cluster::{ClusterView, MetadataWriter};
 use tidemill_dispatch::auth::declare::*;
-use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
+use tidemill_rest::{AdminRequest, HttpResult, Routes};
 
 use crate::config::refusal;
 use crate::routes::add_change;
 
 /// Declares the route.
 pub fn declare(routes: &mut Routes, view: Arc<ClusterView>, writer: MetadataWriter) {
-    let acknowledge = move |_: &AdminRequest| -> HttpResult {
+    let acknowledge = move |_: &AdminRequest| -> HttpResult<AcknowledgedLosses> {
         // A loss that is reported from now on is not part of what the operator has seen.
         let metadata = view.catalog().metadata();
         for (name, description) in metadata.losses() {
@@ -21,9 +21,11 @@ pub fn declare(routes: &mut Routes, view: Arc<ClusterView>, writer: MetadataWrit
             };
             writer.update(name, remove).map_err(refusal)?;
         }
-        let descriptions = Vec::from_iter(metadata.losses().map(|(_, description)| description));
-        Ok(HttpResponse::json(&json!({"acknowledged": descriptions})))
+        Ok(AcknowledgedLosses {
+            acknowledged: metadata.losses().map(|(_, description)| description.to_owned()).collect(),
+        })
     };
+    routes.tag = "Cluster management";
     add_change(
         routes,
         "POST /cluster/acknowledge-loss",

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use tidemill_api::cluster::{ClusterChange, GrowingPartition, NewPartition, ReplicaMove};
 use tidemill_cluster::{
     CancelRequest, ChangeError, ChangeRequest, ClusterRow, GrowthCancellation, ReplicaPlacement, Topic,
 };
@@ -49,54 +49,65 @@ fn when_reachable<T>(mut plan: impl FnMut() -> Result<T, ChangeError>) -> Result
 
 impl ClusterRoutes {
     /// The remaining moves as far as this broker knows, and what blocks each: a missing leader or target broker.
-    pub(super) fn moves_left(&self, placement: &ReplicaPlacement) -> Value {
+    pub(super) fn moves_left(&self, placement: &ReplicaPlacement) -> Vec<ReplicaMove> {
         let view = self.view();
         let led = view.live_leaders();
         let left = placement.moves_left(view.map().factors()).into_iter();
-        let told = left.map(|(partition, to, from)| {
+        let moves = left.map(|(partition, to, from)| {
             let mut needed = ReplicaPlacement::needed_for_move(&to, &from).into_iter();
             let absent = needed.find(|broker| !view.is_reachable_broker(*broker));
             let lacks = match absent {
                 _ if !led.contains_key(&partition) => Some("a leader".to_owned()),
                 absent => absent.map(|broker| format!("broker {broker}")),
             };
-            json!({"partition": partition, "from": from, "to": to, "lacks": lacks})
+            ReplicaMove { partition, from, to, lacks }
         });
-        told.collect()
+        moves.collect()
     }
 
     /// The added partitions that are not active yet, with their stages.
-    pub(super) fn growing(&self) -> Value {
+    pub(super) fn growing(&self) -> Vec<GrowingPartition> {
         let (ranges, led) = (self.view().growing_ranges(), self.view().live_leaders());
         let topics = self.view().created_topics();
         let rows = ranges.iter().flat_map(|range| {
             let mut partitions = topics.iter().filter(|it| it.name == range.name).flat_map(Topic::ids);
             let lacks =
                 partitions.find(|id| !led.contains_key(id)).map(|id| format!("a leader of partition {id}"));
-            let (topic, stage) = (&range.name, range.stage.name());
-            range
-                .range()
-                .map(move |id| json!({"partition": id, "topic": topic, "stage": stage, "lacks": lacks}))
+            range.ids().map(move |partition| GrowingPartition {
+                partition,
+                topic: range.name.clone(),
+                stage: range.stage.name().to_owned(),
+                lacks: lacks.clone(),
+            })
         });
         rows.collect()
     }
 
     /// Makes a change, and describes the moves that it causes.
-    pub(super) fn change(&self, request: &ChangeRequest) -> Result<Value, String> {
+    pub(super) fn change(&self, request: &ChangeRequest) -> Result<ClusterChange, String> {
         Ok(self.describe_change(&self.commit(request)?, request.dry_run))
     }
 
-    pub(super) fn describe_change(&self, Change { before, after, added }: &Change, dry_run: bool) -> Value {
+    pub(super) fn describe_change(
+        &self,
+        Change { before, after, added }: &Change,
+        dry_run: bool,
+    ) -> ClusterChange {
         let new_partitions = added.iter().flat_map(|added| {
-            added
-                .ids()
-                .map(|id| json!({"partition": id, "replicas": after.initial_members(id, added.replication_factor)}))
+            added.ids().map(|partition| NewPartition {
+                partition,
+                replicas: after.initial_members(partition, added.replication_factor),
+            })
         });
-        json!({
-            "brokers": after.brokers(), "change": after.change(), "moves": self.moves_left(after),
-            "warnings": self.view().change_warnings(before, after), "dryRun": dry_run,
-            "newPartitions": new_partitions.collect::<Value>(),
-        })
+        ClusterChange {
+            brokers: after.brokers().to_vec(),
+            change: after.change(),
+            moves: self.moves_left(after),
+            new_partitions: new_partitions.collect(),
+            warnings: self.view().change_warnings(before, after),
+            dry_run,
+            ..ClusterChange::default()
+        }
     }
 
     /// Commits a change to the catalog, unless it is a dry run.
@@ -133,7 +144,7 @@ impl ClusterRoutes {
     }
 
     /// Cancels the unfinished changes. If only some of them can be cancelled, the others are reported as warnings.
-    pub(super) fn cancel(&self, request: &CancelRequest) -> Result<Value, String> {
+    pub(super) fn cancel(&self, request: &CancelRequest) -> Result<ClusterChange, String> {
         let view = self.view();
         if !view.catalog().is_confirmed() {
             return Err(format!(
@@ -170,14 +181,9 @@ impl ClusterRoutes {
         }
         let removed: Vec<u32> = ranges.iter().flat_map(Topic::range).collect();
         let mut response = self.describe_change(&Change { before, after, added: None }, request.dry_run);
-        if let Value::Array(moves) = &mut response["moves"] {
-            moves.retain(|it| removed.iter().all(|id| it["partition"] != *id));
-        }
-        if let Value::Array(warnings) = &mut response["warnings"] {
-            warnings.extend(refusals.into_iter().map(Value::from));
-        }
-        (response["cancelled"], response["removedPartitions"]) = (is_cancelled.into(), removed.into());
-        Ok(response)
+        response.moves.retain(|it| !removed.contains(&it.partition.get()));
+        response.warnings.extend(refusals);
+        Ok(ClusterChange { cancelled: Some(is_cancelled), removed_partitions: Some(removed), ..response })
     }
 
     /// Waits until this broker's catalog shows that partitions were added or removed.
@@ -264,6 +270,6 @@ mod tests {
             routes.change(&ChangeRequest { remove: vec![BrokerId(node_id)], ..ChangeRequest::default() })
         };
         assert_eq!(remove(9).unwrap_err(), "broker 9 is not a member of the cluster; the members are: 0,1");
-        assert_eq!(remove(2).unwrap()["brokers"], json!([0, 1]));
+        assert_eq!(remove(2).unwrap().brokers, BrokerId::list(&[0, 1]));
     }
 }

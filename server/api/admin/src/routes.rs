@@ -3,30 +3,34 @@
 use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
+use tidemill_dispatch::Reason;
 use tidemill_dispatch::auth::declare::*;
-use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
+use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Reply, Route, Routes};
 
 /// Binds a handler to the part of the broker that it works on.
-pub(crate) fn bind<S: Send + Sync>(
+pub(crate) fn bind<S: Send + Sync, R>(
     state: &Arc<S>,
-    handler: fn(&Arc<S>, &AdminRequest) -> HttpResult,
-) -> impl Fn(&AdminRequest) -> HttpResult + Send + Sync + use<S> {
+    handler: fn(&Arc<S>, &AdminRequest) -> HttpResult<R>,
+) -> impl Fn(&AdminRequest) -> HttpResult<R> + Send + Sync + use<S, R> {
     let state = Arc::clone(state);
     move |request| handler(&state, request)
 }
 
 /// Declares a route that needs `system:change` and is stored in the audit log as `operation`.
-pub(crate) fn add_change(
-    routes: &mut Routes,
+pub(crate) fn add_change<'r, R: Reply>(
+    routes: &'r mut Routes,
     route: &str,
     operation: OperationType,
-    handler: impl Fn(&AdminRequest) -> HttpResult + Send + Sync + 'static,
+    handler: impl Fn(&AdminRequest) -> HttpResult<R> + Send + Sync + 'static,
     summary: &str,
-) {
-    routes.add_blocking(route, Full(SystemChange), handler, summary).audit(AuditKind::admin(operation));
+) -> &'r mut Route {
+    routes.add_blocking(route, Full(SystemChange), handler, summary).audit(AuditKind::admin(operation))
 }
 
 /// Parses the JSON body of a request.
 pub(crate) fn body<T: DeserializeOwned>(request: &AdminRequest) -> Result<T, HttpResponse> {
-    serde_json::from_slice(&request.body).map_err(|error| HttpResponse::error(400, error))
+    serde_json::from_slice(&request.body).map_err(|error| {
+        HttpResponse::error(400, format_args!("the request body is invalid: {error}"))
+            .because(Reason::MalformedRequest)
+    })
 }

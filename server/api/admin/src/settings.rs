@@ -1,11 +1,11 @@
 //! Reports the settings of all brokers, and changes the overrides in the metadata store.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::Value;
+use tidemill_api::operations::{BrokerSettings, SettingsReport};
 use tidemill_cluster::peer_rpc::{PeerRequest, PeerRpc, ServiceId};
 use tidemill_cluster::{
     ClusterView, DAYS_MAX, HISTORY_MODES, MetadataError, MetadataWriter, OnlineSetting, SettingValues,
@@ -27,14 +27,12 @@ const PENDING_INTERVAL: Duration = Duration::from_millis(50);
 /// The size limit of a list of masks.
 const PATTERN_BYTES_MAX: usize = 16 << 10;
 
-/// The settings of one broker.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+/// The settings of one broker, as it sends them to another.
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct BrokerSettings {
+pub(crate) struct PeerSettings {
     node_id: BrokerId,
-    /// The settings that are not at their defaults.
     settings: SettingValues,
-    /// The effective values that must be the same on all brokers.
     shared: SettingValues,
     /// The response to a request with a [`HistoryLoss`].
     #[serde(default, skip_serializing_if = "HistoryCounts::is_empty")]
@@ -55,30 +53,13 @@ impl Change {
     }
 }
 
-/// The response of `GET /config`.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct Report {
-    /// The overrides in the metadata store.
-    cluster: Map<String, Value>,
-    brokers: Vec<BrokerSettings>,
-    /// The members that are down, or run a release before 0.4.
-    unreachable: Vec<BrokerId>,
-    /// The shared settings on which the brokers disagree.
-    differences: BTreeSet<String>,
-    /// The data that the requested change deletes.
-    pub(crate) deletes: Option<String>,
-    /// The limits of the requested change.
-    pub(crate) notes: Vec<String>,
-}
-
 /// Without a loss, it has the encoding of release 0.4.
 #[derive(Serialize, Deserialize)]
 struct SettingsRequest(Option<HistoryLoss>);
 
 impl PeerRequest for SettingsRequest {
     const SERVICE: ServiceId = ServiceId::Settings;
-    type Response = BrokerSettings;
+    type Response = PeerSettings;
 }
 
 /// The settings of this broker and of its cluster.
@@ -268,22 +249,25 @@ impl ClusterSettings {
         vec![note]
     }
 
-    fn own(&self, loss: Option<HistoryLoss>) -> BrokerSettings {
+    fn own(&self, loss: Option<HistoryLoss>) -> PeerSettings {
         let (mut settings, shared) = (self.given.clone(), self.view.settings().effective());
         let overridden = self.view.settings().overrides().into_keys();
         settings.extend(overridden.filter_map(|name| Some((name.clone(), shared.get(&name)?.clone()))));
         let history_counts = loss.map(|loss| self.preview.count(loss)).unwrap_or_default();
-        BrokerSettings { node_id: self.view.broker_id(), settings, shared, history_counts }
+        PeerSettings { node_id: self.view.broker_id(), settings, shared, history_counts }
     }
 
     /// Sends a request to all members. Returns the responses, and the members without one.
-    fn gather(&self, loss: Option<HistoryLoss>) -> (Vec<BrokerSettings>, Vec<BrokerId>) {
+    fn gather(&self, loss: Option<HistoryLoss>) -> (Vec<PeerSettings>, Vec<BrokerId>) {
         let (view, own) = (&self.view, self.own(loss));
         let members = view.map().placement().brokers().to_vec();
         let call = |broker: BrokerId| {
-            let is_able =
-                view.is_reachable_broker(broker) && view.known_level(broker).has(Capability::MetadataStore);
-            Some(self.rpc.as_ref().filter(|_| is_able)?.call(broker, &SettingsRequest(loss)))
+            Some(
+                self.rpc
+                    .as_ref()
+                    .filter(|_| view.is_reachable_broker(broker))?
+                    .call(broker, &SettingsRequest(loss)),
+            )
         };
         let calls =
             Vec::from_iter(members.into_iter().filter(|it| *it != own.node_id).map(|it| (it, call(it))));
@@ -299,14 +283,21 @@ impl ClusterSettings {
     }
 
     /// Requests the settings of all members.
-    pub(crate) fn report(&self) -> Report {
+    pub(crate) fn report(&self) -> SettingsReport {
         let (view, (brokers, unreachable)) = (&self.view, self.gather(None));
         // Numbers and switches keep their types.
         let typed = |(name, text): (String, String)| (name, text.parse().unwrap_or(Value::String(text)));
         let cluster = view.settings().overrides().into_iter().map(typed).collect();
-        Report {
+        SettingsReport {
             cluster,
-            brokers,
+            brokers: brokers
+                .into_iter()
+                .map(|PeerSettings { node_id, settings, shared, .. }| BrokerSettings {
+                    node_id,
+                    settings,
+                    shared,
+                })
+                .collect(),
             unreachable,
             differences: view.differing_settings(),
             deletes: None,

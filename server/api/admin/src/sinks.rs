@@ -3,36 +3,37 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::Value;
+use tidemill_api::sinks::{
+    BrokerError, DeadLetter, DeadLetterList, HistoryUsage, ReplayProgress, SinkList, SinkTest,
+};
 use tidemill_cluster::MetadataError;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_exporters::{ExporterError, Exporters};
 use tidemill_history::History;
 use tidemill_rest::{AdminRequest, HttpResponse, HttpResult, Routes};
 
-use crate::routes::add_change;
+use crate::routes::{add_change, bind};
 
 const PAUSE_SECONDS_DEFAULT: u64 = 3600;
 
 /// Declares the routes.
 #[rustfmt::skip]
 pub fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Option<History>) {
+    routes.tag = "Sink";
     // Every route responds with the list.
     let with = |change: fn(&Exporters, &AdminRequest) -> Result<(), MetadataError>| {
         let (sinks, history) = (sinks.clone(), history.clone());
-        move |request: &AdminRequest| -> HttpResult {
+        move |request: &AdminRequest| -> HttpResult<SinkList> {
             change(&sinks, request).map_err(super::config::refusal)?;
-            let usage = history.as_ref().and_then(|history| history.usage().ok()).map(|usage| {
-                json!({"bytes": usage.bytes, "bytesMax": usage.bytes_max, "days": usage.days, "daysMax": usage.days_max})
-            });
+            let history = history.as_ref().and_then(|history| history.usage().ok())
+                .map(|it| HistoryUsage { bytes: it.bytes, bytes_max: it.bytes_max, days: it.days, days_max: it.days_max });
             let list = sinks.list();
-            Ok(HttpResponse::json(&json!({
-                "sinks": list.sinks, "peerSinks": list.peer_sinks, "deadLetters": list.dead_letters, "history": usage,
-            })))
+            Ok(SinkList { sinks: list.sinks, peer_sinks: list.peer_sinks, dead_letters: list.dead_letters, history })
         }
     };
     routes.add_blocking("GET /sinks", Full(SystemRead), with(|_, _| Ok(())), "List sinks and their progress");
-    add_change(routes, "POST /sinks/{name}/pause", Suspend, with(pause), "Pause a sink for at most a day");
+    add_change(routes, "POST /sinks/{name}/pause", Suspend, with(pause), "Pause a sink for at most a day").query(&["seconds"]);
     let resume = with(|sinks, request| sinks.resume(&request.parameter));
     add_change(routes, "POST /sinks/{name}/resume", Resume, resume, "Resume a sink");
     let skip = with(|sinks, request| sinks.skip(&request.parameter));
@@ -41,64 +42,59 @@ pub fn declare(routes: &mut Routes, sinks: &Arc<Exporters>, history: &Option<His
     add_change(routes, "POST /sinks/{name}/remove", Delete, remove,
         "Remove a sink. Exported data is kept, but removing `history` deletes this broker's history");
     let add = with(|sinks, request| sinks.add(&request.parameter, settings(request)?));
-    add_change(routes, "POST /sinks/{name}", Create, add, "Add a sink");
+    add_change(routes, "POST /sinks/{name}", Create, add, "Add a sink").accepts::<Value>();
     let change = with(|sinks, request| sinks.change(&request.parameter, &settings(request)?));
-    add_change(routes, "POST /sinks/{name}/change", Update, change, "Change the settings of a sink");
-    let own = |respond: fn(&Exporters, &AdminRequest) -> Result<Value, ExporterError>| {
-        let sinks = Arc::clone(sinks);
-        move |request: &AdminRequest| -> HttpResult {
-            Ok(HttpResponse::json(
-                &respond(&sinks, request).map_err(|error| HttpResponse::error(400, error))?,
-            ))
-        }
-    };
-    let definition = own(|sinks, request| sinks.definition(&request.parameter));
+    add_change(routes, "POST /sinks/{name}/change", Update, change, "Change the settings of a sink").accepts::<Value>();
+    let definition = bind(sinks, |sinks, request| sinks.definition(&request.parameter).map_err(failed));
     routes.add_blocking("GET /sinks/{name}/settings", Full(SystemChange), definition, "Get the settings of a sink").dry_run();
     // A target's reasons may quote variables, which only those who can add a sink may see.
-    routes.add_blocking("GET /sinks/{name}/dead-letters", Full(SystemChange), own(dead_letters),
+    routes.add_blocking("GET /sinks/{name}/dead-letters", Full(SystemChange), bind(sinks, dead_letters),
         "List the records that a sink's target has rejected").dry_run();
-    add_change(routes, "POST /sinks/{name}/replay", Update, own(replay), "Send a sink's dead letters again");
-    let test = own(|sinks, request| Ok(json!({"sink": request.parameter, "result": sinks.test(&request.parameter)?})));
+    add_change(routes, "POST /sinks/{name}/replay", Update, bind(sinks, replay), "Send a sink's dead letters again")
+        .query(&["continue"]);
+    let test = bind(sinks, |sinks, request| {
+        Ok(SinkTest { sink: request.parameter.clone(), result: sinks.test(&request.parameter).map_err(failed)? })
+    });
     add_change(routes, "POST /sinks/{name}/test", Update, test, "Check the connection to a sink's target");
+}
+
+fn failed(error: ExporterError) -> HttpResponse {
+    super::config::refusal(error.into())
 }
 
 fn settings(request: &AdminRequest) -> Result<Value, String> {
     serde_json::from_slice(&request.body).map_err(|error| format!("the body is not valid JSON: {error}"))
 }
 
-fn dead_letters(sinks: &Exporters, request: &AdminRequest) -> Result<Value, ExporterError> {
-    let (mut items, mut total, mut errors) = (Vec::new(), 0, Vec::new());
-    for (broker, listing) in sinks.dead_letters(&request.parameter)? {
-        let Ok(listing) = listing.map_err(|error| errors.push(json!({"broker": broker, "error": error.0})))
-        else {
-            continue;
-        };
-        total += listing.total;
-        for letter in listing.items {
-            let mut item = json!(letter);
-            item["broker"] = broker.get().into();
-            items.push(item);
+fn dead_letters(sinks: &Arc<Exporters>, request: &AdminRequest) -> HttpResult<DeadLetterList> {
+    let mut list = DeadLetterList::default();
+    for (broker, listing) in sinks.dead_letters(&request.parameter).map_err(failed)? {
+        match listing {
+            Ok(listing) => {
+                list.total += listing.total;
+                list.items.extend(listing.items.into_iter().map(|letter| DeadLetter { broker, letter }));
+            }
+            Err(error) => list.errors.push(BrokerError { broker, error: error.0 }),
         }
     }
-    Ok(json!({"items": items, "total": total, "errors": errors}))
+    Ok(list)
 }
 
-fn replay(sinks: &Exporters, request: &AdminRequest) -> Result<Value, ExporterError> {
+fn replay(sinks: &Arc<Exporters>, request: &AdminRequest) -> HttpResult<ReplayProgress> {
     let is_first = match (request.query.names().count(), request.query.number::<bool>("continue")) {
         (0, _) => true,
         (1, Ok(Some(continues))) => !continues,
-        _ => return Err(ExporterError::Invalid("the only parameter is continue=true".to_owned())),
+        _ => return Err(HttpResponse::error(400, "the only parameter is continue=true")),
     };
-    let steps = sinks.replay(&request.parameter, is_first)?;
-    let errors = steps
-        .iter()
-        .filter_map(|(broker, step)| Some(json!({"broker": broker, "error": step.error.as_ref()?})));
-    Ok(json!({
-        "delivered": steps.values().map(|step| step.delivered).sum::<u64>(),
-        "kept": steps.values().map(|step| step.kept).sum::<u64>(),
-        "hasMore": steps.values().any(|step| step.has_more),
-        "errors": Vec::from_iter(errors),
-    }))
+    let steps = sinks.replay(&request.parameter, is_first).map_err(failed)?;
+    let errors =
+        steps.iter().filter_map(|(&broker, step)| Some(BrokerError { broker, error: step.error.clone()? }));
+    Ok(ReplayProgress {
+        delivered: steps.values().map(|step| step.delivered).sum(),
+        kept: steps.values().map(|step| step.kept).sum(),
+        has_more: steps.values().any(|step| step.has_more),
+        errors: errors.collect(),
+    })
 }
 
 fn pause(sinks: &Exporters, request: &AdminRequest) -> Result<(), MetadataError> {

@@ -1,19 +1,13 @@
 //! `/stages`: command latency by stage, in finer buckets than `/metrics`.
-//!
-//! ```text
-//!   GET /stages     {"partitions":[{"partition":1,"stages":{"durable":[[upToNs,count],...],...}}]}
-//! ```
-//!
-//! Counts are per bucket, not cumulative, since startup. Empty buckets are omitted.
 
 use std::sync::Arc;
 
-use serde_json::{Map, Value, json};
+use tidemill_api::operations::{PartitionLatencies, StageLatencies};
 use tidemill_core::histogram::HistogramSnapshot;
 use tidemill_core::metrics::Registry;
 use tidemill_core::stages::{Stage, StageHistograms};
 use tidemill_dispatch::auth::declare::*;
-use tidemill_rest::{HttpResponse, Routes};
+use tidemill_rest::Routes;
 
 use tidemill_cluster::ClusterView;
 
@@ -26,7 +20,8 @@ const LAST_NS: u64 = 60_000_000_000;
 
 /// Declares the routes.
 pub fn declare(routes: &mut Routes, view: Arc<ClusterView>, registry: Registry) {
-    let handler = move |_: &_| Ok(HttpResponse::json(&describe(&view, &registry)));
+    let handler = move |_: &_| Ok(describe(&view, &registry));
+    routes.tag = "Monitoring";
     routes.add_blocking(
         "GET /stages",
         Full(SystemRead),
@@ -35,7 +30,7 @@ pub fn declare(routes: &mut Routes, view: Arc<ClusterView>, registry: Registry) 
     );
 }
 
-fn describe(view: &ClusterView, registry: &Registry) -> Value {
+fn describe(view: &ClusterView, registry: &Registry) -> StageLatencies {
     let map = view.map();
     let held = map.partitions().filter(|partition| map.is_held(*partition));
     let partitions = held.map(|partition| {
@@ -45,23 +40,25 @@ fn describe(view: &ClusterView, registry: &Registry) -> Value {
         let stages = StageHistograms::register(registry, &labels);
         let one = |(name, snapshot): (&str, HistogramSnapshot)| (name.to_owned(), buckets(&snapshot));
         let all = Stage::ALL.into_iter().map(|stage| (stage.name(), stages.of(stage).snapshot()));
-        let all: Map<String, Value> = all.chain([("whole", stages.whole().snapshot())]).map(one).collect();
-        json!({"partition": partition, "stages": all})
+        PartitionLatencies {
+            partition,
+            stages: all.chain([("whole", stages.whole().snapshot())]).map(one).collect(),
+        }
     });
-    json!({ "partitions": partitions.collect::<Vec<_>>() })
+    StageLatencies { partitions: partitions.collect() }
 }
 
-fn buckets(snapshot: &HistogramSnapshot) -> Value {
+fn buckets(snapshot: &HistogramSnapshot) -> Vec<[u64; 2]> {
     let (mut bound, mut below, mut found) = (FIRST_NS, 0, Vec::new());
     while bound < LAST_NS {
         let count = snapshot.count_up_to(bound);
         if count > below {
-            found.push(json!([bound, count - below]));
+            found.push([bound, count - below]);
         }
         below = count;
         bound = (bound as f64 * GROWTH) as u64 + 1;
     }
-    Value::from(found)
+    found
 }
 
 #[cfg(test)]
@@ -75,14 +72,13 @@ mod tests {
         for ns in [10, 250_000, 250_000, 71_000_000] {
             histogram.record(ns);
         }
-        let told = buckets(&histogram.snapshot());
-        let told: Vec<(u64, u64)> = serde_json::from_value(told).unwrap();
-        assert_eq!(told.iter().map(|(_, count)| count).sum::<u64>(), 4);
-        assert_eq!(told[0], (FIRST_NS, 1));
+        let found = buckets(&histogram.snapshot());
+        assert_eq!(found.iter().map(|[_, count]| count).sum::<u64>(), 4);
+        assert_eq!(found[0], [FIRST_NS, 1]);
         let near = |bound: u64, ns: f64| (ns * 0.94..ns * 1.06).contains(&(bound as f64));
         assert!(
-            near(told[1].0, 250_000.0) && told.last().is_some_and(|(bound, _)| near(*bound, 71e6)),
-            "{told:?}"
+            near(found[1][0], 250_000.0) && found.last().is_some_and(|[bound, _]| near(*bound, 71e6)),
+            "{found:?}"
         );
     }
 }

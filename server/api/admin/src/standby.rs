@@ -5,10 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
-use serde_json::json;
+use tidemill_api::health::StandbyHealth;
 use tidemill_backup::BackupError;
-use tidemill_backup::standby::{Mirror, Phase, Status};
+use tidemill_backup::standby::{Mirror, Phase, Promotion, RecoveryPoint, Status};
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::topology::{Topology, TopologySource};
 use tidemill_core::background::locked;
@@ -20,11 +19,11 @@ use tidemill_dispatch::auth::declare::*;
 use tidemill_documents::DocumentError;
 use tidemill_recovery::Standby;
 use tidemill_rest::{
-    AdminRequest, Backends, HealthStatus, HttpResponse, RecordError, RecordRequest, RecordSource, Routes,
-    TailRequest, TextSource,
+    AdminRequest, Backends, HealthStatus, HttpResponse, HttpResult, NoContent, RecordError, RecordRequest,
+    RecordSource, Routes, TailRequest, TextSource,
 };
 
-use crate::routes::{add_change, bind};
+use crate::routes::{add_change, bind, body};
 
 const UNAVAILABLE: &str =
     "This broker is a standby and serves no clients until it is promoted; see `tidemill standby status`";
@@ -77,36 +76,35 @@ pub fn endpoints(
     (source, backends, routes(standby))
 }
 
-fn parsed<T: DeserializeOwned>(request: &AdminRequest) -> Result<T, HttpResponse> {
-    serde_json::from_slice(&request.body)
-        .map_err(|error| HttpResponse::error(400, format!("the request body is invalid: {error}")))
-}
-
 fn conflict(reason: impl std::fmt::Display) -> HttpResponse {
     HttpResponse::message(409, reason)
 }
 
-fn declare_status(routes: &mut Routes, status: impl Fn() -> Status + Send + Sync + 'static) {
-    let get = move |_: &AdminRequest| Ok(HttpResponse::json(&status()));
+fn declare_status(
+    routes: &mut Routes,
+    get: impl Fn(&AdminRequest) -> HttpResult<Status> + Send + Sync + 'static,
+) {
+    routes.tag = "Standby";
     routes.add_blocking("GET /standby", Full(SystemRead), get, "Get the state of this standby broker");
 }
 
 fn routes(standby: &Arc<Standby>) -> Routes {
     let mut routes = Routes::without_clients(UNAVAILABLE);
     let own = Arc::clone(standby);
-    declare_status(&mut routes, move || own.status());
-    let check =
-        bind(standby, |own, request| Ok(HttpResponse::json(&own.check(parsed(request)?).map_err(conflict)?)));
-    routes.add_blocking(
-        "POST /standby/check",
-        Full(SystemRead),
-        check,
-        "Check a recovery point for a promotion",
-    );
-    let accept = bind(standby, |own, request| {
-        own.accept(&parsed(request)?).map_err(conflict).map(|()| HttpResponse::no_content())
-    });
-    add_change(&mut routes, "PUT /standby/promotion", Update, accept, "Promote this standby broker");
+    declare_status(&mut routes, move |_| Ok(own.status()));
+    let check = bind(standby, |own, request| own.check(body(request)?).map_err(conflict));
+    routes
+        .add_blocking(
+            "POST /standby/check",
+            Full(SystemRead),
+            check,
+            "Check a recovery point for a promotion",
+        )
+        .accepts::<RecoveryPoint>();
+    let accept =
+        bind(standby, |own, request| own.accept(&body(request)?).map_err(conflict).map(|()| NoContent));
+    add_change(&mut routes, "PUT /standby/promotion", Update, accept, "Promote this standby broker")
+        .accepts::<Promotion>();
     routes
 }
 
@@ -115,9 +113,9 @@ fn health(standby: Arc<Standby>) -> TextSource<HealthStatus> {
     Arc::new(move |out| {
         let status = standby.status();
         let word = if status.problems.is_empty() { "STANDBY" } else { "DEGRADED" };
-        let json =
-            json!({"status": word, "ready": false, "version": env!("CARGO_PKG_VERSION"), "standby": status});
-        out.push_str(&json.to_string());
+        let version = env!("CARGO_PKG_VERSION").to_owned();
+        let health = StandbyHealth { status: word.to_owned(), ready: false, version, standby: status };
+        out.push_str(&serde_json::json!(health).to_string());
         HealthStatus { is_live: true, is_ready: false }
     })
 }
@@ -178,16 +176,20 @@ pub fn declare_if_promoted(
     clock: &Clock,
 ) -> Result<(), BackupError> {
     let Some(promotion) = Mirror::promotion_in(&directory)? else {
+        let refuse = |_: &AdminRequest| Err(HttpResponse::error(404, "this broker is not a standby"));
+        declare_status(routes, refuse);
         return Ok(());
     };
     let has_started = Arc::new(AtomicBool::new(false));
     let (node_id, clock, flag) = (view.broker_id(), clock.clone(), Arc::clone(&has_started));
-    declare_status(routes, move || Status {
-        node_id,
-        phase: if flag.load(Ordering::Relaxed) { Phase::Promoted } else { Phase::Starting },
-        now_ms: clock.wall().ms(),
-        promotion: Some(promotion.clone()),
-        ..Status::default()
+    declare_status(routes, move |_| {
+        Ok(Status {
+            node_id,
+            phase: if flag.load(Ordering::Relaxed) { Phase::Promoted } else { Phase::Starting },
+            now_ms: clock.wall().ms(),
+            promotion: Some(promotion.clone()),
+            ..Status::default()
+        })
     });
     let task = Task::start_for("standby-start", view, move |view| {
         let leaders = view.live_leaders();

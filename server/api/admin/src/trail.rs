@@ -90,7 +90,7 @@ pub(crate) fn read(
             break;
         }
     }
-    let page = json!({ "endCursor": end.to_string(), "hasMore": has_more, "isComplete": is_complete });
+    let page = tidemill_api::operations::TrailPage { end_cursor: end.to_string(), has_more, is_complete };
     Ok(json!({ "items": items, "page": page }))
 }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use tidemill_api::cluster::Formats;
 use tidemill_cluster::Release;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
@@ -38,10 +38,14 @@ impl ClusterRoutes {
     }
 
     /// The current and newest formats, and what blocks the upgrade.
-    pub(super) fn formats(&self) -> Value {
+    pub(super) fn formats(&self) -> Formats {
         let agreed = self.view().level().get();
         let obstacles = if agreed < Level::LATEST { self.obstacles() } else { Vec::new() };
-        json!({"inUse": agreed.release(), "newest": Level::LATEST.release(), "obstacles": obstacles})
+        Formats {
+            in_use: agreed.release().to_string(),
+            newest: Level::LATEST.release().to_string(),
+            obstacles,
+        }
     }
 
     /// Every broker must be reachable and support the newest formats, or it could never rejoin.
@@ -71,7 +75,7 @@ impl ClusterRoutes {
     }
 
     /// Switches all brokers to the newest formats, and waits until they have.
-    pub(super) fn finish_upgrade(&self) -> Result<Value, String> {
+    pub(super) fn finish_upgrade(&self) -> Result<Formats, String> {
         let (view, newest) = (self.view(), Level::LATEST);
         let clock = Clock::system();
         let began_ns = clock.monotonic_ns();
@@ -153,6 +157,6 @@ mod tests {
         view.level().raise(Level::LATEST);
         let agreed = Release::own(Level::LATEST, None);
         view.set_peers(vec![peer(1, alive, &agreed), peer(2, alive, &agreed)]);
-        assert_eq!(routes.finish_upgrade().unwrap()["inUse"], Level::LATEST.release());
+        assert_eq!(routes.finish_upgrade().unwrap().in_use, Level::LATEST.release());
     }
 }

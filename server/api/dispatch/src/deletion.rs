@@ -154,7 +154,6 @@ pub(crate) async fn check_no_instances(resource_key: i64, context: &RequestConte
     for partition in topic.partitions().filter(|partition| *partition != own) {
         let response =
             query(&context.principal, partition, &HasInstances { definition_key: resource_key }).await?;
-        // Brokers of earlier releases do not know the query and return nothing.
         if response.parse()?.is_some_and(|running| running.has_instances) {
             let message = format!(
                 "Command 'DELETE' rejected with code 'INVALID_STATE': Expected to delete resource with key \

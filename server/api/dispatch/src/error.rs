@@ -7,6 +7,8 @@ use tidemill_record::frame::AnswerFrame;
 use tidemill_record::submission::{DATA_CHANGED, KEY_REUSED, RULE_VIOLATED, USER_EXCLUDED};
 use tidemill_record::{DEFAULT_TENANT, Intent, RejectionType, ValueType};
 
+use crate::Reason;
+
 /// Causes that one error names.
 const CAUSE_COUNT_MAX: usize = 4;
 
@@ -66,56 +68,8 @@ impl From<RejectionType> for ErrorCode {
     }
 }
 
-/// The HTTP header and gRPC trailer that contains the [`Reason`] of an error.
-pub const REASON_HEADER: &str = "tidemill-reason";
 /// The header and trailer that contains the key of a job whose lack of retries blocks the resolution of an incident.
 pub const JOB_HEADER: &str = "tidemill-job-key";
-
-/// Distinguishes errors with the same status that clients handle differently. The names are stable, unlike the messages.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reason {
-    /// The status is all that a client needs. Brokers send it, so that clients can tell them from earlier releases.
-    Unspecified,
-    /// A key refers to a partition that does not exist.
-    UnknownPartition,
-    /// No running process instance has the key.
-    InstanceNotRunning,
-    /// The requested topic does not exist, or the key belongs to another one.
-    WrongTopic,
-    /// A batch operation has no filter.
-    EmptyFilter,
-    /// The broker stores no history.
-    HistoryDisabled,
-    /// The feature needs authentication.
-    AuthenticationDisabled,
-    /// A value that a form has shown is outdated.
-    FormDataChanged,
-    /// A submitted value breaks a rule of the form.
-    FormRuleViolated,
-    /// The task excludes the user.
-    UserExcluded,
-    /// An idempotency key belongs to another request.
-    IdempotencyKeyReused,
-}
-
-impl Reason {
-    /// The value of the header.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Unspecified => "UNSPECIFIED",
-            Self::UnknownPartition => "UNKNOWN_PARTITION",
-            Self::InstanceNotRunning => "INSTANCE_NOT_RUNNING",
-            Self::WrongTopic => "WRONG_TOPIC",
-            Self::EmptyFilter => "EMPTY_FILTER",
-            Self::HistoryDisabled => "HISTORY_DISABLED",
-            Self::AuthenticationDisabled => "AUTHENTICATION_DISABLED",
-            Self::FormDataChanged => "FORM_DATA_CHANGED",
-            Self::FormRuleViolated => "FORM_RULE_VIOLATED",
-            Self::UserExcluded => "USER_EXCLUDED",
-            Self::IdempotencyKeyReused => "IDEMPOTENCY_KEY_REUSED",
-        }
-    }
-}
 
 /// A failed request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -139,11 +93,14 @@ impl ApiError {
     /// An error without causes.
     #[cold]
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        let (reason, message) = (Reason::Unspecified, message.into());
+        let message = message.into();
+        let reason = Reason::of_code(code).refined(&message);
         Self { code, reason, message, causes: Vec::new(), instance_key: None, job_key: None }
     }
 
-    fn because(self, reason: Reason) -> Self {
+    /// Names a more specific reason.
+    #[must_use]
+    pub fn because(self, reason: Reason) -> Self {
         Self { reason, ..self }
     }
 }
@@ -169,6 +126,7 @@ pub fn excerpt(text: &str) -> &str {
 pub fn foreign_tenant(tenant: &str) -> ApiError {
     let tenant = if tenant.trim().is_empty() { DEFAULT_TENANT } else { excerpt(tenant) };
     ApiError::new(ErrorCode::PermissionDenied, format!("the caller is not assigned to the tenant '{tenant}'"))
+        .because(Reason::ForeignTenant)
 }
 
 /// INVALID_ARGUMENT.
@@ -330,14 +288,18 @@ pub fn rejection(answer: &AnswerFrame<'_>) -> ApiError {
     let is_created = answer.value_type == ValueType::ProcessInstanceCreation && answer.key > 0;
     let job_key =
         (answer.value_type == ValueType::Incident).then(|| job_without_retries(answer.message)).flatten();
-    let reason =
-        if answer.message.ends_with(KEY_REUSED) { Reason::IdempotencyKeyReused } else { Reason::Unspecified };
-    ApiError { reason, instance_key: is_created.then_some(answer.key), job_key, ..ApiError::new(code, text) }
+    let error =
+        ApiError { instance_key: is_created.then_some(answer.key), job_key, ..ApiError::new(code, text) };
+    match answer.rejection_type {
+        RejectionType::ExceededBatchRecordSize => error.because(Reason::TooLarge),
+        _ if answer.message.ends_with(KEY_REUSED) => error.because(Reason::IdempotencyKeyReused),
+        _ => error,
+    }
 }
 
 /// The job that the rejection of an incident's resolution names. The text is stored in the log and equals Zeebe's, so it
 /// cannot change.
-pub fn job_without_retries(rejection: &str) -> Option<i64> {
+fn job_without_retries(rejection: &str) -> Option<i64> {
     let (before, _) = rejection.split_once("' has no retries left")?;
     before.rsplit_once("job with key '")?.1.parse().ok()
 }

@@ -99,7 +99,6 @@ pub struct Listeners {
 /// # Errors
 /// As for [`query`].
 pub async fn read(principal: &Principal, topic: &Topic) -> Result<Listeners, ApiError> {
-    // A broker of an earlier release does not know the query, and has no listeners.
     Ok(query(principal, topic.first(), &ListGlobalListeners {}).await?.parse_as()?.unwrap_or_default())
 }
 

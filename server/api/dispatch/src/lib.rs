@@ -50,6 +50,7 @@ mod open_streams;
 mod placement;
 mod pump;
 mod query;
+mod reason;
 mod requests;
 pub mod route;
 pub mod simulated;
@@ -62,7 +63,7 @@ pub use context::{
     CallOptions, HINTS_HEADER, IDEMPOTENCY_HEADER, PLACEMENT_HEADER, RequestContext, TOPIC_HEADER,
 };
 pub use deletion::{Deletion, FormerResource, HistoryOperation, ResourceHistory, delete_resource};
-pub use error::{ApiError, ErrorCode, JOB_HEADER, REASON_HEADER, Reason};
+pub use error::{ApiError, ErrorCode, JOB_HEADER};
 pub use event::{Event, JobBatch, activated_job_keys};
 pub use identity_store::IdentityStore;
 pub use job_poll::{CollectedJobs, JobPoll};
@@ -71,6 +72,7 @@ pub use metrics::GatewayMetrics;
 pub use open_streams::{OpenStreams, StreamInfo};
 pub use pump::{ShardLink, start};
 pub use query::{QueryResponse, query, query_key, query_page};
+pub use reason::{REASON_HEADER, Reason};
 pub use requests::{
     ChunkJobs, JobAvailability, JobEncoder, PROBE_MS_DEFAULT, PendingRequests, PlacementSettings, PushedJob,
     RequestsConfig, thread_local,

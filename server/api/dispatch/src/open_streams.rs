@@ -15,7 +15,7 @@ use crate::commands::ActivateJobs;
 pub struct OpenStreams(Mutex<BTreeMap<i64, StreamInfo>>);
 
 /// A stream in the format of Zeebe's management routes.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StreamInfo {
     /// The tenant of the stream's topic.
@@ -26,7 +26,7 @@ pub struct StreamInfo {
     consumers: Vec<StreamConsumer>,
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct StreamMetadata {
     worker: String,
@@ -35,7 +35,7 @@ struct StreamMetadata {
     tenant_ids: Vec<String>,
 }
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
 struct StreamConsumer {
     id: String,
     receiver: &'static str,

@@ -54,13 +54,13 @@ async fn each_route_answers() {
     let missing = format!("no process instance has the key {unknown}\n");
     check("GET", &format!("/query/instance/{unknown}"), "", 404, &missing).await;
     assert_eq!(ask(&world, "GET", "/query/instance/5", "").await.0, 503);
-    check("POST", "/test/echo", "{}", 200, "POST {}").await;
+    check("POST", "/test/echo", "{}", 200, r#""POST {}""#).await;
     assert_eq!(ask(&world, "GET", "/nothing", "").await.0, 404);
     let broken = "The request failed with an internal error; see the broker's log for details\n";
     // On a helper thread, and on the gateway thread itself.
     check("GET", "/test/broken", "", 500, broken).await;
     check("GET", "/records?partition=2", "", 500, broken).await;
-    check("POST", "/test/echo", "{}", 200, "POST {}").await;
+    check("POST", "/test/echo", "{}", 200, r#""POST {}""#).await;
     let (status, text) = ask(&world, "GET", "/metrics", "").await;
     assert!(text.contains("tidemill_gateway_http_failures_total{thread=\"0\"} 2\n"), "{text}");
     assert!(status == 200 && text.contains("tidemill_gateway_requests_total{thread=\"0\"}"), "{text}");

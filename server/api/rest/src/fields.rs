@@ -4,17 +4,10 @@
 use serde::de::{Deserialize, Deserializer, Error};
 use serde_json::Value;
 use serde_json::value::RawValue;
+pub(crate) use tidemill_api::key::{FIELD, shown};
 use utoipa::openapi::schema::{ObjectBuilder, SchemaType, Type};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
-
-/// Placeholder for the field name in an error. No name contains it.
-pub(crate) const FIELD: char = '\0';
-
-/// Truncates client input for an error message.
-pub(crate) fn shown(text: &str) -> String {
-    text.chars().filter(|character| *character != FIELD).take(100).collect()
-}
 
 /// Variables as a JSON object; empty for none.
 #[derive(Debug, Default)]

@@ -37,7 +37,7 @@ pub use admin::records::{RecordRequest, RecordSource, TailPosition, TailRequest}
 pub use error::RecordError;
 pub use extract::QueryParams;
 pub use http::Method;
-pub use response::{HttpResponse, HttpResult};
+pub use response::{Accepted, HttpResponse, HttpResult, NoContent, Reply};
 pub use router::{Routers, routers};
 pub use routes::{AdminRequest, Route, Routes};
 pub use state::{Backends, HealthStatus, RestConfig, TextSource, helper_thread_count};

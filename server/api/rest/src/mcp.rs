@@ -40,6 +40,7 @@ async fn serve(request: Request) -> Response {
     let (mut head, body) = request.into_parts();
     let Some(mcp) = head.extensions.remove::<Arc<Mcp>>() else {
         return HttpResponse::error(404, "The MCP server is disabled; start the broker with --mcp")
+            .because(tidemill_dispatch::Reason::FeatureDisabled)
             .into_response();
     };
     let request = Request::from_parts(head, body_bytes(body).await);

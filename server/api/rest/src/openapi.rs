@@ -1,21 +1,25 @@
 //! Derives the OpenAPI document from the routes and from the signatures of their handlers.
 
+use std::collections::BTreeMap;
+
 use axum::Json;
 use axum::extract::{Path, State};
 use http::{StatusCode, Uri};
-use utoipa::ToSchema;
+use tidemill_api::ProblemDetail;
 use utoipa::openapi::path::{HttpMethod, Operation, OperationBuilder, ParameterBuilder, ParameterIn};
 use utoipa::openapi::request_body::RequestBodyBuilder;
 use utoipa::openapi::{
     ComponentsBuilder, Content, InfoBuilder, LicenseBuilder, ObjectBuilder, OpenApi, OpenApiBuilder, Ref,
     RefOr, Required, ResponseBuilder, Schema, Type,
 };
+use utoipa::{PartialSchema, ToSchema};
 
 use crate::Route;
 use crate::extract::{Caller, Context};
 use crate::json_body::{Body, Optional, SearchBody};
 use crate::key::KeyOf;
-use crate::problem::Problem;
+use crate::problem::{PROBLEM_JSON, Problem};
+use crate::v2::is_api_path;
 
 pub(crate) const JSON: &str = "application/json";
 
@@ -31,14 +35,29 @@ pub(crate) fn plain(kind: Type) -> RefOr<Schema> {
 }
 
 impl Description {
+    pub(crate) fn new(tag: &str, id: Option<&str>) -> Self {
+        Self { operation: OperationBuilder::new().tag(tag).operation_id(id).build(), schemas: Vec::new() }
+    }
+
+    /// Registers a schema that has no Rust type, and returns a reference to it.
+    pub(crate) fn named(&mut self, name: &str, schema: RefOr<Schema>) -> RefOr<Schema> {
+        self.schemas.push((name.to_owned(), schema));
+        Ref::from_schema_name(name).into()
+    }
+
+    pub(crate) fn json_response<T: ToSchema>(&mut self, status: u16) {
+        let schema = self.schema::<T>();
+        self.response(status, Some((JSON, schema)));
+    }
+
     /// Registers the schema of `T`, and returns a reference to it.
     pub(crate) fn schema<T: ToSchema>(&mut self) -> RefOr<Schema> {
         if T::name() == "Value" {
             return plain(Type::Object);
         }
-        self.schemas.push((T::name().into_owned(), T::schema()));
         T::schemas(&mut self.schemas);
-        Ref::from_schema_name(T::name()).into()
+        let is_anonymous = ["Vec", "BTreeMap", "bool"].contains(&&*T::name());
+        if is_anonymous { T::schema() } else { self.named(&T::name(), T::schema()) }
     }
 
     pub(crate) fn request(&mut self, media_type: &str, schema: RefOr<Schema>, required: Required) {
@@ -79,12 +98,15 @@ pub(crate) trait Describe {
 
 impl<T> Describe for State<T> {}
 impl<T> Describe for Path<T> {}
+impl<T> Describe for Option<axum::Extension<T>> {}
 impl Describe for Uri {}
 impl Describe for crate::QueryParams {}
 impl Describe for Caller {}
 impl Describe for Context {}
 impl Describe for KeyOf {}
 impl Describe for Problem {}
+impl Describe for crate::HttpResponse {}
+impl Describe for axum::response::Response {}
 
 impl<T: ToSchema> Describe for Body<T> {
     fn describe(description: &mut Description) {
@@ -108,12 +130,11 @@ impl Describe for SearchBody {
 
 impl<T: ToSchema> Describe for Json<T> {
     fn describe(description: &mut Description) {
-        let schema = description.schema::<T>();
-        description.response(200, Some((JSON, schema)));
+        description.json_response::<T>(200);
     }
 }
 
-impl<T: Describe> Describe for Result<T, Problem> {
+impl<T: Describe, E> Describe for Result<T, E> {
     fn describe(description: &mut Description) {
         T::describe(description);
     }
@@ -133,8 +154,7 @@ macro_rules! described_handlers {
         {
             fn description(tag: &str) -> Description {
                 let name = std::any::type_name::<H>().rsplit("::").next().filter(|name| !name.starts_with('{'));
-                let operation = OperationBuilder::new().tag(tag).operation_id(name).build();
-                let mut description = Description { operation, schemas: Vec::new() };
+                let mut description = Description::new(tag, name);
                 $($argument::describe(&mut description);)*
                 F::Output::describe(&mut description);
                 description
@@ -149,18 +169,37 @@ pub(crate) fn document(routes: &[Route]) -> OpenApi {
     let license = LicenseBuilder::new().name("Apache-2.0").identifier(Some("Apache-2.0")).build();
     let info = InfoBuilder::new()
         .title("Tidemill")
-        .description(Some("The subset of the Camunda 8 Orchestration Cluster API that Tidemill implements."))
+        .description(Some("The subset of the Camunda 8 Orchestration Cluster API that Tidemill implements, and its management API."))
         .version(env!("CARGO_PKG_VERSION"))
         .license(Some(license));
-    let schemas = routes
-        .iter()
-        .flat_map(|route| &route.description)
-        .flat_map(|description| description.schemas.clone());
+    let described = || routes.iter().filter_map(|route| Some((route, route.description.as_ref()?)));
+    let mut schemas = BTreeMap::from([(ProblemDetail::name().into_owned(), ProblemDetail::schema())]);
+    for (name, schema) in described().flat_map(|(_, description)| &description.schemas) {
+        assert!(
+            schemas.entry(name.clone()).or_insert_with(|| schema.clone()) == schema,
+            "two schemas are named {name}"
+        );
+    }
     let components = ComponentsBuilder::new().schemas_from_iter(schemas).build();
     let mut document = OpenApiBuilder::new().info(info).components(Some(components)).build();
-    for (route, description) in routes.iter().filter_map(|route| Some((route, route.description.as_ref()?))) {
-        let mut operation =
-            OperationBuilder::from(description.operation.clone()).summary(Some(&route.summary));
+    let problem = Content::new(Some(Ref::from_schema_name(ProblemDetail::name())));
+    let error = ResponseBuilder::new().description("An error").content(PROBLEM_JSON, problem).build();
+    // An ID is the name of a handler. It must be unique, and a new management route must not take that of another.
+    let id_of = |route: &Route| {
+        route
+            .description
+            .as_ref()?
+            .operation
+            .operation_id
+            .clone()
+            .filter(|_| is_api_path(&route.operation.path))
+    };
+    let ids = Vec::from_iter(routes.iter().filter_map(id_of));
+    for (route, description) in described() {
+        let mut operation = OperationBuilder::from(description.operation.clone())
+            .summary(Some(&route.summary))
+            .operation_id(id_of(route).filter(|id| ids.iter().filter(|other| *other == id).count() == 1))
+            .response("default", error.clone());
         for name in route.operation.path.split(['{', '}']).skip(1).step_by(2) {
             let parameter =
                 ParameterBuilder::new().name(name).parameter_in(ParameterIn::Path).required(Required::True);

@@ -4,12 +4,12 @@ use axum::Json;
 use axum::http::header::{ACCEPT, CONTENT_LENGTH, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use serde::Serialize;
+use tidemill_api::ProblemDetail;
 use tidemill_dispatch::{ApiError, ErrorCode, JOB_HEADER, REASON_HEADER, Reason};
 use tidemill_record::COMPATIBLE_VERSION;
 use tidemill_search::SearchError;
 
-const PROBLEM_JSON: &str = "application/problem+json";
+pub(crate) const PROBLEM_JSON: &str = "application/problem+json";
 
 pub(crate) type ApiResult<T> = Result<T, Problem>;
 
@@ -29,27 +29,17 @@ pub(crate) struct Problem {
 #[derive(Clone)]
 pub(crate) struct OptionalDetail(pub(crate) String);
 
-/// The wire format of a problem.
-#[derive(Serialize)]
-struct ProblemDetail<'a> {
-    r#type: &'a str,
-    title: &'a str,
-    status: u16,
-    detail: &'a str,
-    instance: &'a str,
-}
-
 impl Problem {
     pub(crate) fn new(status: u16, title: &'static str, detail: impl Into<String>) -> Self {
         assert!((400..600).contains(&status), "a problem is an error");
-        Self {
-            status,
-            title,
-            detail: detail.into(),
-            reason: Reason::Unspecified,
-            job_key: None,
-            retry_seconds: None,
-        }
+        let detail = detail.into();
+        let reason = match title {
+            "Bad Request" => Reason::MalformedRequest,
+            "ALREADY_EXISTS" => Reason::AlreadyExists,
+            "RESOURCE_EXHAUSTED" => Reason::Backpressure,
+            _ => Reason::of_status(status).refined(&detail),
+        };
+        Self { status, title, detail, reason, job_key: None, retry_seconds: None }
     }
 
     /// The request needs a feature that this broker was started without.
@@ -147,25 +137,28 @@ pub(crate) fn is_requested(headers: &HeaderMap) -> bool {
 
 /// Adds the body to problems, and the version header to all responses.
 pub(crate) fn finish(path: &str, wants_problems: bool, mut response: Response) -> Response {
-    if let Some(OptionalDetail(detail)) = response.extensions_mut().remove().filter(|_| wants_problems) {
-        let (title, status) =
-            (response.status().canonical_reason().unwrap_or_default(), response.status().as_u16());
-        let body = ProblemDetail { r#type: "about:blank", title, status, detail: &detail, instance: path };
+    let set_body = |response: &mut Response, title: &str, detail: String| {
+        let (r#type, status) = ("about:blank".to_owned(), response.status().as_u16());
+        let body =
+            ProblemDetail { r#type, title: title.to_owned(), status, detail, instance: path.to_owned() };
         *response.body_mut() = Json(body).into_response().into_body();
         response.headers_mut().remove(CONTENT_LENGTH);
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(PROBLEM_JSON));
+    };
+    if let Some(OptionalDetail(detail)) = response.extensions_mut().remove().filter(|_| wants_problems) {
+        let title = response.status().canonical_reason().unwrap_or_default();
+        set_body(&mut response, title, detail);
     }
-    if let Some(problem) = response.extensions_mut().remove::<Problem>() {
-        let Problem { status, title, detail, reason, job_key, retry_seconds } = &problem;
-        let body = ProblemDetail { r#type: "about:blank", title, status: *status, detail, instance: path };
-        response = Json(body).into_response();
-        *response.status_mut() = StatusCode::from_u16(*status).expect("a problem has a status");
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(PROBLEM_JSON));
+    if let Some(Problem { status, title, detail, reason, job_key, retry_seconds }) =
+        response.extensions_mut().remove()
+    {
+        response = StatusCode::from_u16(status).expect("a problem has a status").into_response();
+        set_body(&mut response, title, detail);
         response.headers_mut().extend(retry_seconds.map(|seconds| (RETRY_AFTER, seconds.into())));
         response
             .headers_mut()
             .extend(job_key.map(|key| (http::HeaderName::from_static(JOB_HEADER), key.into())));
-        add_reason(&mut response, *reason);
+        add_reason(&mut response, reason);
     }
     response.headers_mut().insert("camunda-version", HeaderValue::from_static(COMPATIBLE_VERSION));
     response

@@ -4,7 +4,11 @@ use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use serde::Serialize;
+use tidemill_api::Message;
 use tidemill_dispatch::{ApiError, ErrorCode, Reason};
+use utoipa::ToSchema;
+
+use crate::Route;
 
 /// A response of a route outside `/v2`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,14 +19,58 @@ pub struct HttpResponse {
     pub content_type: &'static str,
     /// The body.
     pub body: String,
-    /// The reason of an error.
-    pub reason: Reason,
+    /// The reason of an error, if it is more specific than the status.
+    pub reason: Option<Reason>,
     /// The message of an error. It is `None` for a failed health check, whose body is its result.
     pub detail: Option<String>,
 }
 
 /// A successful response or an error response.
-pub type HttpResult = Result<HttpResponse, HttpResponse>;
+pub type HttpResult<T = HttpResponse> = Result<T, HttpResponse>;
+
+/// The result of a blocking handler. Its type determines the response in the OpenAPI document.
+pub trait Reply {
+    /// Adds the response to the route's description.
+    fn describe(route: &mut Route);
+    /// Serializes it.
+    fn into_http(self) -> HttpResponse;
+}
+
+impl<T: Serialize + ToSchema> Reply for T {
+    fn describe(route: &mut Route) {
+        route.returns::<T>();
+    }
+
+    fn into_http(self) -> HttpResponse {
+        HttpResponse::json(&self)
+    }
+}
+
+/// 202 with a JSON body.
+pub struct Accepted<T>(pub T);
+
+impl<T: Serialize + ToSchema> Reply for Accepted<T> {
+    fn describe(route: &mut Route) {
+        route.description().json_response::<T>(202);
+    }
+
+    fn into_http(self) -> HttpResponse {
+        HttpResponse::json(&self.0).with_status(202)
+    }
+}
+
+/// 204.
+pub struct NoContent;
+
+impl Reply for NoContent {
+    fn describe(route: &mut Route) {
+        route.description().response(204, None);
+    }
+
+    fn into_http(self) -> HttpResponse {
+        HttpResponse::raw_json(String::new()).with_status(204)
+    }
+}
 
 impl HttpResponse {
     /// 200 with a value as JSON.
@@ -37,12 +85,7 @@ impl HttpResponse {
 
     /// 200 with any text.
     pub fn ok(content_type: &'static str, body: String) -> Self {
-        Self { status: 200, content_type, body, reason: Reason::Unspecified, detail: None }
-    }
-
-    /// 204.
-    pub fn no_content() -> Self {
-        Self::raw_json(String::new()).with_status(204)
+        Self { status: 200, content_type, body, reason: None, detail: None }
     }
 
     /// An error, as one line of text.
@@ -54,11 +97,16 @@ impl HttpResponse {
         }
     }
 
-    /// A result or an error as `{"message": ...}`, which Zeebe's `/actuator` routes return.
+    /// An error as `{"message": ...}`, which Zeebe's `/actuator` routes return.
     pub fn message(status: u16, text: impl std::fmt::Display) -> Self {
-        let text = text.to_string();
-        let response = Self::json(&serde_json::json!({ "message": text }));
-        Self { status, detail: (status >= 400).then_some(text), ..response }
+        let response = Self::json(&Message { message: text.to_string() });
+        Self { status, detail: Some(text.to_string()), ..response }
+    }
+
+    /// Names a specific reason.
+    #[must_use]
+    pub fn because(self, reason: Reason) -> Self {
+        Self { reason: Some(reason), ..self }
     }
 
     /// Replaces the status.
@@ -73,7 +121,8 @@ impl IntoResponse for HttpResponse {
         let status = StatusCode::from_u16(self.status).expect("handlers use valid statuses");
         let mut response = (status, [(CONTENT_TYPE, self.content_type)], self.body).into_response();
         if self.status >= 400 {
-            crate::problem::add_reason(&mut response, self.reason);
+            let general = Reason::of_status(self.status).refined(self.detail.as_deref().unwrap_or_default());
+            crate::problem::add_reason(&mut response, self.reason.unwrap_or(general));
         }
         if let Some(detail) = self.detail {
             response.extensions_mut().insert(crate::problem::OptionalDetail(detail));
@@ -93,6 +142,6 @@ impl From<ApiError> for HttpResponse {
             ErrorCode::DeadlineExceeded => 504,
             _ => 500,
         };
-        Self { reason: error.reason, ..Self::error(status, error) }
+        Self::error(status, &error).because(error.reason)
     }
 }

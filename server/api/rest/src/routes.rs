@@ -12,12 +12,13 @@ use http::Method;
 use tidemill_dispatch::auth::Operation;
 use tidemill_identity::Requirement;
 use tidemill_identity::audit::AuditKind;
+use utoipa::ToSchema;
 
 use crate::blocking::Work;
 use crate::extract::{Caller, body_bytes};
-use crate::openapi::{DescribedHandler, Description};
+use crate::openapi::{Describe, DescribedHandler, Description};
 use crate::state::{AppState, RestState};
-use crate::{HttpResult, QueryParams, visibility};
+use crate::{HttpResult, QueryParams, Reply, visibility};
 
 type ResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
 
@@ -69,6 +70,24 @@ impl Route {
         self
     }
 
+    /// Documents the JSON response, if the handler's signature does not show it.
+    pub fn returns<T: ToSchema>(&mut self) -> &mut Self {
+        self.description().json_response::<T>(200);
+        self
+    }
+
+    /// Documents the JSON request, if the handler's signature does not show it.
+    pub fn accepts<T: ToSchema>(&mut self) -> &mut Self {
+        <crate::json_body::Body<T> as Describe>::describe(self.description());
+        self
+    }
+
+    /// Documents query parameters.
+    pub fn query(&mut self, names: &[&str]) -> &mut Self {
+        names.iter().for_each(|name| self.description().query(name));
+        self
+    }
+
     /// The route's entry in the OpenAPI document, for additions that its handler's signature does not show.
     pub(crate) fn description(&mut self) -> &mut Description {
         self.description.as_mut().expect("the route is documented")
@@ -80,7 +99,7 @@ impl Route {
 pub struct Routes {
     pub(crate) all: Vec<Route>,
     /// The OpenAPI tag of the routes that are declared next.
-    pub(crate) tag: &'static str,
+    pub tag: &'static str,
     /// The reason why the broker serves no clients.
     pub(crate) unavailable: Option<&'static str>,
 }
@@ -103,7 +122,7 @@ impl Routes {
         Self { unavailable: Some(reason), ..Self::default() }
     }
 
-    /// Declares a route of the REST API. `route` is a method and a path, as in `GET /v2/topology`. The handler's signature
+    /// Declares a route. `route` is a method and a path, as in `GET /v2/topology`. The handler's signature
     /// determines the request and response in the OpenAPI document.
     pub(crate) fn add<H, T: 'static, A>(
         &mut self,
@@ -121,7 +140,7 @@ impl Routes {
         route
     }
 
-    /// Declares a route that is not in the OpenAPI document.
+    /// Declares a page, an alias or an unimplemented route, which the OpenAPI document omits.
     pub(crate) fn add_undocumented<T>(
         &mut self,
         route: &str,
@@ -159,14 +178,17 @@ impl Routes {
 
     /// Declares a route whose handler runs on a helper thread. `route` is a method and a path, as in `GET /cluster`. The
     /// JSON of a `GET` loses its entries about other tenants' partitions.
-    pub fn add_blocking(
+    pub fn add_blocking<R: Reply>(
         &mut self,
         route: &str,
         requirement: Requirement,
-        handler: impl Fn(&AdminRequest) -> HttpResult + Send + Sync + 'static,
+        handler: impl Fn(&AdminRequest) -> HttpResult<R> + Send + Sync + 'static,
         summary: &str,
     ) -> &mut Route {
-        self.add_shared_blocking(route, requirement, Arc::new(handler), summary)
+        let handler = Arc::new(move |request: &AdminRequest| handler(request).map(R::into_http));
+        let route = self.add_shared_blocking(route, requirement, handler, summary);
+        R::describe(route);
+        route
     }
 
     /// This is not generic, so that axum's and Tokio's code is compiled once for all blocking routes.
@@ -190,6 +212,9 @@ impl Routes {
             }
             HttpResult::Ok(response)
         };
-        self.add_undocumented(route, requirement, serve, summary)
+        let description = Some(Description::new(self.tag, None));
+        let route = self.add_undocumented(route, requirement, serve, summary);
+        route.description = description;
+        route
     }
 }

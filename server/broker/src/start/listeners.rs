@@ -238,12 +238,17 @@ pub(super) fn open(
 fn facts(config: &Config, machine: &Machine, directory: &DataDirectory) -> BrokerFacts {
     let open =
         Vec::from_iter(exposed_endpoints::all(config, directory.has_peers()).iter().map(ToString::to_string));
-    let fields = serde_json::json!({
-        "io": machine.backend_name(), "io_diagnosis": machine.io.probe.diagnosis,
-        "durable_step": format!("{:?}", machine.method()),
-        "flush_may_lose_ms": config.may_lose.time_ms, "flush_may_lose_kib": config.may_lose.kib,
-        "auth": config.security.method().name(), "tls": config.security.tls.is_some(), "open_to_network": open,
-    });
+    let fields = tidemill_api::health::Health {
+        io: machine.backend_name().to_owned(),
+        io_diagnosis: machine.io.probe.diagnosis.clone(),
+        durable_step: format!("{:?}", machine.method()),
+        flush_may_lose_ms: config.may_lose.time_ms.into(),
+        flush_may_lose_kib: config.may_lose.kib.into(),
+        auth: config.security.method().name().to_owned(),
+        tls: config.security.tls.is_some(),
+        open_to_network: open,
+        ..Default::default()
+    };
     let has_default_replication = config.settings.replication_factor.is_none();
     BrokerFacts { fields, needs_catalog: directory.identity().is_candidate(), has_default_replication }
 }

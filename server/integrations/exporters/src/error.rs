@@ -27,6 +27,9 @@ pub enum ExporterError {
 
 impl From<ExporterError> for MetadataError {
     fn from(error: ExporterError) -> Self {
-        Self::Invalid(error.to_string())
+        match error {
+            ExporterError::NotFound(message) => Self::NotFound(message),
+            other => Self::Invalid(other.to_string()),
+        }
     }
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, TryLockError};
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tidemill_cluster::peer_rpc::PeerRpc;
 use tidemill_cluster::{ClusterView, MetadataError, MetadataWriter};
@@ -79,18 +79,21 @@ pub fn validate(configured: &BTreeMap<String, Value>) -> Result<(), ExporterErro
 }
 
 /// The status of a sink on one partition.
-#[derive(Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SinkReport {
+    /// The sink's progress.
     #[serde(flatten)]
-    status: SinkStatus,
+    pub status: SinkStatus,
     /// The broker that reported it.
-    broker: BrokerId,
+    #[serde(default)]
+    #[schema(required)]
+    pub broker: BrokerId,
     /// The exporter's type; null for a built-in sink.
     #[serde(rename = "type")]
-    kind: Option<String>,
+    pub kind: Option<String>,
     /// The exporter's policy; null for a built-in sink.
-    on_lag: Option<&'static str>,
+    pub on_lag: Option<String>,
 }
 
 /// The status of the sinks of a cluster.
@@ -474,7 +477,7 @@ impl Exporters {
         if !self.is_exporter(name) {
             let removed = self.broker.sinks.remove(name);
             self.update_gauges();
-            return removed.map_err(|error| MetadataError::Invalid(error.to_string()));
+            return removed.map_err(|error| MetadataError::NotFound(error.to_string()));
         }
         self.execute(name, SinkCommand::Remove)
     }
@@ -487,7 +490,7 @@ impl Exporters {
         built_in: impl FnOnce(&Sinks) -> Result<(), UnknownSink>,
     ) -> Result<(), MetadataError> {
         if !self.is_exporter(name) {
-            return built_in(&self.broker.sinks).map_err(|error| error.to_string().into());
+            return built_in(&self.broker.sinks).map_err(|error| MetadataError::NotFound(error.to_string()));
         }
         self.execute(name, command)
     }
@@ -632,8 +635,8 @@ impl Exporters {
             });
             if is_better && (broker == own_id || definition.is_some()) {
                 let definition = definition.and_then(Option::as_ref);
-                let on_lag =
-                    definition.map(|it| if it.on_lag == OnLag::Skip { "skip" } else { "backpressure" });
+                let on_lag = definition
+                    .map(|it| if it.on_lag == OnLag::Skip { "skip" } else { "backpressure" }.to_owned());
                 reports.insert(
                     key,
                     SinkReport { status, broker, kind: definition.map(|it| it.kind.clone()), on_lag },

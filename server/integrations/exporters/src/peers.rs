@@ -37,10 +37,9 @@ enum Request {
         sink: String,
         partition: PartitionId,
     },
-    /// The entries of all sinks. Release 0.3 refuses it.
+    /// The entries of all sinks.
     Entries,
     Status,
-    /// Release 0.3 refuses these two.
     DeadLetters(String),
     Replay {
         sink: String,

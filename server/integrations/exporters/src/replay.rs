@@ -21,7 +21,7 @@ const BATCH_BYTES: usize = 1 << 20;
 const REASON_LENGTH_MAX: usize = 500;
 
 /// A dead letter without the value of its record. Fields that the entry does not have are null.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, Clone, Default, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 #[allow(missing_docs, reason = "they are the fields of a record")]
 pub struct ListedLetter {

@@ -5,7 +5,7 @@ use tidemill_core::ids::PartitionId;
 use tidemill_core::metrics::{Counter, Gauge, Registry};
 
 /// The state of a sink on one partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum SinkState {
     /// It is consuming records.
@@ -19,7 +19,7 @@ pub enum SinkState {
 }
 
 /// The status of a sink on one partition.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SinkStatus {
     /// The sink's name.

@@ -40,7 +40,7 @@ pub enum Kind {
     Sums = 4,
     /// The locations of rows in spill files. Only in checkpoints.
     Parts = 5,
-    /// The beginning of a layer (`layers.rs`).
+    /// The beginning of a layer (`compat.rs`).
     Layer = 6,
     /// The first block of a checkpoint, which lists its spill files.
     Files = 7,

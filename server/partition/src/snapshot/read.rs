@@ -16,7 +16,7 @@ use crate::spill::{BlockingSpill, SpillFiles, SpillSettings};
 use super::ahead::LoadAhead;
 use super::block::{BlockHeader, Kind, computed_checksum, stored_checksum};
 use super::checkpoint;
-use super::layers::{self, Layer};
+use super::compat::{self, Layer};
 use super::listing::Listing;
 use super::meta::{SnapshotMeta, Trailer};
 use super::part_reader::{PartReader, with_prefetch};
@@ -159,7 +159,7 @@ impl Blocks {
             buffer,
             ahead,
         };
-        if let Some(start) = layers::find(files, &blocks.file, length, index)? {
+        if let Some(start) = compat::find(files, &blocks.file, length, index)? {
             blocks.enter_layer(files, start)?;
         }
         Ok(blocks)

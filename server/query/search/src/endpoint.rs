@@ -42,6 +42,8 @@ pub struct Endpoint {
     pub requirement: Requirement,
     /// The store that serves it.
     pub store: Store,
+    /// The entity of the items, if this is its own search or lookup.
+    pub entity: Option<&'static Entity>,
     parse: Parser,
 }
 
@@ -204,6 +206,7 @@ impl Routes {
             summary,
             requirement: *requirement,
             store: *store,
+            entity: None,
             parse,
         });
     }
@@ -238,6 +241,7 @@ impl Routes {
         self.add(&format!("POST {name}/search"), &format!("Search {plural}"), move |it| {
             Ok(Search::All(it.query(entity)?, None))
         });
+        self.all.last_mut().expect("it was just added").entity = Some(entity);
         if let Some(id) = entity.id {
             let is_key = entity.key.name == id;
             self.lookup(
@@ -254,6 +258,7 @@ impl Routes {
                     ))
                 },
             );
+            self.all.last_mut().expect("it was just added").entity = Some(entity);
         }
     }
 }

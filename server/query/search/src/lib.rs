@@ -24,6 +24,7 @@ mod parse;
 mod part;
 mod query;
 mod request;
+pub mod responses;
 pub mod scatter;
 pub mod schema;
 mod statistics;

@@ -1,9 +1,9 @@
 //! A page of results, merged from the parts of all brokers.
 
-use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::RawValue;
 use tidemill_core::ids::{BrokerId, PartitionId};
+use tidemill_core::{Omissible, responses};
 
 use crate::limits::{SEARCH_COUNT_MAX, SEARCH_PAGE_BYTES_MAX};
 use crate::part::first_beyond;
@@ -20,12 +20,14 @@ pub struct Page {
 }
 
 /// The position of a page among all matches.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PageInfo {
     /// The number of matches, as far as they were counted.
+    #[schema(required)]
     pub total_items: u64,
     /// Whether there may be more matches.
+    #[schema(required)]
     pub has_more_total_items: bool,
     /// The cursor of the first item.
     pub start_cursor: Option<String>,
@@ -40,7 +42,7 @@ pub struct PageInfo {
 }
 
 /// The sources that a response does not fully include.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Coverage {
     /// No broker responded for these partitions.
@@ -51,6 +53,7 @@ pub struct Coverage {
     pub incomplete_partitions: Vec<PartitionId>,
     /// The completeness of the history; `None` for other stores.
     #[serde(flatten, serialize_with = "completeness", deserialize_with = "parse_completeness")]
+    #[schema(value_type = CompletenessFields, inline)]
     pub history: Option<Completeness>,
     /// These brokers did not send their audit entries.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -94,23 +97,37 @@ impl Completeness {
     }
 }
 
-fn completeness<S: Serializer>(history: &Option<Completeness>, serializer: S) -> Result<S::Ok, S::Error> {
-    let mut map = serializer.serialize_map(None)?;
-    if let Some(Completeness { since_ms, is_sampled }) = *history {
-        map.serialize_entry("completeSince", &(since_ms > 0).then(|| rfc3339(since_ms)))?;
-        if is_sampled {
-            map.serialize_entry("isSampled", &true)?;
-        }
+responses! {
+    #![serde(rename_all = "camelCase")]
+    /// A [`Completeness`] as clients see it.
+    CompletenessFields {} + {
+        /// Instances that started at this time or later are complete; null if all are.
+        #[serde(deserialize_with = "present")]
+        complete_since: Option<Since>,
+        /// Whether ended instances may be left out by design.
+        is_sampled: bool,
     }
-    map.end()
+}
+
+#[derive(Clone, Debug, Deserialize, Serialize, utoipa::ToSchema)]
+#[schema(as = CompleteSince)]
+pub struct Since(Option<String>);
+
+/// Distinguishes null from a missing field.
+fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Since>, D::Error> {
+    Since::deserialize(deserializer).map(Some)
+}
+
+fn completeness<S: Serializer>(history: &Option<Completeness>, serializer: S) -> Result<S::Ok, S::Error> {
+    let complete_since = history.map(|it| Since((it.since_ms > 0).then(|| rfc3339(it.since_ms))));
+    CompletenessFields { complete_since, is_sampled: history.is_some_and(|it| it.is_sampled) }
+        .serialize(serializer)
 }
 
 fn parse_completeness<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Completeness>, D::Error> {
-    let fields = serde_json::Value::deserialize(deserializer)?;
-    Ok(fields.get("completeSince").map(|since| Completeness {
-        since_ms: since.as_str().and_then(parse_date).unwrap_or(0),
-        is_sampled: fields["isSampled"] == true,
-    }))
+    let CompletenessFields { complete_since, is_sampled } = CompletenessFields::deserialize(deserializer)?;
+    let since_ms = complete_since.map(|Since(since)| since.as_deref().and_then(parse_date).unwrap_or(0));
+    Ok(since_ms.map(|since_ms| Completeness { since_ms, is_sampled }))
 }
 
 impl Page {

@@ -32,7 +32,7 @@ pub struct Request {
     pub search: Search,
     /// The key in the path, if there is one.
     pub key: Option<i64>,
-    /// The client's text. Peers receive this, because release 0.2 understands nothing else.
+    /// The method of the HTTP request, which is forwarded to peers.
     pub method: &'static str,
     /// The path of the HTTP request, which is forwarded to peers.
     pub path: String,

@@ -52,7 +52,7 @@ impl Entity {
     }
 
     /// The noun for one item, such as `process instance`.
-    pub(crate) fn singular(&self) -> String {
+    pub fn singular(&self) -> String {
         match self.name {
             "decision-requirements" => "decision requirements graph".to_owned(),
             "audit-logs" => "audit log entry".to_owned(),
@@ -64,6 +64,18 @@ impl Entity {
     pub(crate) fn with_article(&self) -> String {
         let article = if self.name.starts_with(['a', 'e', 'i', 'o']) { "an" } else { "a" };
         format!("{article} {}", self.singular())
+    }
+
+    /// Returns the name of a field. In a constant, this fails to compile unless the entity's items have that field.
+    pub const fn returned(&self, name: &'static str) -> &'static str {
+        let mut fields = self.fields;
+        while let [field, rest @ ..] = fields {
+            if field.is_returned && field.name.as_bytes().eq_ignore_ascii_case(name.as_bytes()) {
+                return field.name;
+            }
+            fields = rest;
+        }
+        panic!("the entity has no such field")
     }
 
     /// The field with this name.
@@ -157,6 +169,8 @@ pub struct Field {
     pub is_list: bool,
     /// Whether it is a key that clients see as -1 instead of null if there is none.
     pub has_placeholder: bool,
+    /// Whether every item has a value, although the type allows null.
+    pub is_required: bool,
 }
 
 const fn field(name: &'static str, source: &'static str, kind: Kind) -> Field {
@@ -174,6 +188,7 @@ const fn field(name: &'static str, source: &'static str, kind: Kind) -> Field {
         is_of_running: false,
         is_list: false,
         has_placeholder: false,
+        is_required: false,
     }
 }
 
@@ -257,9 +272,10 @@ impl Field {
         Self { is_returned: false, ..self }
     }
 
-    /// Text that is never null.
+    /// Never null.
     pub const fn required(self) -> Self {
-        Self { kind: Kind::Text(false), ..self }
+        let kind = if matches!(self.kind, Kind::Text(_)) { Kind::Text(false) } else { self.kind };
+        Self { kind, is_required: true, ..self }
     }
 
     /// A list that must contain all entries that a filter names. `within` finds an entry, and `entry` is its value.

@@ -7,6 +7,7 @@ use serde_json::{Value as Json, json};
 
 use crate::analytics::{Analytics, Figures};
 use crate::limits::SEARCH_PAGE_MAX;
+use crate::responses::*;
 use crate::{Aggregates, Coverage, Query, SearchError, Usage, Value, rfc3339, rows_of};
 
 /// Element counts are stored per hour.
@@ -123,9 +124,15 @@ impl Statistic {
             Self::ByVersion(process) => {
                 let versions = rows_of(aggregates).filter(|([id, ..], _): &([String; 5], _)| id == process);
                 Json::from_iter(versions.map(|([id, tenant, key, name, version], [healthy, stopped])| {
-                    json!({"processDefinitionId": id, "processDefinitionKey": key, "processDefinitionName": non_empty(name),
-                           "tenantId": tenant, "processDefinitionVersion": number(&version),
-                           "activeInstancesWithoutIncidentCount": healthy, "activeInstancesWithIncidentCount": stopped})
+                    json!(VersionCount {
+                        process_definition_id: id,
+                        process_definition_key: key,
+                        process_definition_name: non_empty(name),
+                        process_definition_version: number(&version),
+                        tenant_id: tenant,
+                        active_instances_without_incident_count: healthy,
+                        active_instances_with_incident_count: stopped,
+                    })
                 }))
             }
             Self::ByError => Json::from_iter(rows_of(aggregates).map(|([hash, message], [count])| {
@@ -137,21 +144,20 @@ impl Statistic {
                        "processDefinitionVersion": number(&version), "activeInstancesWithErrorCount": count})
             })),
             Self::Elements(_) => {
-                let items = rows_of(aggregates).map(|([element], [active, canceled, incidents, completed])| {
-                    json!({"elementId": element, "active": active, "canceled": canceled, "incidents": incidents,
-                           "completed": completed})
+                let items = rows_of(aggregates).map(|([element_id], [active, canceled, incidents, completed])| {
+                    ElementCount { element_id, active, canceled, incidents, completed }
                 });
-                json!({"items": Json::from_iter(items)})
+                json!(ElementCounts { items: items.collect() })
             }
             Self::Durations { .. } => durations(aggregates),
-            Self::VariableNames(_) => Json::from_iter(rows_of(aggregates).map(|([name], [_])| json!({ "name": name }))),
+            Self::VariableNames(_) => Json::from_iter(rows_of(aggregates).map(|([name], [_])| json!(VariableName { name }))),
             Self::Subscriptions => Json::from_iter(rows_of(aggregates).map(|([process, tenant, key], [instances, count])| {
                 json!({"processDefinitionId": process, "tenantId": tenant, "processDefinitionKey": key,
                        "processInstancesWithActiveSubscriptions": instances, "activeSubscriptions": count})
             })),
             Self::Jobs(statistic, span) => jobs(*statistic, *span, aggregates, coverage),
             Self::Usage(usage) => usage.render(aggregates),
-            Self::Analytics(analytics) => analytics.render(figures)?,
+            Self::Analytics(analytics) => json!(analytics.render(figures)?),
         })
     }
 }
@@ -175,26 +181,28 @@ fn by_process(aggregates: Aggregates) -> Json {
             .iter()
             .max_by_key(|(version, ..)| version)
             .and_then(|(_, name, _)| non_empty(name.clone()));
-        json!({"processDefinitionId": id, "tenantId": tenant, "latestProcessDefinitionName": name,
-               "hasMultipleVersions": versions.len() > 1, "activeInstancesWithoutIncidentCount": healthy,
-               "activeInstancesWithIncidentCount": stopped})
+        json!(ProcessCount {
+            process_definition_id: id,
+            tenant_id: tenant,
+            latest_process_definition_name: name,
+            has_multiple_versions: versions.len() > 1,
+            active_instances_without_incident_count: healthy,
+            active_instances_with_incident_count: stopped,
+        })
     }))
 }
 
 fn durations(aggregates: Aggregates) -> Json {
     let (mut items, mut hours) = (Vec::new(), Vec::new());
-    for ([kind, name], [activated, completed, canceled, incidents, total]) in rows_of(aggregates) {
-        let mut item = json!({"activated": activated, "completed": completed, "canceled": canceled,
-                              "incidents": incidents, "totalDuration": total});
+    for ([kind, name], [activated, completed, canceled, incidents, total_duration]) in rows_of(aggregates) {
+        let executions = Executions { activated, completed, canceled, incidents, total_duration };
         if kind == "element" {
-            item["elementId"] = name.into();
-            items.push(item);
+            items.push(ElementExecutions { element_id: name, executions });
         } else {
-            item["hour"] = rfc3339(number(&name) * HOUR_MS).into();
-            hours.push(item);
+            hours.push(HourlyExecutions { hour: rfc3339(number(&name) * HOUR_MS), executions });
         }
     }
-    json!({"items": items, "hours": hours})
+    json!(ExecutionStatistics { items, hours })
 }
 
 fn jobs(statistic: JobStatistic, span: TimeSpan, aggregates: Aggregates, coverage: &Coverage) -> Json {

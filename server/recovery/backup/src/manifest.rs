@@ -17,7 +17,9 @@ use crate::{BackupError, Store};
 pub const FORMAT: u32 = 1;
 
 /// The ID of a backup. It is a number, as in Zeebe's API.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, utoipa::ToSchema,
+)]
 #[serde(transparent)]
 pub struct BackupId(u64);
 

@@ -22,7 +22,8 @@ use crate::{BackupError, BackupId, BackupMetadata, Store, parallel};
 const BACKUP_PURPOSE_PREFIX: &str = "backup ";
 
 /// The state of a backup.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[schema(as = BackupState)]
 #[serde(rename_all = "camelCase")]
 pub enum State {
     /// It can be restored.
@@ -36,7 +37,8 @@ pub enum State {
 }
 
 /// A summary of one backup.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[schema(as = Backup)]
 #[serde(rename_all = "camelCase")]
 pub struct Overview {
     /// The backup's ID.
@@ -62,11 +64,16 @@ pub struct Overview {
     /// The latest time that its archived log can restore, epoch ms; `None` without archived log.
     pub log_to_ms: Option<i64>,
     /// The first and last times of the periods that cannot be restored because of a clock error, epoch ms.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clock_errors: Vec<(i64, i64)>,
     /// Whether the store was checked for all of its objects.
-    #[serde(rename = "checked")]
+    #[serde(rename = "checked", default = "was_checked")]
     pub is_checked: bool,
+}
+
+/// Earlier releases check every backup, and do not say so.
+fn was_checked() -> bool {
+    true
 }
 
 /// A cache of archive listings, by cluster ID.

@@ -28,13 +28,14 @@ const REPAIR_ADVICE: &str =
     "a new backup starts automatically; check that no lifecycle rule or other program changes the store";
 
 /// The contents of the store at the last successful read. Times are epoch milliseconds.
-#[derive(Clone, Copy, Debug, Default, Serialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Recoverability {
     /// The newest complete backup of this cluster; `None` if it has lost an object.
-    last_backup: Option<BackupId>,
-    last_backup_ms: Option<i64>,
+    pub last_backup: Option<BackupId>,
+    /// When it was taken.
+    pub last_backup_ms: Option<i64>,
     /// The time of the newest state that can be restored.
-    restorable_ms: Option<i64>,
+    pub restorable_ms: Option<i64>,
 }
 
 /// The state of the backups as this broker knows it.

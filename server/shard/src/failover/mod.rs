@@ -14,7 +14,7 @@ use tidemill_partition::{FailoverOrder, ReplicaReport};
 
 use super::BrokerShard;
 pub(super) use coordinator::Coordinator;
-pub use status::{FailoverHandle, FailoverPhase, FailoverRequest, FailoverStatus};
+pub use status::{FailoverHandle, FailoverPhase, FailoverRequest, FailoverStatus, PartitionPlan};
 
 /// Failovers and dry runs that one broker coordinates at a time.
 const COORDINATOR_COUNT_MAX: usize = 4;

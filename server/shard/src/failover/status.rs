@@ -7,7 +7,7 @@ use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
 
 /// An operator's request to continue without a zone.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct FailoverRequest {
     /// The zone that is lost.
@@ -21,7 +21,7 @@ pub struct FailoverRequest {
 }
 
 /// The steps of a failover.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum FailoverPhase {
     /// Probing the lost zone and querying the survivors. Nothing has changed yet.
@@ -38,7 +38,7 @@ pub enum FailoverPhase {
 }
 
 /// What a failover does to one partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum PartitionAction {
     /// It has a quorum.
@@ -50,7 +50,7 @@ pub enum PartitionAction {
 }
 
 /// The plan for one partition.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct PartitionPlan {
     /// The partition.
     pub partition: PartitionId,
@@ -63,11 +63,9 @@ pub struct PartitionPlan {
 }
 
 /// The progress of a failover.
-#[derive(Clone, Debug, Default, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, Default)]
 pub struct FailoverStatus {
     /// The request.
-    #[serde(flatten)]
     pub request: FailoverRequest,
     /// The current step.
     pub phase: FailoverPhase,

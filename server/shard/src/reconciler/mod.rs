@@ -24,8 +24,8 @@ use tidemill_cluster::bootstrap::{BootstrapRecord, CANDIDATE_GRACE_NS, Candidacy
 use tidemill_cluster::reports::epochs::EpochRecord;
 use tidemill_cluster::{ClusterView, PartitionMap, ReplicaPlacement, SHARD_PARTITION_COUNT_MAX, Topic};
 use tidemill_core::exit::Fatal;
-use tidemill_core::ids::{BrokerId, PartitionId, Term};
-use tidemill_core::level::{Capability, Level};
+use tidemill_core::ids::{PartitionId, Term};
+use tidemill_core::level::Level;
 use tidemill_engine::EngineConfig;
 use tidemill_journal::JournalHandle;
 use tidemill_partition::{ConsensusSettings, PartitionSettings};
@@ -256,7 +256,7 @@ impl Reconciler {
         let claim = self.bootstrap.record.claim.filter(|it| it.first_partition > last_stored);
         self.store_claim(claim, environment)?;
         let Some(next) = next else {
-            if self.is_confirmed || self.has_leader_without_broadcasts() {
+            if self.is_confirmed {
                 self.view.topic_directory().set_complete(true);
             }
             let lacks_ends = self.view.catalog().has_metadata()
@@ -297,15 +297,6 @@ impl Reconciler {
     fn elapsed_ns(&mut self, environment: &impl Environment) -> u64 {
         let now_ns = environment.now_ns();
         now_ns - *self.started_ns.get_or_insert(now_ns)
-    }
-
-    /// Releases up to 0.3 do not send a catalog that is empty.
-    fn has_leader_without_broadcasts(&self) -> bool {
-        let is_old = |broker: BrokerId| {
-            self.view.is_reachable_broker(broker)
-                && !self.view.known_level(broker).has(Capability::MetadataStore)
-        };
-        self.view.leads_elsewhere(PartitionId::CATALOG).is_some_and(is_old)
     }
 
     fn store_placement(

@@ -75,7 +75,7 @@ impl Reconciler {
         let is_complete = match has_store {
             true => view.count_votes(),
             // A new cluster gets its store a moment after its first leader.
-            false => !record.is_initial && (self.is_confirmed || self.has_leader_without_broadcasts()),
+            false => !record.is_initial && self.is_confirmed,
         };
         let has_copy = record.settings.is_some() || self.is_confirmed;
         if view.settings().history().is_pending

@@ -33,7 +33,7 @@ pub struct Failure {
     /// The instruction and the reason.
     pub message: String,
     /// The first active process instances, as the engine's query `instance` describes them.
-    pub instances: Vec<serde_json::Value>,
+    pub instances: Vec<tidemill_record::query::response::Instance>,
 }
 
 /// Runs cases against one set of files. Each case begins with an engine in which nothing but their deployment has happened.

@@ -172,10 +172,11 @@ impl Serialize for Rule {
 }
 
 /// A possible fault.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Finding {
     /// Its kind.
+    #[schema(value_type = String)]
     pub rule: Rule,
     /// The name of the file.
     pub file: String,

@@ -4,21 +4,13 @@
 //! segment   address u64 | length u32 | part count u32 | parts
 //! part      range i64 | hash u64 | offset u32 | length u32 | tables u16     tables: bits, in the order of the sums
 //! ```
-//!
-//! Snapshot format 2 has one unused byte instead of the address, and its hashes are [`format_2_hash`].
 
 use std::ops::Range;
 
 use super::ROW_BYTES_MAX;
 use super::checkpoint::take;
-use super::hash::hash_bytes;
 use super::key_range::KeyRange;
 use super::segments::{Part, PartState, Segment};
-
-/// The hash of the rows of a part in snapshot format 2.
-pub fn format_2_hash(rows: &[u8]) -> u64 {
-    hash_bytes(0x636f_6c64_2072_6f77, rows)
-}
 
 /// Appends a segment, unless all of its parts are gone.
 pub(super) fn put_segment(segment: &Segment, out: &mut Vec<u8>) {
@@ -52,13 +44,7 @@ impl ListedSegment {
         Self::take_at(u64::from_le_bytes(take(bytes)?), bytes)
     }
 
-    /// Decodes a segment of snapshot format 2, which stores the offset `start` elsewhere.
-    pub fn take_format_2(start: u64, bytes: &mut &[u8]) -> Option<Self> {
-        take::<1>(bytes)?;
-        Self::take_at(start, bytes)
-    }
-
-    fn take_at(start: u64, bytes: &mut &[u8]) -> Option<Self> {
+    pub(super) fn take_at(start: u64, bytes: &mut &[u8]) -> Option<Self> {
         let length = u32::from_le_bytes(take(bytes)?);
         let count = u32::from_le_bytes(take(bytes)?);
         let parts = (0..count).map(|_| take_part(bytes, length)).collect::<Option<_>>()?;

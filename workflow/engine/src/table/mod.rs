@@ -22,6 +22,7 @@ mod any_table;
 mod changed_rows;
 mod checkpoint;
 mod cold;
+mod compat;
 mod digest;
 mod hash;
 mod hash_table;
@@ -53,12 +54,13 @@ pub use cold::{
     ColdBatch, ColdSearch, ColdUse, DamagedRows, MissingRows, SEGMENT_BYTES, SearchFor, SegmentId,
     SegmentRange, WantedRows, spill_address, split_address,
 };
+pub use compat::format_2_hash;
 pub use digest::{BUCKET_COUNT, DIGEST_VERSION, Digest};
 pub use hash::{text_hash, text_hash_wide};
 pub use hash_table::{ROW_BYTES_MAX, RowTooLarge, Table};
 pub use key::{KEY_BYTES_MAX, Key};
 pub use key_range::{KeyRange, RangeSet};
-pub use listed::{ListedSegment, format_2_hash};
+pub use listed::ListedSegment;
 pub use loading::SnapshotLoader;
 pub use ordered::Ordered;
 pub use packed::unpack_rows;

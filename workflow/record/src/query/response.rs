@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use tidemill_base::{Omissible, responses};
+use utoipa::ToSchema;
 
 /// A variable's value or a printed record value. It is not parsed, so numbers keep their digits and any depth is allowed.
 pub type Json = Box<RawValue>;
@@ -21,18 +23,11 @@ pub fn printed(print: impl FnOnce(&mut String)) -> Json {
     RawValue::from_string(json).expect("values are printed as valid JSON")
 }
 
-macro_rules! responses {
-    ($($(#[$attribute:meta])* $name:ident { $($(#[$field_attribute:meta])* $field:ident: $type:ty),* $(,)? })*) => {$(
-        #[derive(Clone, Debug, Default, Deserialize, Serialize)]
-        #[serde(rename_all = "camelCase")]
-        $(#[$attribute])*
-        pub struct $name { $($(#[$field_attribute])* pub $field: $type),* }
-    )*};
-}
-
 responses! {
+    #![serde(rename_all = "camelCase")]
     /// A process instance, with the element instances, variables and incidents of the instances that it has called.
     #[serde(default)]
+    #[schema(as = RunningInstance)]
     Instance {
         process_instance_key: i64,
         bpmn_process_id: String,
@@ -47,6 +42,7 @@ responses! {
         incomplete: Vec<String>,
     }
     #[serde(default)]
+    #[schema(as = RunningElement)]
     Element {
         element_instance_key: i64,
         flow_scope_key: i64,
@@ -55,26 +51,42 @@ responses! {
         state: String,
         bpmn_process_id: String,
         process_instance_key: i64,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        job: Option<Job>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        user_task: Option<Json>,
         waits_for: Vec<Wait>,
-    }
+    } + { job: Option<Job>, #[schema(value_type = Option<Value>)] user_task: Option<Json> }
+    #[schema(as = RunningJob)]
     Job { key: i64, state: String, r#type: String, retries: i32, worker: String, deadline: i64 }
+    #[schema(as = RunningVariable)]
     Variable {
         scope_key: i64,
         name: String,
         /// Null if the value does not fit into the response.
-        value: Json,
-        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        #[schema(value_type = Value)] value: Json,
+    } + {
         is_truncated: bool,
         /// The size of a truncated value.
-        #[serde(skip_serializing_if = "Option::is_none")]
         value_bytes: Option<usize>,
     }
-    Incident { key: i64, incident: Json }
-    Timer { key: i64, timer: Json }
+    #[schema(as = OpenIncident)]
+    Incident { key: i64, #[schema(value_type = IncidentFields)] incident: Json }
+    #[schema(as = OpenTimer)]
+    Timer { key: i64, #[schema(value_type = TimerFields)] timer: Json }
+    /// The main fields of an incident's record. An absent key is -1.
+    #[serde(default)]
+    #[schema(as = IncidentRecordValue)]
+    IncidentFields {
+        error_type: String,
+        error_message: String,
+        bpmn_process_id: String,
+        process_definition_key: i64,
+        process_instance_key: i64,
+        element_id: String,
+        element_instance_key: i64,
+        job_key: i64,
+    }
+    /// The main fields of a timer's record. An absent key is -1.
+    #[serde(default)]
+    #[schema(as = TimerRecordValue)]
+    TimerFields { due_date: i64, target_element_id: String, repetitions: i32, process_definition_key: i64, process_instance_key: i64 }
     InputMapping { target: String, source: String }
     /// A key is 0 if there is no such entity.
     #[derive(PartialEq, Eq)]
@@ -104,11 +116,11 @@ responses! {
         message_name: Option<String>,
         properties: BTreeMap<String, String>,
     }
-    Batch { state: String, operation: Json, lifecycle: Json, progress: Json }
+    Batch { state: String, #[schema(value_type = Value)] operation: Json, #[schema(value_type = Value)] lifecycle: Json, #[schema(value_type = Value)] progress: Json }
     BatchItem { index: i64, item_key: i64, process_instance_key: i64, state: String, processed_ms: i64, error_message: String }
-    ClusterVariable { name: String, value: Json, metadata: Json }
+    ClusterVariable { name: String, #[schema(value_type = Value)] value: Json, #[schema(value_type = Value)] metadata: Json }
     /// A configured listener replaces a stored one with the same ID.
-    GlobalListeners { configured: Json, stored: Json }
+    GlobalListeners { #[schema(value_type = Value)] configured: Json, #[schema(value_type = Value)] stored: Json }
     JobPolicy {
         r#type: String,
         settings: BTreeMap<String, String>,
@@ -145,11 +157,20 @@ responses! {
     /// The numbers of running instances and buffered messages.
     Contents { instances: u64, messages: u64 }
     /// Both are in milliseconds.
-    Clock {
-        #[serde(skip_serializing_if = "Option::is_none")]
-        pinned: Option<i64>,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        offset: Option<i64>,
+    Clock {} + { pinned: Option<i64>, offset: Option<i64> }
+}
+
+impl Incident {
+    /// Parses the record. The fields are empty if it is not that of an incident.
+    pub fn fields(&self) -> IncidentFields {
+        serde_json::from_str(self.incident.get()).unwrap_or_default()
+    }
+}
+
+impl Timer {
+    /// Parses the record. The fields are empty if it is not that of a timer.
+    pub fn fields(&self) -> TimerFields {
+        serde_json::from_str(self.timer.get()).unwrap_or_default()
     }
 }
 
@@ -171,7 +192,7 @@ pub enum ResourceKind {
 }
 
 /// A reason why an element instance does not continue. An `element_id` is that of the event or gateway.
-#[derive(Clone, Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
 #[serde(tag = "type", rename_all = "SCREAMING_SNAKE_CASE", rename_all_fields = "camelCase")]
 pub enum Wait {
     Incident {
@@ -254,15 +275,7 @@ pub enum Wait {
 }
 
 responses! {
-    Activation {
-        worker: String,
-        deadline: i64,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        deadline_text: Option<String>,
-    }
-    Backoff {
-        recurring_time: i64,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        recurring_time_text: Option<String>,
-    }
+    #![serde(rename_all = "camelCase")]
+    Activation { worker: String, deadline: i64 } + { deadline_text: Option<String> }
+    Backoff { recurring_time: i64 } + { recurring_time_text: Option<String> }
 }

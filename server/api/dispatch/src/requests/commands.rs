@@ -268,6 +268,7 @@ impl PendingRequests {
             // A value can be larger in MessagePack than in JSON.
             SendError::TooLarge => {
                 error::invalid("The command exceeds the maximum message size; send less data per request")
+                    .because(crate::Reason::TooLarge)
             }
             SendError::Closed => error::shard_ended(partition_id),
         }
@@ -308,7 +309,7 @@ impl PendingRequests {
         for pattern in filter.process_ids.iter().flat_map(|patterns| patterns.iter()) {
             self.scratch.process_ids.push(&pattern.as_str());
         }
-        // Release 0.1 always starts at the first job.
+        // The command is logged, and after a rollback release 0.1 could not read a cursor.
         if self.config.topics.level().has(Capability::JobCursors) {
             (self.scratch.from_key, self.scratch.from_priority) = cursor;
         }

@@ -165,13 +165,16 @@ impl TopologySource for OneBroker {
 
 fn http_parts(registry: Registry) -> HttpParts {
     let mut routes = Routes::default();
-    let echo = |request: &AdminRequest| {
-        Ok(HttpResponse::raw_json(format!("POST {}", str::from_utf8(&request.body).unwrap())))
-    };
+    let echo = |request: &AdminRequest| Ok(format!("POST {}", str::from_utf8(&request.body).unwrap()));
     routes
         .add_blocking("POST /test/echo", Full(SystemChange), echo, "Returns the body")
         .audit(AuditKind::admin(Update));
-    routes.add_blocking("GET /test/broken", Full(SystemRead), |_| panic!("told to fail"), "Panics");
+    routes.add_blocking(
+        "GET /test/broken",
+        Full(SystemRead),
+        |_| -> HttpResult<bool> { panic!("told to fail") },
+        "Panics",
+    );
     let backends = Backends {
         metrics: Arc::new(move |text: &mut String| registry.render(text)),
         health: Arc::new(|json: &mut String| {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use axum::Json;
-use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::tenant::Tenants;
@@ -19,15 +18,17 @@ const WAIT_MS_MAX: u64 = 60_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 pub(super) fn routes(routes: &mut Routes) {
-    routes.add_undocumented("GET /actuator/idle", Full(SystemRead), wait, "Wait until the engine is idle");
+    routes
+        .add("GET /actuator/idle", Full(SystemRead), wait, "Wait until the engine is idle")
+        .query(&["wait_ms"]);
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, utoipa::ToSchema)]
 struct IdleResponse {
     partitions: Vec<IdlePartition>,
 }
 
-#[derive(PartialEq, Eq, Serialize)]
+#[derive(PartialEq, Eq, Serialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct IdlePartition {
     partition_id: u32,
@@ -35,7 +36,7 @@ struct IdlePartition {
     position: i64,
 }
 
-async fn wait(Context(context): Context, parameters: QueryParams) -> ApiResult<Response> {
+async fn wait(Context(context): Context, parameters: QueryParams) -> ApiResult<Json<IdleResponse>> {
     let wait_ms = parameters.number("wait_ms").ok().map(|given| given.unwrap_or(WAIT_MS_DEFAULT));
     let wait_ms = wait_ms.filter(|wait_ms| *wait_ms <= WAIT_MS_MAX);
     let wait_ms = wait_ms
@@ -46,7 +47,7 @@ async fn wait(Context(context): Context, parameters: QueryParams) -> ApiResult<R
         if let Some(partitions) = positions(&context).await?
             && positions(&context).await?.as_ref() == Some(&partitions)
         {
-            return Ok(Json(IdleResponse { partitions }).into_response());
+            return Ok(Json(IdleResponse { partitions }));
         }
         if thread_local::now_ms() >= deadline_ms {
             let detail = format!("The engine is still busy after {wait_ms} ms. A process may be in a loop");

@@ -9,9 +9,11 @@ mod state;
 mod topics;
 mod webhooks;
 
+use axum::Json;
 use axum::extract::State;
+use axum::response::IntoResponse;
 use http::header::CONTENT_TYPE;
-use serde_json::json;
+use serde_json::Value;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_identity::audit;
 
@@ -21,37 +23,38 @@ use crate::state::AppState;
 use crate::{HttpResponse, Routes, visibility};
 
 pub(crate) fn routes(routes: &mut Routes) {
-    idle::routes(routes);
     probes::routes(routes);
+    routes.tag = "Management";
+    idle::routes(routes);
     purge::routes(routes);
     records::routes(routes);
     state::routes(routes);
     topics::routes(routes);
     webhooks::routes(routes);
-    routes.add_undocumented(
-        "GET /audit",
-        Full(SystemRead),
-        recent_changes,
-        "List recent changes on this broker",
-    );
-    let operations = async |State(state): AppState| ([(CONTENT_TYPE, JSON)], state.operations.clone());
-    routes.add_undocumented(
-        "GET /operations",
-        Authenticated,
-        operations,
-        "List all routes and RPCs with their permissions",
-    );
+    routes.add("GET /audit", Full(SystemRead), recent_changes, "List recent changes on this broker");
+    let operations =
+        async |State(state): AppState| ([(CONTENT_TYPE, JSON)], state.operations.clone()).into_response();
+    routes
+        .add("GET /operations", Authenticated, operations, "List all routes and RPCs with their permissions")
+        .returns::<Value>();
 }
 
 pub(crate) fn not_found() -> HttpResponse {
     HttpResponse::error(404, "not found; see /health, /metrics, /records and /query/...")
+        .because(tidemill_dispatch::Reason::UnknownRoute)
 }
 
-async fn recent_changes(Caller(principal): Caller) -> HttpResponse {
+tidemill_core::responses! {
+    #![serde(rename_all = "camelCase")]
+    /// Changes are recorded only if authentication is enabled.
+    RecentChanges { is_recorded: bool, changes: Vec<Value> }
+}
+
+async fn recent_changes(Caller(principal): Caller) -> Json<RecentChanges> {
     let (tenants, processes) = (visibility::tenants(&principal), principal.readable_processes());
     let changes = audit::recent(|tenant, process| {
         tenants.as_ref().is_none_or(|tenants| tenants.iter().any(|own| own == tenant))
             && processes.as_ref().is_none_or(|ids| ids.contains(process))
     });
-    HttpResponse::json(&json!({"isRecorded": principal.is_auth_enabled(), "changes": changes}))
+    Json(RecentChanges { is_recorded: principal.is_auth_enabled(), changes })
 }

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::extract::State;
 use serde::Serialize;
-use serde_json::json;
+use tidemill_api::health::{Health as HealthDocument, Probe};
 use tidemill_cluster::topology::{Health, Role};
+use tidemill_dispatch::StreamInfo;
 use tidemill_dispatch::auth::declare::*;
 
 use crate::blocking::Work;
@@ -14,7 +15,7 @@ use crate::extract::Caller;
 use crate::state::AppState;
 use crate::{HealthStatus, HttpResponse, HttpResult, Routes, visibility};
 
-#[derive(Serialize)]
+#[derive(Serialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct PartitionStatus {
     role: &'static str,
@@ -22,27 +23,35 @@ struct PartitionStatus {
     health: &'static str,
 }
 
+#[derive(Serialize, utoipa::ToSchema)]
+struct JobStreams {
+    remote: Vec<StreamInfo>,
+    client: Vec<StreamInfo>,
+}
+
 #[rustfmt::skip]
 pub(crate) fn routes(routes: &mut Routes) {
+    routes.tag = "Monitoring";
     let (live, ready): (Check, Check) = (|status| status.is_live, |status| status.is_ready);
     for (route, check) in [("GET /health", live), ("GET /health/ready", ready)] {
-        routes.add_undocumented(route, Public, move |state, caller| health(state, caller, check), "Get the broker's health");
+        routes.add(route, Public, move |state, caller| health(state, caller, check), "Get the broker's health")
+            .returns::<HealthDocument>();
     }
     let summary = "Get the health status as UP or DOWN";
     for (name, check) in [("", live), ("/status", live), ("/startup", live), ("/liveness", live), ("/readiness", ready)] {
-        routes.add_undocumented(&format!("GET /actuator/health{name}"), Public, move |state| probe(state, check), summary);
+        routes.add(&format!("GET /actuator/health{name}"), Public, move |state| probe(state, check), summary).returns::<Probe>();
     }
-    routes.add_undocumented("GET /metrics", Full(SystemRead), metrics, "Get Prometheus metrics");
-    routes.add_undocumented("GET /actuator/prometheus", Full(SystemRead), metrics, "Get Prometheus metrics");
-    routes.add_undocumented("GET /actuator/partitions", Full(SystemRead), partitions, "List this broker's replicas");
+    routes.add("GET /metrics", Full(SystemRead), metrics, "Get Prometheus metrics").returns_text("text/plain");
+    routes.add("GET /actuator/prometheus", Full(SystemRead), metrics, "Get Prometheus metrics").returns_text("text/plain");
+    routes.add("GET /actuator/partitions", Full(SystemRead), partitions, "List this broker's replicas");
     let streams = async |State(state): AppState, Caller(principal)| Json(state.config.open_streams.list(&principal));
     let both = move |state, caller| async move {
         let Json(streams) = streams(state, caller).await;
-        Json(json!({"remote": streams, "client": streams}))
+        Json(JobStreams { remote: streams.clone(), client: streams })
     };
-    routes.add_undocumented("GET /actuator/jobstreams", Full(SystemRead), both, "List open job streams");
-    routes.add_undocumented("GET /actuator/jobstreams/remote", Full(SystemRead), streams, "List open job streams");
-    routes.add_undocumented("GET /actuator/jobstreams/client", Full(SystemRead), streams, "List open job streams");
+    routes.add("GET /actuator/jobstreams", Full(SystemRead), both, "List open job streams");
+    routes.add("GET /actuator/jobstreams/remote", Full(SystemRead), streams, "List open job streams");
+    routes.add("GET /actuator/jobstreams/client", Full(SystemRead), streams, "List open job streams");
 }
 
 type Check = fn(HealthStatus) -> bool;
@@ -69,7 +78,7 @@ async fn health(State(state): AppState, Caller(principal): Caller, check: Check)
 
 async fn probe(State(state): AppState, check: Check) -> HttpResponse {
     let (word, status) = up_or_down(check((state.backends.health)(&mut String::new())));
-    HttpResponse::json(&json!({ "status": word })).with_status(status)
+    HttpResponse::json(&Probe { status: word.to_owned() }).with_status(status)
 }
 
 async fn metrics(State(state): AppState, Caller(principal): Caller) -> HttpResult {

@@ -1,19 +1,17 @@
 //! `/actuator/cluster/purge`: deletes all process data. Camunda Process Test calls it between tests. Disabled by default.
 
-use axum::Json;
 use axum::extract::State;
-use http::StatusCode;
 use serde::Serialize;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::Purge;
 use tidemill_dispatch::{RequestContext, call, query, topics};
 use tidemill_record::query::GetLastPurge;
 
-use crate::Routes;
 use crate::extract::{Context, QueryParams};
 use crate::problem::{ApiResult, Problem};
 use crate::state::{AppState, RestState};
 use crate::v2::documents::with_documents;
+use crate::{Accepted, Reply, Routes};
 
 /// Until a partition is purged, it can send commands, such as new message subscriptions, to those that already are. The
 /// second round deletes what these have created.
@@ -21,16 +19,14 @@ const ROUND_COUNT: usize = 2;
 
 pub(super) fn routes(routes: &mut Routes) {
     routes
-        .add_undocumented(
-            "POST /actuator/cluster/purge",
-            Full(SystemChange),
-            purge,
-            "Delete all process data",
-        )
-        .audit(AuditKind::admin(Delete));
+        .add("POST /actuator/cluster/purge", Full(SystemChange), purge, "Delete all process data")
+        .audit(AuditKind::admin(Delete))
+        .query(&["dryRun"])
+        .description()
+        .json_response::<PurgeResponse>(202);
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct PurgeResponse {
     change_id: i64,
@@ -41,11 +37,11 @@ async fn purge(
     State(state): AppState,
     Context(context): Context,
     parameters: QueryParams,
-) -> ApiResult<(StatusCode, Json<PurgeResponse>)> {
+) -> ApiResult<crate::HttpResponse> {
     if !state.config.allows_purge {
         let detail =
             "Purging is disabled. For tests, run `tidemill dev`, or start the broker with --allow-purge";
-        return Err(Problem::new(403, "FORBIDDEN", detail));
+        return Err(Problem::disabled(tidemill_dispatch::Reason::FeatureDisabled, detail));
     }
     let topics = topics::all();
     if !topics.iter().all(|topic| context.principal.may_act_for(&topic.tenant)) {
@@ -73,7 +69,7 @@ async fn purge(
     if round_count > 0 && state.backends.documents.is_ok() {
         with_documents(&state, |documents| documents.purge()).await?;
     }
-    Ok((StatusCode::ACCEPTED, Json(PurgeResponse { change_id: last_change_id(&state, &context).await? })))
+    Ok(Accepted(PurgeResponse { change_id: last_change_id(&state, &context).await? }).into_http())
 }
 
 /// The id of the last purge, or 0. It is the key of the purge's record on the first partition, so all brokers agree on it.

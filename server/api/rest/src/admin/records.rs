@@ -125,10 +125,14 @@ pub struct TailRequest {
 
 pub(super) fn routes(routes: &mut Routes) {
     routes
-        .add_undocumented("GET /records", Full(ProcessRead), records, "Read the records of a partition")
+        .add("GET /records", Full(ProcessRead), records, "Read the records of a partition")
+        .query(&["partition", "from", "wait_ms", "topic", "key_text", "replay", "type"])
+        .returns_text("application/x-ndjson")
         .long_lived();
     routes
-        .add_undocumented("GET /records/tail", Full(ProcessRead), tail, "Read the newest records")
+        .add("GET /records/tail", Full(ProcessRead), tail, "Read the newest records")
+        .query(&["type", "intent", "process", "instance", "after", "wait_ms", "topic"])
+        .returns::<tidemill_api::operations::RecordTail>()
         .long_lived();
 }
 

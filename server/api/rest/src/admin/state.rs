@@ -3,15 +3,17 @@
 use std::collections::{HashMap, HashSet};
 
 use axum::extract::{Path, State};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use tidemill_core::ids::{Key, PartitionId};
 use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::error::unknown_partition;
 use tidemill_dispatch::{query, query_key, query_page, topics};
 use tidemill_record::masks::{MASKED_VALUE, Shown};
-use tidemill_record::query::response::{Incident, Instance, Owner, Timer, Wait, printed};
+use tidemill_record::query::response::{
+    Digest, Incident, InputMapping, Instance, Owner, Timer, Wait, printed,
+};
 use tidemill_record::query::{
     GetDigest, GetInputs, GetInstance, GetLocation, GetOwner, ListIncidents, ListTimers, Request,
 };
@@ -28,33 +30,19 @@ const PARTITION_ITEMS_MAX: usize = 1_000;
 /// Limit for the items of all partitions together.
 const LIST_BYTES_MAX: usize = 256 << 20;
 
+#[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
-    routes.add_undocumented(
-        "GET /query/instance/{key}",
-        ById(ProcessRead),
-        instance,
-        "Get a running process instance",
-    );
-    routes.add_undocumented(
-        "GET /query/inputs/{key}",
-        Full(ProcessRead),
-        inputs,
-        "Get the input mappings of a job's element",
-    );
-    routes.add_undocumented("GET /query/job/{key}", Full(ProcessRead), job, "Check that a job still exists");
-    routes.add_undocumented("GET /query/incidents", ById(ProcessRead), incidents, "List open incidents");
-    routes.add_undocumented(
-        "GET /query/timers",
-        ById(ProcessRead),
-        timers,
-        "List the timers that are due next",
-    );
-    routes.add_undocumented(
-        "GET /query/digest",
-        Full(SystemRead),
-        digest,
-        "Get the digest of a partition's state",
-    );
+    routes.add("GET /query/instance/{key}", ById(ProcessRead), instance, "Get a running process instance")
+        .query(&["topic"]).returns::<Instance>();
+    routes.add("GET /query/inputs/{key}", Full(ProcessRead), inputs, "Get the input mappings of a job's element")
+        .returns::<Vec<InputMapping>>();
+    routes.add("GET /query/job/{key}", Full(ProcessRead), job, "Check that a job still exists").returns::<bool>();
+    routes.add("GET /query/incidents", ById(ProcessRead), incidents, "List open incidents")
+        .query(&["topic"]).returns::<Vec<Incident>>();
+    routes.add("GET /query/timers", ById(ProcessRead), timers, "List the timers that are due next")
+        .query(&["topic"]).returns::<Vec<Timer>>();
+    routes.add("GET /query/digest", Full(SystemRead), digest, "Get the digest of a partition's state")
+        .query(&["partition"]).returns::<Digest>();
 }
 
 async fn instance(
@@ -67,9 +55,9 @@ async fn instance(
     if let Some(topic) = params.text("topic") {
         check_partition(&principal, topic, u32::try_from(partition_of_key(key)).unwrap_or(0))?;
     }
-    let not_found = || HttpResponse {
-        reason: tidemill_dispatch::Reason::InstanceNotRunning,
-        ..HttpResponse::error(404, format_args!("no process instance has the key {key}"))
+    let not_found = || {
+        HttpResponse::error(404, format_args!("no process instance has the key {key}"))
+            .because(tidemill_dispatch::Reason::InstanceNotRunning)
     };
     let response = query_key(&principal, &GetInstance { key }).await?;
     let (ids, masks) = (principal.allowed_ids(), state.masks().await?);
@@ -101,17 +89,7 @@ fn hide_called_instances(instance: &mut Instance, is_visible: impl Fn(&str) -> b
     }
     let scopes: HashSet<i64> = instance.elements.iter().map(|it| it.element_instance_key).collect();
     instance.variables.retain(|variable| scopes.contains(&variable.scope_key));
-    instance.incidents.retain(|incident| process_of(incident).is_some_and(|id| is_visible(&id)));
-}
-
-/// The ID of an incident's process. The other fields are skipped.
-fn process_of(incident: &Incident) -> Option<String> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Process {
-        bpmn_process_id: String,
-    }
-    serde_json::from_str::<Process>(incident.incident.get()).ok().map(|it| it.bpmn_process_id)
+    instance.incidents.retain(|incident| is_visible(&incident.fields().bpmn_process_id));
 }
 
 async fn inputs(Caller(principal): Caller, Path(key): Path<String>) -> HttpResult {
@@ -137,7 +115,7 @@ async fn digest(Caller(principal): Caller, params: QueryParams) -> HttpResult {
 async fn incidents(Caller(principal): Caller, params: QueryParams) -> HttpResult {
     let ids = principal.allowed_ids();
     let is_visible =
-        |it: &Incident| ids.as_ref().is_none_or(|ids| process_of(it).is_some_and(|id| ids.contains(&id)));
+        |it: &Incident| ids.as_ref().is_none_or(|ids| ids.contains(&it.fields().bpmn_process_id));
     let incidents = list(&principal, &ListIncidents {}, &params, is_visible).await?;
     Ok(HttpResponse::raw_json(json_with_key_texts(&incidents)))
 }
@@ -146,7 +124,8 @@ async fn timers(Caller(principal): Caller, params: QueryParams) -> HttpResult {
     let mut timers = list(&principal, &ListTimers {}, &params, |_| true).await?;
     if let Some(ids) = principal.allowed_ids() {
         // A timer's own partition has its definition, even if that has been deleted and is draining.
-        let located = |it: &Timer| Some((definition_of(it)?, Key::from_raw(it.key).partition()?));
+        let located =
+            |it: &Timer| Some((it.fields().process_definition_key, Key::from_raw(it.key).partition()?));
         let definitions: HashMap<i64, PartitionId> = timers.iter().filter_map(located).collect();
         let mut visible = HashSet::new();
         for (key, partition) in definitions {
@@ -155,19 +134,9 @@ async fn timers(Caller(principal): Caller, params: QueryParams) -> HttpResult {
                 visible.insert(key);
             }
         }
-        timers.retain(|timer| definition_of(timer).is_some_and(|key| visible.contains(&key)));
+        timers.retain(|timer| visible.contains(&timer.fields().process_definition_key));
     }
     Ok(HttpResponse::raw_json(json_with_key_texts(&timers)))
-}
-
-/// The key of a timer's process definition. The other fields are skipped.
-fn definition_of(timer: &Timer) -> Option<i64> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Definition {
-        process_definition_key: i64,
-    }
-    serde_json::from_str::<Definition>(timer.timer.get()).ok().map(|it| it.process_definition_key)
 }
 
 /// Concatenates the lists of all partitions.
@@ -182,7 +151,6 @@ async fn list<T: Serialize + DeserializeOwned, Q: Request<Response = Vec<T>>>(
         let (mut from, mut count) = (Some(-1), 0);
         while let Some(start) = from {
             let response = query_page(principal, partition, request, start).await?;
-            // A broker of release 0.1 does not know the query for timers.
             let items = response.parse()?.unwrap_or_default();
             count += items.len();
             from = response.next.filter(|_| count < PARTITION_ITEMS_MAX);

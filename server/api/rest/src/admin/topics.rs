@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use axum::Json;
+use tidemill_api::operations::{TopicDeletion, TopicList, TopicSummary};
 use tidemill_cluster::{DEFAULT_TOPIC, Policy, Topic};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Capability;
@@ -25,12 +26,14 @@ const READY_TIMEOUT_MS: u64 = 15_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) fn routes(routes: &mut Routes) {
-    routes.add_undocumented("GET /topics", Full(TopicRead), list, "List topics");
+    routes.add("GET /topics", Full(TopicRead), list, "List topics");
     routes
-        .add_undocumented("POST /topics", Full(TopicCreate), create, "Create a topic")
+        .add("POST /topics", Full(TopicCreate), create, "Create a topic")
+        .query(&["name", "partitions", "replication_factor", "tenant", "placement"])
         .audit(AuditKind::admin(Create));
     routes
-        .add_undocumented("DELETE /topics", Full(SystemChange), delete, "Delete a topic and all its data")
+        .add("DELETE /topics", Full(SystemChange), delete, "Delete a topic and all its data")
+        .query(&["name", "dry_run", "force"])
         .audit(AuditKind::admin(Delete));
 }
 
@@ -44,24 +47,25 @@ pub(super) fn check_partition(
         return Ok(found);
     }
     let text = format!("topic '{topic}' has no partition {partition}; see `tidemill topic list`");
-    Err(HttpResponse { reason: Reason::WrongTopic, ..HttpResponse::error(404, text) })
+    Err(HttpResponse::error(404, text).because(Reason::WrongTopic))
 }
 
-fn describe(topic: &Topic) -> Value {
-    json!({
-        "name": topic.name, "partitions": topic.partitions().collect::<Vec<_>>(),
-        "replicationFactor": topic.replication_factor, "tenant": topic.tenant,
-        "placement": topic.placement.map(Policy::name),
-    })
+fn describe(topic: &Topic) -> TopicSummary {
+    TopicSummary {
+        name: topic.name.clone(),
+        partitions: topic.partitions().collect(),
+        replication_factor: topic.replication_factor,
+        tenant: topic.tenant.clone(),
+        placement: topic.placement.map(|it| it.name().to_owned()),
+    }
 }
 
-async fn list(Caller(principal): Caller) -> HttpResponse {
-    HttpResponse::json(&json!({"topics": Value::from_iter(topics::visible(&principal).iter().map(describe))}))
+async fn list(Caller(principal): Caller) -> Json<TopicList> {
+    Json(TopicList { topics: topics::visible(&principal).iter().map(describe).collect() })
 }
 
-/// `?name=N&partitions=P&replication_factor=R&tenant=T&placement=POLICY`. It is idempotent, and responds when the
-/// partitions serve requests.
-async fn create(Caller(principal): Caller, params: QueryParams) -> HttpResult {
+/// It is idempotent, and responds when the partitions serve requests.
+async fn create(Caller(principal): Caller, params: QueryParams) -> HttpResult<Json<TopicSummary>> {
     let name = params.text("name").ok_or_else(|| HttpResponse::error(400, "'name' is missing"))?;
     let policy = |name| {
         let known = Policy::ALL.map(Policy::name).join(", ");
@@ -84,7 +88,7 @@ async fn create(Caller(principal): Caller, params: QueryParams) -> HttpResult {
     topics::check_new(&topic)?;
     let context = RequestContext { principal, options: CallOptions::default() };
     let event = call(CreateTopic(topic), &context).await.map_err(|error| match error.code {
-        ErrorCode::AlreadyExists => HttpResponse::error(409, error),
+        ErrorCode::AlreadyExists => HttpResponse::error(409, error).because(Reason::AlreadyExists),
         ErrorCode::FailedPrecondition => HttpResponse::error(400, error),
         _ => error.into(),
     })?;
@@ -111,11 +115,11 @@ async fn create(Caller(principal): Caller, params: QueryParams) -> HttpResult {
         );
         return Err(HttpResponse::error(503, text));
     }
-    Ok(HttpResponse::json(&describe(&topics::named(&context.principal, name).unwrap_or(topic))))
+    Ok(Json(describe(&topics::named(&context.principal, name).unwrap_or(topic))))
 }
 
-/// `?name=N&dry_run=true&force=true`. Without `force`, the topic must have no running instances and no buffered messages.
-async fn delete(Caller(principal): Caller, params: QueryParams) -> HttpResult {
+/// Without `force`, the topic must have no running instances and no buffered messages.
+async fn delete(Caller(principal): Caller, params: QueryParams) -> HttpResult<Json<TopicDeletion>> {
     // A misspelled dry run must not delete anything.
     if let Some(unknown) = params.names().find(|name| !["name", "dry_run", "force"].contains(name)) {
         return Err(HttpResponse::error(
@@ -148,9 +152,7 @@ async fn delete(Caller(principal): Caller, params: QueryParams) -> HttpResult {
             return refuse(&format!("its contents are unknown ({error}); use --force to delete it anyway"));
         }
     }
-    let (mut response, (instances, messages)) = (describe(&topic), contents.ok().unzip());
-    (response["runningInstances"], response["bufferedMessages"]) = (instances.into(), messages.into());
-    response["dryRun"] = is_dry_run.into();
+    let (running_instances, buffered_messages) = contents.ok().unzip();
     if !is_dry_run {
         call(DeleteTopic(topic.clone()), &RequestContext { principal, options: CallOptions::default() })
             .await?;
@@ -161,7 +163,12 @@ async fn delete(Caller(principal): Caller, params: QueryParams) -> HttpResult {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
-    Ok(HttpResponse::json(&response))
+    Ok(Json(TopicDeletion {
+        topic: describe(&topic),
+        running_instances,
+        buffered_messages,
+        dry_run: is_dry_run,
+    }))
 }
 
 /// The numbers of running instances and of buffered messages.

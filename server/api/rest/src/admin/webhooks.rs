@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 
-use serde_json::{Value, json};
+use axum::Json;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::limits::NAME_BYTES_MAX;
 use tidemill_dispatch::auth::Principal;
@@ -23,7 +23,9 @@ const QUERIES_MAX: usize = 10_000;
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 pub(super) fn routes(routes: &mut Routes) {
-    routes.add_undocumented("GET /webhooks", Full(ProcessRead), list, "List the webhooks of a topic");
+    routes
+        .add("GET /webhooks", Full(ProcessRead), list, "List the webhooks of a topic")
+        .query(&["topic", "context"]);
 }
 
 fn is_catching(webhook: &Webhook) -> bool {
@@ -34,16 +36,47 @@ fn is_message_start(webhook: &Webhook) -> bool {
     webhook.trigger == "MESSAGE_START"
 }
 
-fn to_json(it: Webhook) -> Value {
-    json!({
-        "context": it.context, "processDefinitionId": it.process_definition_id,
-        "processDefinitionKey": it.process_definition_key.to_string(), "version": it.version, "elementId": it.element_id,
-        "trigger": it.trigger, "messageName": it.message_name, "properties": it.properties,
-    })
+tidemill_core::responses! {
+    #![serde(rename_all = "camelCase")]
+    /// From the newest version to the oldest.
+    WebhookList { topic: String, tenant_id: String, webhooks: Vec<ListedWebhook> }
+    ListedWebhook {
+        context: String,
+        process_definition_id: String,
+        process_definition_key: String,
+        version: i64,
+        element_id: String,
+        trigger: String,
+        message_name: Option<String>,
+        properties: std::collections::BTreeMap<String, String>,
+    }
 }
 
-/// `?topic=NAME&context=CONTEXT`. Both are optional.
-async fn list(Caller(principal): Caller, params: QueryParams) -> HttpResult {
+fn describe(webhook: Webhook) -> ListedWebhook {
+    let Webhook {
+        context,
+        process_definition_id,
+        version,
+        element_id,
+        trigger,
+        message_name,
+        properties,
+        ..
+    } = webhook;
+    let process_definition_key = webhook.process_definition_key.to_string();
+    ListedWebhook {
+        context,
+        process_definition_id,
+        process_definition_key,
+        version,
+        element_id,
+        trigger,
+        message_name,
+        properties,
+    }
+}
+
+async fn list(Caller(principal): Caller, params: QueryParams) -> HttpResult<Json<WebhookList>> {
     let context = params.text("context").unwrap_or_default();
     if context.len() > NAME_BYTES_MAX {
         return Err(HttpResponse::error(
@@ -81,9 +114,9 @@ async fn list(Caller(principal): Caller, params: QueryParams) -> HttpResult {
             all.extend(found.into_iter().filter(is_catching).map(|it| Webhook { is_latest: false, ..it }));
         }
     }
-    let tenant_id = public_id(&topic.tenant);
-    let webhooks = Vec::from_iter(select(all).into_iter().map(to_json));
-    Ok(HttpResponse::json(&json!({"topic": topic.name, "tenantId": tenant_id, "webhooks": webhooks})))
+    let tenant_id = public_id(&topic.tenant).to_owned();
+    let webhooks = Vec::from_iter(select(all).into_iter().map(describe));
+    Ok(Json(WebhookList { topic: topic.name, tenant_id, webhooks }))
 }
 
 async fn list_partition(
@@ -95,12 +128,7 @@ async fn list_partition(
     let (mut all, mut from) = (Vec::new(), 0);
     for _ in 0..QUERIES_MAX {
         let response = query_page(principal, partition, &ListWebhooks { context }, from).await?;
-        let Some(page) = response.parse()? else {
-            return Err(HttpResponse::error(
-                503,
-                "webhooks are unavailable until all brokers run release 0.3",
-            ));
-        };
+        let page = response.parse()?.unwrap_or_default();
         *bytes += response.json.map_or(0, |json| json.len());
         if *bytes > RESPONSE_BYTES_MAX {
             return Err(HttpResponse::error(

@@ -31,9 +31,9 @@ enum Login {
 }
 
 /// The console's user and their permissions.
-#[derive(Serialize)]
+#[derive(Serialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct SessionResponse {
+pub(super) struct SessionResponse {
     /// `none`, `basic` or `oidc`.
     login: &'static str,
     /// Whether a browser can log in at the provider, by `/console/login`.

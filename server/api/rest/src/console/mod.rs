@@ -21,12 +21,15 @@ pub(crate) fn routes(routes: &mut Routes, has_auth: bool, is_clock_controlled: b
     let is_standby = routes.unavailable.is_some();
     routes.add_undocumented("GET /", Public, file, "Open the console");
     routes.add_undocumented("GET /console/{name}", Public, file, "Get a static file of the console");
-    routes.add_undocumented(
-        "GET /console/session",
-        Public,
-        move |caller, sessions| login::session(caller, sessions, is_standby, is_clock_controlled),
-        "Get the current console session",
-    );
+    routes.tag = "Console";
+    routes
+        .add(
+            "GET /console/session",
+            Public,
+            move |caller, sessions| login::session(caller, sessions, is_standby, is_clock_controlled),
+            "Get the current console session",
+        )
+        .returns::<login::SessionResponse>();
     for path in ["operate", "operate/processes", "operate/processes/{key}", "tasklist", "tasklist/{key}"] {
         routes.add_undocumented(
             &format!("GET /{path}"),

@@ -2,10 +2,10 @@
 
 use std::ops::ControlFlow;
 
+use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use http::header::CONTENT_TYPE;
-use serde_json::json;
 use tidemill_analysis::File;
 use tidemill_analysis::check::check_deployed;
 use tidemill_analysis::replay::{Recorder, Wanted, test_case};
@@ -35,11 +35,16 @@ pub(super) fn routes(routes: &mut Routes) {
         "Convert a process instance into a test case");
 }
 
+#[derive(serde::Serialize, utoipa::ToSchema)]
+struct Findings {
+    items: Vec<tidemill_analysis::check::Finding>,
+}
+
 async fn of_process(
     State(state): AppState,
     KeyOf(key): KeyOf,
     Context(context): Context,
-) -> ApiResult<Found> {
+) -> ApiResult<Json<Findings>> {
     findings(&state, &context, &format!("process-definitions/{key}"), ("processDefinitionId", "bpmn")).await
 }
 
@@ -47,7 +52,7 @@ async fn of_decision(
     State(state): AppState,
     KeyOf(key): KeyOf,
     Context(context): Context,
-) -> ApiResult<Found> {
+) -> ApiResult<Json<Findings>> {
     findings(&state, &context, &format!("decision-definitions/{key}"), ("decisionDefinitionId", "dmn")).await
 }
 
@@ -56,7 +61,7 @@ async fn findings(
     context: &RequestContext,
     path: &str,
     (id, extension): (&str, &str),
-) -> ApiResult<Found> {
+) -> ApiResult<Json<Findings>> {
     let get = async |path: &str| look_up(state, context, Request::parse("GET", path, "", b"")?).await;
     let (Response::Json(definition), Response::Xml(xml)) =
         (get(path).await?, get(&format!("{path}/xml")).await?)
@@ -71,7 +76,7 @@ async fn findings(
     let mut items = state.helpers.run(Work::Expression, move || check_deployed(file)).await?;
     // The file can define others too.
     items.retain(|finding| definition[id] == finding.definition_id);
-    Ok(Found::json(&json!({"items": items})))
+    Ok(Json(Findings { items }))
 }
 
 async fn of_instance(

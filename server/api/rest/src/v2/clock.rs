@@ -34,14 +34,14 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.add("PUT /v2/clock", Full(SystemChange), pin, "Pin the clock at a time").audit(AuditKind::admin(Update));
     routes.add("POST /v2/clock/reset", Full(SystemChange), reset, "Reset the clock to the system time")
         .audit(AuditKind::admin(Update));
-    routes.add_undocumented("POST /cluster/reset-clock", Full(SystemChange), rewind, "Set back logs that are ahead of the clock")
+    routes.add("POST /cluster/reset-clock", Full(SystemChange), rewind, "Set back logs that are ahead of the clock")
         .audit(AuditKind::admin(Update));
-    routes.add_undocumented("GET /actuator/clock", Full(SystemRead), show, "The engine's time");
-    routes.add_undocumented("DELETE /actuator/clock", Full(SystemChange), release, "Reset the clock")
+    routes.add("GET /actuator/clock", Full(SystemRead), show, "The engine's time");
+    routes.add("DELETE /actuator/clock", Full(SystemChange), release, "Reset the clock")
         .audit(AuditKind::admin(Delete));
-    routes.add_undocumented("POST /actuator/clock/add", Full(SystemChange), add, "Advance the clock")
+    routes.add("POST /actuator/clock/add", Full(SystemChange), add, "Advance the clock")
         .audit(AuditKind::admin(Update));
-    routes.add_undocumented("POST /actuator/clock/pin", Full(SystemChange), stop, "Pin the clock")
+    routes.add("POST /actuator/clock/pin", Full(SystemChange), stop, "Pin the clock")
         .audit(AuditKind::admin(Update));
 }
 
@@ -50,7 +50,7 @@ fn check(state: &RestState) -> ApiResult<()> {
         return Ok(());
     }
     let detail = "The clock of this broker cannot be changed; start it with --controlled-clock for tests";
-    Err(Problem::new(403, "FORBIDDEN", detail))
+    Err(Problem::disabled(tidemill_dispatch::Reason::FeatureDisabled, detail))
 }
 
 /// The time at which to pin the clock.
@@ -92,7 +92,7 @@ async fn rewind(Context(mut context): Context) -> ApiResult<Done> {
 }
 
 /// The engine's current time.
-#[derive(Serialize)]
+#[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 struct CurrentTime {
     epoch_milli: i64,
@@ -148,7 +148,7 @@ async fn show(State(state): AppState, Context(context): Context) -> ApiResult<Js
 }
 
 /// How far to advance the clock. It keeps running from there.
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct AdditionRequest {
     offset_milli: i64,
@@ -167,7 +167,7 @@ async fn add(
 }
 
 /// The time at which to pin the clock.
-#[derive(Deserialize)]
+#[derive(Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct MomentRequest {
     epoch_milli: i64,

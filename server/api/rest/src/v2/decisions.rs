@@ -72,7 +72,7 @@ struct EvaluatedDecision {
 
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct MatchedRule {
+pub(super) struct MatchedRule {
     rule_id: String,
     rule_index: i32,
     evaluated_outputs: Vec<EvaluatedOutput>,
@@ -90,7 +90,7 @@ struct EvaluatedOutput {
 
 #[derive(Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct EvaluatedInput {
+pub(super) struct EvaluatedInput {
     input_id: String,
     input_name: String,
     input_value: String,

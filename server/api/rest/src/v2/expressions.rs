@@ -136,7 +136,6 @@ async fn camunda_context(
     };
     let expression = if expression.len() <= QUERIED_EXPRESSION_BYTES_MAX { expression } else { "" };
     let response = query(&context.principal, partition, &GetCamundaContext { scope_key, expression }).await?;
-    // A broker of an earlier release has no such context.
     let Some(json) = response.json else { return Ok(None) };
     let mut packed = Vec::new();
     json_to_message_pack(&json, &mut packed)

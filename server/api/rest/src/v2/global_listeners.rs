@@ -4,8 +4,9 @@ use std::cmp::Reverse;
 
 use axum::Json;
 use axum::extract::Path;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
+use tidemill_api::workflow::GlobalListenerResponse;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::error::excerpt;
 use tidemill_dispatch::global_listeners::{self, GlobalListener};
@@ -27,7 +28,8 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Global listener";
     routes.add("POST /v2/global-task-listeners", Full(ProcessDeploy), create, "Create a global task listener")
         .audit(AuditKind::new(EntityType::Resource, Create));
-    routes.add("POST /v2/global-task-listeners/search", Full(ProcessRead), search, "Search global task listeners");
+    routes.add("POST /v2/global-task-listeners/search", Full(ProcessRead), search, "Search global task listeners")
+        .returns_page::<GlobalListenerResponse>();
     routes.add("GET /v2/global-task-listeners/{id}", Full(ProcessRead), get, "Get a global task listener");
     routes.add("PUT /v2/global-task-listeners/{id}", Full(ProcessDeploy), update, "Update a global task listener")
         .audit(AuditKind::new(EntityType::Resource, Update));
@@ -84,23 +86,17 @@ impl GlobalListenerRequest {
     }
 }
 
-/// A global task listener.
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-struct GlobalListenerResponse {
-    id: String,
-    r#type: String,
-    event_types: Vec<String>,
-    retries: i32,
-    after_non_global: bool,
-    priority: i32,
-    /// `API` or `CONFIGURATION`.
-    source: &'static str,
-}
-
-fn response(listener: GlobalListener, source: &'static str) -> GlobalListenerResponse {
+fn response(listener: GlobalListener, source: &str) -> GlobalListenerResponse {
     let GlobalListener { id, job_type, retries, event_types, after_non_global, priority } = listener;
-    GlobalListenerResponse { id, r#type: job_type, event_types, retries, after_non_global, priority, source }
+    GlobalListenerResponse {
+        id,
+        r#type: job_type,
+        event_types,
+        retries,
+        after_non_global,
+        priority,
+        source: source.to_owned(),
+    }
 }
 
 async fn change(

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use axum::Json;
 use axum::extract::Path;
-use serde::Serialize;
+use tidemill_api::workflow::{JobLimit, JobLimitList, JobPolicySettings, LimitedJobType, LimitedJobs};
 use tidemill_cluster::Topic;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Capability;
@@ -18,7 +18,7 @@ use tidemill_record::query::{CountHostJobs, ListNamedLimits};
 use utoipa::ToSchema;
 
 use super::Done;
-use super::job_policies::{Applied, JobPolicySettings, Survey, apply, paused};
+use super::job_policies::{Applied, Survey, apply, paused, setting_texts, typed_settings};
 use crate::Routes;
 use crate::extract::Context;
 use crate::json_body::Body;
@@ -37,39 +37,6 @@ pub(super) fn routes(routes: &mut Routes) {
         .audit(audit(Update));
     routes.add("POST /v2/job-limits/{name}/resume", Full(SystemChange), resume, "Activate the jobs of a named limit again")
         .audit(audit(Update));
-}
-
-/// A named limit. Its settings are `concurrency`, `rate`, `burst`, `hosts` and `paused`.
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-struct JobLimit {
-    name: String,
-    settings: JobPolicySettings,
-    /// The job types that it applies to, in whole or for some hosts.
-    job_types: Vec<LimitedJobType>,
-    /// Only if all partitions have responded.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    jobs: Option<LimitedJobs>,
-    /// After a change: the partitions that get it when they are available again.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pending_partitions: Vec<u32>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct LimitedJobType {
-    topic: String,
-    r#type: String,
-}
-
-#[derive(Default, Serialize, ToSchema)]
-struct LimitedJobs {
-    active: i64,
-    waiting: i64,
-}
-
-#[derive(Serialize, ToSchema)]
-struct JobLimitList {
-    items: Vec<JobLimit>,
 }
 
 fn host_keys(limit: &NamedLimit) -> Vec<i64> {
@@ -129,9 +96,8 @@ async fn read(context: &RequestContext, only: Option<&str>) -> ApiResult<Vec<Job
             let topic = used.iter().find(|it| i32::from(it.first()) == first_partition)?;
             Some(LimitedJobType { topic: topic.name.clone(), r#type })
         });
-        let settings = JobPolicySettings::of_texts(
-            limit.settings.iter().map(|(name, text)| (name.as_str(), text.as_str())),
-        );
+        let settings =
+            typed_settings(limit.settings.iter().map(|(name, text)| (name.as_str(), text.as_str())));
         items.push(JobLimit {
             name: limit.name,
             settings,
@@ -177,7 +143,7 @@ async fn replace(
     Context(context): Context,
     Body(settings): Body<JobPolicySettings>,
 ) -> ApiResult<Json<JobLimit>> {
-    change(&context, name, PolicyChange::Replace(settings.into_texts()?)).await
+    change(&context, name, PolicyChange::Replace(setting_texts(settings)?)).await
 }
 
 async fn update(
@@ -185,7 +151,7 @@ async fn update(
     Context(context): Context,
     Body(settings): Body<JobPolicySettings>,
 ) -> ApiResult<Json<JobLimit>> {
-    change(&context, name, PolicyChange::Update(settings.into_texts()?)).await
+    change(&context, name, PolicyChange::Update(setting_texts(settings)?)).await
 }
 
 async fn remove(Path(name): Path<String>, Context(context): Context) -> ApiResult<Done> {

@@ -6,9 +6,10 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::Path;
 use futures_util::future::join_all;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::to_raw_value;
+use tidemill_api::workflow::{JobCounts, JobPolicy, JobPolicyList, JobPolicySettings};
 use tidemill_cluster::Topic;
 use tidemill_core::ids::{Key, PartitionId};
 use tidemill_core::level::Capability;
@@ -58,75 +59,27 @@ pub(super) fn routes(routes: &mut Routes) {
         .audit(audit(Update));
 }
 
-/// Settings by name: `concurrency`, `rate`, `burst`, `key`, `keyConcurrency`, `keyRate`, `keyBurst`, `limit`, `retryBackoff`,
-/// `retryBackoffFactor`, `retryBackoffMax`, `retryJitter`, `maxTimeouts` and `paused`. In a request, null removes one.
-#[derive(Default, Deserialize, Serialize, ToSchema)]
-#[schema(value_type = Object)]
-pub(super) struct JobPolicySettings(BTreeMap<String, Value>);
-
-impl JobPolicySettings {
-    /// Numbers and `paused` get their JSON types.
-    pub(super) fn of_texts<'t>(settings: impl Iterator<Item = (&'t str, &'t str)>) -> Self {
-        let typed = |name, text: &str| text.parse().ok().filter(|_| !["limit", "hosts"].contains(&name));
-        Self(
-            settings
-                .map(|(name, text)| (name.to_owned(), typed(name, text).unwrap_or_else(|| text.into())))
-                .collect(),
-        )
-    }
-
-    pub(super) fn into_texts(self) -> ApiResult<Vec<(String, String)>> {
-        let text = |(name, value): (String, Value)| match value {
-            Value::Null => Ok((name, String::new())),
-            Value::String(text) => Ok((name, text)),
-            Value::Bool(_) | Value::Number(_) => Ok((name, value.to_string())),
-            _ => Err(Problem::invalid(format!(
-                "The setting '{}' must be a string, a number or null.",
-                excerpt(&name)
-            ))),
-        };
-        self.0.into_iter().map(text).collect()
-    }
+/// Numbers and `paused` get their JSON types.
+pub(super) fn typed_settings<'t>(settings: impl Iterator<Item = (&'t str, &'t str)>) -> JobPolicySettings {
+    let typed = |name, text: &str| text.parse().ok().filter(|_| !["limit", "hosts"].contains(&name));
+    JobPolicySettings(
+        settings
+            .map(|(name, text)| (name.to_owned(), typed(name, text).unwrap_or_else(|| text.into())))
+            .collect(),
+    )
 }
 
-/// The policy of a job type.
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-struct JobPolicy {
-    r#type: String,
-    settings: JobPolicySettings,
-    /// Only if all partitions have responded.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    jobs: Option<JobCounts>,
-    /// After a change: the partitions that get it when they are available again.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pending_partitions: Vec<u32>,
-}
-
-/// The jobs under a policy.
-#[derive(Clone, Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct JobCounts {
-    /// The activated jobs; null unless the policy has a limit.
-    pub(super) active: Option<i64>,
-    /// The jobs that wait for a limit, a valid key or the end of a pause.
-    pub(super) held: i64,
-    /// The jobs that wait for a worker.
-    pub(super) ready: i64,
-    /// The held jobs whose key cannot be evaluated.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    invalid_keys: Option<i64>,
-    /// One of their errors.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key_error: Option<String>,
-    /// The waiting jobs whose key is null.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    null_keys: Option<i64>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct JobPolicyList {
-    items: Vec<JobPolicy>,
+pub(super) fn setting_texts(settings: JobPolicySettings) -> ApiResult<Vec<(String, String)>> {
+    let text = |(name, value): (String, Value)| match value {
+        Value::Null => Ok((name, String::new())),
+        Value::String(text) => Ok((name, text)),
+        Value::Bool(_) | Value::Number(_) => Ok((name, value.to_string())),
+        _ => Err(Problem::invalid(format!(
+            "The setting '{}' must be a string, a number or null.",
+            excerpt(&name)
+        ))),
+    };
+    settings.0.into_iter().map(text).collect()
 }
 
 /// The policies of some partitions; `None` for one that is unavailable.
@@ -175,9 +128,7 @@ async fn list(Context(context): Context) -> ApiResult<Json<JobPolicyList>> {
     let survey = Survey::of(&context, topic.partitions().filter(|_| !policies.is_empty())).await;
     policies.sort_by(|one, other| one.r#type.cmp(&other.r#type));
     let item = |response::JobPolicy { r#type, settings, .. }| JobPolicy {
-        settings: JobPolicySettings::of_texts(
-            settings.iter().map(|(name, text)| (name.as_str(), text.as_str())),
-        ),
+        settings: typed_settings(settings.iter().map(|(name, text)| (name.as_str(), text.as_str()))),
         jobs: survey.jobs(&topic, &r#type),
         r#type,
         pending_partitions: Vec::new(),
@@ -249,7 +200,7 @@ pub(super) async fn apply(
         tokio::time::sleep(PROGRESS_INTERVAL).await;
     }
     pending.extend(open.into_iter().chain(survey.unavailable()).filter(|_| is_unconfirmed));
-    let settings = JobPolicySettings::of_texts(settings.iter().map(|setting| (setting.name, setting.value)));
+    let settings = typed_settings(settings.iter().map(|setting| (setting.name, setting.value)));
     Ok(Applied { settings, pending: pending.into_iter().map(PartitionId::get).collect(), survey })
 }
 
@@ -314,7 +265,7 @@ async fn replace(
     Context(context): Context,
     Body(settings): Body<JobPolicySettings>,
 ) -> ApiResult<Json<JobPolicy>> {
-    change(&context, job_type, PolicyChange::Replace(settings.into_texts()?)).await
+    change(&context, job_type, PolicyChange::Replace(setting_texts(settings)?)).await
 }
 
 async fn update(
@@ -322,7 +273,7 @@ async fn update(
     Context(context): Context,
     Body(settings): Body<JobPolicySettings>,
 ) -> ApiResult<Json<JobPolicy>> {
-    change(&context, job_type, PolicyChange::Update(settings.into_texts()?)).await
+    change(&context, job_type, PolicyChange::Update(setting_texts(settings)?)).await
 }
 
 async fn remove(Path(job_type): Path<String>, Context(context): Context) -> ApiResult<Done> {

@@ -254,7 +254,7 @@ async fn give_back(
         return Err(Problem::new(
             409,
             "INVALID_STATE",
-            "Jobs can be returned once the upgrade of the cluster is finished",
+            "Returning jobs needs a finished upgrade; run `tidemill cluster upgrade --finish`",
         ));
     }
     call(ReturnJob { job_key, deadline: request.deadline, host_key }, &context).await?;

@@ -2,13 +2,14 @@
 
 use axum::Json;
 use serde::Deserialize;
+use tidemill_api::batches::{InstancePlan, Mapping};
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::call;
 use tidemill_dispatch::commands::{DryRun, MigrateProcessInstance};
 use utoipa::ToSchema;
 
 use super::Done;
-use super::plan::{InstancePlan, Mapping};
+use super::plan;
 use crate::Routes;
 use crate::extract::Context;
 use crate::fields::words;
@@ -57,7 +58,7 @@ pub(super) fn mappings(
         AutoMapping::Elements => (instructions.unwrap_or_default(), Mode::Elements),
         AutoMapping::ElementsAndEvents => (instructions.unwrap_or_default(), Mode::ElementsAndEvents),
     };
-    (Mapping::pairs(instructions), mode)
+    (plan::pairs(instructions), mode)
 }
 
 impl MigrationRequest {
@@ -90,5 +91,5 @@ async fn plan(
     Context(context): Context,
     Body(request): Body<MigrationRequest>,
 ) -> ApiResult<Json<InstancePlan>> {
-    InstancePlan::request(DryRun::Migration(request.command(key)?), &context).await.map(Json)
+    plan::request(DryRun::Migration(request.command(key)?), &context).await.map(Json)
 }

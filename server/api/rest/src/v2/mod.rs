@@ -25,6 +25,7 @@ mod plan;
 mod process_instances;
 mod resources;
 mod search;
+mod search_schemas;
 mod secrets;
 mod start_forms;
 mod system;
@@ -45,7 +46,7 @@ use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 use crate::Routes;
-use crate::openapi::{Describe, Description, JSON};
+use crate::openapi::{Describe, Description};
 use crate::problem::{ApiResult, Problem};
 pub(crate) use not_implemented::{no_route, retired_route};
 
@@ -109,8 +110,7 @@ impl<T: Serialize> IntoResponse for Created<T> {
 
 impl<T: ToSchema> Describe for Created<T> {
     fn describe(description: &mut Description) {
-        let schema = description.schema::<T>();
-        description.response(201, Some((JSON, schema)));
+        description.json_response::<T>(201);
     }
 }
 

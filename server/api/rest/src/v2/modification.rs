@@ -2,6 +2,7 @@
 
 use axum::Json;
 use serde::Deserialize;
+use tidemill_api::batches::InstancePlan;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::call;
 use tidemill_dispatch::commands::{
@@ -10,7 +11,7 @@ use tidemill_dispatch::commands::{
 use utoipa::ToSchema;
 
 use super::Done;
-use super::plan::InstancePlan;
+use super::plan;
 use crate::Routes;
 use crate::extract::Context;
 use crate::fields::{Variables, words};
@@ -179,5 +180,5 @@ async fn plan(
     Context(context): Context,
     Body(request): Body<ModificationRequest>,
 ) -> ApiResult<Json<InstancePlan>> {
-    InstancePlan::request(DryRun::Modification(request.command(key)?), &context).await.map(Json)
+    plan::request(DryRun::Modification(request.command(key)?), &context).await.map(Json)
 }

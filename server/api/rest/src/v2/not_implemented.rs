@@ -45,7 +45,8 @@ const REASONS: [(&[&str], &str); 6] = [
 pub(crate) fn no_route(method: &Method, uri: &Uri) -> Problem {
     let path = uri.path();
     if !path.starts_with(CLUSTER_API) && !RESOURCES.contains(&path.split('/').nth(2).unwrap_or_default()) {
-        return Problem::new(404, "NOT_FOUND", format!("No endpoint {method} {path}."));
+        let problem = Problem::new(404, "NOT_FOUND", format!("No endpoint {method} {path}."));
+        return Problem { reason: tidemill_dispatch::Reason::UnknownRoute, ..problem };
     }
     let mut problem = Problem::not_offered(&format!("{method} {path}"));
     if let Some((_, reason)) =

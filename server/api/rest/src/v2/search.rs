@@ -17,13 +17,12 @@ use tidemill_record::task_pattern::TaskPattern;
 use tidemill_search::{
     self as search, ENDPOINTS, Endpoint, Page, Request, Scope, Searcher, Store, TaskViewer, Visibility,
 };
-use utoipa::openapi::Type;
 
 use super::Done;
 use crate::blocking::Work;
 use crate::extract::Context;
 use crate::json_body::SearchBody;
-use crate::openapi::{Describe, Description, plain};
+use crate::openapi::{Describe, Description};
 use crate::problem::{ApiResult, Problem};
 use crate::state::{AppState, RestState};
 use crate::{Routes, known_people, visibility};
@@ -38,13 +37,11 @@ pub(super) fn routes(routes: &mut Routes) {
         let (route, handler) = (format!("{} /v2/{}", endpoint.method, endpoint.path), move |a, b, c, d| {
             serve(endpoint, a, b, c, d)
         });
-        let description = routes.add(&route, endpoint.requirement, handler, &endpoint.summary).description();
+        let route = routes.add(&route, endpoint.requirement, handler, &endpoint.summary);
         if endpoint.method == "GET" {
-            description.no_request();
+            route.description().no_request();
         }
-        if endpoint.path.ends_with("/xml") {
-            description.response(200, Some(("text/xml", plain(Type::String))));
-        }
+        super::search_schemas::describe(route, endpoint);
     }
 }
 

@@ -5,6 +5,8 @@ use axum::Json;
 use axum::extract::State;
 use http::header::CONTENT_TYPE;
 use serde::Serialize;
+use tidemill_api::users::{MeResponse, TenantResponse};
+use tidemill_api::workflow::{BrokerResponse, PartitionResponse, TopologyResponse};
 use tidemill_cluster::topology::{Broker, Health, Role, Topology};
 use tidemill_core::limits::{MESSAGE_BYTES_MAX, NAME_BYTES_MAX};
 use tidemill_dispatch::auth::declare::*;
@@ -35,55 +37,20 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.add_undocumented("GET /v2/openapi.json", Authenticated, document, "Get the OpenAPI document");
 }
 
-/// The cluster's brokers and their partitions.
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-struct TopologyResponse {
-    brokers: Vec<BrokerResponse>,
-    cluster_id: Option<String>,
-    cluster_size: i32,
-    partitions_count: i32,
-    replication_factor: i32,
-    gateway_version: String,
-    last_completed_change_id: String,
-}
-
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-struct BrokerResponse {
-    node_id: i32,
-    broker_id: String,
-    host: String,
-    port: i32,
-    partitions: Vec<PartitionResponse>,
-    version: String,
-}
-
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-struct PartitionResponse {
-    partition_id: i32,
-    role: String,
-    health: String,
-    state: &'static str,
-}
-
-impl From<Broker> for BrokerResponse {
-    fn from(broker: Broker) -> Self {
-        let partitions = broker.partitions.iter().map(|replica| PartitionResponse {
-            partition_id: replica.partition_id as i32,
-            role: format!("{:?}", replica.role).to_ascii_lowercase(),
-            health: format!("{:?}", replica.health).to_ascii_lowercase(),
-            state: "active",
-        });
-        Self {
-            node_id: broker.node_id.get() as i32,
-            broker_id: broker.node_id.to_string(),
-            partitions: partitions.collect(),
-            host: broker.host,
-            port: broker.port.into(),
-            version: COMPATIBLE_VERSION.to_owned(),
-        }
+fn describe_broker(broker: Broker) -> BrokerResponse {
+    let partitions = broker.partitions.iter().map(|replica| PartitionResponse {
+        partition_id: replica.partition_id as i32,
+        role: format!("{:?}", replica.role).to_ascii_lowercase(),
+        health: format!("{:?}", replica.health).to_ascii_lowercase(),
+        state: "active".to_owned(),
+    });
+    BrokerResponse {
+        node_id: broker.node_id.get() as i32,
+        broker_id: broker.node_id.to_string(),
+        partitions: partitions.collect(),
+        host: broker.host,
+        port: broker.port.into(),
+        version: COMPATIBLE_VERSION.to_owned(),
     }
 }
 
@@ -91,7 +58,7 @@ impl From<Broker> for BrokerResponse {
 async fn topology(State(state): AppState, Context(context): Context) -> ApiResult<Json<TopologyResponse>> {
     let topology = state.config.topology.topology().of_topic(&topics::choose(&context, Tenants::None, 0)?);
     Ok(Json(TopologyResponse {
-        brokers: topology.brokers.into_iter().map(BrokerResponse::from).collect(),
+        brokers: topology.brokers.into_iter().map(describe_broker).collect(),
         cluster_id: non_empty(&topology.cluster_id),
         cluster_size: topology.cluster_size as i32,
         partitions_count: topology.partition_count as i32,
@@ -208,34 +175,6 @@ async fn configuration(State(state): AppState) -> Json<ConfigurationResponse> {
         },
         cloud: CloudResponse { stage: None },
     })
-}
-
-/// A tenant that the caller is assigned to.
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-struct TenantResponse {
-    tenant_id: String,
-    name: String,
-    description: Option<String>,
-}
-
-/// The authenticated caller.
-#[derive(Default, Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-struct MeResponse {
-    /// Whether authentication is disabled. The username is then `anonymous`.
-    anonymous: bool,
-    username: String,
-    display_name: Option<String>,
-    email: Option<String>,
-    authorized_components: Vec<String>,
-    tenants: Vec<TenantResponse>,
-    groups: Vec<String>,
-    roles: Vec<String>,
-    sales_plan_type: Option<String>,
-    #[schema(value_type = Object)]
-    c8_links: serde_json::Map<String, serde_json::Value>,
-    can_logout: bool,
 }
 
 async fn me(Caller(principal): Caller) -> Json<MeResponse> {

@@ -50,7 +50,7 @@ pub(super) async fn find_task<T: serde::de::DeserializeOwned>(
 }
 
 /// The variables that exist in the scopes of a task, including those that the history leaves out.
-#[derive(Default, Serialize)]
+#[derive(Default, Serialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct VariableNames {
     /// `None` if the task has ended, or its instance is too large to be listed.

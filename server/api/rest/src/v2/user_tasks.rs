@@ -36,7 +36,7 @@ pub(super) fn routes(routes: &mut Routes) {
         "List the users who could work on a user task").description().query("search");
     routes.add("GET /v2/user-tasks/{userTaskKey}/history", ById(TaskRead), task_history::history,
         "Get the history of a user task");
-    routes.add_undocumented("GET /query/task-variables/{userTaskKey}", ById(TaskRead), task_content::variable_names,
+    routes.add("GET /query/task-variables/{userTaskKey}", ById(TaskRead), task_content::variable_names,
         "List the names of the variables that an open task can see");
     // Clients of Zeebe 8.5 use these paths.
     routes.add_undocumented("POST /v1/user-tasks/{userTaskKey}/completion", ById(TaskComplete), complete,

@@ -76,10 +76,6 @@ async fn count(KeyOf(key): KeyOf, Caller(principal): Caller) -> ApiResult<Json<W
         instance.filter(|it| principal.allowed_ids().is_none_or(|ids| ids.contains(&it.bpmn_process_id)));
     // Camunda's clients expect no 404 here.
     let Some(instance) = instance else { return Ok(Json(WaitStatesResponse { items: Vec::new() })) };
-    // A leader of release 0.1 reports no wait states.
-    if instance.elements.iter().any(|element| element.process_instance_key == 0) {
-        return Err(tidemill_dispatch::error::upgrade_unfinished().into());
-    }
     Ok(Json(instance.into()))
 }
 

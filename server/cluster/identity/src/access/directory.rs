@@ -31,7 +31,7 @@ struct User {
 }
 
 /// A user as `tidemill user list` shows it.
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Debug, Deserialize, Serialize, Clone, Default, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UserSummary {
     /// The user name.

@@ -20,7 +20,8 @@ const METRIC: &str = "tidemill_sink_stored_dead_letters";
 const HELP: &str = "Dead letters on this broker that have not been replayed.";
 
 /// The number of dead letters that a broker has of a sink and a partition.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
+#[schema(as = DeadLetterCount)]
 #[allow(missing_docs, reason = "the type describes them")]
 pub struct LetterCount {
     pub sink: String,

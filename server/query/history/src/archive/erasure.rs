@@ -8,10 +8,10 @@ use rusqlite::types::ValueRef;
 
 use super::chunk::{Bounds, Column, Columns, POSITION};
 use super::columns::{ColumnFile, put_chunk};
+use super::compat::LegacyFile;
 use super::frame::{self, Frames};
 use super::large_values::{self, Reference};
 use super::layout::{BlockHead, Head, Layout};
-use super::legacy::LegacyFile;
 use super::{Block, Format, Segment, Selection, Summary, Values, Writer};
 use crate::database::{corruption, io_error};
 use crate::tables::{TABLES, VARIABLE_TABLE};

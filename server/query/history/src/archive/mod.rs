@@ -10,13 +10,13 @@
 
 mod chunk;
 mod columns;
+mod compat;
 mod erasure;
 pub mod frame;
 mod group;
 mod index;
 mod large_values;
 mod layout;
-mod legacy;
 pub mod manifest;
 mod segment;
 mod selection;
@@ -33,10 +33,10 @@ use rusqlite::{Connection, Result};
 
 pub use chunk::{Bounds, Chunk, Columns, DURATION, POSITION, column_number};
 pub use columns::ColumnFile;
+pub use compat::BLOCK_SIZE as LEGACY_BLOCK_SIZE;
 pub use erasure::Erasure;
 pub use group::{Group, GroupFile};
 pub use large_values::{KnownValues, reference_of, value_column};
-pub use legacy::BLOCK_SIZE as LEGACY_BLOCK_SIZE;
 pub use segment::{Block, Segment};
 pub use selection::{Selection, Values};
 pub use summary::{Format, Summary};

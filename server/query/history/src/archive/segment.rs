@@ -9,8 +9,8 @@ use rusqlite::Result;
 
 use super::chunk::{Bounds, Chunk, Columns, POSITION};
 use super::columns::ColumnFile;
+use super::compat::{self, LegacyFile};
 use super::layout::Layout;
-use super::legacy::{self, LegacyFile};
 use super::{Erasure, Selection, Summary, large_values, terms};
 use crate::analytics::rollup::Rollups;
 use crate::files::Files;
@@ -155,7 +155,7 @@ impl Segment {
     /// The ranges of blocks that may have rollups.
     pub fn runs(&self) -> Vec<Range<u32>> {
         match &self.source {
-            Source::Legacy(_) => legacy::runs(self.block_count).collect(),
+            Source::Legacy(_) => compat::runs(self.block_count).collect(),
             Source::Columns(file) => file.runs().iter().map(|(blocks, _)| blocks.clone()).collect(),
         }
     }
@@ -164,7 +164,7 @@ impl Segment {
     pub fn rollups(&self, run: Option<usize>) -> Result<Option<Rollups<'_>>> {
         match &self.source {
             Source::Legacy(file) => {
-                file.rollups(run.map_or(legacy::WHOLE, |run| run as i64), self.block_count)
+                file.rollups(run.map_or(compat::WHOLE, |run| run as i64), self.block_count)
             }
             Source::Columns(file) => {
                 let section = run.map_or_else(|| file.footer()?.whole, |run| Some(file.runs()[run].1));

@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
 use super::chunk::{Bounds, POSITION, column_number};
+use super::compat;
 use super::frame::{Frames, file_error};
 use super::layout::{Footer, Layout};
-use super::legacy;
 use crate::database::{corruption, is_corruption};
 use crate::files::Files;
 use crate::row::Row;
@@ -50,7 +50,7 @@ impl Summary {
     pub fn read(files: &Files, number: i64, is_legacy: bool) -> Result<Self> {
         let path = files.segment(number, is_legacy);
         if is_legacy {
-            return legacy::summary(number, &path);
+            return compat::summary(number, &path);
         }
         let frames = Frames::open(&path)?;
         match Footer::read(&frames) {

@@ -8,9 +8,9 @@ use tidemill_pages::{Mount, Snapshot};
 
 use super::chunk::{Bounds, Chunk};
 use super::columns::{ColumnFile, put_chunk};
+use super::compat::LegacyFile;
 use super::index::{self, TermIndex};
 use super::layout::{BlockHead, Footer, Head, Layout};
-use super::legacy::LegacyFile;
 use super::{DAY_MS, Format, KnownValues, Segment, Summary, terms};
 use crate::analytics::rollup::Rollups;
 use crate::document::Document;

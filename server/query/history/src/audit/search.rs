@@ -21,7 +21,6 @@ struct AuditRequest {
     path: String,
     body: String,
     tenants: Option<Vec<String>>,
-    /// Release 0.2 neither sends nor reads this.
     processes: Option<Vec<String>>,
 }
 

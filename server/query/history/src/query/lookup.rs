@@ -6,6 +6,7 @@ use rusqlite::types::Value as SqlValue;
 use serde_json::{Value as Json, json};
 use tidemill_record::task_headers::SUBMISSION;
 use tidemill_search::entity::*;
+use tidemill_search::responses;
 use tidemill_search::{Entity, Lookup, Query, Response, SearchError, Test, Value, Visibility};
 
 use super::sources::Sources;
@@ -183,12 +184,13 @@ impl Sources {
             parameters,
         );
         let form = self.first(&Selection::NOTHING, &sql, |row| {
-            let (id, version, tenant, key): (String, i64, String, i64) =
-                (row.get(0)?, row.get(1)?, row.get(3)?, row.get(4)?);
-            let schema = as_utf8(&row.get::<_, Vec<u8>>(2)?);
-            Ok(
-                json!({"formKey": key.to_string(), "formId": id, "version": version, "schema": schema, "tenantId": tenant}),
-            )
+            Ok(responses::Form {
+                form_key: row.get::<_, i64>(4)?.to_string(),
+                form_id: row.get(0)?,
+                version: row.get(1)?,
+                schema: as_utf8(&row.get::<_, Vec<u8>>(2)?).to_string(),
+                tenant_id: row.get(3)?,
+            })
         })?;
         Ok(form.map_or(Response::Empty, |form| Response::json(&form)))
     }
@@ -265,12 +267,14 @@ impl Sources {
                 instance => instance?,
             };
             next = key_in(&instance, "parentProcessInstanceKey");
-            let name = Some(&instance["processDefinitionName"]).filter(|name| !name.is_null());
-            chain.push(json!({
-                "processInstanceKey": instance["processInstanceKey"],
-                "processDefinitionKey": instance["processDefinitionKey"],
-                "processDefinitionName": name.unwrap_or(&instance["processDefinitionId"])
-            }));
+            let text = |name: &str| instance[name].as_str().map(str::to_owned);
+            chain.push(responses::CallingInstance {
+                process_instance_key: key.to_string(),
+                process_definition_key: text("processDefinitionKey").unwrap_or_default(),
+                process_definition_name: text("processDefinitionName")
+                    .or(text("processDefinitionId"))
+                    .unwrap_or_default(),
+            });
         }
         chain.reverse();
         Ok(Response::json(&chain))

@@ -1,9 +1,9 @@
 //! Computes the aggregates of statistics in SQL. [`Statistic`] documents their names and numbers.
 
 use rusqlite::types::Value;
-use serde_json::json;
 use tidemill_search::analytics::Figures;
 use tidemill_search::entity::{JOBS, MESSAGE_SUBSCRIPTIONS, PROCESS_INSTANCES, VARIABLES};
+use tidemill_search::responses::{SequenceFlow, SequenceFlows};
 use tidemill_search::{
     Aggregates, Condition, Coverage, HOUR_MS, JobStatistic, Query, Response, SearchError, Statistic,
     TimeSpan, Usage, Visibility, add_to, rows_of,
@@ -250,11 +250,15 @@ impl Sources {
                    FROM flow t LEFT JOIN d.process p ON p.key = t.definition WHERE t.instance = ?";
         let own = |_: &View, _| Ok(Selection::column("flow", "instance", Values::of([key])));
         let flows = rows_of(self.sum(own, 5, &[Sql::new(sql, [key.into()])])?);
-        let items = flows.map(|([element, definition, process, root, tenant], [_])| {
-            json!({"sequenceFlowId": format!("{key}_{element}"), "processInstanceKey": key.to_string(),
-                   "rootProcessInstanceKey": root, "processDefinitionKey": definition, "processDefinitionId": process,
-                   "elementId": element, "tenantId": tenant})
+        let items = flows.map(|([element, definition, process, root, tenant], [_])| SequenceFlow {
+            sequence_flow_id: format!("{key}_{element}"),
+            element_id: element,
+            process_instance_key: key.to_string(),
+            root_process_instance_key: root,
+            process_definition_key: definition,
+            process_definition_id: process,
+            tenant_id: tenant,
         });
-        Ok(Response::json(&json!({"items": items.collect::<Vec<_>>()})))
+        Ok(Response::json(&SequenceFlows { items: items.collect() }))
     }
 }

@@ -5,6 +5,7 @@
 //! continues from its last checkpoint and reads the log again.
 
 mod checkpoint;
+mod compat;
 mod copying;
 mod definitions;
 mod erasure;
@@ -12,7 +13,6 @@ mod filling;
 mod job;
 mod maintenance;
 pub(crate) mod marks;
-mod migration;
 mod patching;
 mod placement;
 mod purge;

@@ -4,7 +4,7 @@ use tidemill_identity::audit::{ActorType, BatchType, Category, EntityType, Opera
 
 use crate::schema::{Entity, Field, choice, constant, date, integer, key, text};
 
-const KEY: Field = key("auditLogKey", "t.key");
+const KEY: Field = key("auditLogKey", "t.key").required();
 
 pub const AUDIT_LOGS: Entity = Entity {
     name: "audit-logs",

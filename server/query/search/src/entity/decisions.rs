@@ -7,8 +7,8 @@ use crate::schema::{Entity, Field, choice, concat, date, flag, integer, json, ke
 
 pub(super) const ALL: &[&Entity] = &[&DECISION_DEFINITIONS, &DECISION_REQUIREMENTS, &DECISION_INSTANCES];
 
-const DECISION_KEY: Field = key("decisionDefinitionKey", "t.key");
-const REQUIREMENTS_KEY: Field = key("decisionRequirementsKey", "t.key");
+const DECISION_KEY: Field = key("decisionDefinitionKey", "t.key").required();
+const REQUIREMENTS_KEY: Field = key("decisionRequirementsKey", "t.key").required();
 
 /// Deployed decisions.
 pub const DECISION_DEFINITIONS: Entity = Entity {
@@ -24,7 +24,7 @@ pub const DECISION_DEFINITIONS: Entity = Entity {
         text("decisionDefinitionId", "t.decision_id").required(),
         text("name", "t.name").required(),
         integer("version", "t.version"),
-        key("decisionRequirementsKey", "t.requirements"),
+        key("decisionRequirementsKey", "t.requirements").required(),
         text("decisionRequirementsId", "ifnull(r.requirements_id, '')").required(),
         text("decisionRequirementsName", "ifnull(r.name, '')").required(),
         integer("decisionRequirementsVersion", "ifnull(r.version, 0)"),
@@ -78,9 +78,9 @@ const EVALUATED: Entity = Entity {
     from: "decision_instance t LEFT JOIN d.process p ON p.key = t.definition",
     fields: &[
         text("decisionEvaluationInstanceKey", "(t.evaluation || '-' || t.number)").required(),
-        key("decisionEvaluationKey", "t.evaluation"),
+        key("decisionEvaluationKey", "t.evaluation").required(),
         text("decisionDefinitionId", "t.decision_id").required(),
-        key("decisionDefinitionKey", "t.decision"),
+        key("decisionDefinitionKey", "t.decision").required(),
         text("decisionDefinitionName", "t.name").required(),
         text("decisionDefinitionType", "t.decision_type").required(),
         integer("decisionDefinitionVersion", "t.version"),

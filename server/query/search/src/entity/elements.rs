@@ -5,7 +5,7 @@ use crate::schema::{Entity, Field, choice, date, flag, key, text};
 
 pub(super) const ALL: &[&Entity] = &[&ELEMENT_INSTANCES];
 
-const KEY: Field = key("elementInstanceKey", "t.key");
+const KEY: Field = key("elementInstanceKey", "t.key").required();
 
 /// Numbered as in records.
 const TYPES: &[(i64, &str)] = &[
@@ -48,9 +48,9 @@ pub const ELEMENT_INSTANCES: Entity = Entity {
     running_states: &[0],
     fields: &[
         KEY,
-        key("processInstanceKey", "t.instance"),
+        key("processInstanceKey", "t.instance").required(),
         key(ROOT.name, ROOT.source).unsortable(),
-        key("processDefinitionKey", "t.definition"),
+        key("processDefinitionKey", "t.definition").required(),
         PROCESS_ID,
         date("startDate", "t.started"),
         date("endDate", "t.ended"),

@@ -5,7 +5,7 @@ use crate::schema::{Entity, Field, choice, date, key, text};
 
 pub(super) const ALL: &[&Entity] = &[&INCIDENTS];
 
-const KEY: Field = key("incidentKey", "t.key");
+const KEY: Field = key("incidentKey", "t.key").required();
 
 const STATES: &[(i64, &str)] =
     &[(0, "ACTIVE"), (3, "MIGRATED"), (2, "PENDING"), (1, "RESOLVED"), (-1, "UNKNOWN")];
@@ -39,14 +39,14 @@ pub const INCIDENTS: Entity = Entity {
     running_states: &[0],
     fields: &[
         KEY,
-        key("processDefinitionKey", "t.definition"),
+        key("processDefinitionKey", "t.definition").required(),
         PROCESS_ID,
-        key("processInstanceKey", "t.instance"),
+        key("processInstanceKey", "t.instance").required(),
         ROOT,
         choice("errorType", "t.error_type", ERROR_TYPES),
         text("errorMessage", "t.message").required().unsortable(),
         text("elementId", "t.element_id").required(),
-        key("elementInstanceKey", "t.element"),
+        key("elementInstanceKey", "t.element").required(),
         date("creationTime", "t.created"),
         choice("state", "t.state", STATES),
         key("jobKey", "t.job"),

@@ -5,7 +5,7 @@ use crate::schema::{Entity, Field, choice, date, flag, integer, json, key, text}
 
 pub(super) const ALL: &[&Entity] = &[&JOBS];
 
-const KEY: Field = key("jobKey", "t.key");
+const KEY: Field = key("jobKey", "t.key").required();
 
 /// Numbered by the intents of their events.
 const STATES: &[(i64, &str)] = &[
@@ -62,12 +62,12 @@ pub const JOBS: Entity = Entity {
         date("creationTime", "t.created"),
         date("lastUpdateTime", "t.updated"),
         date("endTime", "t.ended"),
-        key("processDefinitionKey", "t.definition"),
+        key("processDefinitionKey", "t.definition").required(),
         PROCESS_ID,
-        key("processInstanceKey", "t.instance"),
+        key("processInstanceKey", "t.instance").required(),
         ROOT,
         text("elementId", "t.element_id"),
-        key("elementInstanceKey", "t.element"),
+        key("elementInstanceKey", "t.element").required(),
         TENANT,
         BUSINESS_ID,
         integer("priority", "t.priority"),

@@ -5,7 +5,7 @@ use crate::schema::{Entity, Field, choice, constant, date, integer, key, text};
 
 pub(super) const ALL: &[&Entity] = &[&MESSAGE_SUBSCRIPTIONS, &CORRELATED_MESSAGE_SUBSCRIPTIONS];
 
-const KEY: Field = key("messageSubscriptionKey", "t.key");
+const KEY: Field = key("messageSubscriptionKey", "t.key").required();
 const CORRELATION_KEY: Field = key("subscriptionKey", "t.subscription");
 
 const STATES: &[(i64, &str)] = &[(1, "CORRELATED"), (0, "CREATED"), (2, "DELETED"), (3, "MIGRATED")];
@@ -21,7 +21,7 @@ pub const MESSAGE_SUBSCRIPTIONS: Entity = Entity {
     fields: &[
         KEY,
         PROCESS_ID,
-        key("processDefinitionKey", "t.definition"),
+        key("processDefinitionKey", "t.definition").required(),
         text("processDefinitionName", "ifnull(p.name, '')"),
         integer("processDefinitionVersion", "ifnull(p.version, 0)"),
         key("processInstanceKey", "t.instance"),
@@ -55,7 +55,7 @@ pub const CORRELATED_MESSAGE_SUBSCRIPTIONS: Entity = Entity {
         date("correlationTime", "t.correlated"),
         integer("partitionId", "(t.key >> 51)"),
         PROCESS_ID,
-        key("processDefinitionKey", "t.definition"),
+        key("processDefinitionKey", "t.definition").required(),
         key("processInstanceKey", "t.instance"),
         ROOT,
         text("elementId", "t.element_id").required(),

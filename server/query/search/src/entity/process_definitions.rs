@@ -5,7 +5,7 @@ use crate::schema::{Entity, Field, choice, flag, integer, key, text};
 
 pub(super) const ALL: &[&Entity] = &[&PROCESS_DEFINITIONS];
 
-const KEY: Field = key("processDefinitionKey", "t.key");
+const KEY: Field = key("processDefinitionKey", "t.key").required();
 
 /// Shared by all kinds of definitions.
 pub(super) const STATES: &[(i64, &str)] = &[(0, "ACTIVE"), (1, "DELETED"), (DRAINING, "DRAINING")];

@@ -5,7 +5,7 @@ use crate::schema::{Comparison, Entity, Field, choice, date, flag, integer, json
 
 pub(super) const ALL: &[&Entity] = &[&PROCESS_INSTANCES];
 
-const KEY: Field = key("processInstanceKey", "t.key");
+const KEY: Field = key("processInstanceKey", "t.key").required();
 const OF_ELEMENT: &str = "t.key IN (SELECT e.instance FROM element e WHERE {})";
 const OF_INCIDENT: &str = "t.key IN (SELECT i.instance FROM incident i WHERE i.state = 0 AND {})";
 const OF_BATCH: &str = "t.key IN (SELECT b.instance FROM batch_item b WHERE b.batch > 0 AND {})";
@@ -75,7 +75,7 @@ pub const PROCESS_INSTANCES: Entity = Entity {
         integer("processDefinitionVersion", "ifnull(p.version, 0)").filtered_by(OF_PROCESS, "version"),
         text("processDefinitionVersionTag", "ifnull(p.version_tag, '')")
             .filtered_by(OF_PROCESS, "version_tag"),
-        key("processDefinitionKey", "t.definition"),
+        key("processDefinitionKey", "t.definition").required(),
         key("parentProcessInstanceKey", "t.parent"),
         key("parentElementInstanceKey", "t.parent_element"),
         key("rootProcessInstanceKey", "t.root"),

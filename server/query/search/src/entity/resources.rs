@@ -3,7 +3,7 @@
 use super::TENANT;
 use crate::schema::{Entity, Field, integer, key, text};
 
-const KEY: Field = key("resourceKey", "t.key");
+const KEY: Field = key("resourceKey", "t.key").required();
 
 pub const RESOURCES: Entity = Entity {
     name: "resources",

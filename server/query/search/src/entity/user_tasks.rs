@@ -5,7 +5,7 @@ use crate::schema::{Entity, Field, choice, concat, date, flag, integer, json, ke
 
 pub(super) const ALL: &[&Entity] = &[&USER_TASKS];
 
-const KEY: Field = key("userTaskKey", "t.key");
+const KEY: Field = key("userTaskKey", "t.key").required();
 
 const STATES: &[(i64, &str)] = &[
     (0, "CREATING"),
@@ -59,14 +59,14 @@ pub const USER_TASKS: Entity = Entity {
         flag("isSuspended", IS_SUSPENDED).unsortable(),
         text("assignee", "t.assignee"),
         text("elementId", "t.element_id").required(),
-        key("elementInstanceKey", "t.element"),
+        key("elementInstanceKey", "t.element").required(),
         json("candidateGroups", "t.candidate_groups", "[]"),
         json("candidateUsers", "t.candidate_users", "[]"),
         PROCESS_ID,
         text("processName", "ifnull(p.name, '')").unfilterable(),
         integer("processDefinitionVersion", "ifnull(p.version, 0)").unfilterable(),
-        key("processDefinitionKey", "t.definition"),
-        key("processInstanceKey", "t.instance"),
+        key("processDefinitionKey", "t.definition").required(),
+        key("processInstanceKey", "t.instance").required(),
         ROOT,
         date("creationDate", "t.created"),
         date("completionDate", "t.ended"),

@@ -121,7 +121,6 @@ impl<H: LocalHistory> HistorySearch<H> {
     }
 
     fn serve_peer(&self, request: HistoryRequest) -> Option<HistoryResponse> {
-        let wants_completeness = request.wants_completeness;
         let ((request, mut scope), replicas) = (request.parse(), self.replicas());
         scope.partitions.retain(|partition| replicas.local.contains(partition));
         scope.partitions.first()?;
@@ -134,10 +133,7 @@ impl<H: LocalHistory> HistorySearch<H> {
                 // The requester may not know yet that the leader has changed.
                 incomplete.extend(self.replicas().not_led_by(self.peers.view.broker_id(), &scope.partitions));
                 let (searched, incomplete) = (numbers(&scope.partitions), numbers(&incomplete));
-                Ok(match wants_completeness {
-                    true => HistoryResponse::Qualified(searched, part, incomplete, completeness),
-                    false => HistoryResponse::Part(searched, part, incomplete),
-                })
+                Ok(HistoryResponse::Qualified(searched, part, incomplete, completeness))
             }
         });
         Some(response.unwrap_or_else(|error| HistoryResponse::of_result(Err(error))))
@@ -316,11 +312,6 @@ impl<H: LocalHistory> HistorySearch<H> {
                 match wait() {
                     Some(HistoryResponse::Qualified(searched, part, lagging, completeness)) => {
                         history = history.and(completeness);
-                        results.push((broker, partition_ids(searched), part, partition_ids(lagging)));
-                    }
-                    // Release 0.2 always samples.
-                    Some(HistoryResponse::Part(searched, part, lagging)) => {
-                        history.is_sampled = true;
                         results.push((broker, partition_ids(searched), part, partition_ids(lagging)));
                     }
                     Some(HistoryResponse::Problem(status, title, detail)) => {

@@ -1,7 +1,6 @@
-//! The messages of searches between brokers. Release 0.2 uses the same ones.
+//! The messages of searches between brokers.
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value as Json;
 use serde_json::value::RawValue;
 use tidemill_cluster::peer_rpc::{PeerRequest, ServiceId};
 use tidemill_core::ids::PartitionId;
@@ -17,12 +16,10 @@ pub(super) struct HistoryRequest {
     partitions: Vec<u32>,
     processes: Option<Vec<String>>,
     decisions: Option<Vec<String>>,
-    /// Release 0.3 ignores this, and finds nothing because `processes` is then empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     tasks: Option<crate::TaskViewer>,
-    /// Release 0.2 neither sends nor reads this.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) wants_completeness: bool,
+    /// Always true. Release 0.4 needs it.
+    wants_completeness: bool,
     #[serde(skip)]
     body: Vec<u8>,
 }
@@ -71,7 +68,6 @@ impl HistoryRequest {
         let is_decisions = matches!(visibility, Some(Visibility::Decisions(_)));
         let (processes, decisions) = if is_decisions { (None, patterns) } else { (patterns, None) };
         let Request { method, path, query_string: query, body, .. } = request.clone();
-        let body = without_page(&path, body);
         Self {
             method: method.to_owned(),
             path,
@@ -95,18 +91,8 @@ impl HistoryRequest {
         let visibility =
             tasks.or(processes).or(self.decisions.map(|patterns| Visibility::Decisions(patterns.into())));
         let scope = Scope { partitions: partition_ids(self.partitions), visibility, tenants: None };
-        (Request::parse(&self.method, &self.path, &self.query, &without_page(&self.path, self.body)), scope)
+        (Request::parse(&self.method, &self.path, &self.query, &self.body), scope)
     }
-}
-
-/// Removes the page from the request for a statistic. Peers return all their sums, and release 0.2 has other cursors.
-fn without_page(path: &str, body: Vec<u8>) -> Vec<u8> {
-    let is_statistic = path.contains("statistics/") || path.ends_with("variable-names/search");
-    let Some(Ok(Json::Object(mut fields))) = is_statistic.then(|| crate::parse::read(&body)) else {
-        return body;
-    };
-    fields.remove("page");
-    Json::Object(fields).to_string().into_bytes()
 }
 
 pub(super) fn numbers(partitions: &[PartitionId]) -> Vec<u32> {
@@ -119,9 +105,7 @@ pub(super) fn partition_ids(numbers: Vec<u32>) -> Vec<PartitionId> {
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum HistoryResponse {
-    /// The partitions that were searched, their part, and those of them that are incomplete.
-    Part(Vec<u32>, Part, Vec<u32>),
-    /// Like `Part`, for a requester that wants the completeness.
+    /// The partitions that were searched, their part, those of them that are incomplete, and the completeness.
     Qualified(Vec<u32>, Part, Vec<u32>, Completeness),
     Json(String),
     Xml(String),
@@ -152,7 +136,7 @@ impl HistoryResponse {
             Self::Json(text) => RawValue::from_string(text).map(Response::Json).map_err(SearchError::storage),
             Self::Xml(text) => Ok(Response::Xml(text)),
             Self::Nothing => Ok(Response::Empty),
-            Self::Part(..) | Self::Qualified(..) => {
+            Self::Qualified(..) => {
                 Err(SearchError::Internal("Another broker returned a partial result for a lookup".into()))
             }
             Self::Problem(status, title, detail) => Err(peer_error(status, &title, detail)),
@@ -201,23 +185,16 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_ignores_the_cursor_of_a_statistic() {
-        let header = r#"{"method":"POST","path":"process-definitions/statistics/process-instances","query":"","partitions":[1]}"#;
-        let request =
-            HistoryRequest::decode(format!("{header}\n{}", r#"{"page":{"after":"other"}}"#).as_bytes());
-        request.unwrap().parse().0.unwrap();
-    }
-
-    #[test]
-    fn messages_have_the_format_of_release_0_2() {
+    fn messages_have_the_format_of_release_0_4() {
         let sent = concat!(
-            r#"{"method":"POST","path":"jobs/search","query":"","partitions":[2],"processes":["a*"],"decisions":null}"#,
+            r#"{"method":"POST","path":"jobs/search","query":"","partitions":[2],"processes":["a*"],"decisions":null,"#,
+            r#""wants_completeness":true}"#,
             "\n{\n}"
         );
         let (request, scope) = HistoryRequest::decode(sent.as_bytes()).unwrap().parse();
         let mut encoded = Vec::new();
         let request = HistoryRequest::new(&request.unwrap(), &scope.partitions, scope.visibility.as_ref());
-        HistoryRequest { wants_completeness: false, ..request }.encode(&mut encoded);
+        request.encode(&mut encoded);
         assert_eq!(encoded, sent.as_bytes());
 
         let item = Item { sort_key: vec![Value::Text("a".into()), Value::Integer(7)], json: "{}".into() };

@@ -15,7 +15,8 @@ use crate::limits::COPY_COUNT_MAX;
 use crate::{BackupError, time_text};
 
 /// The cluster that results from a promotion. It depends on each broker's flags.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[schema(as = PromotedCluster)]
 #[serde(rename_all = "camelCase")]
 pub struct Layout {
     /// Its name.
@@ -40,7 +41,7 @@ impl fmt::Display for Layout {
 }
 
 /// The decision that all brokers carry out.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Promotion {
     /// The state to restore.

@@ -11,7 +11,7 @@ use crate::{BackupId, RestoreTarget};
 pub const PRIMARY_SILENCE_MS: i64 = 15_000;
 
 /// A state that a standby can be promoted to. Points are ordered by time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RecoveryPoint {
     /// It has every command that was acknowledged before this time.
@@ -43,7 +43,8 @@ impl RecoveryPoint {
 }
 
 /// The stages of a standby broker, in order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[schema(as = StandbyPhase)]
 #[serde(rename_all = "camelCase")]
 pub enum Phase {
     /// It has no complete backup yet.
@@ -59,42 +60,45 @@ pub enum Phase {
     Promoted,
 }
 
-/// The response of `GET /standby`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub struct Status {
-    /// The broker's node ID.
-    pub node_id: BrokerId,
-    /// Its stage.
-    pub phase: Phase,
-    /// Its clock.
-    pub now_ms: i64,
-    /// The latest recovery point of each backup in the mirror.
-    pub recovery_points: Vec<RecoveryPoint>,
-    /// The age of the latest recovery point.
-    pub lag_ms: Option<i64>,
-    /// The last time at which the primary is known to have archived its log.
-    pub primary_active_ms: Option<i64>,
-    /// The last time at which the mirror had all log that the store offered.
-    pub synchronized_ms: Option<i64>,
-    /// Whether the last attempt to read the store succeeded.
-    pub is_store_reachable: bool,
-    /// The uncompressed size of the backup and log that a promotion restores.
-    pub restore_bytes: u64,
-    /// The part of that size which is archived log.
-    pub log_bytes: u64,
-    /// The uncompressed bytes that the promotion has read so far.
-    pub restored_bytes: u64,
-    /// The uncompressed bytes of a new backup that remain to be copied.
-    pub pending_bytes: u64,
-    /// The bytes of chunks and log that were downloaded since the process started.
-    pub downloaded_bytes: u64,
-    /// The node IDs of all brokers that a promotion needs; empty until the broker has checked a recovery point.
-    pub required_brokers: Vec<BrokerId>,
-    /// Conditions that need an operator.
-    pub problems: Vec<String>,
-    /// The promotion that the broker has accepted.
-    pub promotion: Option<Promotion>,
+tidemill_core::responses! {
+    #![serde(rename_all = "camelCase", default)]
+    /// The response of `GET /standby`.
+    #[derive(PartialEq, Eq)]
+    #[schema(as = StandbyStatus)]
+    Status {
+        /// The broker's node ID.
+        node_id: BrokerId,
+        /// Its stage.
+        phase: Phase,
+        /// Its clock.
+        now_ms: i64,
+        /// The latest recovery point of each backup in the mirror.
+        recovery_points: Vec<RecoveryPoint>,
+        /// The age of the latest recovery point.
+        lag_ms: Option<i64>,
+        /// The last time at which the primary is known to have archived its log.
+        primary_active_ms: Option<i64>,
+        /// The last time at which the mirror had all log that the store offered.
+        synchronized_ms: Option<i64>,
+        /// Whether the last attempt to read the store succeeded.
+        is_store_reachable: bool,
+        /// The uncompressed size of the backup and log that a promotion restores.
+        restore_bytes: u64,
+        /// The part of that size which is archived log.
+        log_bytes: u64,
+        /// The uncompressed bytes that the promotion has read so far.
+        restored_bytes: u64,
+        /// The uncompressed bytes of a new backup that remain to be copied.
+        pending_bytes: u64,
+        /// The bytes of chunks and log that were downloaded since the process started.
+        downloaded_bytes: u64,
+        /// The node IDs of all brokers that a promotion needs; empty until the broker has checked a recovery point.
+        required_brokers: Vec<BrokerId>,
+        /// Conditions that need an operator.
+        problems: Vec<String>,
+        /// The promotion that the broker has accepted.
+        promotion: Option<Promotion>,
+    }
 }
 
 impl Status {

@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
+use tidemill_api::batches::Mapping;
+use tidemill_api::batches::{BatchCreationResponse, Pace};
 use tidemill_dispatch::Reason;
 use tidemill_dispatch::commands::{
     AddBatchItems, BatchChange, BatchPace, ChangeBatchOperation, CreateBatchOperation,
@@ -18,9 +20,8 @@ use tidemill_search::{Condition, Query};
 use tokio::time::sleep;
 use utoipa::ToSchema;
 
-use super::Pace;
-use super::dry_run::BatchDryRun;
-use super::selection::{Criteria, Filter, Plan, Selection, select};
+use super::checked_pace;
+use super::selection::{Criteria, Filter, Selection, select};
 use crate::extract::Context;
 use crate::json_body::{Body, Optional};
 use crate::key::{Key, KeyOf};
@@ -28,7 +29,7 @@ use crate::problem::{ApiResult, Problem};
 use crate::state::{AppState, RestState};
 use crate::v2::jobs::{self, JobChangeset};
 use crate::v2::migration;
-use crate::v2::plan::Mapping;
+use crate::v2::plan;
 use crate::v2::search::searched_partitions;
 use crate::validation::{Checks, validate};
 
@@ -139,23 +140,6 @@ struct MigrationPlan {
     auto_mapping: Option<migration::AutoMapping>,
 }
 
-/// The operation that was created.
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct BatchCreationResponse {
-    batch_operation_key: Key,
-    batch_operation_type: &'static str,
-    /// The plan. It is present only if `planOnly` was set.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    plan: Option<Plan>,
-    /// The consequences of a migration or modification. They are present only if `planOnly` was set.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    dry_run: Option<BatchDryRun>,
-    /// Partitions whose history is lagging. Their most recent items may be missing. Not part of Camunda's API.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    incomplete_partitions: Vec<u32>,
-}
-
 pub(super) async fn cancel(
     State(state): AppState,
     Context(context): Context,
@@ -263,7 +247,7 @@ pub(super) async fn modify(
     Body(mut request): Body<BatchModificationRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
     let moves = request.move_instructions.take().filter(|moves| !moves.is_empty());
-    let mappings = Mapping::pairs(validate(|checks| checks.required("moveInstructions", moves))?);
+    let mappings = plan::pairs(validate(|checks| checks.required("moveInstructions", moves))?);
     let operation = CreateBatchOperation {
         mappings,
         ..CreateBatchOperation::new(BatchOperationType::ModifyProcessInstance)
@@ -304,7 +288,7 @@ fn check_criteria(filters: &[Condition; 2]) -> ApiResult<()> {
     if filters.iter().any(Condition::has_empty_alternative) {
         checks.fail("Each alternative of $or requires at least one criterion".to_owned());
     }
-    let reason = if is_empty { Reason::EmptyFilter } else { Reason::Unspecified };
+    let reason = if is_empty { Reason::EmptyFilter } else { Reason::InvalidArgument };
     checks.finish().map_err(|problem| Problem { reason, ..problem })
 }
 
@@ -350,7 +334,7 @@ async fn create(
     operation.filter = filter_text(&criteria);
     operation.operation_reference = options.operation_reference;
     let (plan_only, pace) = (options.plan_only.unwrap_or(false), options.pace.unwrap_or_default());
-    pace.checked(0)?;
+    checked_pace(pace, 0)?;
     let keys: Vec<i64> = filters.iter().flat_map(Condition::required_keys).collect();
     let tenants = match filters.iter().find_map(|filter| filter.required_value("tenantId")) {
         Some(tidemill_search::Value::Text(tenant)) => Tenants::One(tenant),
@@ -361,7 +345,7 @@ async fn create(
     let selection = select(state, criteria, searched_partitions(&context, &keys)?).await?;
     selection.check_topic(&topic)?;
     context.options.topic = Some(topic.name);
-    let pace = pace.checked(selection.largest_partition())?;
+    let pace = checked_pace(pace, selection.largest_partition())?;
     let batch_operation_type = operation.operation_type.name();
     let has_dry_run = plan_only
         && matches!(
@@ -378,10 +362,10 @@ async fn create(
         return Err(problem);
     }
     let plan = plan_only.then(|| selection.plan());
-    let dry_run = if has_dry_run { Some(BatchDryRun::of(key, &selection.items).await) } else { None };
+    let dry_run = if has_dry_run { Some(super::dry_run::sample(key, &selection.items).await) } else { None };
     Ok(Json(BatchCreationResponse {
         batch_operation_key: Key(key),
-        batch_operation_type,
+        batch_operation_type: batch_operation_type.to_owned(),
         plan,
         dry_run,
         incomplete_partitions: selection.incomplete_partitions.iter().map(|it| it.get()).collect(),

@@ -4,6 +4,8 @@ use std::collections::VecDeque;
 
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value as Json, json};
+use tidemill_api::batches::BatchItem;
+use tidemill_api::key::Key;
 use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::{RequestContext, query_page, topics};
@@ -230,15 +232,19 @@ impl<'a> Scan<'a> {
         let request = ListBatchItems { key, state: &self.state, item_key: self.item_key };
         let response = query_page(self.principal, segment.partition, &request, segment.next_index).await?;
         let items = response.parse()?.unwrap_or_default().into_iter().map(|item| {
-            let json = json!({
-                "operationType": segment.operation_type,
-                "batchOperationKey": key.to_string(),
-                "itemKey": item.item_key.to_string(),
-                "processInstanceKey": item.process_instance_key.to_string(),
-                "rootProcessInstanceKey": null,
-                "state": if segment.is_canceled && item.state == "ACTIVE" { "CANCELED" } else { &item.state },
-                "processedDate": progress::date(item.processed_ms),
-                "errorMessage": non_empty(&item.error_message),
+            let json = json!(BatchItem {
+                operation_type: segment.operation_type.to_string(),
+                batch_operation_key: Key(key),
+                item_key: Key(item.item_key),
+                process_instance_key: Key(item.process_instance_key),
+                root_process_instance_key: None,
+                state: if segment.is_canceled && item.state == "ACTIVE" {
+                    "CANCELED".to_owned()
+                } else {
+                    item.state
+                },
+                processed_date: progress::date(item.processed_ms),
+                error_message: non_empty(&item.error_message),
             });
             (Position(key, segment.partition.get(), item.index), json)
         });

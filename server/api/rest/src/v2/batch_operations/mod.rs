@@ -17,11 +17,10 @@ use super::search::Found;
 use axum::Json;
 use axum::extract::State;
 use progress::Progress;
-use serde::{Deserialize, Serialize};
+use tidemill_api::batches::{BatchItem, BatchOperationResponse, Pace, ResumptionRequest};
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::{BatchChange, BatchPace, ChangeBatchOperation};
 use tidemill_dispatch::{RequestContext, call};
-use utoipa::ToSchema;
 
 use super::Done;
 use crate::Routes;
@@ -60,8 +59,10 @@ pub(super) fn routes(routes: &mut Routes) {
         .audit(AuditKind::batch(BatchType::ResolveIncident));
     routes.tag = "Batch operation";
     routes.add("GET /v2/batch-operations/{batchOperationKey}", Full(ProcessRead), get, "Get a batch operation");
-    routes.add("POST /v2/batch-operations/search", Full(ProcessRead), search, "Search batch operations");
-    routes.add("POST /v2/batch-operation-items/search", Full(ProcessRead), search_items, "Search batch operation items");
+    routes.add("POST /v2/batch-operations/search", Full(ProcessRead), search, "Search batch operations")
+        .returns_page::<BatchOperationResponse>();
+    routes.add("POST /v2/batch-operation-items/search", Full(ProcessRead), search_items, "Search batch operation items")
+        .returns_page::<BatchItem>();
     routes.add("POST /v2/batch-operations/{batchOperationKey}/suspension", Full(ProcessChange), suspend,
         "Suspend a batch operation").audit(AuditKind::new(EntityType::Batch, Suspend));
     routes.add("POST /v2/batch-operations/{batchOperationKey}/resumption", Full(ProcessChange), resume,
@@ -70,58 +71,39 @@ pub(super) fn routes(routes: &mut Routes) {
         "Cancel a batch operation").audit(AuditKind::new(EntityType::Batch, Cancel));
 }
 
-/// The rate limit and stop conditions. Not part of Camunda's API.
-#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct Pace {
-    /// The maximum number of items per second.
-    items_per_second: Option<i32>,
-    /// The number of items to process first, as a canary. The rest are processed only if these succeed.
-    canary_items: Option<i32>,
-    /// The operation is suspended when more than this percentage of items fails.
-    stop_above_failed_percent: Option<i32>,
-    /// How long to watch each resolved incident. A recurrence counts as a failure.
-    watch_seconds: Option<i32>,
-}
-
 /// The default watch time if there is a failure limit.
 const WATCH_SECONDS_DEFAULT: i32 = 10;
 const WATCH_SECONDS_MAX: i32 = 600;
 
-impl Pace {
-    /// Validates the pace and converts it for partitions. `canary_partition` tries the first items.
-    fn checked(self, canary_partition: i32) -> ApiResult<BatchPace> {
-        let mut checks = Checks::default();
-        let mut number = |name: &str, value: Option<i32>, first: i32, last: i32| {
-            if let Some(value) = value.filter(|value| !(first..=last).contains(value)) {
-                checks.fail(format!(
-                    "The value for pace.{name} is '{value}' but must be between {first} and {last}"
-                ));
-            }
-            value
-        };
-        let items_per_second = number("itemsPerSecond", self.items_per_second, 1, 1_000_000);
-        let canary_items = number("canaryItems", self.canary_items, 1, 1_000);
-        let percent = number("stopAboveFailedPercent", self.stop_above_failed_percent, 0, 100);
-        let watch_seconds = number("watchSeconds", self.watch_seconds, 0, WATCH_SECONDS_MAX);
-        checks.finish()?;
-        // A canary implies a failure limit.
-        let percent = percent.or(canary_items.map(|_| 0));
-        let watch_seconds = watch_seconds.or(percent.map(|_| WATCH_SECONDS_DEFAULT)).unwrap_or(0);
-        Ok(BatchPace {
-            items_per_second: items_per_second.unwrap_or(0),
-            canary_items: canary_items.unwrap_or(0),
-            canary_partition: canary_items.map_or(0, |_| canary_partition),
-            failed_percent_max: percent.unwrap_or(-1),
-            watch_ms: i64::from(watch_seconds) * 1_000,
-        })
-    }
+/// Validates the pace and converts it for partitions. `canary_partition` tries the first items.
+fn checked_pace(pace: Pace, canary_partition: i32) -> ApiResult<BatchPace> {
+    let mut checks = Checks::default();
+    let mut number = |name: &str, value: Option<i32>, first: i32, last: i32| {
+        if let Some(value) = value.filter(|value| !(first..=last).contains(value)) {
+            checks.fail(format!(
+                "The value for pace.{name} is '{value}' but must be between {first} and {last}"
+            ));
+        }
+        value
+    };
+    let items_per_second = number("itemsPerSecond", pace.items_per_second, 1, 1_000_000);
+    let canary_items = number("canaryItems", pace.canary_items, 1, 1_000);
+    let percent = number("stopAboveFailedPercent", pace.stop_above_failed_percent, 0, 100);
+    let watch_seconds = number("watchSeconds", pace.watch_seconds, 0, WATCH_SECONDS_MAX);
+    checks.finish()?;
+    // A canary implies a failure limit.
+    let percent = percent.or(canary_items.map(|_| 0));
+    let watch_seconds = watch_seconds.or(percent.map(|_| WATCH_SECONDS_DEFAULT)).unwrap_or(0);
+    Ok(BatchPace {
+        items_per_second: items_per_second.unwrap_or(0),
+        canary_items: canary_items.unwrap_or(0),
+        canary_partition: canary_items.map_or(0, |_| canary_partition),
+        failed_percent_max: percent.unwrap_or(-1),
+        watch_ms: i64::from(watch_seconds) * 1_000,
+    })
 }
 
-async fn get(
-    KeyOf(key): KeyOf,
-    Caller(principal): Caller,
-) -> ApiResult<Json<progress::BatchOperationResponse>> {
+async fn get(KeyOf(key): KeyOf, Caller(principal): Caller) -> ApiResult<Json<BatchOperationResponse>> {
     Ok(Json(Progress::of(&principal, key).await?.response()))
 }
 
@@ -163,22 +145,14 @@ async fn suspend(
     change(key, BatchChange::Suspend(progress.pace()), &context).await
 }
 
-/// Options for a resumption.
-#[derive(Default, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct ResumptionRequest {
-    pace: Option<Pace>,
-}
-
 async fn resume(
     KeyOf(key): KeyOf,
     Context(context): Context,
     Optional(request): Optional<ResumptionRequest>,
 ) -> ApiResult<Done> {
     let progress = open(&context, key, "resume").await?;
-    // Without a new pace, it resumes at the previous one.
     let pace = match request.pace {
-        Some(pace) => pace.checked(progress.largest_partition())?,
+        Some(pace) => checked_pace(pace, progress.largest_partition())?,
         None => progress.pace(),
     };
     change(key, BatchChange::Resume(pace), &context).await

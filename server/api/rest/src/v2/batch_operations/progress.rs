@@ -1,15 +1,15 @@
 //! The progress of a batch operation, merged from all partitions.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+use tidemill_api::batches::{BatchOperationResponse, Pace};
 use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::auth::Principal;
 use tidemill_dispatch::commands::BatchPace;
 use tidemill_dispatch::{query, query_page, topics};
 use tidemill_record::partition_of_key;
 use tidemill_record::query::{GetBatch, ListBatches};
-use utoipa::ToSchema;
 
-use super::{Pace, WATCH_SECONDS_DEFAULT};
+use super::WATCH_SECONDS_DEFAULT;
 use crate::key::Key;
 use crate::problem::{ApiResult, Problem};
 use crate::v2::non_empty;
@@ -180,7 +180,7 @@ impl Progress {
             operations_failed_count: failed,
             operations_completed_count: sum(|it| it.next) - failed - skipped,
             operations_skipped_count: skipped,
-            errors: [],
+            errors: Vec::new(),
             pace: Pace {
                 items_per_second: number(lifecycle.items_per_second, 0),
                 canary_items: number(lifecycle.canary_items, 0),
@@ -199,35 +199,6 @@ impl Progress {
 /// Formats a time; `None` for 0.
 pub(super) fn date(epoch_ms: i64) -> Option<String> {
     (epoch_ms > 0).then(|| tidemill_search::rfc3339(epoch_ms))
-}
-
-/// A batch operation. `operationsSkippedCount`, `pace`, `isTrying`, `suspensionReason` and `filter` are not part of
-/// Camunda's API.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct BatchOperationResponse {
-    batch_operation_key: Key,
-    state: String,
-    batch_operation_type: String,
-    start_date: Option<String>,
-    end_date: Option<String>,
-    actor_type: Option<String>,
-    actor_id: Option<String>,
-    operations_total_count: i64,
-    operations_failed_count: i64,
-    operations_completed_count: i64,
-    #[schema(value_type = Vec<Object>)]
-    errors: [(); 0],
-    /// The number of items that were skipped because they had changed in the meantime.
-    operations_skipped_count: i64,
-    pace: Pace,
-    /// Whether the canary items are being processed while the others wait.
-    is_trying: bool,
-    /// The reason, if the broker suspended the operation automatically.
-    suspension_reason: Option<String>,
-    /// The filter that selected the items.
-    #[schema(value_type = Object)]
-    filter: serde_json::Value,
 }
 
 #[cfg(test)]

@@ -5,8 +5,9 @@ use std::cell::RefCell;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use tidemill_api::batches::{Example, GroupResponse, Plan};
 use tidemill_cluster::Topic;
 use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::topics;
@@ -69,39 +70,6 @@ struct Group {
     element_id: String,
     error_type: String,
     error_message: String,
-}
-
-/// A preview of the items that a batch operation would process.
-#[derive(Debug, Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Plan {
-    /// The number of items.
-    items_count: usize,
-    /// The items, grouped by process and, for incidents, by element and cause. The largest groups come first.
-    groups: Vec<GroupResponse>,
-    /// The number of items that belong to none of the listed groups.
-    other_items_count: usize,
-    /// A sample of the items.
-    examples: Vec<Example>,
-}
-
-#[derive(Debug, Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-struct GroupResponse {
-    items_count: usize,
-    process_definition_id: String,
-    process_definition_key: Key,
-    element_id: Option<String>,
-    error_type: Option<String>,
-    /// The message with `*` for its variable parts, for use as `{"$like": ...}`.
-    error_message_pattern: Option<String>,
-}
-
-#[derive(Debug, Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-struct Example {
-    item_key: Key,
-    process_instance_key: Key,
 }
 
 impl Selection {

@@ -5,8 +5,9 @@ mod search;
 
 use axum::Json;
 use axum::extract::Path;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::value::RawValue;
+use tidemill_api::workflow::ClusterVariable;
 use tidemill_cluster::Topic;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::commands::{ChangeClusterVariable, check_cluster_variable_name};
@@ -31,7 +32,7 @@ pub(super) fn routes(routes: &mut Routes) {
     let audit = |operation| AuditKind::new(EntityType::Variable, operation);
     routes.tag = "Cluster variable";
     routes.add("POST /v2/cluster-variables/search", Full(ProcessRead), search::search_cluster_variables,
-        "Search cluster variables");
+        "Search cluster variables").returns_page::<ClusterVariable>().query(&["truncateValues"]);
     routes.add("POST /v2/cluster-variables/global", Full(ProcessDeploy), create_global_variable,
         "Create a global cluster variable").audit(audit(Create));
     routes.add("GET /v2/cluster-variables/global/{name}", Full(ProcessRead), get_global_variable,
@@ -77,23 +78,23 @@ struct ClusterVariableUpdate {
     metadata: Variables,
 }
 
-/// A cluster variable. Its value is JSON in a string.
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-struct ClusterVariable {
+fn response(
     name: String,
-    scope: String,
-    tenant_id: Option<String>,
+    scope: Scope,
+    tenant: &str,
     value: String,
-    #[schema(value_type = Object)]
     metadata: Box<RawValue>,
-    kind: String,
-}
-
-impl ClusterVariable {
-    fn new(name: String, scope: Scope, tenant: &str, value: String, metadata: Box<RawValue>) -> Self {
-        let tenant_id = (scope == Scope::Tenant).then(|| public_id(tenant).to_owned());
-        Self { name, scope: scope.name().to_owned(), tenant_id, value, metadata, kind: "JSON".to_owned() }
+) -> ClusterVariable {
+    let (tenant_id, kind) =
+        ((scope == Scope::Tenant).then(|| public_id(tenant).to_owned()), "JSON".to_owned());
+    ClusterVariable {
+        name,
+        scope: scope.name().to_owned(),
+        tenant_id,
+        value,
+        metadata,
+        kind,
+        is_truncated: None,
     }
 }
 
@@ -110,7 +111,7 @@ async fn read(
         query(&context.principal, topic.first(), &ListClusterVariables { scope, name }).await?.parse()?;
     let stored = stored.into_iter().flatten();
     Ok(stored
-        .map(|it| ClusterVariable::new(it.name, scope, &topic.tenant, it.value.get().to_owned(), it.metadata))
+        .map(|it| response(it.name, scope, &topic.tenant, it.value.get().to_owned(), it.metadata))
         .collect())
 }
 
@@ -150,7 +151,7 @@ async fn change(
     let event = call(ChangeClusterVariable { intent, tenant_id, name, value, metadata }, context).await?;
     let stored: ClusterVariableValue<'_> = event.value()?;
     let (value, metadata) = (value_text(stored.value), raw(document_text(stored.metadata.0))?);
-    Ok(Json(ClusterVariable::new(stored.name.to_owned(), stored.scope, event.tenant_id(), value, metadata)))
+    Ok(Json(response(stored.name.to_owned(), stored.scope, event.tenant_id(), value, metadata)))
 }
 
 async fn create(

@@ -13,7 +13,8 @@ use bytes::Bytes;
 use http::header::{
     CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS,
 };
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+use tidemill_api::workflow::DocumentLink;
 use tidemill_dispatch::error::unknown_key;
 use tidemill_dispatch::topics;
 use tidemill_documents::limits::DOCUMENT_BYTES_MAX;
@@ -183,15 +184,6 @@ async fn download(state: &RestState, document: Document) -> ApiResult<Download> 
 pub(super) struct DocumentLinkRequest {
     /// The lifetime in milliseconds. The default is one hour.
     time_to_live: Option<i64>,
-}
-
-/// A URL that needs no credentials.
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct DocumentLink {
-    url: String,
-    #[schema(format = DateTime)]
-    expires_at: String,
 }
 
 pub(super) async fn create_document_link(

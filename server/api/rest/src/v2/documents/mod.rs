@@ -4,9 +4,10 @@ mod download;
 mod reference;
 mod upload;
 
+use axum::Json;
 use axum::extract::{FromRequestParts, Path, State};
 use http::request::Parts;
-use serde::Serialize;
+use tidemill_api::workflow::DocumentPage;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_dispatch::error::{excerpt, foreign_tenant};
 use tidemill_dispatch::tenant::public_id;
@@ -21,7 +22,7 @@ use crate::problem::{ApiResult, Problem};
 use crate::state::{AppState, RestState};
 use crate::{HttpResponse, HttpResult, QueryParams, Routes};
 pub(crate) use download::DownloadBudget;
-use reference::{DocumentReference, store_id};
+use reference::{reference_to, store_id};
 pub(crate) use upload::{UPLOAD_PATHS, upload_bytes_max};
 
 #[rustfmt::skip]
@@ -38,10 +39,10 @@ pub(super) fn routes(routes: &mut Routes) {
         "Create a temporary download link").description().query("contentHash");
     routes.add("DELETE /v2/documents/{documentId}", Full(DocumentDelete), delete_document, "Delete a document")
         .audit(AuditKind::new(EntityType::Resource, Delete));
-    routes.add_undocumented("GET /task-documents/{userTaskKey}/{documentId}", ById(TaskRead), download::get_task_document,
+    routes.add("GET /task-documents/{userTaskKey}/{documentId}", ById(TaskRead), download::get_task_document,
         "Download a document to which a variable of a user task refers");
     // A caller who can read all variables can already see the references.
-    routes.add_undocumented("GET /documents", Full(ProcessRead), list, "List the references of documents");
+    routes.add("GET /documents", Full(ProcessRead), list, "List the references of documents").query(&["after"]);
 }
 
 impl From<DocumentError> for Problem {
@@ -162,15 +163,9 @@ async fn delete_document(State(state): AppState, Path(id): Path<String>, scope: 
     with_documents(&state, move |documents| documents.delete(&tenant, &id)).await.map(|()| Done)
 }
 
-/// One page of the caller's documents. It may be empty although `next` is set.
-#[derive(Serialize)]
-struct DocumentPage {
-    documents: Vec<DocumentReference>,
-    next: Option<String>,
-}
-
-async fn list(State(state): AppState, scope: Scope) -> HttpResult {
-    let failed = |problem: Problem| HttpResponse::error(problem.status, problem.detail);
+async fn list(State(state): AppState, scope: Scope) -> HttpResult<Json<DocumentPage>> {
+    let failed =
+        |problem: Problem| HttpResponse::error(problem.status, problem.detail).because(problem.reason);
     let is_selected = scope.parameter("storeId").is_some() || scope.context.options.topic.is_some();
     let tenant = is_selected.then(|| scope.tenant(None)).transpose().map_err(failed)?;
     let after = scope.query.text("after").unwrap_or_default().to_owned();
@@ -180,7 +175,6 @@ async fn list(State(state): AppState, scope: Scope) -> HttpResult {
         scope.context.principal.may_act_for(&document.tenant)
             && tenant.as_ref().is_none_or(|tenant| *tenant == document.tenant)
     });
-    let references: Vec<DocumentReference> =
-        visible.map(DocumentReference::of).collect::<ApiResult<_>>().map_err(failed)?;
-    Ok(HttpResponse::json(&DocumentPage { documents: references, next: page.next }))
+    let documents = visible.map(reference_to).collect::<ApiResult<_>>().map_err(failed)?;
+    Ok(Json(DocumentPage { documents, next: page.next }))
 }

@@ -1,8 +1,8 @@
 //! Document references and metadata, as clients see them.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value;
-use serde_json::value::RawValue;
+use tidemill_api::workflow::{DocumentMetadataResponse, DocumentReference};
 use tidemill_documents::limits::METADATA_BYTES_MAX;
 use tidemill_documents::{Document, Metadata};
 use utoipa::ToSchema;
@@ -102,52 +102,23 @@ impl DocumentMetadata {
     }
 }
 
-/// The metadata of a stored document.
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct DocumentMetadataResponse {
-    content_type: String,
-    file_name: String,
-    #[schema(format = DateTime)]
-    expires_at: Option<String>,
-    size: u64,
-    process_definition_id: Option<String>,
-    process_instance_key: Option<Key>,
-    #[schema(value_type = Object)]
-    custom_properties: Box<RawValue>,
-}
-
-/// Identifies a document. Processes pass it on as an ordinary variable.
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct DocumentReference {
-    #[serde(rename = "camunda.document.type")]
-    document_type: &'static str,
-    store_id: String,
-    pub(super) document_id: String,
-    content_hash: String,
-    metadata: DocumentMetadataResponse,
-}
-
-impl DocumentReference {
-    pub(super) fn of(document: Document) -> ApiResult<Self> {
-        let metadata = document.metadata;
-        let properties =
-            if metadata.custom_properties.is_empty() { "{}".to_owned() } else { metadata.custom_properties };
-        Ok(Self {
-            document_type: "camunda",
-            store_id: store_id(&document.tenant),
-            document_id: document.id,
-            content_hash: document.content_hash,
-            metadata: DocumentMetadataResponse {
-                content_type: metadata.content_type,
-                file_name: metadata.file_name,
-                expires_at: metadata.expires_text.or(metadata.expires_ms.map(date)),
-                size: document.bytes,
-                process_definition_id: metadata.process_definition_id,
-                process_instance_key: metadata.process_instance_key.map(Key),
-                custom_properties: raw(properties)?,
-            },
-        })
-    }
+pub(super) fn reference_to(document: Document) -> ApiResult<DocumentReference> {
+    let metadata = document.metadata;
+    let properties =
+        if metadata.custom_properties.is_empty() { "{}".to_owned() } else { metadata.custom_properties };
+    Ok(DocumentReference {
+        document_type: "camunda".to_owned(),
+        store_id: store_id(&document.tenant),
+        document_id: document.id,
+        content_hash: document.content_hash,
+        metadata: DocumentMetadataResponse {
+            content_type: metadata.content_type,
+            file_name: metadata.file_name,
+            expires_at: metadata.expires_text.or(metadata.expires_ms.map(date)),
+            size: document.bytes,
+            process_definition_id: metadata.process_definition_id,
+            process_instance_key: metadata.process_instance_key.map(Key),
+            custom_properties: raw(properties)?,
+        },
+    })
 }

@@ -8,12 +8,13 @@ use http::StatusCode;
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
+use tidemill_api::workflow::DocumentReference;
 use tidemill_core::limits::MESSAGE_BYTES_MAX;
 use tidemill_documents::{DocumentError, NewDocument};
 use utoipa::ToSchema;
 use utoipa::openapi::Required;
 
-use super::reference::{DocumentMetadata, DocumentReference};
+use super::reference::{DocumentMetadata, reference_to};
 use super::{Scope, with_documents};
 use crate::fields::shown;
 use crate::json_body::parse;
@@ -180,7 +181,7 @@ pub(super) async fn create_document(
     scope.context.principal.audit(|target| target.name_files([&new.metadata.file_name]));
     let document = with_documents(&state, move |documents| documents.create(new)).await?;
     scope.context.principal.audit(|target| target.name = Some(document.id.clone()));
-    DocumentReference::of(document).map(Created)
+    reference_to(document).map(Created)
 }
 
 /// The reason why one file of a batch was not stored.
@@ -243,7 +244,7 @@ pub(super) async fn create_documents(
     });
     let mut response = DocumentBatchResponse::default();
     for (file_name, outcome) in outcomes.await? {
-        match outcome.map_err(Problem::from).and_then(DocumentReference::of) {
+        match outcome.map_err(Problem::from).and_then(reference_to) {
             Ok(reference) => response.created_documents.push(reference),
             Err(Problem { status, title, detail, .. }) => {
                 response.failed_documents.push(DocumentCreationFailure { file_name, status, title, detail });

@@ -2,8 +2,9 @@
 
 use axum::extract::Path;
 use axum::{Extension, Json};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use tidemill_api::users::{
+    NewUser, PasswordChangeRequest, PasswordReset, UserAccount, UserCreation, UserList,
+};
 use tidemill_dispatch::auth::Client;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_identity::LoginMethod;
@@ -26,39 +27,14 @@ pub(super) fn routes(routes: &mut Routes) {
     let audit = |operation| AuditKind::new(EntityType::User, operation);
     routes.add("PUT /v2/authentication/me/password", Authenticated, change_password, "Change the current user's password")
         .audit(audit(Update));
-    routes.add_undocumented("GET /users", Full(SystemRead), list, "List users with their roles, groups and tenants");
-    routes.add_undocumented("POST /users", Full(SystemChange), add, "Create a user with roles, groups and tenants")
+    routes.add("GET /users", Full(SystemRead), list, "List users with their roles, groups and tenants").query(&["name"]);
+    routes.add("POST /users", Full(SystemChange), add, "Create a user with roles, groups and tenants")
         .audit(audit(Create));
-    routes.add_undocumented("PUT /users/{username}/password", Full(SystemChange), set_password, "Reset a user's password")
+    routes.add("PUT /users/{username}/password", Full(SystemChange), set_password, "Reset a user's password")
         .audit(audit(Update));
 }
 
 impl Describe for Extension<Client> {}
-
-/// A change of the caller's own password.
-#[derive(Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct PasswordChangeRequest {
-    current_password: String,
-    /// At least 8 characters.
-    new_password: String,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct PasswordReset {
-    password: String,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct NewUser {
-    name: String,
-    password: Option<String>,
-    roles: Vec<String>,
-    groups: Vec<String>,
-    tenants: Option<Vec<String>>,
-}
 
 /// The current password is required, so that an unattended console is not enough to take over an account.
 async fn change_password(
@@ -91,21 +67,17 @@ async fn set_password(
     users.change(move |file| file.set_password(&name, &password)).await.map(|()| Done)
 }
 
-/// `?name=NAME` selects one user. `ownRoles` and `ownTenants` are the direct assignments, without those of groups.
-async fn list(users: Users, query: QueryParams) -> ApiResult<Json<Value>> {
+async fn list(users: Users, query: QueryParams) -> ApiResult<Json<UserList>> {
     let (directory, name) = (users.directory()?, query.text("name"));
     let selected = directory.summaries().into_iter().filter(|it| name.is_none_or(|name| name == it.name));
     let items = selected.map(|summary| {
-        let (entry, mut item) = (&directory.file().users[&summary.name], json!(summary));
-        item["ownRoles"] = json!(entry.roles);
-        item["ownTenants"] = json!(entry.tenants);
-        item
+        let entry = &directory.file().users[&summary.name];
+        UserAccount { summary, own_roles: entry.roles.clone(), own_tenants: entry.tenants.clone() }
     });
-    Ok(Json(json!({ "users": Value::from_iter(items) })))
+    Ok(Json(UserList { users: items.collect() }))
 }
 
-/// Returns the user's groups that are not defined, and therefore grant nothing.
-async fn add(users: Users, Body(request): Body<NewUser>) -> ApiResult<Json<Value>> {
+async fn add(users: Users, Body(request): Body<NewUser>) -> ApiResult<Json<UserCreation>> {
     let NewUser { name, password, roles, groups, tenants } = request;
     users.principal.audit(|target| target.name = Some(name.clone()));
     if roles.len() + groups.len() + tenants.as_ref().map_or(0, Vec::len) > ASSIGNMENT_COUNT_MAX {
@@ -114,7 +86,7 @@ async fn add(users: Users, Body(request): Body<NewUser>) -> ApiResult<Json<Value
     }
     let (password, directory) = (users.hash_optional(password).await?, users.directory()?);
     let undefined = groups.iter().filter(|group| !directory.file().groups.contains_key(*group));
-    let response = json!({ "undefinedGroups": undefined.collect::<Vec<_>>() });
+    let response = UserCreation { undefined_groups: undefined.cloned().collect() };
     let user = UserChange { password: None, roles: Some(roles), tenants };
     let added = users.change(move |file| {
         file.add(&name, &user)?;

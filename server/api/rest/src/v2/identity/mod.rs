@@ -88,10 +88,12 @@ fn kind_routes(routes: &mut Routes, kind: &'static Kind) {
     let (one, label) = (format!("/v2/{name}/{{{}}}", kind.id), format!("/v2/{name}/{{id}}"));
     let noun = singular(name);
     let properties = || kind.texts.iter().map(|text| text.name).chain((name == "users").then_some("password"));
-    routes.add(&format!("POST /v2/{name}/search"), Full(SystemRead), list, &format!("Search {noun}s"));
+    routes.add(&format!("POST /v2/{name}/search"), Full(SystemRead), list, &format!("Search {noun}s"))
+        .returns_items(kind.entity);
     let route = routes.add(&format!("POST /v2/{name}"), Full(SystemChange), create, &format!("Create a {noun}"));
     document_body(route.audit(audit(Create)), properties().chain([kind.id]));
-    routes.add(&format!("GET {one}"), Full(SystemRead), get, &format!("Get a {noun}")).metric_label(&label);
+    routes.add(&format!("GET {one}"), Full(SystemRead), get, &format!("Get a {noun}")).metric_label(&label)
+        .returns_item(kind.entity);
     let route = routes.add(&format!("PUT {one}"), Full(SystemChange), replace, &format!("Update a {noun}"));
     document_body(route.audit(audit(Update)).metric_label(&label), properties());
     routes.add(&format!("DELETE {one}"), Full(SystemChange), delete, &format!("Delete a {noun}"))
@@ -109,7 +111,7 @@ fn member_routes(routes: &mut Routes, members: &'static Members) {
         search(members.entity(), body, directory.map(|directory| members.items(&directory, &owner)))
     };
     routes.add(&format!("POST {path}/search"), Full(SystemRead), list, &format!("Search the {member}s of a {owner}"))
-        .metric_label(format!("{label}/search"));
+        .metric_label(format!("{label}/search")).returns_items(members.entity());
     for (method, operation, preposition) in [("PUT", Assign, "to"), ("DELETE", Unassign, "from")] {
         let summary = format!("{operation:?} a {member} {preposition} a {owner}");
         let change = move |users: Users, Path(names): Path<(String, String)>| async move {

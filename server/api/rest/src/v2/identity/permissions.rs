@@ -2,8 +2,7 @@
 
 use axum::Json;
 use axum::extract::Path;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use tidemill_api::users::{PermissionChange, PermissionSummary, RoleList, RolePermissions};
 use tidemill_dispatch::auth::declare::*;
 use tidemill_identity::{AccessError, EffectivePermissions, Permission};
 
@@ -19,33 +18,27 @@ const CHANGE_COUNT_MAX: usize = 1_000;
 #[rustfmt::skip]
 pub(super) fn routes(routes: &mut Routes) {
     // Patterns name processes, which a caller with only `system:read` may not be allowed to know.
-    routes.add_undocumented("GET /roles", Full(SystemChange), list, "List roles with their permissions").dry_run();
-    routes.add_undocumented("PATCH /roles/{roleId}/permissions", Full(SystemChange), change, "Add and remove permissions")
+    routes.add("GET /roles", Full(SystemChange), list, "List roles with their permissions").dry_run();
+    routes.add("PATCH /roles/{roleId}/permissions", Full(SystemChange), change, "Add and remove permissions")
         .audit(AuditKind::new(EntityType::Role, Update));
 }
 
-async fn list(users: Users) -> ApiResult<Json<Value>> {
+async fn list(users: Users) -> ApiResult<Json<RoleList>> {
     let directory = users.directory()?;
-    fn role(name: &str, is_built_in: bool, permissions: &[String]) -> Value {
-        json!({"name": name, "isBuiltIn": is_built_in, "permissions": permissions})
-    }
-    let built_in = directory.built_in_roles().map(|it| role(it.name, true, &it.permission_texts()));
-    let custom = directory.file().roles.iter().map(|(name, it)| role(name, false, &it.permissions));
-    let permissions = Permission::ALL.iter().map(|it| {
-        json!({"name": it.name(), "description": it.meaning(), "isById": it.is_by_id(), "isForTasks": it.is_for_tasks()})
+    let role = |name: &str, is_built_in, permissions| RolePermissions {
+        name: name.to_owned(),
+        is_built_in,
+        permissions,
+    };
+    let built_in = directory.built_in_roles().map(|it| role(it.name, true, it.permission_texts()));
+    let custom = directory.file().roles.iter().map(|(name, it)| role(name, false, it.permissions.clone()));
+    let permissions = Permission::ALL.iter().map(|it| PermissionSummary {
+        name: it.name().to_owned(),
+        description: it.meaning().to_owned(),
+        is_by_id: it.is_by_id(),
+        is_for_tasks: it.is_for_tasks(),
     });
-    Ok(Json(json!({
-        "roles": Value::from_iter(built_in.chain(custom)),
-        "permissions": Value::from_iter(permissions),
-    })))
-}
-
-/// A difference instead of a whole list, so that concurrent changes do not overwrite each other.
-#[derive(Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct PermissionChange {
-    add: Vec<String>,
-    remove: Vec<String>,
+    Ok(Json(RoleList { roles: built_in.chain(custom).collect(), permissions: permissions.collect() }))
 }
 
 async fn change(

@@ -24,12 +24,11 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.add("POST /v2/user-tasks/summaries", ById(TaskRead), summaries::summaries,
         "Get a few short values of each of several user tasks");
     routes.add("GET /v2/user-tasks/unworkable", ById(TaskRead), unworkable::unworkable,
-        "Find the open user tasks that nobody can work on").description().query("after");
+        "Find the open user tasks that nobody can work on").query(&["after"])
+        .returns_extended_items::<unworkable::Unworkable>(&tidemill_search::entity::USER_TASKS);
     routes.tag = "Start form";
-    let description = routes.add("GET /v2/start-forms/requests", ById(FormStart), requests::requests,
-        "List the instances that the caller has started with a form").description();
-    description.query("state");
-    description.query("after");
+    routes.add("GET /v2/start-forms/requests", ById(FormStart), requests::requests,
+        "List the instances that the caller has started with a form").query(&["state", "after"]).returns_page::<requests::OwnRequest>();
 }
 
 /// The data of the caller's tenants that a search may return.

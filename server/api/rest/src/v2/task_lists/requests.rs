@@ -18,9 +18,9 @@ use crate::v2::search::Found;
 
 const REQUESTS_PER_PAGE: usize = 50;
 
-#[derive(Deserialize, Serialize)]
+#[derive(Deserialize, Serialize, utoipa::ToSchema)]
 #[serde(rename_all = "camelCase")]
-struct OwnRequest {
+pub(super) struct OwnRequest {
     process_instance_key: Key,
     process_definition_id: String,
     process_definition_name: Option<String>,
@@ -68,7 +68,7 @@ pub(super) async fn requests(
         return Err(Problem::new(
             503,
             "UNAVAILABLE",
-            "Requests can be listed once the upgrade of the cluster is finished",
+            "Listing requests needs a finished upgrade; run `tidemill cluster upgrade --finish`",
         ));
     }
     let body = json!({

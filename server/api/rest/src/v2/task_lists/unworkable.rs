@@ -25,7 +25,8 @@ use crate::v2::search::Found;
 /// The number of tasks that one request checks.
 const CHECKED_COUNT_MAX: usize = 1_000;
 
-#[derive(Clone, Copy, Serialize)]
+#[derive(Clone, Copy, Serialize, utoipa::ToSchema)]
+#[schema(as = UnworkableReason)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 enum Reason {
     NoAssignment,
@@ -33,6 +34,20 @@ enum Reason {
     AssigneeNotPermitted,
     NoCandidate,
     AllExcluded,
+}
+
+#[derive(Serialize)]
+struct Item {
+    #[serde(flatten)]
+    task: Value,
+    #[serde(flatten)]
+    added: Unworkable,
+}
+
+/// The fields that are added to a task.
+#[derive(Serialize, utoipa::ToSchema)]
+pub(super) struct Unworkable {
+    reason: Reason,
 }
 
 pub(super) async fn unworkable(
@@ -59,9 +74,8 @@ pub(super) async fn unworkable(
             if let Some(reason) =
                 known.or_insert_with_key(|it| it.with_value(|value| staff.reason(it, &value)))
             {
-                let mut item: Value = serde_json::from_str(task.get())?;
-                item["reason"] = json!(reason);
-                items.push(item);
+                let task: Value = serde_json::from_str(task.get())?;
+                items.push(Item { task, added: Unworkable { reason: *reason } });
             }
         }
         let page = with_next_cursor(page, tasks.len() == CHECKED_COUNT_MAX);
