@@ -144,14 +144,14 @@ fn wait_text(wait: &Wait) -> String {
         Wait::Compensation => "compensation handlers".to_owned(),
         Wait::Resumption => "`tidemill resume`".to_owned(),
         Wait::Processing => "its next step".to_owned(),
-        Wait::Job { job_key, job_type, state, activation, backoff, waits_for, .. } => {
-            let state = match (state.as_str(), activation, backoff) {
-                ("ACTIVATED", Some(it), _) => {
-                    format!("activated by {} until {}", it.worker, output::cell(&it.deadline_text))
+        Wait::Job { job_key, job_type, state, timing, waits_for, .. } => {
+            let state = match (state.as_str(), &timing.recurring_time_text) {
+                ("ACTIVATED", _) => {
+                    format!("activated by {} until {}", output::cell(&timing.worker), output::cell(&timing.deadline_text))
                 }
-                ("ACTIVATABLE", ..) => hold_text(waits_for.as_deref()).to_owned(),
-                (_, _, Some(backoff)) => {
-                    format!("next retry at {}", output::cell(&backoff.recurring_time_text))
+                ("ACTIVATABLE", _) => hold_text(waits_for.as_deref()).to_owned(),
+                (_, Some(time)) => {
+                    format!("next retry at {time}")
                 }
                 _ => state.to_lowercase().replace('_', " "),
             };

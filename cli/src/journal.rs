@@ -22,6 +22,9 @@ pub struct Inspect {
     /// Partition to inspect
     #[arg(long, default_value_t = 1)]
     partition: u32,
+    /// Read this former journal of the partition instead, such as its `superseded-journal`
+    #[arg(long, value_name = "DIR")]
+    journal: Option<PathBuf>,
     /// Print the records as JSON lines instead of a summary
     #[arg(long)]
     records: bool,
@@ -30,13 +33,18 @@ pub struct Inspect {
 /// Runs the subcommand.
 pub fn run(verb: &Verb) -> Result<(), CliError> {
     let Verb::Inspect(inspect) = verb;
-    let inspected = tidemill_directory::inspect_journal(&inspect.data_dir, inspect.partition, |line| {
-        if inspect.records && json::is_envelope() {
-            json::print_record(serde_json::from_str(line).unwrap_or_default());
-        } else if inspect.records {
-            output::line(line);
-        }
-    });
+    let inspected = tidemill_directory::inspect_journal(
+        &inspect.data_dir,
+        inspect.partition,
+        inspect.journal.as_deref(),
+        |line| {
+            if inspect.records && json::is_envelope() {
+                json::print_record(serde_json::from_str(line).unwrap_or_default());
+            } else if inspect.records {
+                output::line(line);
+            }
+        },
+    );
     let found = inspected.map_err(CliError::other)?;
     let report = &found.report;
     if inspect.records {

@@ -116,7 +116,7 @@ enum Verb {
     ///
     /// The command validates the files as a deployment would, and checks the references between them. It also finds deadlocks,
     /// unreachable elements, loops without an exit, uncaught errors, and overlaps and gaps in decision tables. It exits with
-    /// status 1 if there is a finding.
+    /// status 1 if there is a finding other than a note.
     Check(check::Arguments),
     /// Convert older user tasks and embedded forms in BPMN files
     ///
@@ -195,7 +195,7 @@ enum Verb {
     /// Resolve an incident
     ///
     /// The process instance retries the step that failed. If the incident belongs to a job that has no retries left, the job
-    /// is given another retry first.
+    /// is given another retry first. For this command, the option for the OAuth scope is called --token-scope.
     Resolve(resolve::Arguments),
     /// Resolve all incidents that match a filter
     ///

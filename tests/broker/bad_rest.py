@@ -1,5 +1,5 @@
-"""Requests by REST that cannot be taken, at every route of `/v2/openapi.json`: each is a problem that names the field, and
-none changes anything. What is wrong with a field comes from its description there, so that a new route is asked as well.
+"""Requests by REST that cannot be taken, at every route below `/v2`: each is a problem that names the field, and
+none changes anything. What is wrong with a field comes from its OpenAPI description, so that a new route is asked as well.
 """
 
 import json
@@ -55,7 +55,7 @@ class DescribedApi(Api):
     def routes(self):
         for path, operations in self.document["paths"].items():
             for method in METHODS:
-                if method in operations:
+                if method in operations and path.startswith("/v2/"):
                     yield method, path, operations[method]
 
 

@@ -83,4 +83,10 @@ def come_back(cluster, lost, wiped):
         until_votes_again(cluster, broker, before[broker.node])
         assert broker.is_running(), f"broker {broker.node} has exited"
         aside = broker.data_dir / "partitions" / "1" / "superseded-journal"
-        assert broker is wiped or list(aside.iterdir()), "what it had is kept for people"
+        assert broker is wiped or list(aside.iterdir()), "the superseded journal is kept"
+    victim = next(broker for broker in lost if broker is not wiped)
+    victim.stop()
+    superseded = ["--journal", victim.data_dir / "partitions" / "1" / "superseded-journal"]
+    assert victim.json("journal", "inspect", "--data-dir", victim.data_dir, *superseded)["records"] > 0
+    victim.start()
+    cluster.wait_for_leaders()

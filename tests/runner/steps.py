@@ -207,6 +207,7 @@ def broker_suites() -> Iterator[Step]:
         yield suite(f"analysis/{name}", f"analysis.{name}")
     yield suite("analysis/convert", "analysis.convert", after=["install/modeler-schema"])
     yield suite("analysis/convert-public", "analysis.convert", SHARED / "conformance/bpmn/deployable", after=["install/modeler-schema"])
+    yield suite("features/contract", "broker.contract")
     yield suite("features/older_applications", "broker.older_applications")
     yield suite("features/timer_syntax", "broker.timer_syntax", after=["install/zeebe-timers"])
     yield suite("features/rest_connector", "broker.rest_connector", needs=["openssl"])
@@ -428,7 +429,7 @@ def static_checks() -> Iterator[Step]:
     yield Step("lint/format", ALL, ["cargo", "fmt", "--all", "--check"])
     for tool in ("ruff", "mypy"):
         yield Step(f"lint/{tool}", ALL, module("python_lint", tool), ["install/linters"], ["git"])
-    yield Step("lint/console", ALL, ["npm", "--prefix", CONSOLE, "run", "--silent", "check"], ["install/console"])
+    yield Step("lint/console", ALL, ["npm", "--prefix", CONSOLE, "run", "--silent", "check"], ["build", "install/console"])
     deny: list[str | Path] = [TOOLS / "cargo-deny" / "bin" / "cargo-deny", "--log-level", "error"]
     libraries = ["install/crates", "install/cargo-deny"]
     yield Step("lint/licences", ALL, [*deny, "check", "bans", "licenses", "sources"], libraries)

@@ -2,7 +2,7 @@ import eslint from "@eslint/js";
 import typescript from "typescript-eslint";
 
 export default typescript.config(
-  { ignores: ["node_modules"] },
+  { ignores: ["node_modules", "src/api/schema.d.ts"] },
   eslint.configs.recommended,
   {
     files: ["src/**"],

@@ -25,12 +25,14 @@ pub struct Inspection {
 }
 
 /// Recovers a partition's journal without changing it, and calls `f` with every record as exporter JSON.
+/// `journal_path` selects a former journal of the partition.
 ///
 /// # Errors
 /// The directory is in use or is not a data directory, or the journal cannot be read.
 pub fn inspect_journal(
     path: &Path,
     number: u32,
+    journal_path: Option<&Path>,
     mut f: impl FnMut(&str),
 ) -> Result<Inspection, DataDirectoryError> {
     let directory = open_existing(path)?;
@@ -40,11 +42,15 @@ pub fn inspect_journal(
         let message = format!("partition {number} does not exist; the partitions are numbered 1 to {last}");
         return Err(NoReplica(message));
     };
-    if !directory.hosted().contains(&partition) {
+    if journal_path.is_none() && !directory.hosted().contains(&partition) {
         let message = format!("broker {} has no replica of partition {partition}", identity.node_id);
         return Err(NoReplica(message));
     }
-    let journal_path = directory.partition_path(partition).join("journal");
+    let journal_path =
+        journal_path.map_or_else(|| directory.partition_path(partition).join("journal"), Path::to_owned);
+    if !journal_path.is_dir() {
+        return Err(NoReplica(format!("{} is not a directory", journal_path.display())));
+    }
     let owner = Identity { cluster: identity.cluster_id, partition: partition.get() };
     let opened = Journal::inspect(Arc::new(RealFiles), &journal_path, &Options::new(owner, Token::new(0, 0)));
     let (journal, report) = opened.map_err(|error| Unreadable(error.to_string()))?;

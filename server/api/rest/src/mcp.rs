@@ -8,7 +8,6 @@ use axum::{Extension, Router};
 use tidemill_core::metrics::Registry;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_mcp::McpServer;
-use utoipa::openapi::OpenApi;
 
 use crate::extract::body_bytes;
 use crate::{HttpResponse, Route, Routes};
@@ -26,9 +25,9 @@ pub(crate) fn routes(routes: &mut Routes) {
 }
 
 /// Derives the server's tools from the declared routes.
-pub(crate) fn server(routes: &[Route], document: &OpenApi, registry: &Registry) -> McpServer {
+pub(crate) fn server(routes: &[Route], document: &serde_json::Value, registry: &Registry) -> McpServer {
     let operations: Vec<_> = routes.iter().map(|route| &route.operation).collect();
-    McpServer::new(&operations, &serde_json::to_value(document).expect("the document is JSON"), registry)
+    McpServer::new(&operations, document, registry)
 }
 
 /// Enables the route. The router is passed as an extension, because in its own state it would form a reference cycle.

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use axum::Json;
 use axum::extract::{Path, State};
 use http::{StatusCode, Uri};
+use serde_json::{Value, json};
 use tidemill_api::ProblemDetail;
+use tidemill_record::{KEY_TEXT_SUFFIX, is_key_name};
 use utoipa::openapi::path::{HttpMethod, Operation, OperationBuilder, ParameterBuilder, ParameterIn};
 use utoipa::openapi::request_body::RequestBodyBuilder;
 use utoipa::openapi::{
-    ComponentsBuilder, Content, InfoBuilder, LicenseBuilder, ObjectBuilder, OpenApi, OpenApiBuilder, Ref,
-    RefOr, Required, ResponseBuilder, Schema, Type,
+    ComponentsBuilder, Content, InfoBuilder, LicenseBuilder, ObjectBuilder, OpenApiBuilder, Ref, RefOr,
+    Required, ResponseBuilder, Schema, Type,
 };
 use utoipa::{PartialSchema, ToSchema};
 
@@ -124,7 +126,7 @@ impl<T: ToSchema> Describe for Optional<T> {
 
 impl Describe for SearchBody {
     fn describe(description: &mut Description) {
-        Optional::<serde_json::Value>::describe(description);
+        Optional::<Value>::describe(description);
     }
 }
 
@@ -165,7 +167,7 @@ macro_rules! described_handlers {
 described_handlers!(() (A) (A B) (A B C) (A B C D));
 
 /// The document of all documented routes.
-pub(crate) fn document(routes: &[Route]) -> OpenApi {
+pub(crate) fn document(routes: &[Route]) -> Value {
     let license = LicenseBuilder::new().name("Apache-2.0").identifier(Some("Apache-2.0")).build();
     let info = InfoBuilder::new()
         .title("Tidemill")
@@ -214,5 +216,33 @@ pub(crate) fn document(routes: &[Route]) -> OpenApi {
         };
         document.paths.add_path_operation(&route.operation.path, vec![method], operation.build());
     }
+    let mut document = serde_json::to_value(document).expect("the document is JSON");
+    refine(&mut document);
     document
+}
+
+/// Corrects what the derived schemas cannot know.
+fn refine(schema: &mut Value) {
+    match schema {
+        Value::Array(items) => return items.iter_mut().for_each(refine),
+        Value::Object(members) => members.values_mut().for_each(refine),
+        _ => return,
+    }
+    let mut required = schema["required"].as_array().cloned().unwrap_or_default();
+    let Some(Value::Object(properties)) = schema.get_mut("properties") else { return };
+    for name in Vec::from_iter(properties.keys().cloned()) {
+        let (is_required, property) = (required.iter().any(|it| *it == name), &mut properties[&name]);
+        // Such a default only serves to parse the responses of earlier releases.
+        if let Value::Object(keywords) = property {
+            keywords.retain(|keyword, value| keyword != "default" || !(is_required || value.is_null()));
+        }
+        // A key that is a number is repeated as a string.
+        if is_key_name(&name) && property["format"] == "int64" {
+            required.extend(is_required.then(|| format!("{name}{KEY_TEXT_SUFFIX}").into()));
+            properties.insert(name + KEY_TEXT_SUFFIX, json!({"type": "string"}));
+        }
+    }
+    if !required.is_empty() {
+        schema["required"] = required.into();
+    }
 }

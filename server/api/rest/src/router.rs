@@ -49,7 +49,7 @@ pub fn routers(config: RestConfig, backends: Backends, mut routes: Routes, regis
     console::routes(&mut routes, identity.is_some(), config.is_clock_controlled);
     let document = openapi::document(&routes.all);
     let mcp_server = config.has_mcp.then(|| mcp::server(&routes.all, &document, registry));
-    let openapi = document.to_json().expect("the document is JSON").into();
+    let openapi = document.to_string().into();
     let of_routes = routes.all.iter().map(|route| describe(&route.operation, Some(&route.summary)));
     let of_rpcs = config.rpcs.iter().map(|rpc| describe(rpc, None));
     let operations =

@@ -175,7 +175,7 @@ impl Environment for Broker {
         self.plan.registry.remove_labeled("partition", &id);
         let kept = deleted_topics::set_aside(self.plan.path(), partition, self.plan.clock.wall().ms());
         if let Some(path) = kept.map_err(|error| ShardError::Storage(error.to_string()))? {
-            tracing::info!(partition = partition.get(), path = %path.display(), "set aside the files of a deleted topic");
+            tracing::info!(partition = partition.get(), path = %path.display(), "moved the files of a deleted topic");
         }
         Ok(())
     }

@@ -99,7 +99,7 @@ impl Completeness {
 
 responses! {
     #![serde(rename_all = "camelCase")]
-    /// A [`Completeness`] as clients see it.
+    /// The completeness of a history, as clients see it.
     CompletenessFields {} + {
         /// Instances that started at this time or later are complete; null if all are.
         #[serde(deserialize_with = "present")]

@@ -99,7 +99,7 @@ pub fn process(context: &mut Context<'_, '_, '_>, body: &[u8]) -> Outcome {
         }
         return context.reject(
             RejectionType::InvalidState,
-            "Expected to process the command, but its process instance is set aside after a processing error",
+            "Expected to process the command, but its process instance is banned after a processing error",
             body,
         );
     }

@@ -193,13 +193,15 @@ pub enum ResourceKind {
 
 /// A reason why an element instance does not continue. An `element_id` is that of the event or gateway.
 #[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
-#[serde(tag = "type", rename_all = "SCREAMING_SNAKE_CASE", rename_all_fields = "camelCase")]
+#[serde(tag = "type", rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum Wait {
+    #[serde(rename_all = "camelCase")]
     Incident {
         error_type: String,
         error_message: String,
         incident_key: i64,
     },
+    #[serde(rename_all = "camelCase")]
     Job {
         job_type: String,
         job_kind: String,
@@ -208,14 +210,13 @@ pub enum Wait {
         #[serde(skip_serializing_if = "Option::is_none")]
         listener_event_type: Option<String>,
         #[serde(flatten)]
-        activation: Option<Activation>,
-        #[serde(flatten)]
-        backoff: Option<Backoff>,
+        timing: JobTiming,
         /// Why a job policy holds the job.
         #[serde(skip_serializing_if = "Option::is_none")]
         waits_for: Option<String>,
         job_key: i64,
     },
+    #[serde(rename_all = "camelCase")]
     UserTask {
         assignee: String,
         /// The transition whose listeners are running.
@@ -225,17 +226,20 @@ pub enum Wait {
         candidate_users: Vec<String>,
         user_task_key: i64,
     },
+    #[serde(rename_all = "camelCase")]
     CalledProcessInstance {
         bpmn_process_id: String,
         process_instance_key: i64,
         #[serde(default)]
         is_stuck: bool,
     },
+    #[serde(rename_all = "camelCase")]
     Message {
         element_id: String,
         message_name: String,
         correlation_key: String,
     },
+    #[serde(rename_all = "camelCase")]
     Timer {
         element_id: String,
         due_date: i64,
@@ -243,15 +247,18 @@ pub enum Wait {
         due_date_text: Option<String>,
         repetitions: i32,
     },
+    #[serde(rename_all = "camelCase")]
     Signal {
         element_id: String,
         signal_name: String,
     },
+    #[serde(rename_all = "camelCase")]
     Condition {
         element_id: String,
         condition: String,
         variable_events: Vec<String>,
     },
+    #[serde(rename_all = "camelCase")]
     Join {
         element_id: String,
         sequence_flow_id: String,
@@ -261,6 +268,7 @@ pub enum Wait {
     Resumption,
     Processing,
     /// Nothing can wake the process instance.
+    #[serde(rename_all = "camelCase")]
     Stuck {
         reason: String,
         message: String,
@@ -276,6 +284,12 @@ pub enum Wait {
 
 responses! {
     #![serde(rename_all = "camelCase")]
-    Activation { worker: String, deadline: i64 } + { deadline_text: Option<String> }
-    Backoff { recurring_time: i64 } + { recurring_time_text: Option<String> }
+    /// The worker and deadline of an activated job, or the time at which a failed one is retried.
+    JobTiming {} + {
+        worker: Option<String>,
+        deadline: Option<i64>,
+        deadline_text: Option<String>,
+        recurring_time: Option<i64>,
+        recurring_time_text: Option<String>,
+    }
 }

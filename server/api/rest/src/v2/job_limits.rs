@@ -15,7 +15,6 @@ use tidemill_dispatch::{RequestContext, query, topics};
 use tidemill_record::host_key;
 use tidemill_record::query::response::NamedLimit;
 use tidemill_record::query::{CountHostJobs, ListNamedLimits};
-use utoipa::ToSchema;
 
 use super::Done;
 use super::job_policies::{Applied, Survey, apply, paused, setting_texts, typed_settings};

@@ -29,10 +29,11 @@ pub(super) fn describe(route: &mut Route, endpoint: &Endpoint) {
         (_, "process-definitions/statistics/analytics") => route.returns_covered::<ProcessReport>(),
         (_, "statistics/durations") => route.returns_covered::<ExecutionStatistics>(),
         (_, "statistics/element-instances") => route.returns_covered::<ElementCounts>(),
-        (_, "form" | "forms/{formKey}") => route.returns_form(),
+        (_, "form" | "forms/{formKey}") => route.returns_optional::<Form>(),
         (_, "call-hierarchy") => route.returns::<Vec<CallingInstance>>(),
         (_, "sequence-flows") => route.returns::<SequenceFlows>(),
         (_, "records") => route.returns::<RecordTrail>().query(&["after", "limit"]),
+        (_, "submission") => route.returns_optional::<serde_json::Value>(),
         (_, "xml") => route.returns_text("text/xml"),
         _ => route,
     };
@@ -44,9 +45,9 @@ impl Route {
         self
     }
 
-    pub(super) fn returns_form(&mut self) -> &mut Self {
+    pub(super) fn returns_optional<T: ToSchema>(&mut self) -> &mut Self {
         self.description().response(204, None);
-        self.returns::<Form>()
+        self.returns::<T>()
     }
 
     pub(super) fn returns_item(&mut self, entity: &Entity) -> &mut Self {

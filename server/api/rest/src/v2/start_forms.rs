@@ -24,7 +24,8 @@ pub(super) fn routes(routes: &mut Routes) {
     routes.tag = "Start form";
     routes.add("POST /v2/start-forms/search", ById(FormStart), search, "Search the processes that can be started with a form")
         .returns_items(&tidemill_search::entity::PROCESS_DEFINITIONS);
-    routes.add("GET /v2/start-forms/{processDefinitionKey}", ById(FormStart), form, "Get a start form").returns_form();
+    routes.add("GET /v2/start-forms/{processDefinitionKey}", ById(FormStart), form, "Get a start form")
+        .returns_optional::<tidemill_search::responses::Form>();
     routes.add("POST /v2/start-forms/submission", ById(FormStart), submit, "Start a process with the values of its form")
         .audit(AuditKind::new(EntityType::ProcessInstance, Create));
 }

@@ -3,7 +3,7 @@
 import { useState } from "preact/hooks";
 
 import { address } from "../shell/address";
-import { type Call, ask, search } from "../api";
+import { type Call, type Page, ask, search, searchCall } from "../api";
 import { useData } from "../api/live";
 import { Act, Dialog, Loaded, May, More, Typed } from "../ui/parts";
 import { limitOf } from "../api/query";
@@ -29,7 +29,7 @@ interface Side {
 
 function Picker({ kind, pathTo, assigned, onClose }: Side & { assigned: string[]; onClose: () => void }) {
   const [wanted, setWanted] = useState("");
-  const data = useData(() => search<Entity>(kind, { filter: filterOf(kind, wanted), limit: CHOICES + assigned.length }), [wanted], true);
+  const data = useData(() => search(kind, { filter: filterOf(kind, wanted), limit: CHOICES + assigned.length }), [wanted], true);
   const assign = (id: string) => async () => {
     await ask({ method: "PUT", path: pathTo(id) });
     onClose();
@@ -41,7 +41,7 @@ function Picker({ kind, pathTo, assigned, onClose }: Side & { assigned: string[]
         {({ items, page }) => {
           const offered = items.filter((it) => !assigned.includes(idOf(kind, it)));
           // An identity provider has users that the broker does not know.
-          const isNew = kind === "users" && session.value.login === "oidc" && wanted !== "" && !items.some((it) => it.username === wanted);
+          const isNew = kind === "users" && session.value.login === "oidc" && wanted !== "" && !items.some((it) => idOf(kind, it) === wanted);
           return (
             <>
               <ul class="colleagues">
@@ -115,7 +115,7 @@ export function Assignments({ kind, pathTo, items, children }: Side & { items: A
 /** The entities of one kind that the API lists under `owner`. */
 export function Related({ owner, kind, pathTo = (id) => `${owner}/${pathOf(kind, id)}` }: { owner: string; kind: Kind; pathTo?: Side["pathTo"] }) {
   const limit = limitOf(address.value.query.rows, ROWS);
-  const data = useData(() => search<Entity>(`${owner}/${kind}`, { limit }), [owner, kind, limit]);
+  const data = useData(() => ask<Page<Entity>>(searchCall(`${owner}/${kind}`, { limit })), [owner, kind, limit]);
   return (
     <Loaded data={data}>
       {({ items, page }) => (

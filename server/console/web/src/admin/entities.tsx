@@ -32,13 +32,14 @@ export const hasProvider = () => session.value.login === "oidc";
 /** In a URL, these IDs would address another resource. */
 const RESERVED_IDS = [".", "..", "search"];
 /** Browsers resolve dot segments even if they are encoded. Encoded twice, they address nothing, and the request fails. */
-export const pathOf = (kind: Kind, id: string) => `${kind}/${/^\.\.?$/.test(id) ? id.replaceAll(".", "%252E") : encodeURIComponent(id)}`;
+export const pathOf = (kind: Kind, id: string): `${Kind}/${string}` =>
+  `${kind}/${/^\.\.?$/.test(id) ? id.replaceAll(".", "%252E") : encodeURIComponent(id)}`;
 
 /** Matches a part of the ID or the name. */
 export const filterOf = (kind: Kind, wanted: string): Filter => (wanted.trim() ? { $or: containsAnywhere([KINDS[kind].id, "name"], wanted.trim()) } : {});
 
 export function EntityLink({ kind, id }: { kind: Kind; id: string }) {
-  // This is not a tenant, but stands for all of them.
+  // This is not a tenant, but means all of them.
   return kind === "tenants" && id === "*" ? <>{text.clusterVariables.global}</> : <a href={href(["access", kind, id])}>{id}</a>;
 }
 

@@ -2,27 +2,19 @@
 
 import { useState } from "preact/hooks";
 
+import type { Api } from "../api/types";
 import { type Call, ask, get } from "../api";
 import { Act, Choice } from "../ui/parts";
 import { Opener, RequestDialog, TextField } from "../ui/request";
 import { text } from "../text";
 import { pathOf } from "./entities";
 
-interface Permission {
-  name: string;
-  description: string;
-  isById: boolean;
-  isForTasks: boolean;
-}
+type Permission = Api["PermissionSummary"];
 
-interface Role {
-  name: string;
-  isBuiltIn: boolean;
-  permissions: string[];
-}
+type Role = Api["RolePermissions"];
 
 export async function loadRole(name: string) {
-  const { roles, permissions } = await get<{ roles: Role[]; permissions: Permission[] }>("/roles");
+  const { roles, permissions } = await get("/roles");
   return { role: roles.find((role) => role.name === name), known: permissions };
 }
 

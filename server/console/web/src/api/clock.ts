@@ -16,7 +16,7 @@ export const now = () => Date.now() + offsetMs.value;
 /** Reads the engine's time, if it can differ from the system time. */
 export async function loadClock(): Promise<number> {
   const isReadable = session.value.isClockControlled && may("system:read");
-  const time = isReadable ? (await get<{ epochMilli: number }>("/actuator/clock")).epochMilli : Date.now();
+  const time = isReadable ? (await get("/actuator/clock")).epochMilli : Date.now();
   if (Math.abs(time - now()) > TOLERANCE_MS) offsetMs.value = time - Date.now();
   return time;
 }

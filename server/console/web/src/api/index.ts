@@ -2,6 +2,7 @@
 
 import { signal } from "@preact/signals";
 
+import type { Api, ItemOf, ResponseOf } from "./types";
 import { logins, untilLogin } from "./session";
 import { text } from "../text";
 import { topicHeader } from "./topic";
@@ -86,16 +87,16 @@ async function send(method: string, path: string, body?: BodyInit, type?: string
 async function checked(response: Response): Promise<Response> {
   if (response.ok) return response;
   const text = await response.text();
-  let told: { title?: string; detail?: string; message?: string } = {};
+  let body: Partial<Api["ProblemDetail"] & Api["Message"]> = {};
   try {
-    told = JSON.parse(text) as typeof told;
+    body = JSON.parse(text) as typeof body;
   } catch {
     // The management API and proxies respond with plain text.
   }
-  const detail = told.detail ?? told.message ?? text.slice(0, 500).trim();
+  const detail = body.detail ?? body.message ?? text.slice(0, 500).trim();
   // The name of the engine's command means nothing to a user.
   const message = detail.replace(/^Command '\w+' rejected with code '\w+': /, "");
-  throw new Problem(response.status, told.title ?? response.statusText, message, response.headers.get("tidemill-reason"));
+  throw new Problem(response.status, body.title ?? response.statusText, message, response.headers.get("tidemill-reason"));
 }
 
 /** Sends a request, and returns the text of the response. */
@@ -109,7 +110,7 @@ export async function ask<T>(call: Call): Promise<T> {
   return (text ? JSON.parse(text) : undefined) as T;
 }
 
-export const get = <T>(path: string) => ask<T>({ method: "GET", path });
+export const get = <P extends string>(path: P) => ask<ResponseOf<"get", P>>({ method: "GET", path });
 
 export const getText = (path: string) => askText({ method: "GET", path });
 
@@ -123,17 +124,11 @@ export async function deploy(files: File[]): Promise<Deployment> {
   return JSON.parse(await postForm("deployments", form)) as Deployment;
 }
 
-/** The completeness of a search response. */
-export interface Coverage {
-  missingPartitions?: number[];
-  incompletePartitions?: number[];
-  completeSince?: string | null;
-  isSampled?: boolean;
-}
+export type Coverage = Api["Coverage"];
 
 export interface Page<T> {
   items: T[];
-  page: { totalItems: number; hasMoreTotalItems: boolean; endCursor: string | null } & Coverage;
+  page: Api["PageInfo"];
 }
 
 export type Filter = { [name: string]: Json };
@@ -150,16 +145,16 @@ export function searchCall(what: string, { filter, sort, limit = 100, hasWholeVa
   return { method: "POST", path: `${what}/search${hasWholeValues ? "?truncateValues=false" : ""}`, body: { filter, sort, page: { limit, after } } };
 }
 
-export const search = <T>(what: string, asked: Search = {}) => ask<Page<T>>(searchCall(what, asked));
+export const search = <W extends string>(what: W, asked: Search = {}) => ask<Page<ItemOf<W>>>(searchCall(what, asked));
 
 /** Everything that is found, page by page, up to `count` items. */
-export async function searchAll<T>(what: string, asked: Search, count: number): Promise<Page<T>> {
-  const found = await ask<Page<T>>(searchCall(what, { ...asked, limit: count }));
+export async function searchAll<W extends string>(what: W, asked: Search, count: number): Promise<Page<ItemOf<W>>> {
+  const found = await search(what, { ...asked, limit: count });
   let last = found;
   while (found.items.length < count && last.items.length > 0 && last.page.endCursor) {
     if (!found.page.hasMoreTotalItems && found.items.length >= found.page.totalItems) break;
     const limit = count - found.items.length;
-    last = await ask<Page<T>>(searchCall(what, { ...asked, limit }, last.page.endCursor));
+    last = await ask<typeof found>(searchCall(what, { ...asked, limit }, last.page.endCursor));
     found.items.push(...last.items);
   }
   return found;
@@ -183,67 +178,11 @@ export async function* pages<T>(what: string, asked: Search, limit = 1_000): Asy
   } while (after);
 }
 
-export interface Deployment {
-  deployments: {
-    processDefinition: { processDefinitionId: string; processDefinitionVersion: number } | null;
-    decisionDefinition: { decisionDefinitionId: string } | null;
-    form: { formId: string } | null;
-  }[];
-  warnings?: string[];
-}
-
-export interface Definition {
-  processDefinitionKey: string;
-  processDefinitionId: string;
-  name: string | null;
-  version: number;
-  resourceName: string;
-  tenantId?: string;
-}
-
-export interface Instance {
-  processInstanceKey: string;
-  processDefinitionKey: string;
-  processDefinitionId: string;
-  processDefinitionName: string | null;
-  processDefinitionVersion: number;
-  parentProcessInstanceKey: string | null;
-  businessId: string | null;
-  startDate: string;
-  endDate: string | null;
-  state: "ACTIVE" | "SUSPENDED" | "COMPLETED" | "TERMINATED";
-  hasIncident: boolean;
-  /** Whether nothing can wake it. */
-  isStuck: boolean;
-}
-
-export interface Step {
-  processDefinitionKey: string;
-  processDefinitionId: string;
-  elementInstanceKey: string;
-  elementId: string;
-  elementName: string;
-  /** The element instance or process instance around it. */
-  elementInstanceScopeKey?: string;
-  type: string;
-  state: Instance["state"];
-  startDate: string;
-  endDate: string | null;
-  hasIncident: boolean;
-}
-
-export interface Incident {
-  incidentKey: string;
-  processDefinitionId: string;
-  processDefinitionKey: string;
-  processInstanceKey: string;
-  errorType: string;
-  errorMessage: string;
-  elementId: string;
-  elementInstanceKey: string;
-  creationTime: string;
-  jobKey: string | null;
-}
+export type Deployment = Api["DeploymentResponse"];
+export type Definition = Api["ProcessDefinitionItem"];
+export type Instance = Api["ProcessInstanceItem"];
+export type Step = Api["ElementInstanceItem"];
+export type Incident = Api["IncidentItem"];
 
 /** The job type of user tasks that are implemented as jobs. */
 export const USER_TASK_JOB = "io.camunda.zeebe:userTask";
@@ -251,90 +190,18 @@ export const OPEN_JOB_STATES = ["CREATED", "FAILED", "TIMED_OUT", "RETRIES_UPDAT
 /** Jobs whose last attempt failed, with or without retries left. */
 export const FAILED_JOBS: Filter = { state: "FAILED", type: { $neq: USER_TASK_JOB } };
 
-export interface Job {
-  jobKey: string;
-  type: string;
-  worker: string;
-  state: string;
-  retries: number;
-  priority: number;
-  errorMessage: string | null;
-  creationTime: string;
-  lastUpdateTime: string | null;
-  deadline: string | null;
-  endTime: string | null;
-  customHeaders: Record<string, string>;
-  businessId: string | null;
-  elementInstanceKey: string;
-  processDefinitionKey: string;
-  processInstanceKey: string;
-  processDefinitionId: string;
-  elementId: string;
-  /** The part of a job policy that holds the job. */
-  waitsFor?: string;
-}
-
-export interface Variable {
-  variableKey: string;
-  name: string;
-  value: string;
-  isTruncated: boolean;
-  scopeKey: string;
-  processInstanceKey: string;
-}
-
-export interface UserTask {
-  userTaskKey: string;
-  name: string | null;
-  state: string;
-  elementId: string;
-  elementInstanceKey: string;
-  assignee: string | null;
-  candidateGroups: string[];
-  candidateUsers: string[];
-  businessId: string | null;
-  processDefinitionKey: string;
-  processDefinitionId: string;
-  processName: string | null;
-  processInstanceKey: string;
-  creationDate: string;
-  completionDate: string | null;
-  dueDate: string | null;
-  followUpDate?: string | null;
-  priority: number;
-  customHeaders: Record<string, string>;
-  /** An address or a name, for forms that are kept elsewhere. */
-  externalFormReference: string | null;
-}
-
-export interface ElementCount {
-  elementId: string;
-  active: number;
-  canceled: number;
-  incidents: number;
-  completed: number;
-}
-
-export interface ProcessCount {
-  processDefinitionId: string;
-  latestProcessDefinitionName: string | null;
-  activeInstancesWithIncidentCount: number;
-  activeInstancesWithoutIncidentCount: number;
-}
-
-export interface Topology {
-  brokers: {
-    nodeId: number;
-    host: string;
-    port: number;
-    version: string;
-    partitions: { partitionId: number; role: string; health: string }[];
-  }[];
-  clusterSize: number;
-  partitionsCount: number;
-  replicationFactor: number;
-  gatewayVersion: string;
-}
+export type Job = Api["JobItem"];
+export type Variable = Omit<Api["VariableItem"], "rootProcessInstanceKey" | "tenantId">;
+export type UserTask = Api["UserTaskItem"];
+export type ElementCount = Api["ElementCount"];
+export type ProcessCount = Api["ProcessCount"];
+export type Topology = Api["TopologyResponse"];
 
 /** The states of the user tasks in a task list. In all but the first, a task waits for its listeners. */
 export const OPEN_TASK_STATES = ["CREATED", "ASSIGNING", "UPDATING", "COMPLETING"];
+
+/** After a gap in the history, the creation of an item can be unknown. It then counts as the oldest. */
+export const createdAt = ({ creationTime }: Incident | Job) => (creationTime ? Date.parse(creationTime) : 0);
+
+/** For the same reason, a step can lack its start. It then has no length. */
+export const startOf = ({ startDate, endDate }: Step) => startDate ?? endDate ?? new Date().toISOString();

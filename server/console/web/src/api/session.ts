@@ -4,6 +4,7 @@
 
 import { signal } from "@preact/signals";
 
+import type { Api } from "./types";
 import { dropDrafts } from "../form/draft";
 
 export type Permission =
@@ -26,21 +27,7 @@ export type Permission =
   | "system:read"
   | "system:change";
 
-export interface Session {
-  login: "none" | "basic" | "oidc";
-  /** Whether one can log in at an identity provider. */
-  hasProvider: boolean;
-  /** Nobody without logins, and before one. */
-  name: string | null;
-  groups: string[];
-  permissions: string[];
-  /** Those of the permissions that apply only to some processes or tasks. */
-  limitedPermissions?: string[];
-  /** The topics of a user who lacks the default tenant. */
-  topics?: string[];
-  isStandby?: boolean;
-  isClockControlled?: boolean;
-}
+export type Session = Api["SessionResponse"];
 
 const PATH = "console/session";
 /** The place on the page to which a tab comes back that was opened for a login alone. */

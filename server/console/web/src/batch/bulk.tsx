@@ -6,13 +6,13 @@ import { useEffect, useState } from "preact/hooks";
 import { href } from "../shell/address";
 import { type Call, type Problem, ask, get, problemOf } from "../api";
 import {
-  type Batch, type BatchKind, type Body, type Change, type DryRun, type Plan, type Prepared, type Progress, batchCall, changeCall, isOver, localRun,
+  type BatchKind, type Body, type Change, type DryRun, type Plan, type Prepared, type Progress, batchCall, changeCall, isOver, localRun,
   passed, prepareBatches, watched,
 } from "./operations";
 import { refresh, useData } from "../api/live";
 import { Act, CopyAs, Dialog, InstanceLink, Trouble } from "../ui/parts";
 import { may, mayForAll } from "../api/session";
-import { formatted, text } from "../text";
+import { named, formatted, text } from "../text";
 
 const GROUPS = 5;
 const EXAMPLES = 3;
@@ -241,7 +241,7 @@ export function Running() {
 const LOOK_MS = 1_000;
 
 function Watched({ of }: { of: string }) {
-  const { value: batch, problem } = useData(() => get<Batch>(`batch-operations/${of}`), [of], false, LOOK_MS);
+  const { value: batch, problem } = useData(() => get(`batch-operations/${of}`), [of], false, LOOK_MS);
   if (problem) return <Trouble problem={problem} />;
   if (!batch) return null;
   const close = () => (watched.value = watched.value.filter((key) => key !== of));
@@ -261,7 +261,7 @@ function ProgressBar(props: { batch: Progress; link?: string; onChange: (change:
       {link ? <a href={link}>{name}</a> : name}
       <progress max={Math.max(batch.operationsTotalCount, 1)} value={passed(batch)} aria-label={batches.done} />
       <span class={batch.operationsFailedCount > 0 ? "bad" : undefined}>
-        {batches.states[batch.state]}: {told(batch)}
+        {named(batches.states, batch.state)}: {told(batch)}
       </span>
       {batch.state === "SUSPENDED" && (
         <>

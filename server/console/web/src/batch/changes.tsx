@@ -79,9 +79,9 @@ export function MigrateInstances({ filter, process, definitions, to, title, onSt
   const [targetProcess, setTargetProcess] = useState(process);
   const [targetKey, setTargetKey] = useState("");
   const [choices, setChoices] = useState(NO_CHOICES);
-  const processes = useData(() => searchAll<Definition>("process-definitions", { filter: { isLatestVersion: true } }, to ? 1 : ROWS_MAX), [], true);
+  const processes = useData(() => searchAll("process-definitions", { filter: { isLatestVersion: true } }, to ? 1 : ROWS_MAX), [], true);
   const versions = useData(
-    () => search<Definition>("process-definitions", { filter: { processDefinitionId: targetProcess }, sort: sortOf("-version"), limit: ROWS_MAX }),
+    () => search("process-definitions", { filter: { processDefinitionId: targetProcess }, sort: sortOf("-version"), limit: ROWS_MAX }),
     [targetProcess],
     true,
   );

@@ -2,32 +2,12 @@
 
 import { signal } from "@preact/signals";
 
+import type { Api } from "../api/types";
 import { type Call, type Json, ask } from "../api";
 import { type Named, withNames } from "../diagram/names";
-import type { Unmapped, Warning } from "../instance/plan";
 
-export type BatchState = "CREATED" | "ACTIVE" | "SUSPENDED" | "COMPLETED" | "CANCELED";
-
-export interface Progress {
-  batchOperationType: string;
-  state: BatchState;
-  operationsTotalCount: number;
-  operationsFailedCount: number;
-  operationsCompletedCount: number;
-  /** Items that had changed before their turn. */
-  operationsSkippedCount: number;
-  /** The first items are being tried; the others wait. */
-  isTrying: boolean;
-  /** Why the broker has suspended it. */
-  suspensionReason: string | null;
-}
-
-export interface Batch extends Progress {
-  batchOperationKey: string;
-  startDate: string | null;
-  endDate: string | null;
-  actorId: string | null;
-}
+export type Batch = Api["BatchOperationResponse"];
+export type Progress = Pick<Batch, "batchOperationType" | "state" | "isTrying" | "suspensionReason" | (keyof Batch & `${string}Count`)>;
 
 export type Change = "suspension" | "resumption" | "cancellation";
 
@@ -38,43 +18,10 @@ export interface LocalRun extends Progress {
   change: (change: Change) => void;
 }
 
-export interface BatchItem {
-  itemKey: string;
-  processInstanceKey: string;
-  state: "ACTIVE" | "COMPLETED" | "CANCELED" | "FAILED" | "SKIPPED";
-  errorMessage: string | null;
-}
-
-/** What a batch would do. */
-export interface Plan {
-  itemsCount: number;
-  groups: (Named & {
-    itemsCount: number;
-    processDefinitionId: string;
-    processDefinitionKey: string;
-    elementId: string | null;
-    errorMessagePattern: string | null;
-  })[];
-  /** Items that are in none of the groups, because there were too many groups. */
-  otherItemsCount: number;
-  examples: { itemKey: string; processInstanceKey: string }[];
-}
-
-/** The dry runs of a sample of the instances in a migration. */
-export interface DryRun extends Unmapped {
-  checkedItemsCount: number;
-  rejectedItemsCount: number;
-  rejections: { message: string; itemsCount: number }[];
-  warnings: Warning[];
-}
-
-/** How fast, and how many first. */
-export interface Pace {
-  itemsPerSecond?: number;
-  canaryItems?: number;
-  /** How long incidents may take to come back. */
-  watchSeconds?: number;
-}
+export type BatchItem = Api["BatchItem"];
+export type Plan = Omit<Api["Plan"], "groups"> & { groups: (Api["GroupResponse"] & Named)[] };
+export type DryRun = Api["BatchDryRun"];
+export type Pace = Api["Pace"];
 
 export type Body = { [name: string]: Json };
 
@@ -112,7 +59,7 @@ function mergeDryRuns(all: DryRun[]): DryRun {
     checkedItemsCount: sum(all, (it) => it.checkedItemsCount),
     rejectedItemsCount: sum(all, (it) => it.rejectedItemsCount),
     rejections: all.flatMap((it) => it.rejections),
-    warnings: [...warnings.values()].map((same) => ({ ...same[0]!, itemsCount: sum(same, (it) => it.itemsCount ?? 0) })),
+    warnings: [...warnings.values()].map((same) => ({ ...same[0]!, itemsCount: sum(same, (it) => it.itemsCount) })),
     unmappedElementIds: all.flatMap((it) => it.unmappedElementIds),
     unmappedEventIds: all.flatMap((it) => it.unmappedEventIds),
   };
@@ -120,7 +67,7 @@ function mergeDryRuns(all: DryRun[]): DryRun {
 
 /** Plans one batch operation for each call, and presents them as one. */
 export async function prepareBatches(calls: Call[]): Promise<Prepared> {
-  const parts: { batchOperationKey: string; plan: Plan; dryRun?: DryRun; isKept?: boolean }[] = [];
+  const parts: (Api["BatchCreationResponse"] & { plan: Api["Plan"]; isKept?: boolean })[] = [];
   const discard = () => {
     // A plan that cannot be canceled expires.
     for (const part of parts) if (!part.isKept) ask(changeCall(part.batchOperationKey, "cancellation")).catch(() => undefined);

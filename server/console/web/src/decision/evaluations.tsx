@@ -1,19 +1,11 @@
 // A table of decision evaluations.
 
+import type { Api } from "../api/types";
 import { href } from "../shell/address";
 import { InstanceLink, Row, Table, Time } from "../ui/parts";
 import { text } from "../text";
 
-export interface Evaluation {
-  decisionEvaluationInstanceKey: string;
-  decisionDefinitionKey: string;
-  decisionDefinitionName: string;
-  decisionDefinitionVersion: number;
-  evaluationDate: string;
-  evaluationFailure: string | null;
-  result: string;
-  processInstanceKey: string | null;
-}
+export type Evaluation = Api["DecisionInstanceItem"];
 
 export function EvaluationRows({ items, sort, chosen }: { items: Evaluation[]; sort?: string; chosen?: string }) {
   const { result, instance } = text.columns;

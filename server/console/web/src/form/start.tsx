@@ -6,6 +6,7 @@
 import type { ComponentChildren } from "preact";
 import { useRef, useState } from "preact/hooks";
 
+import type { Api } from "../api/types";
 import { type Call, type Definition, type Problem, ask, problemOf } from "../api";
 import { draftOf, dropDraft, keepDraft } from "./draft";
 import { Editor, type Failure, draftOwner } from "./editor";
@@ -44,7 +45,7 @@ export function StartEditor(props: {
     keepDraft(user, keyName, (key.current ??= randomKey()));
     setInterrupted(false);
     try {
-      instance.current = (await ask<{ processInstanceKey: string }>({ ...call(submission), headers: { "idempotency-key": key.current } })).processInstanceKey;
+      instance.current = (await ask<Api["CreationResponse"]>({ ...call(submission), headers: { "idempotency-key": key.current } })).processInstanceKey;
       forgetKey();
     } catch (error) {
       // Only the broker sends a reason. After an error from a proxy, the outcome is unknown.

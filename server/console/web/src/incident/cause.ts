@@ -1,5 +1,6 @@
 // Incidents with one cause stand together, although their messages differ in numbers, names and times.
 
+import { createdAt } from "../api";
 import type { Filter, Incident } from "../api";
 import type { Named } from "../diagram/names";
 
@@ -84,7 +85,7 @@ function patternsOf({ message, incidents }: Group, rule: (typeof RULES)[number])
 
 function merge(parts: Group[], message: string): Group {
   const incidents = parts.flatMap((part) => part.incidents);
-  incidents.sort((one, other) => Date.parse(other.creationTime) - Date.parse(one.creationTime));
+  incidents.sort((one, other) => createdAt(other) - createdAt(one));
   return { id: idOf(incidents[0]!, message), message, incidents };
 }
 

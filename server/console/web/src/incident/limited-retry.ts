@@ -77,7 +77,7 @@ async function checkCanary(tried: Incident[], watchSeconds: number) {
   update({ isTrying: false });
 }
 
-async function run(incidents: Incident[], { itemsPerSecond = Infinity, canaryItems, watchSeconds = 0 }: Pace) {
+async function run(incidents: Incident[], { itemsPerSecond, canaryItems, watchSeconds }: Pace) {
   let isCanceled = false;
   localRun.value = {
     batchOperationType: "RESOLVE_INCIDENT",
@@ -102,11 +102,11 @@ async function run(incidents: Incident[], { itemsPerSecond = Infinity, canaryIte
   for (const [index, incident] of incidents.entries()) {
     if (dueAt > performance.now()) await sleep(dueAt - performance.now());
     const pausedAt = performance.now();
-    if (index === canaryItems) await checkCanary(incidents.slice(0, index), watchSeconds);
+    if (index === canaryItems) await checkCanary(incidents.slice(0, index), watchSeconds ?? 0);
     if (failuresInARow === FAILURES_IN_A_ROW_MAX) suspend(text.batches.failedInARow(failuresInARow));
     while (current().state === "SUSPENDED" && !isCanceled) await sleep(SUSPENDED_POLL_MS);
     if (isCanceled) break;
-    dueAt += performance.now() - pausedAt + 1_000 / itemsPerSecond;
+    dueAt += performance.now() - pausedAt + 1_000 / (itemsPerSecond ?? Infinity);
     failuresInARow = (await retryOne(incident)) ? 0 : failuresInARow + 1;
   }
   removeEventListener("beforeunload", confirmLeaving);

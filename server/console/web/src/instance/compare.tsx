@@ -1,7 +1,7 @@
 // An instance beside one that went well: the first step that differs, and the values that do.
 
 import { address, refine } from "../shell/address";
-import { type Instance, type Step, type Variable, get, search, searchAll } from "../api";
+import { type Instance, type Step, get, search, searchAll } from "../api";
 import { tidy } from "../ui/json";
 import { useData } from "../api/live";
 import { withNames } from "../diagram/names";
@@ -15,24 +15,24 @@ const VALUES_MAX = 1_000;
 const SHARED = 8;
 
 const stepsOf = (key: string) =>
-  searchAll<Step>("element-instances", {
+  searchAll("element-instances", {
     filter: { processInstanceKey: key }, sort: [{ field: "startDate", order: "ASC" }],
   }, STEPS_MAX);
 
 const variablesOf = (key: string) =>
-  searchAll<Variable>("variables", { filter: { processInstanceKey: key, scopeKey: key } }, VALUES_MAX);
+  searchAll("variables", { filter: { processInstanceKey: key, scopeKey: key } }, VALUES_MAX);
 
 /** The newest one of the same version that has completed and of which steps are kept. */
 async function healthy(definition: string, besides: string): Promise<Instance | undefined> {
   const filter = { processDefinitionKey: definition, state: "COMPLETED", processInstanceKey: { $neq: besides } };
   const sort = [{ field: "endDate", order: "DESC" as const }];
-  return (await search<Instance>("process-instances", { filter, sort, limit: 1 })).items[0];
+  return (await search("process-instances", { filter, sort, limit: 1 })).items[0];
 }
 
 async function load(instance: Instance, wanted: string) {
   const key = instance.processInstanceKey;
   const other = wanted
-    ? await get<Instance>(`process-instances/${encodeURIComponent(wanted)}`)
+    ? await get(`process-instances/${encodeURIComponent(wanted)}`)
     : await healthy(instance.processDefinitionKey, key);
   if (!other) return undefined;
   const [theirs, values, theirValues] = await Promise.all([

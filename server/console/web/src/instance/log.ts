@@ -2,18 +2,13 @@
 
 import { useRef } from "preact/hooks";
 
-import { type Incident, type Instance, get } from "../api";
+import { createdAt, type Incident, type Instance, get } from "../api";
 import { useData } from "../api/live";
 import type { LogRecord } from "../ui/records";
 
 const PAGE = 1_000;
 /** Records that are read; an instance that loops has more. */
 const RECORDS_MAX = 10_000;
-
-interface Trail {
-  items: LogRecord[];
-  page: { endCursor: string; hasMore: boolean; isComplete: boolean };
-}
 
 /** All that the log still has of an instance, the first one first. While it runs, only what is new is asked for. */
 export function useRecords({ processInstanceKey: key, state }: Instance): LogRecord[] {
@@ -22,7 +17,7 @@ export function useRecords({ processInstanceKey: key, state }: Instance): LogRec
     let { records, after } = known.current;
     while (records.length < RECORDS_MAX) {
       const cursor = after && `&after=${after}`;
-      const { items, page } = await get<Trail>(`process-instances/${key}/records?limit=${PAGE}${cursor}`);
+      const { items, page } = await get(`process-instances/${key}/records?limit=${PAGE}${cursor}`);
       if (items.length > 0) records = [...records, ...items];
       after = page.endCursor;
       known.current = { records, after };
@@ -40,7 +35,7 @@ export function stoppedAt(incidents: Incident[], records: LogRecord[], at: numbe
   const isSolved = ({ valueType, intent }: LogRecord) => valueType === "INCIDENT" && intent === "RESOLVED";
   const solved = new Map(records.filter(isSolved).map((record) => [record.keyText, record.timestamp]));
   const stops = incidents.filter(
-    ({ creationTime, incidentKey }) => Date.parse(creationTime) <= at && (solved.get(incidentKey) ?? Infinity) > at,
+    (it) => createdAt(it) <= at && (solved.get(it.incidentKey) ?? Infinity) > at,
   );
   return new Set(stops.map((incident) => incident.elementInstanceKey));
 }

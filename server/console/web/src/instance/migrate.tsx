@@ -2,7 +2,7 @@
 
 import { useState } from "preact/hooks";
 
-import { type Call, type Definition, getText, search } from "../api";
+import { type Call, getText, search } from "../api";
 import { tidemill } from "../api/command";
 import { useData } from "../api/live";
 import { MappingFields, NO_CHOICES, migrationBody, migrationOptions, nameIn } from "./mapping";
@@ -53,7 +53,7 @@ export function MigrateInstance(change: Change) {
   const [wanted, setWanted] = useState("");
   const versions = useData(() => {
     const filter = { processDefinitionId: instance.processDefinitionId };
-    return search<Definition>("process-definitions", { filter, sort: [{ field: "version", order: "DESC" }], limit: 1_000 });
+    return search("process-definitions", { filter, sort: [{ field: "version", order: "DESC" }], limit: 1_000 });
   }, [instance.processDefinitionId], true);
   return (
     <Dialog title={text.migrate.title} onClose={onClose}>

@@ -1,6 +1,6 @@
 // An instance at any moment of its life, folded from when its elements began and ended.
 
-import type { ElementCount, Incident, Step } from "../api";
+import { type ElementCount, type Incident, type Step, startOf } from "../api";
 import type { Model } from "../diagram/model";
 
 /** A moment at which something changed. */
@@ -24,21 +24,22 @@ export function moments(steps: Step[], incidents: Pick<Incident, "creationTime" 
     found.set(at, moment);
     return moment;
   };
-  for (const { startDate, endDate, elementId, type } of steps) {
-    const began = of(startDate);
+  for (const step of steps) {
+    const { endDate, elementId, type } = step;
+    const began = of(startOf(step));
     const ended = endDate ? of(endDate) : undefined;
     if (type === "PROCESS") continue;
     began.began.push(elementId);
     ended?.ended.push(elementId);
   }
-  for (const { creationTime, elementId } of incidents) of(creationTime).stopped.push(elementId);
+  for (const { creationTime, elementId } of incidents) if (creationTime) of(creationTime).stopped.push(elementId);
   return [...found.values()].sort((one, other) => one.at - other.at);
 }
 
 /** Steps as they were: what began later is left out, and what ended later still runs. */
 export function stepsAt(steps: Step[], at: number): Step[] {
   return steps
-    .filter((step) => time(step.startDate) <= at)
+    .filter((step) => time(startOf(step)) <= at)
     .map((step) => {
       const hasEnded = step.endDate !== null && time(step.endDate) <= at;
       return hasEnded ? step : { ...step, state: "ACTIVE", endDate: null, hasIncident: false };

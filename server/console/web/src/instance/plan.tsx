@@ -1,29 +1,16 @@
 // The broker's plan of a migration or modification, which a dry run provides.
 
+import type { Api } from "../api/types";
 import { type Call, type Problem, ask, problemOf, toJson } from "../api";
 import { useData } from "../api/live";
 import { formatted, text } from "../text";
 
-export interface Warning {
-  type: string;
-  elementId: string;
-  message: string;
-  /** In a batch operation, the number of checked instances that it applies to. */
-  itemsCount?: number;
-}
+export type Warning = Api["PlanWarning"] & Partial<Api["BatchFinding"]> | Api["BatchFinding"];
 
 /** The elements and events that a migration could not map by ID. */
-export interface Unmapped {
-  unmappedElementIds: string[];
-  unmappedEventIds: string[];
-}
+export type Unmapped = Pick<InstancePlan, "unmappedElementIds" | "unmappedEventIds">;
 
-export interface InstancePlan extends Unmapped {
-  rejection: { detail: string } | null;
-  warnings: Warning[];
-  mappingInstructions: { sourceElementId: string; targetElementId: string }[];
-  activatedElements: { elementId: string; count: number }[];
-}
+export type InstancePlan = Api["InstancePlan"];
 
 /** The plan of a request, which follows the instance. There is none while the plan of a changed request is loading. */
 export function useInstancePlan(call?: Call): { plan?: InstancePlan; problem?: Problem } {

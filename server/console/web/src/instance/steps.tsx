@@ -2,6 +2,7 @@
 
 import { useState } from "preact/hooks";
 
+import { startOf } from "../api";
 import { address, refine } from "../shell/address";
 import type { Step } from "../api";
 import { now as engineTime } from "../api/clock";
@@ -20,7 +21,7 @@ const SCALE = 1_000;
 /** When a step ran, as a bar within the time of the whole instance. */
 function Bar({ step, from, until }: { step: Step; from: number; until: number }) {
   const place = (at: number) => ((at - from) / Math.max(until - from, 1)) * SCALE;
-  const start = place(Date.parse(step.startDate));
+  const start = place(Date.parse(startOf(step)));
   const end = place(step.endDate ? Date.parse(step.endDate) : until);
   const state = step.hasIncident ? "incident" : step.state.toLowerCase();
   return (
@@ -41,7 +42,7 @@ export function Steps({ steps, chosen, at }: { steps: Step[]; chosen: string; at
     `${step.elementName} ${step.elementId} ${step.type} ${named(text.states, step.state)}`.toLowerCase().includes(find.toLowerCase());
   const all = view === "tree" ? tree(steps) : steps.map((step) => ({ step, depth: 0 }));
   const lines = all.filter(({ step }) => isMeant(step));
-  const from = Math.min(...steps.map((step) => Date.parse(step.startDate)));
+  const from = Math.min(...steps.map((step) => Date.parse(startOf(step))));
   const now = at ?? engineTime();
   const until = Math.max(...steps.map((step) => (step.endDate ? Date.parse(step.endDate) : now)));
   const last = view === "time" ? words.when : columns.started;
@@ -76,9 +77,9 @@ export function Steps({ steps, chosen, at }: { steps: Step[]; chosen: string; at
               <Pill state={step.state} hasIncident={step.hasIncident} />
             </td>
             <td class="key">
-              {view === "time" ? <Bar step={step} from={from} until={until} /> : <time dateTime={step.startDate}>{clock(step.startDate)}</time>}
+              {view === "time" ? <Bar step={step} from={from} until={until} /> : <time dateTime={startOf(step)}>{clock(startOf(step))}</time>}
             </td>
-            <td>{millis((step.endDate ? Date.parse(step.endDate) : now) - Date.parse(step.startDate))}</td>
+            <td>{millis((step.endDate ? Date.parse(step.endDate) : now) - Date.parse(startOf(step)))}</td>
           </Row>
         ))}
       </Table>

@@ -12,17 +12,17 @@ const SHOWN = 5;
 
 const date = (at: number) => <Time at={new Date(at).toISOString()} />;
 
-const task = (key = "", assignee = "") => (
+const task = (key: string, assignee: string) => (
   <>
     {text.waits.task(assignee)} · <a href={href(["tasks", key], { view: "all" })}>{text.waits.openTask}</a>
   </>
 );
 
-function job({ jobType = "", jobKeyText, worker, recurringTime, state, waitsFor }: Wait) {
+function job({ jobType, jobKeyText, worker, recurringTime, state, waitsFor }: Wait & { type: "JOB" }) {
   if (jobType === USER_TASK_JOB) {
     return (
       <>
-        {text.waits.jobTask} · <a href={href(["tasks", jobKeyText ?? ""], { view: "all" })}>{text.waits.openTask}</a>
+        {text.waits.jobTask} · <a href={href(["tasks", jobKeyText], { view: "all" })}>{text.waits.openTask}</a>
       </>
     );
   }
@@ -53,15 +53,15 @@ function reason(wait: Wait) {
     case "JOB":
       return job(wait);
     case "MESSAGE":
-      return waits.message(wait.messageName ?? "", wait.correlationKey ?? "");
+      return waits.message(wait.messageName, wait.correlationKey);
     case "SIGNAL":
-      return waits.signal(wait.signalName ?? "");
+      return waits.signal(wait.signalName);
     case "CONDITION":
-      return waits.condition(wait.condition ?? "");
+      return waits.condition(wait.condition);
     case "TIMER":
       return (
         <>
-          {waits.timer} {date(wait.dueDate ?? 0)}
+          {waits.timer} {date(wait.dueDate)}
         </>
       );
     case "USER_TASK":
@@ -69,7 +69,7 @@ function reason(wait: Wait) {
     case "CALLED_PROCESS_INSTANCE":
       return (
         <>
-          {waits.called} <InstanceLink of={wait.processInstanceKeyText ?? ""} /> {wait.isStuck && <Pill state="STUCK" />}
+          {waits.called} <InstanceLink of={wait.processInstanceKeyText} /> {wait.isStuck && <Pill state="STUCK" />}
         </>
       );
     case "JOIN":
@@ -89,15 +89,15 @@ function reason(wait: Wait) {
 
 /** Explains why nothing can wake an instance. The first element is the instance itself. */
 export function Stuck({ state, names }: { state: EngineState; names: (id: string) => string }) {
-  const stuck = state.elements[0]?.waitsFor?.find((wait) => wait.type === "STUCK");
+  const stuck = state.elements[0]?.waitsFor.find((wait) => wait.type === "STUCK");
   if (!stuck) return null;
   const { reasons, remedies } = text.stuck;
-  const kind = (stuck.reason && stuck.reason in reasons ? stuck.reason : "IDLE_ELEMENT") as keyof typeof reasons;
+  const kind = (stuck.reason in reasons ? stuck.reason : "IDLE_ELEMENT") as keyof typeof reasons;
   return (
     <section class="incident-card" aria-label={text.states.STUCK}>
       <div>
         <h2>
-          {names(stuck.elementId ?? "")} <code class="hint">{stuck.reason}</code>
+          {names(stuck.elementId)} <code class="hint">{stuck.reason}</code>
         </h2>
         <p>
           {reasons[kind]} {stuck.calledProcessInstanceKeyText && <InstanceLink of={stuck.calledProcessInstanceKeyText} />}
@@ -110,10 +110,10 @@ export function Stuck({ state, names }: { state: EngineState; names: (id: string
 
 export function Waits({ state, names }: { state: EngineState; names: (id: string) => string }) {
   // An element with an incident has its own card on the page.
-  const waiting = state.elements.filter(({ waitsFor = [] }) => !waitsFor.some((wait) => wait.type === "INCIDENT"));
-  const waits = waiting.flatMap(({ elementId, waitsFor = [] }) => waitsFor.map((wait) => ({ elementId, ...wait })));
+  const waiting = state.elements.filter(({ waitsFor }) => !waitsFor.some((wait) => wait.type === "INCIDENT"));
+  const waits = waiting.flatMap(({ elementId, waitsFor }) => waitsFor.map((wait) => ({ elementId, ...wait })));
   const all = waits.filter((wait) => reason(wait) !== undefined);
-  const unclaimed = waits.filter(({ state, jobType, waitsFor }) => state === "ACTIVATABLE" && !waitsFor && jobType !== USER_TASK_JOB);
+  const unclaimed = waits.flatMap((it) => (it.type === "JOB" && it.state === "ACTIVATABLE" && !it.waitsFor ? it.jobType : []));
   if (all.length === 0) return null;
   return (
     <ul class="waits">
@@ -123,7 +123,7 @@ export function Waits({ state, names }: { state: EngineState; names: (id: string
         </li>
       ))}
       {all.length > SHOWN && <li class="hint">{text.common.shown(SHOWN, all.length, false)}</li>}
-      {[...new Set(unclaimed.map(({ jobType }) => jobType!))].slice(0, SHOWN).map((type) => (
+      {[...new Set(unclaimed.filter((type) => type !== USER_TASK_JOB))].slice(0, SHOWN).map((type) => (
         <li key={type}>
           <WorkerWarning type={type} />
         </li>

@@ -3,7 +3,7 @@
 // The broker keeps no list of workers, because a polling worker is only connected during its requests. The warning is
 // therefore based on when a worker last activated, completed or failed a job of that type.
 
-import { type Filter, type Job, search } from "../api";
+import { type Filter, search } from "../api";
 import { now } from "../api/clock";
 import { useData } from "../api/live";
 import { ago } from "../ui/parts";
@@ -22,7 +22,7 @@ const CONNECTOR = /^io\.camunda[.:]/;
 export const handledJobs = (type: string): Filter => ({ type, $or: [{ worker: { $neq: "" } }, { deadline: { $exists: true } }] });
 
 async function lastActivity(type: string): Promise<{ type: string; at: string | null }> {
-  const { items } = await search<Job>("jobs", { filter: handledJobs(type), sort: sortOf("-lastUpdateTime"), limit: 1 });
+  const { items } = await search("jobs", { filter: handledJobs(type), sort: sortOf("-lastUpdateTime"), limit: 1 });
   return { type, at: items[0]?.lastUpdateTime ?? null };
 }
 

@@ -2,13 +2,14 @@
 
 import { useState } from "preact/hooks";
 
+import type { Api } from "../api/types";
 import { Assignments, Related } from "../admin/assignments";
 import {
   DeleteEntity, EditEntity, type Entity, EntityLink, KINDS, type Kind, ResetPassword, filterOf, hasProvider, idOf, isKind, pathOf, propertiesOf,
 } from "../admin/entities";
 import { Permissions, loadRole } from "../admin/permissions";
 import { address, href, refine } from "../shell/address";
-import { type Call, get, search } from "../api";
+import { type Page, type Call, get, search } from "../api";
 import { useData } from "../api/live";
 import { Empty, Loaded, May, More, Row, Table, Tabs, Take, Typed } from "../ui/parts";
 import { limitOf, sortOf } from "../api/query";
@@ -21,21 +22,14 @@ const DEFAULT_TENANT = "<default>";
 
 const memberKinds = (): Kind[] => (hasProvider() ? ["users", "mapping-rules"] : ["users"]);
 
-interface UserSummary {
-  name: string;
-  groups: string[];
-  roles: string[];
-  tenants: string[];
-  ownRoles: string[];
-  ownTenants: string[] | null;
-}
+type UserSummary = Api["UserAccount"];
 
 const ASSIGNED = ["roles", "groups"] as const;
 type Listed = Entity & Partial<Pick<UserSummary, (typeof ASSIGNED)[number]>>;
 
 /** Adds the groups of users, and their roles including the inherited ones. */
 async function withAssignments(users: Entity[]): Promise<Listed[]> {
-  const summaries = new Map((await get<{ users: UserSummary[] }>("/users")).users.map((it) => [it.name, it]));
+  const summaries = new Map((await get("/users")).users.map((it) => [it.name, it]));
   return users.map((user) => {
     const { roles, groups } = summaries.get(idOf("users", user)) ?? {};
     return { ...user, roles, groups };
@@ -61,7 +55,7 @@ function List({ kind }: { kind: Kind }) {
   const query = { filter: filterOf(kind, wanted), sort: sortOf(sort), limit: limitOf(rows, ROWS) };
   const [extend, assigned] = kind === "users" ? [withAssignments, ASSIGNED] : [undefined, []];
   const data = useData(async () => {
-    const { items, page } = await search<Listed>(kind, query);
+    const { items, page }: Page<Listed> = await search(kind, query);
     return { items: extend ? await extend(items) : items, page };
   }, [query]);
   const { access } = text;
@@ -115,7 +109,7 @@ function List({ kind }: { kind: Kind }) {
 }
 
 function UserAccess({ name }: { name: string }) {
-  const data = useData(async () => (await get<{ users: UserSummary[] }>(`/users?${new URLSearchParams({ name })}`)).users.find((it) => it.name === name), [name]);
+  const data = useData(async () => (await get(`/users?${new URLSearchParams({ name })}`)).users.find((it) => it.name === name), [name]);
   const originOf = (id: string, own: string[] | null) => (!own?.includes(id) ? text.access.inherited : id === "*" ? text.access.inFile : undefined);
   const side = (kind: Kind, all: string[], own: string[] | null, hint?: string) => (
     <Assignments
@@ -153,7 +147,7 @@ function NewTopic({ tenant, onClose }: { tenant: string; onClose: () => void }) 
 
 /** A tenant's data is in its topics, so it cannot deploy anything without one. */
 function Topics({ tenant }: { tenant: string }) {
-  const load = async () => (await get<{ topics: { name: string; tenant: string }[] }>("/topics")).topics.filter((it) => (it.tenant || DEFAULT_TENANT) === tenant);
+  const load = async () => (await get("/topics")).topics.filter((it) => (it.tenant || DEFAULT_TENANT) === tenant);
   const { access } = text;
   return (
     <section class="panel" aria-label={access.topics}>
@@ -171,7 +165,8 @@ function Topics({ tenant }: { tenant: string }) {
 function Details({ kind, id }: { kind: Kind; id: string }) {
   const path = pathOf(kind, id);
   const hasPermissions = kind === "roles" && may("system:change");
-  const data = useData(async () => ({ entity: await get<Entity>(path), ...(hasPermissions ? await loadRole(id) : undefined) }), [path]);
+  const load = (): Promise<Entity> => get(path);
+  const data = useData(async () => ({ entity: await load(), ...(hasPermissions ? await loadRole(id) : undefined) }), [path]);
   const { access } = text;
   if (data.problem?.status === 404) return <Empty title={text.notFound} hint={data.problem.message} />;
   const members: Kind[] = kind === "groups" ? memberKinds() : kind === "roles" || kind === "tenants" ? [...memberKinds(), "groups"] : [];

@@ -1,5 +1,6 @@
 // Who changed what, on all brokers, found by what is in the address.
 
+import type { Api } from "../api/types";
 import { address, refine } from "../shell/address";
 import { type Page, search } from "../api";
 import { NEWEST_FIRST, asked } from "../admin/audited";
@@ -8,23 +9,7 @@ import { useData } from "../api/live";
 import { Choice, Empty, InstanceLink, Loaded, More, Row, Table, Take, Time, Typed } from "../ui/parts";
 import { named, text } from "../text";
 
-interface Change {
-  auditLogKey: string;
-  timestamp: string;
-  actorId: string | null;
-  actorType: string;
-  operationType: string;
-  entityType: string;
-  entityKey: string;
-  category: string;
-  processInstanceKey: string | null;
-  relatedEntityKey: string | null;
-  result: "SUCCESS" | "FAIL";
-  /** The route or RPC. */
-  request: string;
-  /** Why it was refused. */
-  reason: string;
-}
+type Change = Api["AuditLogEntryItem"];
 
 type Found = Page<Change> & { page: { missingBrokers?: number[] } };
 
@@ -84,7 +69,7 @@ function Changes({ items }: { items: Change[] }) {
             <Thing of={change} />
           </td>
           <td class={change.result === "FAIL" ? "bad message" : undefined}>
-            {audit.results[change.result]}
+            {named(audit.results, change.result)}
             {change.result === "FAIL" && ` (${change.reason})`}
           </td>
         </Row>
@@ -127,7 +112,7 @@ function Filters({ query }: { query: Record<string, string> }) {
 
 export function Audit() {
   const { query } = address.value;
-  const data = useData(() => search<Change>("audit-logs", asked(query)) as Promise<Found>, [query]);
+  const data = useData(() => search("audit-logs", asked(query)) as Promise<Found>, [query]);
   const { audit } = text;
   if (data.problem?.lacksLogins) {
     return (

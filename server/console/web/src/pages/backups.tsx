@@ -1,5 +1,6 @@
 // Lists, creates and deletes backups. A restore needs stopped brokers, so only the command line offers it.
 
+import type { Api } from "../api/types";
 import { type Call, ask, get, getText } from "../api";
 import { tidemill } from "../api/command";
 import { useData } from "../api/live";
@@ -11,13 +12,7 @@ import { text } from "../text";
 const POLL_MS = 10_000;
 const ROWS_MAX = 1_000;
 
-interface Backup {
-  id: string;
-  state: "complete" | "inProgress" | "unfinished" | { failed: string };
-  beganMs: number | null;
-  bytes: number;
-  logToMs: number | null;
-}
+type Backup = Omit<Api["Backup"], "id"> & { id: string };
 
 /** The newest backup comes first. IDs are read as text, because they can have more digits than a JavaScript number. */
 async function list(): Promise<Backup[]> {
@@ -26,7 +21,7 @@ async function list(): Promise<Backup[]> {
 }
 
 async function load(): Promise<Backup[] | null> {
-  const { backups } = await get<{ backups?: object | null }>("/health");
+  const { backups } = await get("/health");
   return backups === null ? null : list();
 }
 
@@ -38,7 +33,7 @@ async function create(): Promise<void> {
   tell(text.backups.started);
 }
 
-const dateOf = (ms: number | null) => (ms === null ? null : new Date(ms).toISOString());
+const dateOf = (ms?: number | null) => (ms === null ? null : new Date(ms).toISOString());
 
 function State({ of: state }: { of: Backup["state"] }) {
   const { states } = text.backups;

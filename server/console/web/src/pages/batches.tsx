@@ -19,7 +19,7 @@ const nameOf = ({ batchOperationType: type }: Batch) => named(text.batches.types
 
 function StateOf({ batch }: { batch: Batch }) {
   const hasFailed = batch.operationsFailedCount > 0 && isOver(batch);
-  return <span class={`pill ${hasFailed ? "incident" : batch.state.toLowerCase()}`}>{text.batches.states[batch.state]}</span>;
+  return <span class={`pill ${hasFailed ? "incident" : batch.state.toLowerCase()}`}>{named(text.batches.states, batch.state)}</span>;
 }
 
 function Gauge({ batch }: { batch: Batch }) {
@@ -33,7 +33,7 @@ function Gauge({ batch }: { batch: Batch }) {
 export function Batches() {
   const { rows, sort = "-startDate" } = address.value.query;
   const asked = { filter: { state: { $neq: "CREATED" } }, sort: sortOf(sort), limit: limitOf(rows, ROWS) };
-  const data = useData(() => search<Batch>("batch-operations", asked), [asked]);
+  const data = useData(() => search("batch-operations", asked), [asked]);
   const { batches, columns } = text;
   const head = [
     { label: batches.action, sort: "operationType" },
@@ -88,10 +88,10 @@ function causes(items: BatchItem[]): [string, BatchItem[]][] {
 }
 
 async function load(key: string) {
-  const batch = await get<Batch>(`batch-operations/${encodeURIComponent(key)}`);
+  const batch = await get(`batch-operations/${encodeURIComponent(key)}`);
   if (batch.operationsFailedCount === 0) return { batch, failed: [] };
   const filter = { batchOperationKey: key, state: "FAILED" };
-  return { batch, failed: (await searchAll<BatchItem>("batch-operation-items", { filter }, FAILED_MAX)).items };
+  return { batch, failed: (await searchAll("batch-operation-items", { filter }, FAILED_MAX)).items };
 }
 
 export function BatchPage({ of }: { of: string }) {

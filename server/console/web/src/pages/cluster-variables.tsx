@@ -2,8 +2,9 @@
 
 import { useState } from "preact/hooks";
 
+import type { Api } from "../api/types";
 import { address } from "../shell/address";
-import { type Call, type Page, RawJson, ask, get, search } from "../api";
+import { type Json, type Call, type Page, RawJson, ask, get, search } from "../api";
 import { tidemill } from "../api/command";
 import { JsonField, fault } from "../ui/json";
 import { refresh, useData } from "../api/live";
@@ -13,15 +14,11 @@ import { text } from "../text";
 
 const ROWS = 100;
 
-interface ClusterVariable {
-  name: string;
-  tenantId: string | null;
-  value: string;
-  metadata: { [name: string]: string | number };
-}
+type ClusterVariable = Api["ClusterVariable"];
 
-const scopePath = (tenant: string | null) => `cluster-variables/${tenant ? `tenants/${encodeURIComponent(tenant)}` : "global"}`;
-const pathOf = ({ tenantId, name }: ClusterVariable) => `${scopePath(tenantId)}/${encodeURIComponent(name)}`;
+const scopePath = (tenant: string | null) =>
+  tenant ? (`cluster-variables/tenants/${encodeURIComponent(tenant)}` as const) : "cluster-variables/global";
+const pathOf = ({ tenantId, name }: ClusterVariable) => `${scopePath(tenantId)}/${encodeURIComponent(name)}` as const;
 
 function Edit({ stored, onClose }: { stored: ClusterVariable | null; onClose: () => void }) {
   const labels = text.clusterVariables;
@@ -31,7 +28,7 @@ function Edit({ stored, onClose }: { stored: ClusterVariable | null; onClose: ()
   const isValid = name !== "" && !fault(json, false);
   const value = new RawJson(isValid ? json : "null");
   const call: Call = stored
-    ? { method: "PUT", path: pathOf(stored), body: { value, metadata: stored.metadata } }
+    ? { method: "PUT", path: pathOf(stored), body: { value, metadata: stored.metadata as Json } }
     : { method: "POST", path: scopePath(tenant), body: { name, value } };
   const command = tidemill("cluster-variable", "set", name, json, ...(tenant ? ["--tenant", tenant] : []));
   const send = (request: Call, done: string) => async () => {
@@ -101,7 +98,7 @@ export function ClusterVariables() {
                     <td>
                       <May do="process:deploy">
                         {/* The list may have only the start of the value. */}
-                        <Act kind="quiet" do={async () => setEdited(await get<ClusterVariable>(pathOf(item)))}>
+                        <Act kind="quiet" do={async () => setEdited(await get(pathOf(item)))}>
                           {labels.edit}
                         </Act>
                       </May>

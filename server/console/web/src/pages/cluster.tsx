@@ -2,6 +2,7 @@
 
 import { useState } from "preact/hooks";
 
+import type { Api } from "../api/types";
 import { type Topology, ask, get } from "../api";
 import { tidemill } from "../api/command";
 import { useData } from "../api/live";
@@ -17,36 +18,11 @@ export function leaderless({ brokers, partitionsCount }: Topology): number[] {
   return Array.from({ length: partitionsCount }, (_, at) => at + 1).filter((id) => !led.has(id));
 }
 
-interface ClusterState {
-  brokers: { nodeId: number; version: string | null; zone: string | null }[];
-  partitions: {
-    partition: number;
-    topic: string | null;
-    leader: number | null;
-    preferredLeader: number;
-    replicas: number[];
-    notFollowing: number[];
-    survives: { brokers: number; criticalZones: string[] | null };
-  }[];
-  moves: { partition: number; from: number[]; to: number[]; lacks: string | null }[];
-}
+type ClusterState = Api["ClusterState"];
 
-interface Health {
-  status: string;
-  disk_free_bytes: number;
-  disk_nearly_full: boolean;
-  open_to_network: string[];
-  flush_may_lose_ms: number;
-  problems?: { kind: string; message: string }[];
-  backups?: { last_backup_ms: number | null; restorable_ms: number | null } | null;
-}
+type Health = Api["Health"];
 
-interface HistoryUse {
-  bytes: number;
-  bytesMax: number;
-  days: number;
-  daysMax: number;
-}
+type HistoryUse = Api["HistoryUsage"];
 
 /** The version in the topology is that of the emulated Zeebe API, so the real one comes from the cluster state. */
 function Brokers({ topology, state }: { topology: Topology; state?: ClusterState }) {
@@ -111,7 +87,7 @@ function MoveLeader({ of, onClose }: { of: Partition; onClose: () => void }) {
 function tolerance({ brokers, criticalZones }: Partition["survives"]): string {
   const { noBroker, brokerCount, anyZone, exceptZones } = text.cluster;
   if (brokers === 0) return noBroker;
-  if (criticalZones === null) return brokerCount(brokers);
+  if (!criticalZones) return brokerCount(brokers);
   return criticalZones.length === 0 ? anyZone(brokerCount(brokers)) : exceptZones(brokerCount(brokers), criticalZones.join(", "));
 }
 
@@ -157,7 +133,7 @@ function Partitions({ state }: { state: ClusterState }) {
   );
 }
 
-export function Moment({ name, ms }: { name: string; ms: number | null }) {
+export function Moment({ name, ms }: { name: string; ms?: number | null }) {
   return (
     <div>
       <dt>{name}</dt>
@@ -208,15 +184,15 @@ function Disk({ health, history }: { health?: Health; history?: HistoryUse | nul
 /** The data that needs `system:read`. */
 async function operations() {
   const [state, health, { history }] = await Promise.all([
-    get<ClusterState>("/cluster"),
-    get<Health>("/health"),
-    get<{ history?: HistoryUse | null }>("/sinks"),
+    get("/cluster"),
+    get("/health"),
+    get("/sinks"),
   ]);
   return { state, health, history };
 }
 
 export function Cluster() {
-  const data = useData(() => get<Topology>("topology"));
+  const data = useData(() => get("topology"));
   const more = useData(operations);
   return (
     <>

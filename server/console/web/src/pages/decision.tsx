@@ -2,6 +2,7 @@
 
 import { useEffect, useState } from "preact/hooks";
 
+import type { Api } from "../api/types";
 import { address, go, refine } from "../shell/address";
 import { type Call, RawJson, ask, get, getText, search, toJson } from "../api";
 import { decisionInputs } from "../decision/library";
@@ -16,21 +17,9 @@ import { ROWS_MAX, sortOf } from "../api/query";
 import { text } from "../text";
 import { type Decision, Evaluations } from "./decisions";
 
-/** What one decision received and returned in an evaluation. */
-interface Outcome {
-  decisionDefinitionId: string;
-  decisionDefinitionName: string;
-  decisionDefinitionType: string;
-  output: string;
-  evaluatedInputs: { inputId: string; inputName: string; inputValue: string }[];
-  matchedRules: { ruleIndex: number }[];
-}
+type Outcome = Api["EvaluatedDecision"];
 
-/** An evaluation, with the outcomes of the required decisions before that of the decision itself. */
-interface Evaluated {
-  failureMessage: string | null;
-  evaluatedDecisions: Outcome[];
-}
+type Evaluated = Api["DecisionResponse"];
 
 function InputField({ input, value, onValue }: { input: Input; value: string; onValue: (value: string) => void }) {
   const name = input.path.join(".");
@@ -130,11 +119,11 @@ function Result({ outcome, failure, stored }: { outcome?: Outcome; failure: stri
 }
 
 async function load(key: string) {
-  const path = `decision-definitions/${encodeURIComponent(key)}`;
-  const [decision, xml] = await Promise.all([get<Decision>(path), getText(`${path}/xml`)]);
+  const path = `decision-definitions/${encodeURIComponent(key)}` as const;
+  const [decision, xml] = await Promise.all([get(path), getText(`${path}/xml`)]);
   const filter = { decisionDefinitionId: decision.decisionDefinitionId };
   const [versions, inputs] = await Promise.all([
-    search<Decision>("decision-definitions", { filter, sort: sortOf("-version"), limit: ROWS_MAX }),
+    search("decision-definitions", { filter, sort: sortOf("-version"), limit: ROWS_MAX }),
     decisionInputs(xml, decision.decisionDefinitionId),
   ]);
   return { decision, xml, inputs, versions: versions.items };
@@ -145,7 +134,7 @@ function Page({ decision, xml, inputs, versions }: Awaited<ReturnType<typeof loa
   const { evaluation: key = "" } = address.value.query;
   const [tried, setTried] = useState<Evaluated>();
   const [selected, setSelected] = useState("");
-  const data = useData(async () => (key ? get<Evaluation & Outcome>(`decision-instances/${encodeURIComponent(key)}`) : undefined), [key], true);
+  const data = useData(async () => (key ? get(`decision-instances/${encodeURIComponent(key)}`) : undefined), [key], true);
   useEffect(() => void (key && scrollTo(0, 0)), [key]);
   const stored = data.value?.decisionEvaluationInstanceKey === key ? data.value : undefined;
   const evaluated = key
@@ -195,7 +184,7 @@ function Page({ decision, xml, inputs, versions }: Awaited<ReturnType<typeof loa
           <May do="decision:evaluate">
             <Evaluate decision={decision} inputs={inputs} onResult={onResult} />
           </May>
-          {!key && tried && <Result outcome={outcome} failure={tried.failureMessage} />}
+          {!key && tried && <Result outcome={outcome} failure={tried.failureMessage ?? null} />}
         </div>
       </div>
     </>

@@ -1,8 +1,9 @@
 // The deployed decisions and their recent evaluations.
 
+import type { Api } from "../api/types";
 import { address, href } from "../shell/address";
 import { search } from "../api";
-import { type Evaluation, EvaluationRows } from "../decision/evaluations";
+import { EvaluationRows } from "../decision/evaluations";
 import { DeployButton } from "../process/deploy";
 import { DateFilter } from "../ui/list";
 import { useData } from "../api/live";
@@ -12,12 +13,7 @@ import { text } from "../text";
 
 const ROWS = 50;
 
-export interface Decision {
-  decisionDefinitionKey: string;
-  decisionDefinitionId: string;
-  name: string;
-  version: number;
-}
+export type Decision = Api["DecisionDefinitionItem"];
 
 /** The evaluations of one decision definition, or of all. */
 export function Evaluations({ decision, chosen }: { decision?: string; chosen?: string }) {
@@ -25,7 +21,7 @@ export function Evaluations({ decision, chosen }: { decision?: string; chosen?: 
   const isInvalid = [since, until].some(isInvalidDate);
   const filter = { decisionDefinitionKey: decision, evaluationDate: isInvalid ? undefined : between(since, until) };
   const asked = { filter, sort: sortOf(sort), limit: limitOf(rows, ROWS) };
-  const data = useData(() => search<Evaluation>("decision-instances", asked), [asked]);
+  const data = useData(() => search("decision-instances", asked), [asked]);
   return (
     <>
       <h2>{text.decisions.latest}</h2>
@@ -52,7 +48,7 @@ export function Evaluations({ decision, chosen }: { decision?: string; chosen?: 
 }
 
 export function Decisions() {
-  const data = useData(() => search<Decision>("decision-definitions", { filter: { isLatestVersion: true }, sort: sortOf("name"), limit: ROWS_MAX }));
+  const data = useData(() => search("decision-definitions", { filter: { isLatestVersion: true }, sort: sortOf("name"), limit: ROWS_MAX }));
   return (
     <>
       <header class="head">

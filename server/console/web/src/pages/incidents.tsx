@@ -3,7 +3,7 @@
 import { useMemo, useState } from "preact/hooks";
 
 import { type Query, address, href, refine } from "../shell/address";
-import { type Filter, type Incident, type Page, search, searchAll } from "../api";
+import { createdAt, type Filter, type Incident, type Page, search, searchAll } from "../api";
 import { Bulk } from "../batch/bulk";
 import { type Group, type NamedIncident, containing, filterOf, groups } from "../incident/cause";
 import { now } from "../api/clock";
@@ -37,10 +37,10 @@ const openFilter = ({ process, raisedAfter, raisedBefore }: Query): Filter => ({
 /** The open incidents that match the process and date filters, newest first. */
 export async function openIncidents(query: Query = {}): Promise<Page<NamedIncident>> {
   const asked = { filter: openFilter(query), sort: sortOf("-creationTime") };
-  const newest = await search<Incident>("incidents", { ...asked, limit: 1 });
+  const newest = await search("incidents", { ...asked, limit: 1 });
   const version = JSON.stringify([asked.filter, newest.items[0]?.incidentKey, newest.page.totalItems]);
   if (cache?.for === version && Date.now() - cache.at < CACHE_MS) return cache.found;
-  const found = await pageWithNames(searchAll<Incident>("incidents", asked, INCIDENTS_MAX));
+  const found = await pageWithNames(searchAll("incidents", asked, INCIDENTS_MAX));
   cache = { for: version, at: Date.now(), found };
   return found;
 }
@@ -98,7 +98,7 @@ function Cause({ group, from, scope }: { group: Group; from: number; scope: Quer
             {latest.processName} · {latest.elementName} · {text.incidents.latest} {ago(latest.creationTime)}
           </span>
         </span>
-        <Curve times={incidents.map((incident) => incident.creationTime)} from={from} />
+        <Curve times={incidents.flatMap((incident) => incident.creationTime ?? [])} from={from} />
       </button>
       {isOpen && (
         <div class="details">
@@ -124,7 +124,7 @@ function Cause({ group, from, scope }: { group: Group; from: number; scope: Quer
 }
 
 export function Causes({ causes, scope = {} }: { causes: Group[]; scope?: Query }) {
-  const from = Math.min(...causes.map(({ incidents }) => Date.parse(incidents.at(-1)!.creationTime)));
+  const from = Math.min(...causes.map(({ incidents }) => createdAt(incidents.at(-1)!) || Infinity));
   return (
     <ul class="causes">
       {causes.map((group) => (
@@ -137,7 +137,7 @@ export function Causes({ causes, scope = {} }: { causes: Group[]; scope?: Query 
 function IncidentList({ filter }: { filter: Filter }) {
   const { sort = "-creationTime", rows } = address.value.query;
   const asked = { filter, sort: sortOf(sort), limit: limitOf(rows, ROWS) };
-  const data = useData(() => pageWithNames(search<Incident>("incidents", asked)), [asked]);
+  const data = useData(() => pageWithNames(search("incidents", asked)), [asked]);
   const selection = useSelection(data.value?.items ?? [], (incident) => incident.incidentKey);
   const canSelect = may("process:change");
   const { columns } = text;

@@ -3,11 +3,11 @@
 import { useMemo, useState } from "preact/hooks";
 
 import { address, href, refine } from "../shell/address";
-import {
-  type Call, type ElementCount, type Incident, type Instance as InstanceItem, type Job, type Step, type Variable, ask, get,
+import { type Page,
+  type Call, type Incident, type Instance as InstanceItem, ask, get,
   getText, search, searchAll,
 } from "../api";
-import { type Evaluation, EvaluationRows } from "../decision/evaluations";
+import { EvaluationRows } from "../decision/evaluations";
 import type { NamedIncident } from "../incident/cause";
 import { Diagram } from "../diagram/diagram";
 import { isMasked } from "../form/data";
@@ -59,15 +59,15 @@ async function loadDetails(key: string) {
     body: { filter: { state: "ACTIVE" }, page: { limit: INCIDENTS_MAX } },
   };
   const [counts, flows, steps, incidents, past, jobs, callers, called, decisions] = await Promise.all([
-    get<{ items: ElementCount[] }>(`process-instances/${key}/statistics/element-instances`),
-    get<{ items: { elementId: string }[] }>(`process-instances/${key}/sequence-flows`),
-    searchAll<Step>("element-instances", { filter, sort: [{ field: "startDate", order: "ASC" }] }, STEPS_MAX),
-    ask<{ items: Incident[] }>(call),
-    search<Incident>("incidents", { filter, limit: INCIDENTS_MAX }),
-    search<Job>("jobs", { filter, sort: [{ field: "creationTime", order: "DESC" }] }),
-    get<{ processInstanceKey: string; processDefinitionName: string }[]>(`process-instances/${key}/call-hierarchy`),
-    search<InstanceItem>("process-instances", { filter: { parentProcessInstanceKey: key } }),
-    may("decision:read") ? search<Evaluation>("decision-instances", { filter }) : { items: [] },
+    get(`process-instances/${key}/statistics/element-instances`),
+    get(`process-instances/${key}/sequence-flows`),
+    searchAll("element-instances", { filter, sort: [{ field: "startDate", order: "ASC" }] }, STEPS_MAX),
+    ask<Page<Incident>>(call),
+    search("incidents", { filter, limit: INCIDENTS_MAX }),
+    search("jobs", { filter, sort: [{ field: "creationTime", order: "DESC" }] }),
+    get(`process-instances/${key}/call-hierarchy`),
+    search("process-instances", { filter: { parentProcessInstanceKey: key } }),
+    may("decision:read") ? search("decision-instances", { filter }) : { items: [] },
   ]);
   return {
     counts: counts.items,
@@ -87,7 +87,7 @@ function poller(key: string) {
   let known: { version: string; loadedAt: number; isSettled: boolean; details: Awaited<ReturnType<typeof loadDetails>> } | undefined;
   let state: EngineState | undefined;
   return async () => {
-    const instance = await get<InstanceItem>(`process-instances/${encodeURIComponent(key)}`);
+    const instance = await get(`process-instances/${encodeURIComponent(key)}`);
     const current = instance.endDate ? undefined : await engineState(key).catch(() => undefined);
     // A failed request must not close a modification that is being edited.
     state = current ?? state;
@@ -214,7 +214,7 @@ function Records({ records }: { records: LogRecord[] }) {
 function StartAlike({ instance, records, onClose }: { instance: InstanceItem; records: LogRecord[]; onClose: () => void }) {
   const key = instance.processInstanceKey;
   const filter = { processInstanceKey: key, scopeKey: key };
-  const variables = useData(() => searchAll<Variable>("variables", { filter }, 1_000), [key], true);
+  const variables = useData(() => searchAll("variables", { filter }, 1_000), [key], true);
   const first = [...changesOf(records).values()]
     .filter(({ scope, values }) => scope === key && values[0]?.origin === text.variables.start)
     .map(({ name, values }) => ({ name, value: values[0]!.value, isTruncated: false }));

@@ -3,7 +3,7 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { type Query, address, refine } from "../shell/address";
-import { type Definition, type Filter, type Instance, type Search, search } from "../api";
+import { type Filter, type Instance, type Search, search } from "../api";
 import { Bulk } from "../batch/bulk";
 import { type Group, causeOf, containing, filterOf } from "../incident/cause";
 import { withVariables } from "../instance/export";
@@ -51,7 +51,7 @@ async function matchesOf(query: Query): Promise<Matches> {
 
 async function load(query: Query) {
   const matches = await matchesOf(query);
-  return { ...(await search<Instance>("process-instances", matches.search)), matches, loadedFor: JSON.stringify(query) };
+  return { ...(await search("process-instances", matches.search)), matches, loadedFor: JSON.stringify(query) };
 }
 
 /** The buttons that migrate instances of one process, or move their tokens. */
@@ -183,7 +183,7 @@ function LinkConditions({ query }: { query: Query }) {
   const { definition = "", element = "", group } = query;
   const load = async () => {
     const filter = definition ? { processDefinitionKey: definition } : { processDefinitionId: query.process ?? "", isLatestVersion: true };
-    return (await withNames((await search<Definition>("process-definitions", { filter })).items.map((it) => ({ ...it, elementId: element }))))[0];
+    return (await withNames((await search("process-definitions", { filter })).items.map((it) => ({ ...it, elementId: element }))))[0];
   };
   const found = useData(load, [definition, query.process, element], true).value;
   const { instances, columns } = text;

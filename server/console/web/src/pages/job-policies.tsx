@@ -2,6 +2,7 @@
 
 import { useState } from "preact/hooks";
 
+import type { Api } from "../api/types";
 import { href } from "../shell/address";
 import { type Call, ask, get, problemOf } from "../api";
 import { tidemill } from "../api/command";
@@ -16,19 +17,9 @@ type Setting = keyof typeof text.policies.names;
 
 type Settings = Partial<Record<Setting, string | number | null>> & { paused?: boolean };
 
-interface Policy {
-  type: string;
-  settings: Settings;
-  /** Missing while a partition is unreachable. */
-  jobs?: { active: number | null; held: number; ready: number; invalidKeys?: number; keyError?: string | null; nullKeys?: number };
-}
+type Policy = Api["JobPolicy"];
 
-interface SharedLimit {
-  name: string;
-  settings: Settings;
-  jobTypes?: { topic: string; type: string }[];
-  jobs?: { active: number | null; waiting: number | null };
-}
+type SharedLimit = Api["JobLimit"];
 
 /** What differs between policies and shared limits. */
 interface Kind {
@@ -200,7 +191,7 @@ function LimitRow({ limit: { name, settings, jobTypes = [], jobs } }: { limit: S
 /** Null if the broker has no shared limits, or does not show them to this user. */
 async function loadLimits(): Promise<{ items: SharedLimit[] } | null> {
   try {
-    return await get(LIMIT.route);
+    return await get("job-limits");
   } catch (error) {
     if ([403, 404].includes(problemOf(error).status)) return null;
     throw error;
@@ -255,7 +246,7 @@ export function JobPolicies() {
 
 function PolicyList() {
   const labels = text.policies;
-  const data = useData(() => get<{ items: Policy[] }>("job-policies"));
+  const data = useData(() => get("job-policies"));
   return (
     <>
       <header class="head">

@@ -82,7 +82,7 @@ export function JobRows({ jobs, sort }: { jobs: (Job & Named)[]; sort?: string }
 
 interface Seen {
   worker: string;
-  latest: string;
+  latest: string | null;
   completed: number;
   failed: number;
 }
@@ -90,7 +90,7 @@ interface Seen {
 /** Who worked on jobs of a type lately. */
 async function workers(type: string): Promise<Seen[]> {
   const sort = [{ field: "lastUpdateTime", order: "DESC" as const }];
-  const { items } = await search<Job>("jobs", { filter: handledJobs(type), sort, limit: SEEN_JOBS_MAX });
+  const { items } = await search("jobs", { filter: handledJobs(type), sort, limit: SEEN_JOBS_MAX });
   return [...Map.groupBy(items, (job) => job.worker)].map(([worker, jobs]) => ({
     worker,
     latest: jobs[0]!.lastUpdateTime ?? jobs[0]!.creationTime,
@@ -166,7 +166,7 @@ function JobList() {
   const base = state === "FAILED" ? FAILED_JOBS : state === "WAITING" ? WAITING : OPEN;
   const filter = { ...base, ...(type && { type }), processDefinitionId: process || undefined };
   const asked = { filter, sort: sortOf(sort), limit: limitOf(rows, ROWS) };
-  const data = useData(() => pageWithNames(search<Job>("jobs", asked)), [asked]);
+  const data = useData(() => pageWithNames(search("jobs", asked)), [asked]);
   const { jobStates, common } = text;
   return (
     <>
@@ -201,7 +201,7 @@ function JobList() {
 
 export function Jobs() {
   const { type = "" } = address.value.query;
-  const data = useData(() => searchAll<Job>("jobs", { filter: OPEN, sort: sortOf("creationTime") }, JOBS_MAX));
+  const data = useData(() => searchAll("jobs", { filter: OPEN, sort: sortOf("creationTime") }, JOBS_MAX));
   return (
     <>
       <h1>{text.pages.jobs}</h1>

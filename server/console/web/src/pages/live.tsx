@@ -17,15 +17,6 @@ const PAUSE_MS = 250;
 const WAIT_MS = 5_000;
 const TROUBLE_PAUSE_MS = 3_000;
 
-interface Tail {
-  records: LogRecord[];
-  /** Records that were wanted and left out, and those that nobody looked at. */
-  leftOut: number;
-  unread: number;
-  /** Where the next question goes on. */
-  cursor: string;
-}
-
 const TYPES = [
   "PROCESS_INSTANCE", "JOB", "INCIDENT", "VARIABLE", "TIMER", "MESSAGE", "PROCESS_MESSAGE_SUBSCRIPTION", "USER_TASK",
   "DEPLOYMENT", "PROCESS_INSTANCE_CREATION", "DECISION_EVALUATION", "SIGNAL", "ERROR",
@@ -33,7 +24,7 @@ const TYPES = [
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-function tailPath(filters: Record<string, string>, cursor: string): string {
+function tailPath(filters: Record<string, string>, cursor: string): `/records/tail?${string}` {
   const set = Object.entries({ ...filters, after: cursor }).filter(([, value]) => value !== "");
   return `/records/tail?${new URLSearchParams([...set, ["wait_ms", String(WAIT_MS)]]).toString()}`;
 }
@@ -61,7 +52,7 @@ function useTail(filters: Record<string, string>): Shown {
           continue;
         }
         try {
-          const tail = await get<Tail>(tailPath(filters, cursor));
+          const tail = await get(tailPath(filters, cursor));
           if (!isCurrent) return;
           cursor = tail.cursor;
           setShown(({ records, leftOut, unread }) => ({

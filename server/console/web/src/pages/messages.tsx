@@ -16,18 +16,6 @@ import { Timers } from "./timers";
 
 const ROWS = 100;
 
-interface Subscription {
-  messageSubscriptionKey: string;
-  messageName: string;
-  messageSubscriptionType: string;
-  correlationKey: string | null;
-  processDefinitionId: string;
-  processDefinitionKey: string;
-  processInstanceKey: string | null;
-  elementId: string;
-  lastUpdatedDate: string;
-}
-
 interface Message {
   name: string;
   correlationKey: string;
@@ -92,7 +80,7 @@ export function Messages() {
   const [message, setMessage] = useState<Message>();
   const { rows, sort = "-lastUpdatedDate" } = address.value.query;
   const asked = { filter: { messageSubscriptionState: "CREATED" }, sort: sortOf(sort), limit: limitOf(rows, ROWS) };
-  const data = useData(() => pageWithNames(search<Subscription>("message-subscriptions", asked)), [asked]);
+  const data = useData(() => pageWithNames(search("message-subscriptions", asked)), [asked]);
   const { columns } = text;
   const head = [
     { label: columns.message, sort: "messageName" },

@@ -1,7 +1,7 @@
 // Is all well? If not, what first?
 
 import { href } from "../shell/address";
-import { FAILED_JOBS, type Filter, type Instance, type Job, OPEN_JOB_STATES, OPEN_TASK_STATES, type Page, USER_TASK_JOB, type UserTask, search } from "../api";
+import { FAILED_JOBS, type Filter, OPEN_JOB_STATES, OPEN_TASK_STATES, type Page, USER_TASK_JOB, search } from "../api";
 import { groups } from "../incident/cause";
 import { late } from "../ui/late";
 import { useData } from "../api/live";
@@ -22,9 +22,9 @@ async function load() {
   const [found, incidents, tasks, jobTasks, failing] = await Promise.all([
     processes(),
     openIncidents(),
-    search<UserTask>("user-tasks", { filter: { state: { $in: OPEN_TASK_STATES } }, limit: 1 }),
-    search<Job>("jobs", { filter: { type: USER_TASK_JOB, state: { $in: OPEN_JOB_STATES } }, limit: 1 }),
-    search<Job>("jobs", { filter: FAILED_JOBS, limit: 1 }),
+    search("user-tasks", { filter: { state: { $in: OPEN_TASK_STATES } }, limit: 1 }),
+    search("jobs", { filter: { type: USER_TASK_JOB, state: { $in: OPEN_JOB_STATES } }, limit: 1 }),
+    search("jobs", { filter: FAILED_JOBS, limit: 1 }),
   ]);
   const total = (...pages: Page<unknown>[]) => ({
     number: pages.reduce((sum, { page }) => sum + page.totalItems, 0),
@@ -37,7 +37,7 @@ async function load() {
 async function loadDelayed() {
   const oldest = async (state: "OVERDUE" | "STUCK", filter: Filter) => ({
     state,
-    ...(await search<Instance>("process-instances", { filter, sort: sortOf("startDate"), limit: INSTANCES })),
+    ...(await search("process-instances", { filter, sort: sortOf("startDate"), limit: INSTANCES })),
   });
   return (await Promise.all([oldest("OVERDUE", { isOverdue: true }), oldest("STUCK", { state: "ACTIVE", isStuck: true })])).filter(({ items }) => items.length > 0);
 }

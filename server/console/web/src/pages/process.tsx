@@ -2,6 +2,7 @@
 
 import { useMemo, useState } from "preact/hooks";
 
+import type { Api } from "../api/types";
 import { address, go, href, refine } from "../shell/address";
 import { type Call, type Definition, type ElementCount, ask, getText, search } from "../api";
 import { Diagram } from "../diagram/diagram";
@@ -24,7 +25,7 @@ type View = (typeof VIEWS)[number];
 /** All versions of a process, the newest first. */
 export async function versions(id: string): Promise<Definition[]> {
   const sort = [{ field: "version", order: "DESC" as const }];
-  return (await search<Definition>("process-definitions", { filter: { processDefinitionId: id }, sort, limit: 1_000 })).items;
+  return (await search("process-definitions", { filter: { processDefinitionId: id }, sort, limit: 1_000 })).items;
 }
 
 function Elements(props: {
@@ -79,7 +80,7 @@ function Version({ definition }: { definition: Definition }) {
   const { view = "now", time = "" } = address.value.query;
   const span: Span = isSpan(time) ? time : "all";
   const path = `process-definitions/${key}/statistics/element-instances`;
-  const counts = useData(() => ask<{ items: ElementCount[] }>({ method: "POST", path, body: {} }), [key]);
+  const counts = useData(() => ask<Api["ElementCounts"]>({ method: "POST", path, body: {} }), [key]);
   const passed = useData(() => durations(key, span), [key, span]);
   const xml = useData(() => getText(`process-definitions/${key}/xml`), [key], true);
   const model = useMemo(() => readModel(xml.value ?? ""), [xml.value]);

@@ -1,7 +1,7 @@
 // Deployed processes with what runs of them.
 
 import { address, href } from "../shell/address";
-import { type Definition, type Page, type ProcessCount, ask, searchAll } from "../api";
+import { type Page, type ProcessCount, ask, searchAll } from "../api";
 import { DeployButton } from "../process/deploy";
 import { useData } from "../api/live";
 import { Empty, Loaded, Row, Table } from "../ui/parts";
@@ -14,7 +14,7 @@ const PROCESSES_MAX = 10_000;
 export async function processes() {
   const body = { page: { limit: PROCESSES_MAX } };
   const [definitions, counts] = await Promise.all([
-    searchAll<Definition>("process-definitions", { filter: { isLatestVersion: true } }, PROCESSES_MAX),
+    searchAll("process-definitions", { filter: { isLatestVersion: true } }, PROCESSES_MAX),
     ask<Page<ProcessCount>>({ method: "POST", path: "process-definitions/statistics/process-instances", body }),
   ]);
   const counted = new Map(counts.items.map((count) => [count.processDefinitionId, count]));

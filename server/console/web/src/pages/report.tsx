@@ -1,5 +1,6 @@
 // The report of one process: its volume, durations, outcomes and slow steps. The URL has all of its options.
 
+import type { Api } from "../api/types";
 import { type Query, address, go, href, refine } from "../shell/address";
 import { type Call, type Definition, type Page, ask, getText, problemOf, requireAllPartitions } from "../api";
 import { loadClock } from "../api/clock";
@@ -99,7 +100,7 @@ export function Report({ versions }: { versions: Definition[] }) {
   // Figures of other options would get the wrong links.
   const figures = data.value?.loadedFor === JSON.stringify([selected?.processDefinitionKey, query]) ? data.value : undefined;
   const path = `process-definitions/${key}/variable-names/search`;
-  const names = useData(() => ask<Page<{ name: string }>>({ method: "POST", path, body: {} }), [key], true).value?.items;
+  const names = useData(() => ask<Page<Api["VariableName"]>>({ method: "POST", path, body: {} }), [key], true).value?.items;
   const scope = { process, definition: selected?.processDefinitionKey ?? "" };
   const { report } = text;
   return (

@@ -1,37 +1,34 @@
 // The instances that the user has started with a form. This page needs only the permission `form:start`.
 
+import type { Api } from "../api/types";
 import { address, refine } from "../shell/address";
-import { type Instance, type Page, get } from "../api";
+import { type Instance, get } from "../api";
 import { useData } from "../api/live";
 import { Empty, Loaded, Time } from "../ui/parts";
-import { locale, text } from "../text";
+import { named, locale, text } from "../text";
 
 const VIEWS = ["all", "open", "finished"] as const;
 
-type Request = Pick<Instance, "processInstanceKey" | "processDefinitionId" | "processDefinitionName" | "startDate" | "endDate" | "state"> & {
-  steps: string[];
-};
-
-function Entry({ request }: { request: Request }) {
+function Entry({ request }: { request: Api["OwnRequest"] }) {
   const { requests } = text;
-  const { state, steps, startDate, endDate } = request;
+  const { state, steps = [], startDate, endDate } = request;
   return (
     <li>
       <div>
         <strong>{request.processDefinitionName ?? request.processDefinitionId}</strong>
         {steps.length > 0 && <p>{(endDate ? requests.outcome : requests.step)(steps.join(", "))}</p>}
         <p class="hint">
-          {requests.submitted(new Date(startDate).toLocaleString(locale(), { dateStyle: "medium", timeStyle: "short" }))}
+          {startDate && requests.submitted(new Date(startDate).toLocaleString(locale(), { dateStyle: "medium", timeStyle: "short" }))}
           {endDate && (
             <>
               {" · "}
-              {requests.states[state]} <Time at={endDate} />
+              {named(requests.states, state)} <Time at={endDate} />
             </>
           )}
         </p>
       </div>
       {/* A finished request is not green, because it may have been rejected. */}
-      <span class={state === "ACTIVE" ? "pill active" : "pill"}>{requests.states[state]}</span>
+      <span class={state === "ACTIVE" ? "pill active" : "pill"}>{named(requests.states, state)}</span>
     </li>
   );
 }
@@ -40,7 +37,7 @@ export function Requests() {
   const { view: wanted, after = "" } = address.value.query;
   const view = VIEWS.find((it) => it === wanted) ?? "all";
   const query = new URLSearchParams({ after, ...(view !== "all" && { state: view }) }).toString();
-  const data = useData(() => get<Page<Request>>(`start-forms/requests?${query}`), [query]);
+  const data = useData(() => get(`start-forms/requests?${query}`), [query]);
   const { requests } = text;
   return (
     <>

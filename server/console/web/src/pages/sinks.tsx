@@ -2,6 +2,7 @@
 
 import { useState } from "preact/hooks";
 
+import type { Api } from "../api/types";
 import { SinkSettings } from "../admin/sink-settings";
 import { go, href } from "../shell/address";
 import { type Call, ask, get } from "../api";
@@ -19,28 +20,10 @@ const LETTERS_POLL_MS = 15_000;
 /** The most urgent one comes first. */
 const STATES = ["failing", "paused", "standby", "running"] as const;
 
-/** The progress of a sink on one partition. */
-interface Progress {
-  sink: string;
-  partition: number;
-  broker: number;
-  /** A built-in sink of another broker, to which this page's commands do not apply. */
-  isPeer?: boolean;
-  state: (typeof STATES)[number];
-  /** `null` for the built-in sinks. */
-  type: string | null;
-  onLag: string | null;
-  errors: number;
-  deadLetters: number;
-  reason: string;
-  lagRecords: number;
-  lagSeconds: number;
-  heldLogBytes: number;
-  skippedRecords: number;
-}
+type Progress = Api["SinkReport"] & { isPeer?: boolean };
 
 async function load(): Promise<Map<string, Progress[]>> {
-  const { sinks, peerSinks } = await get<Record<"sinks" | "peerSinks", Progress[]>>("/sinks");
+  const { sinks, peerSinks } = await get("/sinks");
   return Map.groupBy([...sinks, ...peerSinks.map((it) => ({ ...it, isPeer: true }))], ({ sink }) => sink);
 }
 
@@ -128,23 +111,14 @@ export function Sinks() {
   );
 }
 
-interface BrokerError {
-  broker: number;
-  error: string;
-}
+type BrokerError = Api["BrokerError"];
 
-interface Letters {
-  items: { broker: number; partition: number; position: number | null; valueType: string | null; intent: string | null; reason: string }[];
-  total: number;
-  errors: BrokerError[];
-}
-
-const lettersOf = (sink: string) => get<Letters>(`/sinks/${encodeURIComponent(sink)}/dead-letters`);
+const lettersOf = (sink: string) => get(`/sinks/${encodeURIComponent(sink)}/dead-letters`);
 
 async function replay(sink: string): Promise<void> {
   let delivered = 0;
   for (let step = 0, hasMore = true; hasMore && step < REPLAY_STEPS_MAX; step += 1) {
-    const result = await ask<{ delivered: number; hasMore: boolean; errors: BrokerError[] }>(command(sink, step > 0 ? "replay?continue=true" : "replay"));
+    const result = await ask<Api["ReplayProgress"]>(command(sink, step > 0 ? "replay?continue=true" : "replay"));
     if (result.errors[0]) throw new Error(result.errors[0].error);
     delivered += result.delivered;
     hasMore = result.hasMore;
@@ -192,11 +166,11 @@ function Actions({ sink }: { sink: Progress }) {
   const [settings, setSettings] = useState<JsonObject>();
   const { sinks } = text;
   const name = sink.sink;
-  const test = async () => tell((await ask<{ result: string }>(command(name, "test"))).result);
+  const test = async () => tell((await ask<Api["SinkTest"]>(command(name, "test"))).result);
   return (
     <>
       <Act do={test}>{sinks.test}</Act>
-      <Act do={async () => setSettings(await get<JsonObject>(`/sinks/${encodeURIComponent(name)}/settings`))}>{text.instance.edit}</Act>
+      <Act do={async () => setSettings((await get(`/sinks/${encodeURIComponent(name)}/settings`)) as JsonObject)}>{text.instance.edit}</Act>
       {sink.onLag === "backpressure" && (
         <>
           <Confirm title={sinks.skip} action={sinks.skip} effect={sinks.skipEffect} call={command(name, "skip")} done={sinks.skipEffect} />

@@ -1,5 +1,6 @@
 // The only page of a standby broker: its recovery point, and whether it can be promoted.
 
+import type { Api } from "../api/types";
 import { get } from "../api";
 import { tidemill } from "../api/command";
 import { useData } from "../api/live";
@@ -8,15 +9,10 @@ import { loadSession } from "../api/session";
 import { text } from "../text";
 import { Moment } from "./cluster";
 
-interface Status {
-  phase: "initializing" | "following" | "restoring" | "starting" | "promoted";
-  recoveryPoints: { timeMs: number; backupMs: number }[];
-  requiredBrokers: number[];
-  problems: string[];
-}
+type Status = Api["StandbyStatus"];
 
 async function load() {
-  const status = await get<Status>("/standby");
+  const status = await get("/standby");
   // The broker has the other pages now.
   if (status.phase === "starting" || status.phase === "promoted") await loadSession();
   return status;

@@ -19,8 +19,8 @@ function Form({ definition, schema }: { definition: Definition; schema: string }
 }
 
 async function loadForm(processDefinitionId: string, tenantId?: string) {
-  const [definition] = (await search<Definition>("start-forms", { filter: { processDefinitionId, tenantId } })).items;
-  return { definition, form: definition && (await get<{ schema: string } | undefined>(`start-forms/${definition.processDefinitionKey}`)) };
+  const [definition] = (await search("start-forms", { filter: { processDefinitionId, tenantId } })).items;
+  return { definition, form: definition && (await get(`start-forms/${definition.processDefinitionKey}`)) };
 }
 
 /** The URL has the ID of the process, so that a link to the form outlives a deployment. */
@@ -43,7 +43,7 @@ export function StartForms() {
   const { search: wanted = "", rows } = address.value.query;
   const filter = wanted.trim() ? { $or: containsAnywhere(["name", "processDefinitionId"], wanted.trim()) } : {};
   const query = { filter, sort: sortOf("name"), limit: limitOf(rows, ROWS) };
-  const data = useData(() => search<Definition>("start-forms", query), [query]);
+  const data = useData(() => search("start-forms", query), [query]);
   return (
     <>
       <h1>{text.pages.start}</h1>

@@ -1,7 +1,7 @@
 // Timers that are due next.
 
 import { href } from "../shell/address";
-import { type Definition, get, search } from "../api";
+import { get, search } from "../api";
 import { useData } from "../api/live";
 import { withNames } from "../diagram/names";
 import { InstanceLink, Loaded, Row, Table, Time } from "../ui/parts";
@@ -13,25 +13,14 @@ const ROWS_MAX = 200;
 /** The number of timers that a partition lists, before those of other processes are removed. */
 const PARTITION_TIMERS_MAX = 1_000;
 
-interface Timer {
-  keyText: string;
-  timer: {
-    dueDate: number;
-    targetElementId: string;
-    processInstanceKeyText: string;
-    processDefinitionKeyText: string;
-    repetitions: number;
-  };
-}
-
 /** The timers of all partitions that are due first, with their processes. */
 export async function loadTimers(count = ROWS_MAX) {
-  const all = await get<Timer[]>(`/query/timers${topic() && `?topic=${encodeURIComponent(topic())}`}`);
+  const all = await get(`/query/timers?${topic() && `topic=${encodeURIComponent(topic())}`}`);
   all.sort((one, other) => one.timer.dueDate - other.timer.dueDate);
   const timers = all.slice(0, count);
   const keys = [...new Set(timers.map(({ timer }) => timer.processDefinitionKeyText))];
   const filter = { processDefinitionKey: { $in: keys } };
-  const found = keys.length ? await search<Definition>("process-definitions", { filter, limit: ROWS_MAX }) : { items: [] };
+  const found = keys.length ? await search("process-definitions", { filter, limit: ROWS_MAX }) : { items: [] };
   const processes = new Map(found.items.map((item) => [item.processDefinitionKey, item]));
   const located = timers.map((item) => ({
     ...item, processDefinitionKey: item.timer.processDefinitionKeyText, processDefinitionId: "", elementId: item.timer.targetElementId,

@@ -109,7 +109,7 @@ export function Variables(props: {
   const [draft, setDraft] = useState<Draft>();
   const data = useData(() => {
     const sort = [{ field: "name", order: "ASC" as const }];
-    return searchAll<Variable>("variables", { filter: { processInstanceKey: key }, sort }, VARIABLES_MAX);
+    return searchAll("variables", { filter: { processInstanceKey: key }, sort }, VARIABLES_MAX);
   }, [key]);
   const scopes = new Map(steps.map((step) => [step.elementInstanceKey, step]));
   const isMeant = ({ name, value, scopeKey }: Variable) =>
@@ -143,7 +143,7 @@ export function Variables(props: {
             <Table head={[name, value, scope, ...(changes.size > 0 ? [text.variables.origin] : []), ""]}>
               {shown.map((variable) => {
                 const { name, value, scopeKey: scope } = variable;
-                const whole = async () => (variable.isTruncated ? (await get<Variable>(`variables/${variable.variableKey}`)).value : value);
+                const whole = async () => (variable.isTruncated ? (await get(`variables/${variable.variableKey}`)).value : value);
                 const edit = async () => setDraft({ name, value: isMasked(value) ? "" : tidy(await whole()), scope, isNew: false });
                 return (
                   <tr key={variable.variableKey} data-row>

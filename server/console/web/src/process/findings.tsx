@@ -1,18 +1,15 @@
 // The warnings of `tidemill check` for a deployed process or decision.
 
+import type { Api } from "../api/types";
 import { get } from "../api";
 import { useData } from "../api/live";
 import { text } from "../text";
 
-export interface Finding {
-  elementId: string;
-  message: string;
-  path: string[];
-  example: [string, string][];
-}
+export type Finding = Api["Finding"];
 
 /** `path` is the route of the definition. */
-export const useFindings = (path: string): Finding[] => useData(() => get<{ items: Finding[] }>(`${path}/findings`), [path], true).value?.items ?? [];
+export const useFindings = (path: `${"process" | "decision"}-definitions/${string}`): Finding[] =>
+  useData(() => get(`${path}/findings`), [path], true).value?.items ?? [];
 
 export function Findings({ findings, name = (id) => id }: { findings: Finding[]; name?: (id: string) => string }) {
   if (findings.length === 0) return null;

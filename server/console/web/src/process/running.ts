@@ -1,10 +1,9 @@
 // Counts the running instances of a process.
 
-import { type Page, type ProcessCount, ask } from "../api";
+import type { Api } from "../api/types";
+import { type Page, ask } from "../api";
 
-interface VersionCount extends ProcessCount {
-  processDefinitionKey: string;
-}
+type VersionCount = Api["VersionCount"];
 
 /** The counts by the key of the version. */
 export async function runningByVersion(id: string): Promise<Map<string, { running: number; incidents: number }>> {

@@ -3,6 +3,7 @@
 
 import { useState } from "preact/hooks";
 
+import type { Api } from "../api/types";
 import { href } from "../shell/address";
 import { type Call, type Definition, type Json, RawJson, ask, get } from "../api";
 import { tidemill } from "../api/command";
@@ -35,7 +36,7 @@ function started(key: string, onClose: () => void) {
   tell(text.processes.started, { href: href(["instances", key]), text: text.processes.open });
 }
 
-const start = async (call: Call, onClose: () => void) => started((await ask<{ processInstanceKey: string }>(call)).processInstanceKey, onClose);
+const start = async (call: Call, onClose: () => void) => started((await ask<Api["CreationResponse"]>(call)).processInstanceKey, onClose);
 
 function WithForm({ definition, onClose, onOther, schema }: Way & { schema: string }) {
   return (
@@ -80,7 +81,7 @@ function WithJson({ definition, onClose, onOther, variables: first }: Way & { va
 
 /** The form of a start event; none where the process has none, or where it cannot be had. */
 async function formOf(key: string): Promise<{ schema?: string }> {
-  const form = get<{ schema: string } | undefined>(`process-definitions/${key}/form`);
+  const form = get(`process-definitions/${key}/form`);
   return (await form.catch(() => undefined)) ?? {};
 }
 

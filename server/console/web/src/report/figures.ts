@@ -1,5 +1,6 @@
 // The response of the analytics endpoint, and the filters that find the instances behind its figures.
 
+import type { Api } from "../api/types";
 import type { Query } from "../shell/address";
 import type { Coverage } from "../api";
 
@@ -8,62 +9,18 @@ export type Measure = (typeof MEASURES)[number];
 /** Milliseconds. */
 export type Distribution = Record<Measure, number>;
 
-export interface Tally {
-  completed: number;
-  canceled: number;
-  late: number;
-  duration: Distribution | null;
-  /** `null` for a group if there are too many running instances to group them. */
-  running: number | null;
-  age: Distribution | null;
-}
-
-export interface Outcome {
-  elementId: string;
-  elementName: string;
-  count: number;
-}
-
-export interface StepFigures extends Tally {
-  elementId: string;
-  elementName: string;
-  type: string | null;
-  overdue: number;
-  target: number | null;
-  totalDuration: number;
-}
-
-export interface Group extends Tally {
-  kind: "VALUE" | "OTHER" | "MISSING";
-  /** JSON. */
-  value: string | null;
-  outcomes: Outcome[];
-}
+export type Tally = Api["ReportTally"];
+export type Outcome = Api["ReportOutcome"];
+export type StepFigures = Api["ReportStep"];
+export type Group = Api["ReportGroup"];
 
 export interface Period {
   from: string | null;
   to: string | null;
 }
 
-export interface Volume extends Period {
-  from: string;
-  started: number;
-  completed: number;
-  canceled: number;
-  meanDuration: number | null;
-}
-
-export interface Figures extends Tally, Period {
-  started: number;
-  overdue: number;
-  target: number | null;
-  outcomes: Outcome[];
-  interval: string;
-  volume: Volume[];
-  steps: StepFigures[];
-  groups?: Group[];
-  page: Coverage;
-}
+export type Volume = Api["ReportVolume"];
+export type Figures = Api["ProcessReport"] & { page: Coverage };
 
 /** The broker widens periods to multiples of this. */
 const QUARTER_HOUR_MS = 900_000;

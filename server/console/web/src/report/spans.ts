@@ -1,24 +1,12 @@
 // What happened to the elements of a process within a time: how often, how long, how often in vain.
 
+import type { Api } from "../api/types";
 import { type Call, ask } from "../api";
 import { now } from "../api/clock";
 import { text } from "../text";
 
-export interface Passed {
-  elementId: string;
-  activated: number;
-  completed: number;
-  canceled: number;
-  incidents: number;
-  /** Time that completed ones took together, ms. */
-  totalDuration: number;
-}
-
-export interface Durations {
-  items: Passed[];
-  /** The process as a whole, by the hour. */
-  hours: (Omit<Passed, "elementId"> & { hour: string })[];
-}
+export type Passed = Api["ElementExecutions"];
+export type Durations = Api["ExecutionStatistics"];
 
 const HOUR_MS = 3_600_000;
 /** Times that pages offer, in hours; none for all that was ever counted. */

@@ -2,6 +2,7 @@
 
 import { useEffect, useRef, useState } from "preact/hooks";
 
+import type { ItemOf } from "../api/types";
 import { go, href } from "./address";
 import { type Definition, type Filter, type Instance, type Variable, search } from "../api";
 import { Dialog } from "../ui/parts";
@@ -26,14 +27,14 @@ interface Results {
   isLimited: boolean;
 }
 
-async function matches<T>(what: string, filter: Filter, toResult: (item: T) => Result, sort?: string): Promise<Results> {
-  const { items, page } = await search<T>(what, { filter, sort: sort ? sortOf(sort) : undefined, limit: RESULTS_MAX });
+async function matches<W extends string>(what: W, filter: Filter, toResult: (item: ItemOf<W>) => Result, sort?: string): Promise<Results> {
+  const { items, page } = await search(what, { filter, sort: sort ? sortOf(sort) : undefined, limit: RESULTS_MAX });
   return { items: items.map(toResult), isLimited: page.totalItems > items.length };
 }
 
 /** There are few definitions, so they are compared here, where case can be ignored. */
-async function definitions<T>(what: string, wanted: string, toResult: (item: T) => Result & { id: string }): Promise<Results> {
-  const { items, page } = await search<T>(what, { filter: { isLatestVersion: true }, limit: ROWS_MAX });
+async function definitions<W extends string>(what: W, wanted: string, toResult: (item: ItemOf<W>) => Result & { id: string }): Promise<Results> {
+  const { items, page } = await search(what, { filter: { isLatestVersion: true }, limit: ROWS_MAX });
   const found = items.map(toResult).filter(({ name, id }) => [name, id].some((it) => it.toLowerCase().includes(wanted.toLowerCase())));
   return { items: found.slice(0, RESULTS_MAX), isLimited: found.length > RESULTS_MAX || page.totalItems > items.length };
 }
@@ -50,7 +51,7 @@ function byKey(key: string): Promise<Results>[] {
     matches("jobs", { jobKey: key }, instance(finder.instance)),
     matches("incidents", { incidentKey: key }, instance(finder.incident)),
     matches("user-tasks", { userTaskKey: key }, () => ({ kind: finder.task, name: key, to: href(["tasks", key], { view: "all" }) })),
-    matches<Definition>("process-definitions", { processDefinitionKey: key }, ({ processDefinitionId: id, name }) => ({
+    matches("process-definitions", { processDefinitionKey: key }, ({ processDefinitionId: id, name }) => ({
       kind: finder.process, name: name ?? id, to: href(["processes", id], { version: key }),
     })),
   ];
@@ -63,20 +64,20 @@ async function find(wanted: string): Promise<Results & { hasFailed: boolean }> {
     ...(/^\d{1,19}$/.test(wanted) && BigInt(wanted) <= KEY_MAX ? byKey(wanted) : []),
     // The exact ID has an index, so it is found even if the scan for a part of it times out.
     ...[{ businessId: wanted }, { $or: containsAnywhere(["businessId"], wanted) }].map((filter) =>
-      matches<Instance>("process-instances", filter, (item) => ({
+      matches("process-instances", filter, (item) => ({
         kind: finder.businessId,
         name: `${item.businessId} · ${item.processDefinitionName ?? item.processDefinitionId}`,
         to: href(["instances", item.processInstanceKey]),
       }), "-startDate")),
-    definitions<Definition>("process-definitions", wanted, ({ processDefinitionId: id, name }) => ({
+    definitions("process-definitions", wanted, ({ processDefinitionId: id, name }) => ({
       id, kind: finder.process, name: name ?? id, to: href(["processes", id]),
     })),
-    matches<Variable>("variables", { value: { $in: values } }, (item) => instance(finder.variable(item.name))(item)),
+    matches("variables", { value: { $in: values } }, (item) => instance(finder.variable(item.name))(item)),
   ];
   if (may("decision:read")) {
     type Decision = Record<"decisionDefinitionId" | "decisionDefinitionKey" | "name", string>;
     searches.push(
-      definitions<Decision>("decision-definitions", wanted, ({ decisionDefinitionId: id, decisionDefinitionKey: key, name }) => ({
+      definitions("decision-definitions", wanted, ({ decisionDefinitionId: id, decisionDefinitionKey: key, name }) => ({
         id, kind: text.decisions.decision, name, to: href(["decisions", key]),
       })),
     );

@@ -102,7 +102,7 @@ function Account() {
 
 /** Selects the topic, if there are others than the default one. */
 function Topic() {
-  const load = async () => (may("topic:read") ? (await get<{ topics: { name: string; tenant: string }[] }>("/topics")).topics : []);
+  const load = async () => (may("topic:read") ? (await get("/topics")).topics : []);
   const topics = useData(load, [session.value.name, may("topic:read")], false, TOPICS_POLL_MS).value ?? [];
   const names = new Set([...topics.map(({ name }) => name), ...(session.value.topics ?? []), topic()]);
   names.delete("");

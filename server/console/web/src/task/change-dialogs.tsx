@@ -3,6 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { useRef, useState } from "preact/hooks";
 
+import type { Api } from "../api/types";
 import { href } from "../shell/address";
 import { get, problemOf } from "../api";
 import { localTime } from "../ui/list";
@@ -25,10 +26,7 @@ interface Props {
   onClose: () => void;
 }
 
-interface Assignees {
-  items: { username: string; name: string | null; isCandidate: boolean }[];
-  hasMore: boolean;
-}
+type Assignees = Api["TaskAssignees"];
 
 interface Controls {
   apply: (change: Change, done: string) => void;
@@ -99,7 +97,7 @@ async function assigneesOf(tasks: Task[], search: string): Promise<Assignees> {
   const load = async (similar: Task[]): Promise<Assignees[]> => {
     for (const { userTaskKey } of similar.slice(0, SAMPLE_MAX)) {
       try {
-        return [await get<Assignees>(`user-tasks/${userTaskKey}/assignees?${new URLSearchParams({ search })}`)];
+        return [await get(`user-tasks/${userTaskKey}/assignees?${new URLSearchParams({ search })}`)];
       } catch (error) {
         // The task has ended, or the user may not reassign it.
         if (![403, 404].includes(problemOf(error).status)) throw error;

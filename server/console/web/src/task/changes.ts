@@ -29,7 +29,7 @@ async function explain(problem: Problem, task: Task, change: Change): Promise<st
   if (problem.status === 404) return errors.ended;
   if (problem.status === 0 || problem.status === 429 || problem.status >= 500) return errors.unconfirmed;
   // A conflict has several causes, which the task's current state tells apart.
-  const current = problem.status === 409 ? await get<Task>(`user-tasks/${task.userTaskKey}`).catch(() => undefined) : undefined;
+  const current = problem.status === 409 ? await get(`user-tasks/${task.userTaskKey}`).catch(() => undefined) : undefined;
   if (current?.isSuspended) return errors.suspended;
   if (current && current.state !== "CREATED") return current.completionDate ? errors.ended : errors.busy;
   if (current?.assignee && "assignee" in change && change.isClaim) return errors.taken(current.assignee);

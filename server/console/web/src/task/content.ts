@@ -1,5 +1,6 @@
 // Loads one task, its form and its variables.
 
+import type { Api } from "../api/types";
 import { type Variable, get, getText, problemOf, searchAll } from "../api";
 import { type Assignment, type Submission, forDisplay, loadedOf, parseExactly } from "../form/data";
 import { loadLibrary } from "../form/library";
@@ -15,7 +16,7 @@ const NAMES_PER_SEARCH = 100;
 /** `key` is the key of a user task, or that of the job of a job-based one. */
 export async function loadTask(key: string): Promise<Task> {
   try {
-    return await get<Task>(`user-tasks/${encodeURIComponent(key)}`);
+    return await get(`user-tasks/${encodeURIComponent(key)}`);
   } catch (error) {
     const task = problemOf(error).status === 404 && (await jobTasks({ jobKey: key })).items[0];
     if (!task) throw error;
@@ -26,19 +27,13 @@ export async function loadTask(key: string): Promise<Task> {
 /** The names of the user task API. */
 export type Action = "claim" | "assign" | "unassign" | "update" | "complete" | "overwriteVariables";
 
-export interface Permitted {
-  actions: Action[];
-  /** Whether the task's process instance is suspended. */
-  isSuspended?: boolean;
-  /** Whether the task excludes the user. */
-  isExcluded?: boolean;
-}
+export type Permitted = Api["TaskActions"];
 
 /** A task, and the actions that the broker permits on it. */
 export async function loadWithActions(key: string): Promise<{ task: Task } & Permitted> {
   const task = await loadTask(key);
   if (task.job) return { task, actions: may("job:work") && task.state === "CREATED" ? ["complete", "overwriteVariables"] : [] };
-  return { task, ...(await get<Permitted>(`user-tasks/${task.userTaskKey}/actions`)) };
+  return { task, ...(await get(`user-tasks/${task.userTaskKey}/actions`)) };
 }
 
 /** The scopes of a task, innermost first, and the names of their variables. The engine has neither once the task has ended. */
@@ -54,9 +49,9 @@ async function scopesOf({ userTaskKey }: Task): Promise<{ names?: string[] | nul
 /** The first variables of a task, or those with the given names. An inner variable shadows an outer one with the same name. */
 async function visibleVariables(task: Task, scopes: string[], names?: string[]): Promise<{ variables: Variable[]; isPartial: boolean }> {
   const filter = { ...(names && { name: { $in: names } }), ...(task.job && { processInstanceKey: task.processInstanceKey, scopeKey: { $in: scopes } }) };
-  const what = task.job ? "variables" : `user-tasks/${task.userTaskKey}/effective-variables`;
+  const what = task.job ? "variables" : (`user-tasks/${task.userTaskKey}/effective-variables` as const);
   const limit = names ? names.length * scopes.length + 1 : VARIABLES_MAX;
-  const { items } = await searchAll<Variable>(what, { filter, sort: sortOf("name"), hasWholeValues: true }, limit);
+  const { items } = await searchAll(what, { filter, sort: sortOf("name"), hasWholeValues: true }, limit);
   const depth = ({ scopeKey }: Variable) => scopes.indexOf(scopeKey);
   const byName = [...Map.groupBy(items, ({ name }) => name).values()];
   const isPartial = items.length >= limit;
@@ -66,7 +61,7 @@ async function visibleVariables(task: Task, scopes: string[], names?: string[]):
 }
 
 const schemaOf = async (task: Task) =>
-  task.job ? jobForm(task) : (await get<{ schema: string } | undefined>(`user-tasks/${task.userTaskKey}/form`))?.schema;
+  task.job ? jobForm(task) : (await get(`user-tasks/${task.userTaskKey}/form`))?.schema;
 
 /** The form of an open task, and the current values of its variables. */
 export async function loadContent(task: Task): Promise<Content> {

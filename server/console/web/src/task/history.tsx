@@ -2,18 +2,13 @@
 
 import { useState } from "preact/hooks";
 
+import type { Api } from "../api/types";
 import { get } from "../api";
 import { useData } from "../api/live";
 import { Loaded, Time } from "../ui/parts";
 import { named, text } from "../text";
 
-interface TaskEvent {
-  type: string;
-  timestamp: string;
-  actorId: string | null;
-  assignee?: string | null;
-  changedAttributes?: string[] | null;
-}
+type TaskEvent = Api["TaskEvent"];
 
 function describe({ type, assignee, changedAttributes: changed }: TaskEvent): string {
   if (assignee) return text.tasks.isOf(assignee);
@@ -22,7 +17,7 @@ function describe({ type, assignee, changedAttributes: changed }: TaskEvent): st
 }
 
 function Events({ of }: { of: string }) {
-  const data = useData(() => get<{ items: TaskEvent[]; isComplete: boolean }>(`user-tasks/${of}/history`), [of]);
+  const data = useData(() => get(`user-tasks/${of}/history`), [of]);
   return (
     <Loaded data={data}>
       {({ items, isComplete }) => (

@@ -3,7 +3,7 @@
 // Their assignment, due date and form are in the job's headers. The search API cannot filter or sort by headers, so the
 // console loads these jobs and does that itself.
 
-import { type Filter, type Instance, type Job, OPEN_JOB_STATES, USER_TASK_JOB, type UserTask, get, getText, searchAll } from "../api";
+import { type Filter, type Job, OPEN_JOB_STATES, USER_TASK_JOB, type UserTask, get, getText, searchAll } from "../api";
 import { withNames } from "../diagram/names";
 import { sortOf } from "../api/query";
 import { may } from "../api/session";
@@ -14,10 +14,12 @@ export const JOB_TASKS_MAX = 1_000;
 export const DEFAULT_PRIORITY = 50;
 const EMBEDDED_FORM = "camunda-forms:bpmn:";
 
-export interface Task extends UserTask {
+/** A job has no values for the fields that are optional here. */
+type Native = "followUpDate" | "formKey" | "isSuspended" | "processDefinitionVersion" | "tags";
+
+export interface Task extends Omit<UserTask, Native>, Partial<Pick<UserTask, Native>> {
   /** Set if the task is a job. `userTaskKey` is then the job's key. */
   job?: { formKey?: string };
-  isSuspended?: boolean;
   /** A few of its values, in lists. */
   summary?: string;
 }
@@ -40,7 +42,7 @@ async function suspendedInstances(jobs: Job[]): Promise<Set<string>> {
   const keys = jobs.filter((job) => !job.endTime).map((job) => job.processInstanceKey);
   if (keys.length === 0) return new Set();
   const filter = { processInstanceKey: { $in: keys }, state: "SUSPENDED" };
-  const { items } = await searchAll<Instance>("process-instances", { filter }, JOB_TASKS_MAX);
+  const { items } = await searchAll("process-instances", { filter }, JOB_TASKS_MAX);
   return new Set(items.map((instance) => instance.processInstanceKey));
 }
 
@@ -52,7 +54,7 @@ function dateIn(header = ""): string | null {
 
 export async function jobTasks(filter: Filter, sort = "creationTime"): Promise<{ items: Task[]; isTruncated: boolean }> {
   if (!may("process:read")) return { items: [], isTruncated: false };
-  const { items, page } = await searchAll<Job>("jobs", { filter: { ...filter, type: USER_TASK_JOB }, sort: sortOf(sort) }, JOB_TASKS_MAX);
+  const { items, page } = await searchAll("jobs", { filter: { ...filter, type: USER_TASK_JOB }, sort: sortOf(sort) }, JOB_TASKS_MAX);
   const suspended = await suspendedInstances(items);
   const tasks = (await withNames(items)).map((job): Task => {
     const header = (name: string) => job.customHeaders[`io.camunda.zeebe:${name}`];
@@ -82,7 +84,7 @@ export async function jobTasks(filter: Filter, sort = "creationTime"): Promise<{
 export async function jobForm({ job, processDefinitionKey }: Task): Promise<string | undefined> {
   const key = job?.formKey;
   if (key === undefined) return undefined;
-  if (!key.startsWith(EMBEDDED_FORM)) return (await get<{ schema: string }>(`forms/${key}`)).schema;
+  if (!key.startsWith(EMBEDDED_FORM)) return (await get(`forms/${key}`))?.schema;
   const model = new DOMParser().parseFromString(await getText(`process-definitions/${processDefinitionKey}/xml`), "text/xml");
   return [...model.getElementsByTagNameNS("*", "userTaskForm")].find(({ id }) => EMBEDDED_FORM + id === key)?.textContent;
 }

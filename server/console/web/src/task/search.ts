@@ -1,6 +1,6 @@
 // Finds the tasks of a list. Native user tasks are filtered and sorted by the broker, and job-based ones are merged in.
 
-import { type Filter, type Instance, OPEN_TASK_STATES, type Page, type Search, search } from "../api";
+import { type Filter, OPEN_TASK_STATES, type Page, type Search, search } from "../api";
 import { ROWS_MAX, comparator, containsAnywhere, sortOf, variableOf } from "../api/query";
 import { OPEN_JOB_TASKS, type Task, jobTasks } from "./job-tasks";
 
@@ -74,10 +74,10 @@ export function searchOf(query: TaskQuery): Search {
 
 async function nativeTasks(query: TaskQuery): Promise<Page<Task>> {
   const { filter, sort = [], limit = 1 } = searchOf(query);
-  if (query.order !== "due") return search<Task>("user-tasks", { filter, sort, limit });
+  if (query.order !== "due") return search("user-tasks", { filter, sort, limit });
   // Tasks without a due date belong at the end.
   const part = (hasDate: boolean, limit: number) =>
-    search<Task>("user-tasks", { filter: { ...filter, dueDate: { $exists: hasDate } }, sort, limit: Math.max(limit, 1) });
+    search("user-tasks", { filter: { ...filter, dueDate: { $exists: hasDate } }, sort, limit: Math.max(limit, 1) });
   const dated = await part(true, limit);
   const others = await part(false, limit - dated.items.length);
   const totalItems = dated.page.totalItems + others.page.totalItems;
@@ -90,7 +90,7 @@ async function matchingText(tasks: Task[], text: string): Promise<Task[]> {
   const hasText = (value: string | null) => value?.toLowerCase().includes(text.toLowerCase());
   if (!variable || tasks.length === 0) return tasks.filter(({ name, businessId }) => hasText(name) || hasText(businessId));
   const filter = { processInstanceKey: { $in: tasks.map((task) => task.processInstanceKey) }, variables: [variable] };
-  const { items } = await search<Instance>("process-instances", { filter, limit: ROWS_MAX });
+  const { items } = await search("process-instances", { filter, limit: ROWS_MAX });
   const instances = new Set(items.map((instance) => instance.processInstanceKey));
   return tasks.filter((task) => instances.has(task.processInstanceKey));
 }
@@ -107,7 +107,7 @@ export async function findTasks(query: TaskQuery, counted: View[]) {
   const count = async (view: View) => {
     const all = { ...query, view, text: "", assignee: hasAnyAssignee(view) ? query.assignee : "", limit: 1 };
     // The index of a person's tasks is in this order.
-    const { page } = await search<Task>("user-tasks", { ...searchOf(all), sort: sortOf("creationDate") });
+    const { page } = await search("user-tasks", { ...searchOf(all), sort: sortOf("creationDate") });
     return [view, page.totalItems + open.items.filter((task) => isInView(task, all)).length] as const;
   };
   const source = completed === null ? { items: [], isTruncated: false } : (completed ?? open);

@@ -1,5 +1,6 @@
 // A few values of each task, which tell tasks with the same name apart. They are loaded in batches, and not at every poll.
 
+import type { Api } from "../api/types";
 import { ask } from "../api";
 import { session } from "../api/session";
 import { spoken } from "../ui/values";
@@ -10,10 +11,7 @@ const TASKS_PER_REQUEST = 50;
 const VALUES_SHOWN = 3;
 const CACHE_MS = 60_000;
 
-interface Value {
-  path: string[];
-  text: string;
-}
+type Value = Api["TaskSummaryValue"];
 
 /** It has only the tasks of the latest list. */
 let cache = new Map<string, { loadedAt: number; values: Value[] }>();
@@ -32,7 +30,7 @@ export async function withSummaries<T extends Task>(tasks: T[]): Promise<{ items
     while (stale.length > 0) {
       const batch = stale.splice(0, TASKS_PER_REQUEST);
       const body = { userTaskKeys: batch.map((task) => task.userTaskKey) };
-      const { items } = await ask<{ items: { userTaskKey: string; values: Value[] }[] }>({ method: "POST", path: "user-tasks/summaries", body });
+      const { items } = await ask<Api["TaskSummaries"]>({ method: "POST", path: "user-tasks/summaries", body });
       for (const task of batch) {
         entries.set(cacheKey(task), { loadedAt: Date.now(), values: items.find((it) => it.userTaskKey === task.userTaskKey)?.values ?? [] });
       }

@@ -2,8 +2,9 @@
 
 import { useState } from "preact/hooks";
 
+import type { Api } from "../api/types";
 import { href } from "../shell/address";
-import { type Page, get } from "../api";
+import { get } from "../api";
 import { useData } from "../api/live";
 import { Time, Trouble } from "../ui/parts";
 import { may, session } from "../api/session";
@@ -16,16 +17,13 @@ const PAGES_PER_CHECK = 5;
 const POLL_MS = 15_000;
 const ROWS = 5;
 
-interface Unworkable extends Task {
-  tenantId: string;
-  reason: keyof typeof text.unworkable.reasons;
-}
+type Unworkable = Task & Api["Unworkable"];
 
 async function check(start: string) {
   const found = { tasks: [] as Unworkable[], checkedCount: 0, after: start, isPartial: false };
   for (let count = 0; count < PAGES_PER_CHECK && (count === 0 || found.after); count++) {
     const query = new URLSearchParams({ after: found.after });
-    const { items, page, checkedCount } = await get<Page<Unworkable> & { checkedCount: number }>(`user-tasks/unworkable?${query}`);
+    const { items, page, checkedCount } = await get(`user-tasks/unworkable?${query}`);
     found.tasks.push(...items);
     found.checkedCount += checkedCount;
     found.after = page.endCursor ?? "";

@@ -4,7 +4,7 @@ import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 
 import { address, href, refine } from "../shell/address";
-import { type Definition, search } from "../api";
+import { search } from "../api";
 import { useData } from "../api/live";
 import { Choice, Field } from "./parts";
 import { ROWS_MAX } from "../api/query";
@@ -36,7 +36,7 @@ export function DateFilter({ label, name }: { label: string; name: string }) {
 /** Selects a process by name. `resets` are URL parameters that only make sense for the previous process. */
 export function ProcessFilter({ resets = [] }: { resets?: string[] }) {
   const { process = "" } = address.value.query;
-  const load = () => search<Definition>("process-definitions", { filter: { isLatestVersion: true }, limit: ROWS_MAX });
+  const load = () => search("process-definitions", { filter: { isLatestVersion: true }, limit: ROWS_MAX });
   const definitions = useData(load, [], false, PROCESSES_POLL_MS).value?.items ?? [];
   const byName = Map.groupBy(definitions, ({ name }) => name);
   const options = definitions.map(({ processDefinitionId: id, name }): [string, string] => [

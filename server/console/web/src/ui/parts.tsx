@@ -224,7 +224,8 @@ const UNITS: [Intl.RelativeTimeFormatUnit, number][] = [
 const tick = signal(0);
 setInterval(() => document.hidden || (tick.value += 1), 5_000);
 
-export function ago(time: string): string {
+export function ago(time: string | null): string {
+  if (!time) return text.common.none;
   void tick.value;
   const passed = Date.parse(time) - now();
   const format = new Intl.RelativeTimeFormat(locale(), { numeric: "auto", style: "short" });
@@ -233,7 +234,7 @@ export function ago(time: string): string {
   return format.format(passed > 0 ? Math.round(passed / length) : Math.trunc(passed / length), unit);
 }
 
-export function Time({ at }: { at: string | null }) {
+export function Time({ at }: { at?: string | null }) {
   if (!at) return <>{text.common.none}</>;
   return (
     <time dateTime={at} title={new Date(at).toLocaleString(locale(), { dateStyle: "full", timeStyle: "long" })}>
@@ -268,7 +269,8 @@ export function millis(passed: number): string {
   return next && rest ? `${span(Math.floor(passed / length), unit)} ${span(rest, next[0])}` : span(Math.floor(passed / length), unit);
 }
 
-export const duration = (from: string, to: string | null) => millis((to ? Date.parse(to) : now()) - Date.parse(from));
+export const duration = (from: string | null, to: string | null) =>
+  from ? millis((to ? Date.parse(to) : now()) - Date.parse(from)) : text.common.none;
 
 const SIZES = ["B", "KiB", "MiB", "GiB", "TiB"];
 

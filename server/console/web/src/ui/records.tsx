@@ -2,23 +2,12 @@
 
 import { useState } from "preact/hooks";
 
+import type { Api } from "../api/types";
 import { Row, Table, copy } from "./parts";
 import { text } from "../text";
 import { clock } from "../instance/travel";
 
-/** As exporters write it, with each key as text too: JavaScript's numbers lack digits for some. */
-export interface LogRecord {
-  partitionId: number;
-  position: number;
-  sourceRecordPosition: number;
-  timestamp: number;
-  keyText: string;
-  valueType: string;
-  intent: string;
-  recordType: "COMMAND" | "EVENT" | "COMMAND_REJECTION";
-  rejectionReason: string;
-  value: Record<string, unknown>;
-}
+export type LogRecord = Api["Record"];
 
 export const idOf = (record: LogRecord) => `${record.partitionId}-${record.position}`;
 

@@ -264,7 +264,7 @@ impl LogStream {
             if !parts.is_empty()
                 && let Err(error) = store.remove_all(parts.iter().map(|(part, _)| part.object()).collect())
             {
-                tracing::warn!("pieces of the archived log are no longer merged: {error}");
+                tracing::warn!("cannot merge the objects of the archived log: {error}");
                 self.merges = false;
                 self.recent.clear();
             }

@@ -2,7 +2,7 @@
 
 use tidemill_feel::temporal::LocalDateTime;
 use tidemill_model::{ElementIndex, ElementType};
-use tidemill_record::query::response::{Activation, Backoff, Wait};
+use tidemill_record::query::response::{JobTiming, Wait};
 use tidemill_record::value::{DeadEndValue, Value};
 use tidemill_record::{Intent, JobListenerEventType, StuckReason, ValueType};
 
@@ -68,21 +68,21 @@ impl Engine {
         let row = self.state.job(job_key)?;
         let (job, state, event) = (&row.job, row.job_state(), row.job.job_listener_event_type);
         let is_backing_off = state == JobState::Failed && job.retries > 0 && job.recurring_time > 0;
+        let deadline = (state == JobState::Activated).then_some(job.deadline);
+        let recurring_time = is_backing_off.then_some(job.recurring_time);
         Some(Wait::Job {
             job_type: job.job_type.into(),
             job_kind: job.job_kind.name().into(),
             state: state.name().into(),
             retries: job.retries,
             listener_event_type: (event != JobListenerEventType::Unspecified).then(|| event.name().into()),
-            activation: (state == JobState::Activated).then(|| Activation {
-                worker: job.worker.into(),
-                deadline: job.deadline,
-                deadline_text: time_text(job.deadline),
-            }),
-            backoff: is_backing_off.then(|| Backoff {
-                recurring_time: job.recurring_time,
-                recurring_time_text: time_text(job.recurring_time),
-            }),
+            timing: JobTiming {
+                worker: deadline.map(|_| job.worker.into()),
+                deadline,
+                deadline_text: deadline.and_then(time_text),
+                recurring_time,
+                recurring_time_text: recurring_time.and_then(time_text),
+            },
             waits_for: self.hold_of(job_key).map(Into::into),
             job_key,
         })

@@ -13,7 +13,6 @@ use tidemill_core::ids::PartitionId;
 use tidemill_dispatch::topics;
 use tidemill_record::{BatchOperationType, partition_of_key};
 use tidemill_search::{Page, Request, Response, Scope, Searcher};
-use utoipa::ToSchema;
 
 use super::cause;
 use crate::blocking::Work;

@@ -9,7 +9,6 @@ use tidemill_dispatch::auth::Client;
 use tidemill_dispatch::auth::declare::*;
 use tidemill_identity::LoginMethod;
 use tidemill_identity::access::{Entry, List, UserChange};
-use utoipa::ToSchema;
 
 use super::changes::Users;
 use crate::console::refused;

@@ -91,7 +91,7 @@ static TENANTS: Kind = Kind {
         text("tenantId", "tenantId"),
         text("name", "name"),
         text("description", "description"),
-        text("key", "tenantId").unfilterable(),
+        text("key", "tenantId").unfilterable().unreturned(),
     ]),
     audited_as: EntityType::Tenant,
     texts: &[required("name", "name"), optional("description")],

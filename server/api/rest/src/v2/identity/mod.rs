@@ -111,7 +111,7 @@ fn member_routes(routes: &mut Routes, members: &'static Members) {
         search(members.entity(), body, directory.map(|directory| members.items(&directory, &owner)))
     };
     routes.add(&format!("POST {path}/search"), Full(SystemRead), list, &format!("Search the {member}s of a {owner}"))
-        .metric_label(format!("{label}/search")).returns_items(members.entity());
+        .metric_label(format!("{label}/search"));
     for (method, operation, preposition) in [("PUT", Assign, "to"), ("DELETE", Unassign, "from")] {
         let summary = format!("{operation:?} a {member} {preposition} a {owner}");
         let change = move |users: Users, Path(names): Path<(String, String)>| async move {
