@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use serde_json::json;
 use tidemill_core::histogram::{Histogram, HistogramSnapshot};
 use tidemill_core::io::{BackendChoice, FilesystemInfo, IoError, Probe, filesystem_of, open_io};
 
@@ -187,84 +188,52 @@ impl Diagnosis {
 
     /// The results as one JSON object.
     pub fn to_json(&self) -> String {
-        let measured: Vec<String> = self.calibration.measured.iter().map(json_of_measured).collect();
-        let advice: Vec<String> = self.advice.iter().map(|advice| json_string(advice)).collect();
-        let latency = &self.flush_latency;
-        let locked = self.probe.locked_memory_bytes_max.map_or("null".to_owned(), |bytes| bytes.to_string());
-        format!(
-            "{{\"backend\":{},\"kernel\":{},\"io_uring\":{},\"diagnosis\":{},\
-            \"locked_memory_bytes_max\":{locked},\
-             \"seccomp_mode\":{},\"filesystem\":{},\"device\":{},\"write_cache\":{},\"fua\":{},\
-             \"copies_on_write\":{},\"direct\":{},\
-             \"method\":{},\"idle_write_ns\":{},\"busy_write_ns\":{},\"depth\":{},\"overlap_bytes\":{},\
-             \"measured\":[{}],\"flush_ns\":{{\"p50\":{},\"p99\":{},\"p999\":{},\
-             \"max\":{},\"count\":{}}},\"advice\":[{}]}}",
-            json_string(self.backend),
-            json_string(&self.probe.kernel),
-            self.probe.uring.is_ok(),
-            json_string(&self.probe.diagnosis),
-            self.probe.seccomp_mode,
-            json_string(&self.filesystem.kind),
-            json_string(&self.filesystem.device),
-            json_string(&self.filesystem.write_cache),
-            self.filesystem.has_fua.map_or("null".to_owned(), |fua| fua.to_string()),
-            self.filesystem.copies_on_write,
-            self.calibration.direct,
-            json_string(self.calibration.method.name()),
-            self.calibration.idle_write_ns,
-            self.calibration.busy_write_ns,
-            self.calibration.depth,
-            self.calibration.overlap_bytes,
-            measured.join(","),
-            latency.percentile_ns(0.5),
-            latency.percentile_ns(0.99),
-            latency.percentile_ns(0.999),
-            latency.max_ns(),
-            latency.count(),
-            advice.join(",")
-        )
+        let Self { probe, filesystem, calibration, flush_latency: latency, .. } = self;
+        json!({
+            "backend": self.backend,
+            "kernel": probe.kernel,
+            "io_uring": probe.uring.is_ok(),
+            "diagnosis": probe.diagnosis,
+            "locked_memory_bytes_max": probe.locked_memory_bytes_max,
+            "seccomp_mode": probe.seccomp_mode,
+            "filesystem": filesystem.kind,
+            "device": filesystem.device,
+            "write_cache": filesystem.write_cache,
+            "fua": filesystem.has_fua,
+            "copies_on_write": filesystem.copies_on_write,
+            "direct": calibration.direct,
+            "method": calibration.method.name(),
+            "idle_write_ns": calibration.idle_write_ns,
+            "busy_write_ns": calibration.busy_write_ns,
+            "depth": calibration.depth,
+            "overlap_bytes": calibration.overlap_bytes,
+            "measured": Vec::from_iter(calibration.measured.iter().map(json_of_measured)),
+            "flush_ns": {
+                "p50": latency.percentile_ns(0.5),
+                "p99": latency.percentile_ns(0.99),
+                "p999": latency.percentile_ns(0.999),
+                "max": latency.max_ns(),
+                "count": latency.count(),
+            },
+            "advice": self.advice,
+        })
+        .to_string()
     }
 }
 
-fn json_of_measured(measured: &crate::calibrate::Measured) -> String {
-    format!(
-        "{{\"method\":{},\"busy_cores\":{},\"depth\":{},\"write_bytes\":{},\"p50_ns\":{},\"p95_ns\":{},\
-        \"writes_per_second\":{},\"ratio_percent\":{}}}",
-        json_string(measured.method.name()),
-        measured.is_busy,
-        measured.depth,
-        measured.write_bytes,
-        measured.p50_ns,
-        measured.p95_ns,
-        measured.writes_per_second,
-        measured.ratio_percent
-    )
+fn json_of_measured(measured: &crate::calibrate::Measured) -> serde_json::Value {
+    json!({
+        "method": measured.method.name(),
+        "busy_cores": measured.is_busy,
+        "depth": measured.depth,
+        "write_bytes": measured.write_bytes,
+        "p50_ns": measured.p50_ns,
+        "p95_ns": measured.p95_ns,
+        "writes_per_second": measured.writes_per_second,
+        "ratio_percent": measured.ratio_percent,
+    })
 }
 
 fn or_unknown(text: &str) -> &str {
     if text.is_empty() { "unknown" } else { text }
-}
-
-fn json_string(text: &str) -> String {
-    let mut quoted = String::from("\"");
-    for character in text.chars() {
-        match character {
-            '"' | '\\' => quoted.extend(['\\', character]),
-            control if control < ' ' => {
-                let _ = write!(quoted, "\\u{:04x}", control as u32);
-            }
-            other => quoted.push(other),
-        }
-    }
-    quoted + "\""
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn strings_are_quoted() {
-        assert_eq!(json_string("a\"b\\c\nd"), "\"a\\\"b\\\\c\\u000ad\"");
-    }
 }

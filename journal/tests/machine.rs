@@ -27,7 +27,7 @@ fn the_doctor_examines_the_machine() {
     assert_eq!(diagnosis.backend, "portable");
     assert!(diagnosis.flush_latency.count() > 0);
     assert!(diagnosis.to_text().contains("flush 4 KiB"));
-    assert!(diagnosis.to_json().starts_with("{\"backend\":\"portable\""));
+    assert!(diagnosis.to_json().contains("\"backend\":\"portable\""));
 }
 
 /// Denies io_uring to this process permanently, as container runtimes do, with `errno` from `io_uring_setup`.

@@ -1,6 +1,7 @@
 //! The comparison: medians over rounds, and medians of the ratios within rounds.
 
-use serde_json::{Map, Value as Json, json};
+use serde::Serialize;
+use serde_json::{Map, json};
 use tidemill_core::histogram::HistogramSnapshot;
 use tidemill_core::io::DurableMethod;
 
@@ -13,7 +14,7 @@ const LIMIT: &str = "raw";
 const SUBJECT: &str = "tidemill";
 
 /// Results of one subject at one point, as medians over rounds.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize)]
 pub struct Line {
     /// Name of the subject.
     pub name: String,
@@ -38,24 +39,27 @@ pub struct Line {
     /// CPU time per record relative to the bare ring.
     pub cpu_ratio: f64,
     /// The latencies of all rounds.
+    #[serde(skip)]
     pub latency: HistogramSnapshot,
 }
 
 /// One combination of record size and number of records in flight.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize)]
 pub struct Point {
     /// Size of a record.
     pub record_bytes: usize,
     /// Number of records in flight.
     pub in_flight: usize,
     /// One line per subject, starting with the bare ring.
+    #[serde(rename = "subjects")]
     pub lines: Vec<Line>,
     /// The journal compared with the bare ring, the copying one, and the best of the others.
+    #[serde(rename = "standings")]
     pub comparisons: Vec<Comparison>,
 }
 
 /// Tidemill's journal compared with another subject, by the medians of the ratios within rounds.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize)]
 pub struct Comparison {
     /// The name of the journal's subject.
     pub ours: String,
@@ -189,16 +193,6 @@ impl Point {
 }
 
 impl Line {
-    fn to_json(&self) -> Json {
-        json!({
-            "name": self.name, "records_per_second": self.records_per_second,
-            "best_records_per_second": self.best_records_per_second,
-            "megabytes_per_second": self.megabytes_per_second, "p50_us": self.p50_us, "p99_us": self.p99_us,
-            "cpu_us_per_record": self.cpu_us_per_record, "write_amplification": self.write_amplification,
-            "p50_ratio": self.p50_ratio, "rate_ratio": self.rate_ratio, "cpu_ratio": self.cpu_ratio,
-        })
-    }
-
     fn row(&self, record_bytes: usize, has_limit: bool) -> Row {
         let written = self.write_amplification * record_bytes as f64;
         let is_limit = has_limit && self.name == LIMIT;
@@ -214,13 +208,6 @@ impl Line {
 }
 
 impl Comparison {
-    fn to_json(&self) -> Json {
-        json!({
-            "ours": self.ours, "against": self.against, "other": self.other, "rate_ratio": self.rate_ratio,
-            "p50_ratio": self.p50_ratio, "p99_ratio": self.p99_ratio, "cpu_ratio": self.cpu_ratio,
-        })
-    }
-
     fn to_text(&self) -> String {
         let Self { ours, against, other, rate_ratio, p50_ratio, p99_ratio, cpu_ratio } = self;
         let other = if against == other { other.clone() } else { format!("{against} ({other})") };
@@ -231,15 +218,6 @@ impl Comparison {
 }
 
 impl Point {
-    fn to_json(&self) -> Json {
-        let lines: Vec<Json> = self.lines.iter().map(Line::to_json).collect();
-        let comparisons: Vec<Json> = self.comparisons.iter().map(Comparison::to_json).collect();
-        json!({
-            "record_bytes": self.record_bytes, "in_flight": self.in_flight, "subjects": lines,
-            "standings": comparisons,
-        })
-    }
-
     fn group(&self) -> Group {
         let has_limit = self.lines.len() > 1 && self.lines[0].name == LIMIT;
         let mut rows: Vec<Row> =
@@ -269,7 +247,6 @@ impl Comparisons {
             let title = format!("{} B, {} in flight", point.record_bytes, point.in_flight);
             point.comparisons.iter().map(move |it| format!("{title}: {}", it.to_text()))
         });
-        let points: Vec<Json> = self.points.iter().map(Point::to_json).collect();
         Report {
             subject: "journal",
             about: "Durable appends to the log of one partition, compared with a bare io_uring ring."
@@ -282,7 +259,7 @@ impl Comparisons {
                 ("depth".to_owned(), json!(self.depth)),
                 ("overlap_bytes".to_owned(), json!(self.overlap_bytes)),
                 ("rounds".to_owned(), json!(self.rounds)),
-                ("points".to_owned(), json!(points)),
+                ("points".to_owned(), json!(self.points)),
             ]),
             ..Report::default()
         }

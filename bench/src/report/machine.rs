@@ -1,12 +1,13 @@
 //! The machine that a benchmark ran on.
 
-use serde_json::{Value as Json, json};
+use serde::Serialize;
 use tidemill_core::platform;
 
 /// What figures depend on most.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize)]
 pub struct Machine {
     processor: String,
+    #[serde(rename = "cores")]
     core_count: usize,
     kernel: String,
 }
@@ -31,10 +32,5 @@ impl Machine {
             platform::system_name(),
             self.kernel
         )
-    }
-
-    /// As a JSON object.
-    pub fn to_json(&self) -> Json {
-        json!({"processor": self.processor, "cores": self.core_count, "kernel": self.kernel})
     }
 }

@@ -224,7 +224,7 @@ impl Report {
             json!({"load": stages.load.to_string(), "mean_us": parts.collect::<Map<_, _>>()})
         });
         let mut all = json!({
-            "subject": self.subject, "about": self.about, "machine": machine::Machine::here().to_json(),
+            "subject": self.subject, "about": self.about, "machine": machine::Machine::here(),
             "rows": rows.collect::<Vec<_>>(), "stages": stages.collect::<Vec<_>>(), "notes": self.notes,
         });
         let fields = all.as_object_mut().expect("it is one");
