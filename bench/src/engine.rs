@@ -23,15 +23,6 @@ const RESULT: &[u8] = b"\x81\xa1b\x02";
 /// What the raw limit keeps of a record.
 const RAW_ROW_BYTES: usize = 64;
 
-/// What is measured.
-#[derive(Clone, Copy, Debug)]
-pub struct Settings {
-    /// Instances in each round.
-    pub instance_count: u64,
-    /// Rounds.
-    pub round_count: usize,
-}
-
 /// The times of one kind of work.
 #[derive(Clone, Debug)]
 struct Timed {
@@ -130,20 +121,20 @@ fn copy_raw(entry: &[u8], out: &mut Vec<u8>, rows: &mut HashMap<i64, [u8; RAW_RO
     assert_eq!(out.len(), entry.len(), "all records are copied");
 }
 
-/// Measures in turn: processing, applying, copying.
-pub fn run(settings: &Settings) -> Measured {
-    assert!(settings.instance_count > 0 && settings.round_count > 0, "something to measure");
+/// Measures in turn: processing, applying, copying. Each round has `instance_count` instances.
+pub fn run(instance_count: u64, round_count: usize) -> Measured {
+    assert!(instance_count > 0 && round_count > 0, "something to measure");
     let mut leader = Worked::default();
     let mut follower = Worked::default().alone;
     assert_eq!(follower.engine.digest(), leader.alone.engine.digest(), "both begin with the same state");
     let (mut records, mut bytes) = (0u64, 0usize);
     let (mut out, mut rows) = (Vec::new(), HashMap::new());
     let (mut rounds, mut latencies) = (Vec::new(), <[HistogramSnapshot; 3]>::default());
-    for round in 0..=settings.round_count {
+    for round in 0..=round_count {
         let mut entries = Entries::default();
         let histograms = [Histogram::new(), Histogram::new(), Histogram::new()];
         let [processed, applied, copied] = &histograms;
-        let process_us = time_us(settings.instance_count, processed, || {
+        let process_us = time_us(instance_count, processed, || {
             leader.work(|alone, record_count| {
                 entries.bytes.extend_from_slice(alone.entry());
                 entries.ends.push(entries.bytes.len());
@@ -152,7 +143,7 @@ pub fn run(settings: &Settings) -> Measured {
         });
         bytes += entries.bytes.len();
         let mut rest = entries.iter();
-        let apply_us = time_us(settings.instance_count, applied, || {
+        let apply_us = time_us(instance_count, applied, || {
             for entry in rest.by_ref().take(ENTRY_COUNT) {
                 follower.entry_index += 1;
                 follower.engine.apply(follower.entry_index, entry).expect("the leader's own records");
@@ -160,7 +151,7 @@ pub fn run(settings: &Settings) -> Measured {
             }
         });
         let mut rest = entries.iter();
-        let raw_us = time_us(settings.instance_count, copied, || {
+        let raw_us = time_us(instance_count, copied, || {
             rest.by_ref().take(ENTRY_COUNT).for_each(|entry| copy_raw(entry, &mut out, &mut rows));
         });
         // The first round warms up.
@@ -176,7 +167,7 @@ pub fn run(settings: &Settings) -> Measured {
         cpu_us: median(rounds.iter().map(|round| round[figure])),
         latency: latencies[figure].clone(),
     };
-    let instances = (settings.instance_count * (settings.round_count as u64 + 1)) as f64;
+    let instances = (instance_count * (round_count as u64 + 1)) as f64;
     Measured {
         process: timed(0),
         apply: timed(1),
@@ -225,7 +216,7 @@ mod tests {
 
     #[test]
     fn a_replica_of_the_measured_engine_has_its_state() {
-        let measured = run(&Settings { instance_count: 30, round_count: 2 });
+        let measured = run(30, 2);
         // 2 commands, 3 variables and what the elements do.
         assert!(measured.record_count > 30.0 && measured.byte_count > measured.record_count * 56.0);
         let report = measured.report(None);

@@ -23,15 +23,6 @@ const SPIN_COUNT: u32 = 1_000;
 /// The kind of all frames.
 const KIND: u32 = 1;
 
-/// What is measured.
-#[derive(Clone, Copy, Debug)]
-pub struct Settings {
-    /// Frames in each measurement.
-    pub frame_count: usize,
-    /// Wake-ups in each measurement.
-    pub wake_count: usize,
-}
-
 /// Time and processor time of `work`, each for one of `count` operations, in microseconds.
 fn timed_us(count: usize, work: impl FnOnce()) -> (f64, f64) {
     let (begin, begin_cpu_ns) = (Instant::now(), process_cpu_ns());
@@ -197,12 +188,11 @@ fn wake_ups(count: usize) -> Group {
     Group::new("wake-ups", None, Figure::P50, rows)
 }
 
-/// Measures frames of several sizes, then wake-ups.
-pub fn run(settings: &Settings) -> Report {
-    assert!(settings.frame_count > 0 && settings.wake_count > 0, "something to measure");
-    let mut groups: Vec<Group> =
-        FRAME_BYTES.iter().map(|bytes| one_way(settings.frame_count, *bytes)).collect();
-    groups.push(wake_ups(settings.wake_count));
+/// Measures frames of several sizes, then wake-ups, with this many of them in each measurement.
+pub fn run(frame_count: usize, wake_count: usize) -> Report {
+    assert!(frame_count > 0 && wake_count > 0, "something to measure");
+    let mut groups: Vec<Group> = FRAME_BYTES.iter().map(|bytes| one_way(frame_count, *bytes)).collect();
+    groups.push(wake_ups(wake_count));
     Report {
         subject: "ring",
         about: "Frames passed between two threads, and the time to wake a sleeping thread.".to_owned(),
@@ -217,7 +207,7 @@ mod tests {
 
     #[test]
     fn frames_arrive_and_threads_are_woken() {
-        let report = run(&Settings { frame_count: 20_000, wake_count: 50 });
+        let report = run(20_000, 50);
         assert_eq!(report.groups.len(), FRAME_BYTES.len() + 1);
         assert!(report.groups.iter().flat_map(|group| &group.rows).all(|row| row.per_second > 0.0));
         let wakes = report.groups.last().unwrap();

@@ -103,31 +103,22 @@ impl Settings {
     /// The text says what is wrong.
     pub fn check(&self) -> Result<(), InvalidValue> {
         let Self { rounds, round_time, record_bytes, in_flight, .. } = self;
-        if *rounds == 0 || round_time.is_zero() {
-            return Err(InvalidValue(
-                "at least one round is required, and a round must last at least one millisecond".to_owned(),
-            ));
-        }
-        if record_bytes.is_empty() || record_bytes.contains(&0) || in_flight.is_empty() {
-            return Err(InvalidValue(
-                "the record size and the number of records in flight must be at least 1".to_owned(),
-            ));
-        }
         let is_divisible = |count: usize| count == 1 || (count > 0 && count.is_multiple_of(4));
-        if let Some(count) = in_flight.iter().find(|count| !is_divisible(**count)) {
-            return Err(InvalidValue(format!(
-                "the number of records in flight must be 1 or a multiple of 4, not {count}"
-            )));
-        }
         let most = |list: &[usize]| list.iter().copied().max().unwrap_or(0);
         let entry_bytes = most(record_bytes).saturating_add(PACKED_HEADER_BYTES);
-        if entry_bytes.saturating_mul(most(in_flight)) > IN_FLIGHT_BYTES_MAX {
+        let message = if *rounds == 0 || round_time.is_zero() {
+            "at least one round is required, and a round must last at least one millisecond".to_owned()
+        } else if record_bytes.is_empty() || record_bytes.contains(&0) || in_flight.is_empty() {
+            "the record size and the number of records in flight must be at least 1".to_owned()
+        } else if let Some(count) = in_flight.iter().find(|count| !is_divisible(**count)) {
+            format!("the number of records in flight must be 1 or a multiple of 4, not {count}")
+        } else if entry_bytes.saturating_mul(most(in_flight)) > IN_FLIGHT_BYTES_MAX {
             let most = IN_FLIGHT_BYTES_MAX / 1024 / 1024;
-            return Err(InvalidValue(format!(
-                "the records in flight must not exceed {most} MiB in total, including their headers"
-            )));
-        }
-        Ok(())
+            format!("the records in flight must not exceed {most} MiB in total, including their headers")
+        } else {
+            return Ok(());
+        };
+        Err(InvalidValue(message))
     }
 }
 
@@ -268,11 +259,8 @@ fn subjects_of(work: &Work, calibration: &Calibration) -> io::Result<Vec<Box<dyn
     };
     let journal = |name, backend, depth, is_one_write| {
         let overlap_bytes = calibration.overlap_bytes;
-        tidemill::TidemillJournal::new(
-            work,
-            tidemill::Setup { name, backend, depth, overlap_bytes, is_one_write },
-        )
-        .map(|journal| Box::new(journal) as Box<dyn Subject>)
+        let setup = tidemill::Setup { name, backend, depth, overlap_bytes, is_one_write };
+        tidemill::TidemillJournal::new(work, setup).map(|journal| Box::new(journal) as Box<dyn Subject>)
     };
     if work.total_bytes.is_some() {
         return Ok(vec![

@@ -4,10 +4,10 @@ use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use tidemill_core::ids::Term;
 use tidemill_core::io::{AlignedBuffer, BackendChoice, Files, OpenOptions, RealFiles, Token, open_io};
-use tidemill_journal::{AppendError, Identity, Journal, Options};
+use tidemill_journal::{Identity, Journal, Options};
 
+use super::tidemill::try_append;
 use crate::report::{Figure, Group, Report, Row};
 
 /// Results for one log.
@@ -78,16 +78,7 @@ fn write(directory: &Path, options: &Options, bytes: u64, entry_bytes: usize) ->
     let payload = super::load::random_bytes(entry_bytes);
     let mut completions = Vec::new();
     while journal.status().written_bytes < bytes || !journal.is_idle() {
-        while journal.status().written_bytes < bytes {
-            match journal.begin_entry(Term::new(1), journal.next_position()) {
-                Ok(mut entry) => {
-                    entry.put(&payload);
-                    entry.finish(1).map_err(io::Error::other)?;
-                }
-                Err(AppendError::Full) => break,
-                Err(error) => return Err(io::Error::other(error)),
-            }
-        }
+        while journal.status().written_bytes < bytes && try_append(&mut journal, &payload)? {}
         journal.submit(&mut *io, 0).map_err(io::Error::other)?;
         io.wait(None, &mut completions).map_err(io::Error::other)?;
         for completion in completions.drain(..) {

@@ -44,6 +44,16 @@ pub(crate) struct TidemillJournal {
     sleeps: (u64, u64),
 }
 
+/// Appends an entry. Returns `false` if the journal is full until the next completion.
+#[inline]
+pub(super) fn try_append(journal: &mut Journal, payload: &[u8]) -> io::Result<bool> {
+    match journal.append(Term::new(1), journal.next_position(), payload, 1) {
+        Ok(_) => Ok(true),
+        Err(AppendError::Full) => Ok(false),
+        Err(error) => Err(io::Error::other(error)),
+    }
+}
+
 impl TidemillJournal {
     pub(crate) fn new(work: &Work, setup: Setup) -> io::Result<Self> {
         let (mut io, _) = open_io(setup.backend, 32).map_err(io::Error::other)?;
@@ -81,7 +91,7 @@ impl TidemillJournal {
         let mut meter = Meter::start(Duration::from_secs(60));
         let payload = vec![0x11; 64 * 1024];
         while self.journal.status().segment_count < 3 && !meter.is_over() {
-            while self.append(&payload)?.is_some() {}
+            while try_append(&mut self.journal, &payload)? {}
             while !self.journal.is_idle() {
                 self.step(&mut meter)?;
             }
@@ -98,18 +108,6 @@ impl TidemillJournal {
     fn compact(&mut self) {
         if self.work.total_bytes.is_none() {
             self.journal.compact(self.journal.durable_index());
-        }
-    }
-
-    /// Appends an entry. Returns `None` if the journal is full until the next completion.
-    fn append(&mut self, payload: &[u8]) -> io::Result<Option<u64>> {
-        match self.journal.begin_entry(Term::new(1), self.journal.next_position()) {
-            Ok(mut entry) => {
-                entry.put(payload);
-                entry.finish(1).map(|index| Some(index.get())).map_err(io::Error::other)
-            }
-            Err(AppendError::Full) => Ok(None),
-            Err(error) => Err(io::Error::other(error)),
         }
     }
 
@@ -135,14 +133,9 @@ impl TidemillJournal {
     }
 
     fn append_next(&mut self) -> io::Result<bool> {
-        let position = self.journal.next_position();
-        match self.journal.append(Term::new(1), position, self.payloads.next(), 1) {
-            Ok(_) => {}
-            Err(AppendError::Full) => {
-                self.payloads.put_back();
-                return Ok(false);
-            }
-            Err(error) => return Err(io::Error::other(error)),
+        if !try_append(&mut self.journal, self.payloads.next())? {
+            self.payloads.put_back();
+            return Ok(false);
         }
         self.journal.submit_ahead(&mut *self.io, 0).map_err(io::Error::other)?;
         Ok(true)

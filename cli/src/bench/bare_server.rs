@@ -25,7 +25,7 @@ use tonic::codegen::{BoxStream, Service};
 use tonic::{Request, Response, Status};
 
 use super::calls::{Driven, connect, drive, run_local};
-use super::child::Child;
+use super::child::{Child, wait_for_parent};
 use crate::login::Login;
 use crate::{CliError, output};
 
@@ -114,7 +114,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     let writer = DurableWriter::create(&path, SHARED_MAX * CALL_BYTES).map_err(CliError::other)?;
     let (ended, end) = oneshot::channel::<()>();
     std::thread::spawn(move || {
-        let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
+        wait_for_parent();
         let _ = ended.send(());
     });
     run_local(async {

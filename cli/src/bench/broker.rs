@@ -41,6 +41,27 @@ pub fn free_addresses(count: usize) -> Result<Vec<[String; 4]>, CliError> {
     Ok(chunks.map(|broker| broker.each_ref().map(|(address, _)| address.to_string())).collect())
 }
 
+/// The flags that make a broker a member of a cluster with these addresses. Each partition has `replica_count` replicas.
+pub fn cluster_flags(
+    members: &[[String; 4]],
+    node: usize,
+    replica_count: usize,
+) -> Vec<(&'static str, String)> {
+    let [grpc, http, rest, peer] = members[node].clone();
+    let mut flags = vec![("--grpc-addr", grpc), ("--http-addr", http), ("--rest-addr", rest)];
+    if members.len() > 1 {
+        let peers: Vec<&str> = members.iter().map(|[.., peer]| peer.as_str()).collect();
+        flags.extend([
+            ("--peer-addr", peer),
+            ("--contact-points", peers.join(",")),
+            ("--node-id", node.to_string()),
+            ("--cluster-size", members.len().to_string()),
+            ("--replication-factor", replica_count.to_string()),
+        ]);
+    }
+    flags
+}
+
 /// A process of `tidemill start` that ends with this one.
 ///
 /// # Errors
@@ -141,7 +162,6 @@ impl Target {
     /// Starts the brokers and waits until they are ready. The inner error is the exit code of one that has ended instead.
     fn start(&self, data: &Path) -> Result<Result<Measured, Option<i32>>, CliError> {
         let members = free_addresses(self.brokers.into())?;
-        let peers: Vec<&str> = members.iter().map(|[.., peer]| peer.as_str()).collect();
         let mut settings: Vec<&str> = self.settings.split_whitespace().collect();
         // A cluster has no default for this. It gets that of a single broker.
         let cores = std::thread::available_parallelism().map_or(1, usize::from).to_string();
@@ -149,21 +169,8 @@ impl Target {
             settings.extend(["--partitions", &cores]);
         }
         let mut measured = Measured::default();
-        for (node, [grpc, http, rest, peer]) in members.iter().enumerate() {
-            let mut flags = vec![
-                ("--grpc-addr", grpc.clone()),
-                ("--http-addr", http.clone()),
-                ("--rest-addr", rest.clone()),
-            ];
-            if self.brokers > 1 {
-                flags.extend([
-                    ("--peer-addr", peer.clone()),
-                    ("--contact-points", peers.join(",")),
-                    ("--node-id", node.to_string()),
-                    ("--cluster-size", self.brokers.to_string()),
-                    ("--replication-factor", self.brokers.to_string()),
-                ]);
-            }
+        for (node, [grpc, http, ..]) in members.iter().enumerate() {
+            let flags = cluster_flags(&members, node, members.len());
             measured.processes.push(start_broker(&data.with_extension(node.to_string()), &flags, &settings)?);
             measured.addresses.push(BrokerAddress::parse_grpc(grpc).map_err(CliError::other)?);
             measured.http_addresses.push(BrokerAddress::parse_http(http).map_err(CliError::other)?);

@@ -15,6 +15,11 @@ const VARIABLES: &str = "TIDEMILL_";
 const END_MAX: Duration = Duration::from_secs(60);
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
+/// Blocks a child process until its standard input ends.
+pub fn wait_for_parent() {
+    let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
+}
+
 /// Another process of this program.
 pub struct Child(Process);
 

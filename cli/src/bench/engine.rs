@@ -1,7 +1,7 @@
 //! `tidemill bench engine`: instances in an engine alone.
 
 use clap::Args;
-use tidemill_bench::engine::{self, Settings};
+use tidemill_bench::engine;
 
 use super::form::Form;
 use super::instructions;
@@ -23,10 +23,7 @@ pub struct Arguments {
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     arguments.form.check()?;
-    let measured = engine::run(&Settings {
-        instance_count: arguments.instances,
-        round_count: usize::from(arguments.rounds),
-    });
+    let measured = engine::run(arguments.instances, arguments.rounds.into());
     // The count of an unoptimised build is meaningless, and takes minutes to measure.
     let instruction_count =
         if env!("TIDEMILL_OPT_LEVEL") == "0" { None } else { instructions::of_path("engine")? };

@@ -26,7 +26,7 @@ use tidemill_record::frame::{AnswerFrame, CommandFrame, FrameKind, RefusalFrame}
 use tidemill_record::value::{JobValue, MessageValue, Value};
 use tidemill_record::{Document, Intent, JobIntent, MessageIntent, RejectionType, ValueType};
 
-use super::broker::{free_addresses, start_broker};
+use super::broker::{cluster_flags, free_addresses, start_broker};
 use super::child::Child;
 use super::form::Form;
 use super::scratch::Scratch;
@@ -118,26 +118,13 @@ struct Cluster {
 impl Cluster {
     /// Starts brokers that wait for the client as the last member.
     fn start(folder: &Path, count: u32) -> Result<Self, CliError> {
-        let member_count = count as usize + 1;
-        let members = free_addresses(member_count)?;
+        let members = free_addresses(count as usize + 1)?;
         let peers: Vec<String> = members.iter().map(|[.., peer]| peer.clone()).collect();
         let client = &peers[count as usize];
         let broker = |number: u32| {
-            let [grpc, http, rest, peer] = members[number as usize].clone();
-            let flags = [
-                ("--grpc-addr", grpc),
-                ("--http-addr", http),
-                ("--rest-addr", rest),
-                ("--peer-addr", peer),
-                ("--contact-points", peers.join(",")),
-                ("--node-id", number.to_string()),
-                ("--cluster-size", member_count.to_string()),
-                ("--replication-factor", count.to_string()),
-                ("--partitions", "1".to_owned()),
-                ("--shards", "1".to_owned()),
-                ("--gateway-threads", "1".to_owned()),
-            ];
-            start_broker(&folder.join(format!("broker-{number}")), &flags, &[])
+            let flags = cluster_flags(&members, number as usize, count as usize);
+            let settings = ["--partitions", "1", "--shards", "1", "--gateway-threads", "1"];
+            start_broker(&folder.join(format!("broker-{number}")), &flags, &settings)
         };
         let processes = (0..count).map(broker).collect::<Result<_, CliError>>()?;
         let peer_addr = Address::parse(client, None).map_err(CliError::other)?;

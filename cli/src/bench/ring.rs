@@ -1,7 +1,7 @@
 //! `tidemill bench ring`: frames between threads, and wake-ups.
 
 use clap::Args;
-use tidemill_bench::ring::{self, Settings};
+use tidemill_bench::ring;
 
 use super::form::Form;
 use crate::CliError;
@@ -22,6 +22,5 @@ pub struct Arguments {
 /// Runs the subcommand.
 pub fn run(arguments: &Arguments) -> Result<(), CliError> {
     arguments.form.check()?;
-    let settings = Settings { frame_count: arguments.frames as usize, wake_count: arguments.wakes as usize };
-    arguments.form.show(&ring::run(&settings))
+    arguments.form.show(&ring::run(arguments.frames as usize, arguments.wakes as usize))
 }

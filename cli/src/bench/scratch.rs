@@ -6,10 +6,9 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::oneshot;
 
 use super::calls::run_local;
-use super::child::Child;
+use super::child::{Child, wait_for_parent};
 use crate::{CliError, files, output};
 
 /// Maximum time in which brokers that end may still write into the folder.
@@ -31,12 +30,7 @@ pub fn run(arguments: &Arguments) -> Result<(), CliError> {
         // Ctrl-C is for all processes in front of the terminal. This one has work to do then.
         let caught = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()].map(signal);
         output::line("created");
-        let (ended, end) = oneshot::channel::<()>();
-        std::thread::spawn(move || {
-            let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
-            let _ = ended.send(());
-        });
-        let _ = end.await;
+        wait_for_parent();
         drop(caught);
         Ok(())
     })?;
