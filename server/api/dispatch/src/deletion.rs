@@ -129,7 +129,7 @@ async fn conclude(
         filter: format!(r#"{{"{field}":"{key}"}}"#),
         operation_reference: command.operation_reference,
         actor: context.principal.actor(),
-        ..CreateBatchOperation::new(operation_type)
+        ..operation_type.into()
     };
     let key = call(creation, &context).await?.key;
     call(ChangeBatchOperation { key, change: BatchChange::Resume(BatchPace::UNLIMITED) }, &context).await?;

@@ -34,9 +34,9 @@ pub struct CreateBatchOperation {
     pub actor: (&'static str, String),
 }
 
-impl CreateBatchOperation {
+impl From<BatchOperationType> for CreateBatchOperation {
     /// An operation without options.
-    pub fn new(operation_type: BatchOperationType) -> Self {
+    fn from(operation_type: BatchOperationType) -> Self {
         Self {
             operation_type,
             target_process_definition_key: -1,

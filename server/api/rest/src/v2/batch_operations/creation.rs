@@ -145,13 +145,7 @@ pub(super) async fn cancel(
     Context(context): Context,
     Body(mut request): Body<BatchCancellationRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
-    create(
-        &state,
-        context,
-        request.common(),
-        CreateBatchOperation::new(BatchOperationType::CancelProcessInstance),
-    )
-    .await
+    create(&state, context, request.common(), BatchOperationType::CancelProcessInstance).await
 }
 
 pub(super) async fn suspend(
@@ -159,13 +153,7 @@ pub(super) async fn suspend(
     Context(context): Context,
     Body(mut request): Body<BatchSuspensionRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
-    create(
-        &state,
-        context,
-        request.common(),
-        CreateBatchOperation::new(BatchOperationType::SuspendProcessInstance),
-    )
-    .await
+    create(&state, context, request.common(), BatchOperationType::SuspendProcessInstance).await
 }
 
 pub(super) async fn resume(
@@ -173,13 +161,7 @@ pub(super) async fn resume(
     Context(context): Context,
     Body(mut request): Body<BatchSuspensionRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
-    create(
-        &state,
-        context,
-        request.common(),
-        CreateBatchOperation::new(BatchOperationType::ResumeProcessInstance),
-    )
-    .await
+    create(&state, context, request.common(), BatchOperationType::ResumeProcessInstance).await
 }
 
 pub(super) async fn delete_process_instances(
@@ -187,13 +169,7 @@ pub(super) async fn delete_process_instances(
     Context(context): Context,
     Body(mut request): Body<BatchDeletionRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
-    create(
-        &state,
-        context,
-        request.common(),
-        CreateBatchOperation::new(BatchOperationType::DeleteProcessInstance),
-    )
-    .await
+    create(&state, context, request.common(), BatchOperationType::DeleteProcessInstance).await
 }
 
 pub(super) async fn delete_decision_instances(
@@ -201,13 +177,7 @@ pub(super) async fn delete_decision_instances(
     Context(context): Context,
     Body(mut request): Body<BatchDeletionRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
-    create(
-        &state,
-        context,
-        request.common(),
-        CreateBatchOperation::new(BatchOperationType::DeleteDecisionInstance),
-    )
-    .await
+    create(&state, context, request.common(), BatchOperationType::DeleteDecisionInstance).await
 }
 
 pub(super) async fn update_jobs(
@@ -216,8 +186,7 @@ pub(super) async fn update_jobs(
     Body(mut request): Body<BatchJobUpdateRequest>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
     let job_changes = jobs::changes(request.changeset.take())?;
-    let operation =
-        CreateBatchOperation { job_changes, ..CreateBatchOperation::new(BatchOperationType::UpdateJob) };
+    let operation = CreateBatchOperation { job_changes, ..BatchOperationType::UpdateJob.into() };
     create(&state, context, request.common(), operation).await
 }
 
@@ -235,7 +204,7 @@ pub(super) async fn migrate(
             target_process_definition_key: target.0,
             mappings,
             auto_mapping,
-            ..CreateBatchOperation::new(BatchOperationType::MigrateProcessInstance)
+            ..BatchOperationType::MigrateProcessInstance.into()
         }
     })?;
     create(&state, context, request.common(), operation).await
@@ -248,10 +217,7 @@ pub(super) async fn modify(
 ) -> ApiResult<Json<BatchCreationResponse>> {
     let moves = request.move_instructions.take().filter(|moves| !moves.is_empty());
     let mappings = plan::pairs(validate(|checks| checks.required("moveInstructions", moves))?);
-    let operation = CreateBatchOperation {
-        mappings,
-        ..CreateBatchOperation::new(BatchOperationType::ModifyProcessInstance)
-    };
+    let operation = CreateBatchOperation { mappings, ..BatchOperationType::ModifyProcessInstance.into() };
     create(&state, context, request.common(), operation).await
 }
 
@@ -262,8 +228,7 @@ pub(super) async fn resolve(
 ) -> ApiResult<Json<BatchCreationResponse>> {
     let retries = validate(|checks| checks.above_zero("retries", request.retries.or(Some(1))))?;
     let incidents = request.incident_filter.take().unwrap_or_default();
-    let operation =
-        CreateBatchOperation { retries, ..CreateBatchOperation::new(BatchOperationType::ResolveIncident) };
+    let operation = CreateBatchOperation { retries, ..BatchOperationType::ResolveIncident.into() };
     create(&state, context, CommonOptions { incidents, ..request.common() }, operation).await
 }
 
@@ -275,7 +240,7 @@ pub(super) async fn resolve_of_instance(
 ) -> ApiResult<Json<BatchCreationResponse>> {
     let filter = Some(Filter::from_iter([("processInstanceKey".to_owned(), key.to_string().into())]));
     let options = CommonOptions { filter, ..CommonOptions::default() };
-    create(&state, context, options, CreateBatchOperation::new(BatchOperationType::ResolveIncident)).await
+    create(&state, context, options, BatchOperationType::ResolveIncident).await
 }
 
 /// Refuses filters that select everything by omission, for example because a script's variable was empty.
@@ -323,8 +288,9 @@ async fn create(
     state: &RestState,
     mut context: RequestContext,
     options: CommonOptions,
-    mut operation: CreateBatchOperation,
+    operation: impl Into<CreateBatchOperation>,
 ) -> ApiResult<Json<BatchCreationResponse>> {
+    let mut operation = operation.into();
     let instances = match operation.operation_type {
         BatchOperationType::ResolveIncident => options.filter.unwrap_or_default(),
         _ => validate(|checks| checks.required("filter", options.filter))?,
