@@ -78,10 +78,7 @@ impl History {
             self.line(key, did, Observed::Unknown, called_ns, None);
         }
         let flushed = self.file.flush();
-        match self.failed.map_or(flushed, Err) {
-            Ok(()) => Ok(()),
-            Err(error) => Err(LoadError::file(&self.path, &error)),
-        }
+        self.failed.map_or(flushed, Err).map_err(|error| LoadError::file(&self.path, &error))
     }
 
     fn line(&mut self, key: i64, did: Action, saw: Observed, called_ns: u64, returned_ns: Option<u64>) {

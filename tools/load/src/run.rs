@@ -34,6 +34,7 @@ const DRAIN_INTERRUPTED: Duration = Duration::from_secs(2);
 const SECONDS_MAX: f64 = 365.0 * 86_400.0;
 
 /// State that creators and workers share, within one thread.
+#[derive(Default)]
 pub(super) struct Shared {
     pub process_definition_key: i64,
     pub create_only: bool,
@@ -206,7 +207,10 @@ async fn run_here(
         Workload::Order => Variables::of_orders(run),
         Workload::OneTask => Variables::new(options.variables.as_deref(), run)?,
     };
-    let mut files = Files::create(options)?;
+    let create =
+        |path| File::create(path).map(|file| (path, file)).map_err(|error| LoadError::file(path, &error));
+    let ledger_file = options.ledger.as_deref().map(create).transpose()?;
+    let recorded = options.history.as_deref().map(History::create).transpose()?;
     let rest_client = |address| RestClient::of(address, options.topic.as_deref(), connector);
     let brokers: Vec<_> = options.verify_history.iter().map(rest_client).collect::<Result<_, _>>()?;
     let process = deploy(options, connector).await?;
@@ -219,21 +223,10 @@ async fn run_here(
         request_timeout: Duration::from_secs_f64(options.request_timeout),
         work_time: Duration::from_millis(options.work_ms.into()),
         payment_delay: Duration::from_millis(options.payment_ms.into()),
-        stop: Stop::default(),
         variables,
-        next_number: Cell::new(0),
-        is_warm: Cell::new(false),
-        measuring: Cell::new(false),
-        completed: Cell::new(0),
-        latency: RefCell::default(),
-        job_latency: RefCell::default(),
-        step_latency: RefCell::default(),
-        search_latency: RefCell::default(),
-        steps: RefCell::default(),
-        last_completed_job: Cell::new(None),
         remaining_count: Cell::new(options.count.unwrap_or(u64::MAX)),
-        ledger: RefCell::default(),
-        history: RefCell::new(files.history.take()),
+        history: RefCell::new(recorded),
+        ..Shared::default()
     });
     let stopping = shared.clone();
     tokio::task::spawn_local(async move {
@@ -252,8 +245,16 @@ async fn run_here(
     drain(&shared, || !awaits_jobs || shared.ledger.borrow().incomplete() == 0).await;
     // Tasks that still run are ignored from now on.
     let ledger = shared.ledger.take();
-    files.history = shared.history.take();
-    let unwritten = files.finish(&ledger).err().map(|error| error.to_string());
+    let written = ledger_file.map_or(Ok(()), |(path, mut file)| {
+        ledger.write(&mut file).map_err(|error| LoadError::file(path, &error))
+    });
+    let unwritten = shared
+        .history
+        .take()
+        .map_or(Ok(()), History::finish)
+        .and(written)
+        .err()
+        .map(|error| error.to_string());
     let (mut history, mut history_fault) = (None, None);
     if !brokers.is_empty() {
         let expected = Expected {
@@ -301,33 +302,6 @@ async fn verify_history(
         stored_per_s: expected.keys.len() as f64 / stored_s,
         verification_s: start.elapsed().as_secs_f64() - stored_s,
     })
-}
-
-/// The optional output files of a run.
-struct Files {
-    ledger: Option<(PathBuf, File)>,
-    history: Option<History>,
-}
-
-impl Files {
-    fn create(options: &LoadOptions) -> Result<Self, LoadError> {
-        let create = |path: &PathBuf| {
-            let file = File::create(path).map_err(|error| LoadError::file(path, &error))?;
-            Ok((path.clone(), file))
-        };
-        Ok(Self {
-            ledger: options.ledger.as_ref().map(create).transpose()?,
-            history: options.history.as_deref().map(History::create).transpose()?,
-        })
-    }
-
-    fn finish(self, ledger: &Ledger) -> Result<(), LoadError> {
-        let written = match self.ledger {
-            Some((path, mut file)) => ledger.write(&mut file).map_err(|error| LoadError::file(&path, &error)),
-            None => Ok(()),
-        };
-        self.history.map_or(Ok(()), History::finish).and(written)
-    }
 }
 
 /// Starts workers and creators. Returns the task of the creators.

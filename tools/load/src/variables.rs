@@ -10,7 +10,7 @@ use super::LoadError;
 use super::order::{self, Order};
 
 /// The JSON text around the number of the instance.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Variables {
     /// A prefix that is unique over runs, so that messages of this run do not correlate with instances of earlier ones.
     id_prefix: String,

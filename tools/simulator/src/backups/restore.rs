@@ -44,16 +44,6 @@ impl Backups {
         self.restore(world, wanted).map(|()| true)
     }
 
-    /// Replaces the cluster by one with the newest state in the store.
-    pub fn restore_latest(&mut self, world: &mut World) -> Result<(), String> {
-        self.restore(world, RestoreTarget::Latest)
-    }
-
-    /// Replaces the cluster by one with the state of a time.
-    pub fn restore_to(&mut self, world: &mut World, time_ms: i64) -> Result<(), String> {
-        self.restore(world, RestoreTarget::Time(time_ms, None))
-    }
-
     /// Restores the time that the cluster reports to a scratch disk, unless that was done before.
     pub(super) fn verify_restorable_time(&mut self, world: &mut World) -> Result<(), String> {
         let reported_ms = self.restorable_ms(world)?;
@@ -100,7 +90,8 @@ impl Backups {
         Ok(())
     }
 
-    fn restore(&mut self, world: &mut World, wanted: RestoreTarget) -> Result<(), String> {
+    /// Replaces the cluster by one with this state from the store.
+    pub fn restore(&mut self, world: &mut World, wanted: RestoreTarget) -> Result<(), String> {
         let restore_point =
             RestorePoint::find(&self.store, wanted).map_err(|error| format!("{wanted:?}: {error}"))?;
         let store = Arc::clone(&self.store);

@@ -11,6 +11,7 @@ mod mistakes;
 mod surroundings;
 mod volume;
 
+use tidemill_backup::RestoreTarget;
 use tidemill_cluster::Topic;
 use tidemill_dispatch::commands::{CreateTopic, DeleteTopic};
 use tidemill_dispatch::simulated::ClientCall;
@@ -169,7 +170,9 @@ impl Operator<'_> {
         backups.follow(world)?;
         let time_ms = match (backups.restorable_ms(world)?, backups.standby_ms()?) {
             (_, Some(time_ms)) if world.rng.permille(500) => backups.promote(world).map(|_| time_ms)?,
-            (Some(time_ms), _) => backups.restore_to(world, time_ms).map(|()| time_ms)?,
+            (Some(time_ms), _) => {
+                backups.restore(world, RestoreTarget::Time(time_ms, None)).map(|()| time_ms)?
+            }
             (None, _) => return Ok(()),
         };
         self.configuration.restore(world, time_ms)?;

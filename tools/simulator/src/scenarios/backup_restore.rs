@@ -1,6 +1,7 @@
 //! An operator makes backups, and repeatedly restores the cluster or promotes its standby, while the faults of a random run
 //! continue.
 
+use tidemill_backup::RestoreTarget;
 use tidemill_partition::Partition;
 
 use crate::backups::Backups;
@@ -104,7 +105,7 @@ fn restore_latest_and_replace_disk(
             Ok(backups.standby_ms()? >= Some(time_ms) && backups.promote(world)?)
         })?;
     } else {
-        backups.restore_latest(world)?;
+        backups.restore(world, RestoreTarget::Latest)?;
     }
     watch_seeds(world)?;
     wait_until(world, "a complete restored cluster", |world| Ok(world.is_whole()))?;
