@@ -10,6 +10,7 @@ pub mod ids;
 pub mod invariant;
 pub mod level;
 pub mod limits;
+pub mod message_pack;
 pub mod random;
 mod responses;
 pub mod text;

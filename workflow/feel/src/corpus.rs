@@ -12,7 +12,7 @@ use crate::decimal::Decimal;
 use crate::eval::{Environment, Evaluator, MessagePackMap, Scope};
 use crate::expression::{Expression, UnaryTests};
 use crate::json;
-use crate::message_pack::{write_map_header, write_string};
+use crate::message_pack::{put_map_header, write_string};
 use crate::temporal::{JavaText, Temporal, parse_at_literal};
 use crate::value::{Context, Entries, Value};
 
@@ -108,7 +108,7 @@ fn is_plain(value: &Value<'_>) -> bool {
 
 fn encode(variables: &[&(&str, Value<'_>)]) -> Vec<u8> {
     let mut document = Vec::new();
-    write_map_header(&mut document, variables.len());
+    put_map_header(&mut document, variables.len());
     for (name, value) in variables {
         write_string(&mut document, name);
         value.write_message_pack(&mut document);

@@ -1,5 +1,7 @@
 //! MessagePack: reading values without copies, and writing results.
 
+pub(crate) use tidemill_base::message_pack::*;
+
 use crate::budget;
 
 /// The cost of skipping a value, units of work.
@@ -255,74 +257,7 @@ pub(crate) fn write_nil(out: &mut Vec<u8>) {
     out.push(0xc0);
 }
 
-pub(crate) fn write_boolean(out: &mut Vec<u8>, value: bool) {
-    out.push(if value { 0xc3 } else { 0xc2 });
-}
-
-/// Writes an integer in its shortest form.
-pub(crate) fn write_integer(out: &mut Vec<u8>, value: i64) {
-    let bytes = value.to_be_bytes();
-    let (marker, width) = match value {
-        -32..=0x7f => return out.push(value as u8),
-        0x80..=0xff => (0xcc, 1),
-        0x100..=0xffff => (0xcd, 2),
-        0x1_0000..=0xffff_ffff => (0xce, 4),
-        0x1_0000_0000.. => (0xcf, 8),
-        -0x80..=-33 => (0xd0, 1),
-        -0x8000..=-0x81 => (0xd1, 2),
-        -0x8000_0000..=-0x8001 => (0xd2, 4),
-        _ => (0xd3, 8),
-    };
-    out.push(marker);
-    out.extend_from_slice(&bytes[8 - width..]);
-}
-
-pub(crate) fn write_unsigned(out: &mut Vec<u8>, value: u64) {
-    out.push(0xcf);
-    out.extend_from_slice(&value.to_be_bytes());
-}
-
-pub(crate) fn write_float(out: &mut Vec<u8>, value: f64) {
-    out.push(0xcb);
-    out.extend_from_slice(&value.to_be_bytes());
-}
-
 pub(crate) fn write_string(out: &mut Vec<u8>, value: &str) {
-    let length = value.len();
-    budget::allocate(length);
-    match length {
-        0..=31 => out.push(0xa0 | length as u8),
-        32..=0xff => out.extend_from_slice(&[0xd9, length as u8]),
-        0x100..=0xffff => {
-            out.push(0xda);
-            out.extend_from_slice(&(length as u16).to_be_bytes());
-        }
-        _ => {
-            out.push(0xdb);
-            out.extend_from_slice(&(length as u32).to_be_bytes());
-        }
-    }
-    out.extend_from_slice(value.as_bytes());
-}
-
-pub(crate) fn write_array_header(out: &mut Vec<u8>, count: usize) {
-    write_header(out, count, 0x90, 0xdc);
-}
-
-pub(crate) fn write_map_header(out: &mut Vec<u8>, count: usize) {
-    write_header(out, count, 0x80, 0xde);
-}
-
-fn write_header(out: &mut Vec<u8>, count: usize, short: u8, long: u8) {
-    match count {
-        0..=15 => out.push(short | count as u8),
-        16..=0xffff => {
-            out.push(long);
-            out.extend_from_slice(&(count as u16).to_be_bytes());
-        }
-        _ => {
-            out.push(long + 1);
-            out.extend_from_slice(&(count as u32).to_be_bytes());
-        }
-    }
+    budget::allocate(value.len());
+    put_text(out, value);
 }

@@ -1,5 +1,7 @@
 //! MessagePack, the encoding of variables: writing, reading without copies, validation.
 
+pub use tidemill_base::message_pack::*;
+
 use crate::json_scan::{self, CHUNK_BYTES, Chunk};
 use crate::{Field, Input, Malformed, Out};
 
@@ -270,80 +272,6 @@ pub fn is_well_formed(bytes: &[u8]) -> bool {
 /// Whether `bytes` are a valid [`Document`].
 pub fn is_document(bytes: &[u8]) -> bool {
     is_well_formed(bytes) && Reader::new(bytes).map_length().is_some()
-}
-
-/// Appends a string.
-pub fn put_text<O: Out + ?Sized>(out: &mut O, text: &str) {
-    let length = text.len();
-    match length {
-        0..32 => out.put(&[0xa0 | length as u8]),
-        32..256 => out.put(&[0xd9, length as u8]),
-        256..65_536 => put_header(out, 0xda, &(length as u16).to_be_bytes()),
-        _ => put_header(out, 0xdb, &(length as u32).to_be_bytes()),
-    }
-    out.put(text.as_bytes());
-}
-
-/// Appends an integer in its shortest form.
-pub fn put_integer<O: Out + ?Sized>(out: &mut O, number: i64) {
-    match number {
-        -32..128 => out.put(&[number as i8 as u8]),
-        128..256 => out.put(&[0xcc, number as u8]),
-        256..65_536 => put_header(out, 0xcd, &(number as u16).to_be_bytes()),
-        65_536..4_294_967_296 => put_header(out, 0xce, &(number as u32).to_be_bytes()),
-        4_294_967_296.. => put_header(out, 0xcf, &number.to_be_bytes()),
-        -128..-32 => out.put(&[0xd0, number as i8 as u8]),
-        -32_768..-128 => put_header(out, 0xd1, &(number as i16).to_be_bytes()),
-        -2_147_483_648..-32_768 => put_header(out, 0xd2, &(number as i32).to_be_bytes()),
-        _ => put_header(out, 0xd3, &number.to_be_bytes()),
-    }
-}
-
-/// Appends an unsigned integer in its shortest form.
-pub fn put_unsigned<O: Out + ?Sized>(out: &mut O, number: u64) {
-    match i64::try_from(number) {
-        Ok(signed) => put_integer(out, signed),
-        Err(_) => put_header(out, 0xcf, &number.to_be_bytes()),
-    }
-}
-
-/// Appends a 64-bit float.
-pub fn put_float<O: Out + ?Sized>(out: &mut O, number: f64) {
-    put_header(out, 0xcb, &number.to_be_bytes());
-}
-
-/// Appends a boolean.
-pub fn put_bool<O: Out + ?Sized>(out: &mut O, flag: bool) {
-    out.put(&[if flag { 0xc3 } else { 0xc2 }]);
-}
-
-/// Appends the header of a map; `length` names and values follow.
-pub fn put_map_header<O: Out + ?Sized>(out: &mut O, length: usize) {
-    match length {
-        0..16 => out.put(&[0x80 | length as u8]),
-        16..65_536 => put_header(out, 0xde, &(length as u16).to_be_bytes()),
-        _ => put_header(out, 0xdf, &(length as u32).to_be_bytes()),
-    }
-}
-
-/// Appends the longest form of a map header, so that the length can be overwritten later.
-pub fn put_long_map_header<O: Out + ?Sized>(out: &mut O, length: usize) {
-    put_header(out, 0xdf, &(length as u32).to_be_bytes());
-}
-
-/// Appends the header of an array; `length` values follow.
-pub fn put_array_header<O: Out + ?Sized>(out: &mut O, length: usize) {
-    match length {
-        0..16 => out.put(&[0x90 | length as u8]),
-        16..65_536 => put_header(out, 0xdc, &(length as u16).to_be_bytes()),
-        _ => put_header(out, 0xdd, &(length as u32).to_be_bytes()),
-    }
-}
-
-#[inline(always)]
-fn put_header<O: Out + ?Sized>(out: &mut O, header: u8, rest: &[u8]) {
-    out.put(&[header]);
-    out.put(rest);
 }
 
 macro_rules! packed_field {

@@ -14,7 +14,6 @@ mod list_edit;
 mod list_numbers;
 mod list_order;
 mod numeric;
-mod random;
 mod range;
 mod range_literal;
 mod regex;
@@ -24,7 +23,6 @@ mod temporal;
 mod value_set;
 
 pub(crate) use cost::Cost;
-pub(crate) use random::RandomState;
 pub(crate) use regex::RegexCache;
 
 use crate::eval::{EvalError, Interpreter, shown};

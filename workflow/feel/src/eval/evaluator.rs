@@ -6,11 +6,12 @@ use super::variables::Variables;
 use super::warning::{Warning, Warnings};
 use super::{Binding, Environment, EvaluationContext, Failure, Function, Host, Scope};
 use crate::budget::{self, Exceeded};
-use crate::builtins::{RandomState, RegexCache};
+use crate::builtins::RegexCache;
 use crate::expression::{Expression, Parsed, UnaryTests};
 use crate::limits::EVALUATION_DEPTH_MAX;
 use crate::syntax::Syntax;
 use crate::value::{Text, Value};
+use tidemill_base::random::Random;
 
 /// Spreads the seeds of consecutive evaluations (a multiplier by Steele and Vigna 2021).
 const DRAW_SPREAD: u64 = 0xd134_2543_de82_ef95;
@@ -248,7 +249,7 @@ impl Evaluator {
             scope: task.scope,
             warnings: &mut self.warnings,
             regexes: &mut self.regexes,
-            random: RandomState::new(seed),
+            random: Random::new(seed),
             host: task.host,
             assertion: None,
             depth,

@@ -7,10 +7,11 @@ use super::memo::{Memo, WORTH_KEEPING};
 use super::variables::Variables;
 use super::warning::{WarningKind, Warnings};
 use crate::budget;
-use crate::builtins::{RandomState, RegexCache};
+use crate::builtins::RegexCache;
 use crate::limits::{EVALUATION_DEPTH_MAX, LIST_ITEMS_MAX, VALUE_SIZE_MAX, WARNING_VALUE_BYTES_MAX};
 use crate::syntax::{Node, NodeId, Syntax};
 use crate::value::{Inner, Text, Value};
+use tidemill_base::random::Random;
 
 /// The error of a part of an expression.
 #[derive(Debug)]
@@ -56,7 +57,7 @@ pub(crate) struct Interpreter<'a, 'e> {
     pub scope: &'e [Binding<'a>],
     pub warnings: &'e mut Warnings,
     pub regexes: &'e mut RegexCache,
-    pub random: RandomState,
+    pub random: Random,
     /// The host, which implements functions of a decision model.
     pub host: Option<&'e dyn Host<'a>>,
     /// The cause of the first unsatisfied `assert`.

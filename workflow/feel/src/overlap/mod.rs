@@ -76,7 +76,7 @@ impl Candidates {
 
     fn add_list(&mut self, text: String, items: &[&str]) {
         let mut out = Vec::new();
-        message_pack::write_array_header(&mut out, items.len());
+        message_pack::put_array_header(&mut out, items.len());
         items.iter().for_each(|item| message_pack::write_string(&mut out, item));
         self.0.insert(text, out);
     }
@@ -100,7 +100,7 @@ fn encode<'a>(assignments: &[Assignment<'a>], depth: usize) -> BTreeMap<&'a str,
             out.extend_from_slice(group[0].1);
         } else {
             let entries = encode(&group[usize::from(is_whole)..], depth + 1);
-            message_pack::write_map_header(&mut out, entries.len());
+            message_pack::put_map_header(&mut out, entries.len());
             for (name, value) in entries {
                 message_pack::write_string(&mut out, name);
                 out.extend(value);

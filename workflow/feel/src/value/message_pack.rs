@@ -44,7 +44,7 @@ impl Value<'_> {
         }
         match self {
             Value::Null | Value::Range(_) | Value::Function(_) => message_pack::write_nil(out),
-            Value::Boolean(value) => message_pack::write_boolean(out, *value),
+            Value::Boolean(value) => message_pack::put_bool(out, *value),
             Value::Number(value) => write_number(out, value),
             Value::String(text) => message_pack::write_string(out, text),
             Value::Temporal(value) => write_temporal(out, *value),
@@ -52,7 +52,7 @@ impl Value<'_> {
                 Some(bytes) => copy(out, bytes),
                 None => {
                     let items = list.items();
-                    message_pack::write_array_header(out, items.len());
+                    message_pack::put_array_header(out, items.len());
                     for item in items.iter() {
                         item.write_at_depth(out, depth + 1);
                     }
@@ -62,7 +62,7 @@ impl Value<'_> {
                 Some(bytes) => copy(out, bytes),
                 None => {
                     let entries = context.entries();
-                    message_pack::write_map_header(out, entries.len());
+                    message_pack::put_map_header(out, entries.len());
                     for (key, value) in &entries {
                         message_pack::write_string(out, key);
                         value.write_at_depth(out, depth + 1);
@@ -76,17 +76,17 @@ impl Value<'_> {
 fn write_number(out: &mut Vec<u8>, number: &Decimal) {
     if number.is_whole() {
         if let Some(integer) = number.to_i64() {
-            return message_pack::write_integer(out, integer);
+            return message_pack::put_integer(out, integer);
         }
         if let Some(integer) = number.to_u64() {
-            return message_pack::write_unsigned(out, integer);
+            return message_pack::put_unsigned(out, integer);
         }
     }
     let float = number.to_f64();
     if !float.is_finite() {
         budget::exceed(budget::Exceeded::Magnitude);
     }
-    message_pack::write_float(out, float);
+    message_pack::put_float(out, float);
 }
 
 fn copy(out: &mut Vec<u8>, encoded: &[u8]) {

@@ -1,15 +1,15 @@
 //! Compares the matcher with that of `fancy_regex` on generated patterns.
 
 use super::{Matcher, Pattern};
-use crate::builtins::RandomState;
 use std::ops::Range;
+use tidemill_base::random::Random;
 
-fn pick<'t>(random: &mut RandomState, choices: &[&'t str]) -> &'t str {
+fn pick<'t>(random: &mut Random, choices: &[&'t str]) -> &'t str {
     choices[random.next_u64() as usize % choices.len()]
 }
 
 /// A pattern that matches at least one character. Engines disagree on repetitions of empty matches.
-fn generate(random: &mut RandomState, depth: u32) -> String {
+fn generate(random: &mut Random, depth: u32) -> String {
     if depth == 0 {
         return pick(random, &["a", "b", "é", ".", "[ab]", "[^a]", "(?i:A)", "(?i:[B-C])", " ", "(?s:.)"])
             .into();
@@ -60,7 +60,7 @@ fn all_matches(pattern: &Pattern, text: &str) -> Vec<Groups> {
 
 #[test]
 fn matches_and_groups_equal_those_of_the_library() {
-    let (mut random, mut matched) = (RandomState::new(1), 0);
+    let (mut random, mut matched) = (Random::new(1), 0);
     for round in 0..600 {
         let source = generate(&mut random, 1 + round % 3);
         // A reference to a group from within that group has no agreed meaning.
