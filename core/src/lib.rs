@@ -33,6 +33,6 @@ pub mod time;
 pub mod wake;
 
 pub use tidemill_base::{
-    InvalidValue, Omissible, alloc_counter, huge_pages, ids, invariant, level, limits, random, responses,
-    text,
+    Cause, ContextError, ErrorContext, InvalidValue, Omissible, alloc_counter, huge_pages, ids, invariant,
+    level, limits, random, responses, text,
 };

@@ -15,5 +15,5 @@ pub mod random;
 mod responses;
 pub mod text;
 
-pub use error::InvalidValue;
+pub use error::{Cause, ContextError, ErrorContext, InvalidValue};
 pub use responses::Omissible;

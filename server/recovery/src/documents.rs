@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use tidemill_backup::{BackupError, Location, PartitionManifest, Progress, RestorePoint, Store};
 use tidemill_cluster::Lineage;
+use tidemill_core::ErrorContext;
 use tidemill_documents::{DocumentError, DocumentStore, Documents, Import};
 
 /// The directory of the default store, within the data directory.
@@ -15,9 +16,7 @@ pub type MaybeDocuments = Result<Arc<Documents>, DocumentError>;
 
 /// The store of a standalone broker that has no `--document-store`. The data directory must exist.
 pub fn default_location(data_dir: &Path) -> Result<Location, BackupError> {
-    let path = data_dir
-        .canonicalize()
-        .map_err(|error| BackupError::Local(format!("{}: {error}", data_dir.display())))?;
+    let path = data_dir.canonicalize().context(data_dir.display())?;
     Ok(Location::Folder(path.join(LOCAL_STORE)))
 }
 

@@ -13,7 +13,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use tidemill_backup::BackupError::{Local, Setting, Unusable};
+use tidemill_backup::BackupError::{Setting, Unusable};
 use tidemill_backup::standby::Layout;
 use tidemill_backup::{
     BackupError, BackupId, BackupMetadata, Location, Progress, RestorePoint, RestoreTarget, Store,
@@ -24,6 +24,7 @@ use tidemill_cluster::bootstrap::BootstrapRecord;
 use tidemill_cluster::{
     ClusterRow, PartitionMap, Policy, ReplicaPlacement, Topic, cluster_file, topics_file,
 };
+use tidemill_core::ErrorContext;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::level::Level;
 use tidemill_directory::{
@@ -90,16 +91,12 @@ pub struct Restored {
     pub warnings: Vec<String>,
 }
 
-fn path_error<'a>(path: &'a Path) -> impl Fn(io::Error) -> BackupError + 'a {
-    move |error| Local(format!("{}: {error}", path.display()))
-}
-
 /// The entries of a data directory, except for a standby's mirror and the `lost+found` of a file system's root.
 fn contents(path: &Path) -> Result<Vec<PathBuf>, BackupError> {
     let names = fs::read_dir(path)
         .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>());
     let is_data = |name: &PathBuf| !name.ends_with("lost+found") && !name.ends_with(STANDBY);
-    Ok(names.map_err(path_error(path))?.into_iter().filter(is_data).collect())
+    Ok(names.context(path.display())?.into_iter().filter(is_data).collect())
 }
 
 /// Fails if a directory has data that a restore would overwrite.
@@ -112,7 +109,7 @@ pub fn require_empty(path: &Path) -> Result<(), BackupError> {
 /// Prepares a directory that is new, empty or left by an unfinished restore, and refuses any other. Returns the token
 /// that identifies this restore in the store, which survives an interruption.
 fn prepare_directory(path: &Path) -> Result<u64, BackupError> {
-    create_dir_durably(path).map_err(path_error(path))?;
+    create_dir_durably(path).context(path.display())?;
     let marker = path.join(RESTORING);
     let names = contents(path)?;
     if !marker.exists() {
@@ -129,14 +126,14 @@ fn prepare_directory(path: &Path) -> Result<u64, BackupError> {
                 file.write_all(token.to_string().as_bytes())?;
                 file.sync_all()
             });
-            written.map_err(path_error(&marker))?;
-            File::open(path).and_then(|directory| directory.sync_all()).map_err(path_error(path))?;
+            written.context(marker.display())?;
+            File::open(path).and_then(|directory| directory.sync_all()).context(path.display())?;
             token
         }
     };
     for name in names.iter().filter(|name| **name != marker) {
         let removed = if name.is_dir() { fs::remove_dir_all(name) } else { fs::remove_file(name) };
-        removed.map_err(path_error(name))?;
+        removed.context(name.display())?;
     }
     Ok(token)
 }
@@ -298,10 +295,10 @@ impl Restore {
         identity.bootstrap =
             Some(BootstrapRecord { lineage: Some(lineage), overrides, ..BootstrapRecord::default() });
         if !metadata.changes.is_empty() {
-            cluster_file::save(path, &placement(metadata)?).map_err(path_error(path))?;
+            cluster_file::save(path, &placement(metadata)?).context(path.display())?;
         }
         let topics: Vec<Topic> = metadata.topics.iter().map(topic).collect();
-        topics_file::save(path, &topics).map_err(path_error(path))?;
+        topics_file::save(path, &topics).context(path.display())?;
         let directory = DataDirectory::create(path, &identity).map_err(BackupError::local)?;
         if directory.topics() != topics {
             return Err(Unusable(format!("the topics of backup {} are inconsistent", metadata.id)));
@@ -311,10 +308,10 @@ impl Restore {
         let restores_documents = has_documents && with_data.contains(&PartitionId::FIRST);
         let documents =
             restores_documents.then(|| self.write_documents(store, &restore_point, progress)).transpose()?;
-        store_mode(path, HistoryChoice::Full).map_err(path_error(path))?;
+        store_mode(path, HistoryChoice::Full).context(path.display())?;
         let marker = path.join(RESTORING);
-        fs::remove_file(&marker).map_err(path_error(&marker))?;
-        File::open(path).and_then(|directory| directory.sync_all()).map_err(path_error(path))?;
+        fs::remove_file(&marker).context(marker.display())?;
+        File::open(path).and_then(|directory| directory.sync_all()).context(path.display())?;
         let (backup, time_ms) = (metadata.id, restore_point.time_ms());
         let brokers = layout(&identity, metadata)?.brokers;
         let warnings = restore_point.warnings;
@@ -341,8 +338,7 @@ impl Restore {
         let target =
             self.document_store.clone().map_or_else(|| documents::default_location(&self.data_dir), Ok)?;
         let count = documents::restore((store, restore_point), &target, progress);
-        let failed = |error| Local(format!("cannot restore the documents to {target}: {error}"));
-        Ok((count.map_err(failed)?, target))
+        Ok((count.context(format_args!("cannot restore the documents to {target}"))?, target))
     }
 
     fn write(

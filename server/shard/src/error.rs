@@ -1,5 +1,6 @@
 //! The error type of the reconciler and of orders to a shard.
 
+use tidemill_core::ContextError;
 use tidemill_core::exit::Fatal;
 use tidemill_core::ids::PartitionId;
 
@@ -16,6 +17,6 @@ pub enum ShardError {
     #[error("cannot open partition {0}: {reason}", reason = .1.reason)]
     Open(PartitionId, Fatal),
     /// The data directory cannot be changed.
-    #[error("{0}")]
-    Storage(String),
+    #[error(transparent)]
+    Storage(#[from] ContextError),
 }

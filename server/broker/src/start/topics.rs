@@ -12,6 +12,7 @@ use tidemill_core::exit::{ExitCode, Fatal};
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::Level;
 use tidemill_core::task::{Next, Task};
+use tidemill_core::{ContextError, ErrorContext};
 use tidemill_directory::{Identity, create_partition_dirs, deleted_topics};
 use tidemill_journal::JournalHandle;
 use tidemill_partition::PartitionSettings;
@@ -80,7 +81,7 @@ struct Broker {
 
 impl Broker {
     fn update(&self, change: impl FnOnce(&mut Identity)) -> Result<(), ShardError> {
-        self.plan.directory.update(change).map_err(|error| ShardError::Storage(error.to_string()))
+        Ok(self.plan.directory.update(change).map_err(ContextError::of)?)
     }
 }
 
@@ -115,8 +116,7 @@ impl Environment for Broker {
     }
 
     fn save_epochs(&mut self, record: &EpochRecord) -> Result<(), ShardError> {
-        epochs_file::save(self.plan.path(), record)
-            .map_err(|error| ShardError::Storage(format!("epochs.json: {error}")))
+        Ok(epochs_file::save(self.plan.path(), record).context("epochs.json")?)
     }
 
     fn save_membership(&mut self, membership: &Membership) -> Result<(), ShardError> {
@@ -140,18 +140,15 @@ impl Environment for Broker {
                 "brokers were added, but this broker was started without a peer port; restart it"
             );
         }
-        cluster_file::save(self.plan.path(), placement)
-            .map_err(|error| ShardError::Storage(format!("cluster.toml: {error}")))
+        Ok(cluster_file::save(self.plan.path(), placement).context("cluster.toml")?)
     }
 
     fn save_topics(&mut self, topics: &[Topic]) -> Result<(), ShardError> {
-        topics_file::save(self.plan.path(), topics)
-            .map_err(|error| ShardError::Storage(format!("topics.toml: {error}")))
+        Ok(topics_file::save(self.plan.path(), topics).context("topics.toml")?)
     }
 
     fn prepare(&mut self, replica: ReplicaSpec) -> Result<PartitionSettings, ShardError> {
-        create_partition_dirs(self.plan.path(), &[replica.partition])
-            .map_err(|error| ShardError::Storage(error.to_string()))?;
+        create_partition_dirs(self.plan.path(), &[replica.partition]).map_err(ContextError::of)?;
         Ok(settings(&self.plan, replica))
     }
 
@@ -174,7 +171,7 @@ impl Environment for Broker {
         let id = partition.to_string();
         self.plan.registry.remove_labeled("partition", &id);
         let kept = deleted_topics::set_aside(self.plan.path(), partition, self.plan.clock.wall().ms());
-        if let Some(path) = kept.map_err(|error| ShardError::Storage(error.to_string()))? {
+        if let Some(path) = kept.map_err(ContextError::of)? {
             tracing::info!(partition = partition.get(), path = %path.display(), "moved the files of a deleted topic");
         }
         Ok(())

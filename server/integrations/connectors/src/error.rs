@@ -1,5 +1,7 @@
 //! The error type of configuring and starting the connectors.
 
+use tidemill_core::ContextError;
+
 /// Why the connectors cannot be started.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectorError {
@@ -7,9 +9,9 @@ pub enum ConnectorError {
     #[error("{0}")]
     Invalid(String),
     /// An address cannot be bound.
-    #[error("{0}")]
-    Listen(String),
+    #[error(transparent)]
+    Listen(ContextError),
     /// The threads cannot be spawned.
     #[error("cannot start the threads of the connectors: {0}")]
-    Thread(std::io::Error),
+    Thread(#[source] std::io::Error),
 }

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tidemill_core::ContextError;
 use tidemill_core::metrics::Registry;
 use tidemill_core::time::Clock;
 use tidemill_feel::{Environment, Zone};
@@ -131,7 +132,9 @@ impl Connectors {
     pub fn serve_metrics(&self, address: SocketAddr) -> Result<(), ConnectorError> {
         let listener = self.runtime.block_on(tokio::net::TcpListener::bind(address)).map_err(|error| {
             let advice = "free the port or choose another address with --metrics-addr";
-            ConnectorError::Listen(format!("cannot listen on {address}: {error}; {advice}"))
+            ConnectorError::Listen(ContextError::worded(error, |it| {
+                format!("cannot listen on {address}: {it}; {advice}")
+            }))
         })?;
         self.runtime.spawn(crate::monitoring::serve(listener, self.context.clone()));
         Ok(())

@@ -1,5 +1,6 @@
 //! The errors of document operations.
 
+use tidemill_core::ContextError;
 use tidemill_objects::ObjectError;
 
 /// The reason why an operation on a document failed.
@@ -33,7 +34,7 @@ pub enum DocumentError {
     NoStore(String),
     /// The store cannot be used at the moment.
     #[error("The document store is unavailable: {0}")]
-    Unavailable(String),
+    Unavailable(#[from] ContextError),
     /// The store belongs to an unrelated cluster.
     #[error(
         "The document store belongs to cluster {owner:016x}, but this is cluster {own:016x}; choose another --document-store, \
@@ -52,6 +53,6 @@ pub enum DocumentError {
 
 impl From<ObjectError> for DocumentError {
     fn from(error: ObjectError) -> Self {
-        Self::Unavailable(error.to_string())
+        Self::Unavailable(ContextError::of(error))
     }
 }

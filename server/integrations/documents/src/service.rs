@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ring::rand::{SecureRandom, SystemRandom};
 use tidemill_cluster::{ClusterView, Lineage, Problem};
+use tidemill_core::ErrorContext;
 use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
 use tidemill_core::level::Capability;
@@ -74,7 +75,7 @@ fn random<const N: usize>() -> Result<[u8; N], DocumentError> {
     let filled = SystemRandom::new().fill(&mut bytes);
     filled
         .map(|()| bytes)
-        .map_err(|_| DocumentError::Unavailable("the system provides no random numbers".to_owned()))
+        .map_err(|_| DocumentError::Unavailable("the system provides no random numbers".into()))
 }
 
 /// A UUID of version 4.
@@ -134,7 +135,7 @@ impl Documents {
             is_failing = result.is_err();
             Next::After(if is_failing { RETRY_INTERVAL } else { documents.sweep_interval() })
         });
-        task.map_err(|error| DocumentError::Unavailable(format!("cannot start a thread: {error}")))?;
+        task.context("cannot start a thread")?;
         Ok(documents)
     }
 
@@ -163,7 +164,7 @@ impl Documents {
 
     /// Claims a shared store before its first use, and again when an upgrade has given the cluster its ID.
     fn check_owner(&self) -> Result<(), DocumentError> {
-        let no_cluster = || DocumentError::Unavailable("this broker belongs to no cluster yet".to_owned());
+        let no_cluster = || DocumentError::Unavailable("this broker belongs to no cluster yet".into());
         let lineage = self.view.lineage().ok_or_else(no_cluster)?;
         if self.settings.is_in_data_directory || locked(&self.claimed).as_ref() == Some(&lineage) {
             return Ok(());
@@ -232,10 +233,11 @@ impl Documents {
         for peer in peers.iter().filter(|peer| self.view.is_reachable_broker(**peer)) {
             let is_known = locked(&self.sharing).contains(peer);
             if !is_known && self.store.objects.find(&self.registration(*peer))?.is_none() {
-                return Err(DocumentError::Unavailable(format!(
+                let message = format!(
                     "broker {peer} has not registered in it; all brokers need the same --document-store, and a directory \
                      must be shared between their machines"
-                )));
+                );
+                return Err(DocumentError::Unavailable(message.into()));
             }
             locked(&self.sharing).insert(*peer);
         }

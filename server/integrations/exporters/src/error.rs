@@ -1,9 +1,10 @@
 //! The error type of managing exporters.
 
 use tidemill_cluster::MetadataError;
+use tidemill_core::ContextError;
 
 /// Why an operation on the exporters failed.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, thiserror::Error)]
 pub enum ExporterError {
     /// A name, a definition or a request is invalid.
     #[error("{0}")]
@@ -18,11 +19,11 @@ pub enum ExporterError {
     #[error("{0}")]
     Unavailable(String),
     /// The state file cannot be read or written.
-    #[error("{0}")]
-    Storage(String),
+    #[error(transparent)]
+    Storage(#[from] ContextError),
     /// A thread cannot be spawned.
     #[error("cannot start a thread for the exporters: {0}")]
-    Thread(String),
+    Thread(#[source] std::io::Error),
 }
 
 impl From<ExporterError> for MetadataError {

@@ -142,13 +142,12 @@ impl Exporters {
         (view, rpc): (Arc<ClusterView>, Option<Arc<PeerRpc>>),
         clock: Clock,
     ) -> Result<Arc<Self>, ExporterError> {
-        let no_thread = |error: std::io::Error| Thread(error.to_string());
         let (state, started_ms) = (
             Arc::new(SharedState::open(Arc::new(RealFiles), settings.directory.join("state.json"))?),
             clock.wall().ms(),
         );
-        let peers = Peers::start(view.clone(), rpc, (state.clone(), sinks.clone()), clock.clone())
-            .map_err(no_thread)?;
+        let peers =
+            Peers::start(view.clone(), rpc, (state.clone(), sinks.clone()), clock.clone()).map_err(Thread)?;
         let dead_letters =
             DeadLetterStore::new(settings.directory.join("dead-letters"), view.clone(), sinks.clone());
         let broker = Arc::new(Broker {
@@ -178,7 +177,7 @@ impl Exporters {
                 return Next::Done;
             }
             if std::mem::replace(&mut is_due, true) {
-                let error = exporters.broker.state.save().err();
+                let error = exporters.broker.state.save().err().map(|error| error.to_string());
                 if let Some(error) = error.as_ref().filter(|_| error != last_error) {
                     tracing::error!(
                         "{error}; the log is retained until the positions of the sinks can be saved"
@@ -191,8 +190,8 @@ impl Exporters {
             }
             Next::After(SYNC_INTERVAL)
         });
-        task.map_err(no_thread)?;
-        exporters.start_cleaning().map_err(no_thread)?;
+        task.map_err(Thread)?;
+        exporters.start_cleaning().map_err(Thread)?;
         Ok(exporters)
     }
 

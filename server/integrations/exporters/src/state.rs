@@ -14,6 +14,7 @@ use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::io::{Files, IoError, OpenOptions, replace_file};
 use tidemill_core::level::Capability;
+use tidemill_core::{Cause, ContextError, ErrorContext};
 use tidemill_sinks::SinkPosition;
 
 use crate::ExporterError;
@@ -132,21 +133,18 @@ impl SharedState {
         let state = Self { files, path, items: Mutex::default(), saved: Mutex::default() };
         let bytes = match read(&*state.files, &state.path) {
             Err(error) if error.is_not_found() => return Ok(state),
-            bytes => bytes.map_err(|error| {
-                ExporterError::Storage(format!("cannot read {}: {error}", state.path.display()))
-            })?,
+            bytes => bytes.context(format_args!("cannot read {}", state.path.display()))?,
         };
-        let stored = serde_json::from_slice::<Stored>(&bytes).map_err(|error| error.to_string());
+        let stored = serde_json::from_slice::<Stored>(&bytes).map_err(Cause::from);
         let stored = stored.and_then(|stored| match stored.format {
             FORMAT => Ok(stored),
-            format => Err(format!("its format {format} is from a later release")),
+            format => Err(format!("its format {format} is from a later release").into()),
         });
         let stored = stored.map_err(|error| {
-            ExporterError::Storage(format!(
-                "cannot read {}: {error}. If you remove the file, the broker gets the sinks' definitions and positions from \
-                 its peers; a single broker loses them",
-                state.path.display()
-            ))
+            let path = state.path.display();
+            let advice = "If you remove the file, the broker gets the sinks' definitions and positions from its peers; a \
+                          single broker loses them";
+            ContextError::worded(error, |error| format!("cannot read {path}: {error}. {advice}"))
         })?;
         state.merge(stored.items, false);
         let mut items = state.lock();
@@ -283,9 +281,8 @@ impl SharedState {
         let (items, change_count) = self.changes(None);
         let stored = Stored { format: FORMAT, items };
         let bytes = serde_json::to_vec(&stored).expect("items are plain data");
-        write(&*self.files, &self.path, &bytes).map_err(|error| {
-            ExporterError::Storage(format!("cannot write {}: {error}", self.path.display()))
-        })?;
+        write(&*self.files, &self.path, &bytes)
+            .context(format_args!("cannot write {}", self.path.display()))?;
         *saved = change_count;
         let checkpoints = stored.items.into_iter().filter_map(|item| match item {
             Item::Checkpoint(name, partition, checkpoint) => {

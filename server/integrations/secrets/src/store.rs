@@ -7,6 +7,7 @@ use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use tidemill_core::{ContextError, ErrorContext};
 use tidemill_model::secret_inputs::is_valid_name;
 use tidemill_record::DEFAULT_TENANT;
 
@@ -39,9 +40,8 @@ impl SecretSettings {
     /// The directory cannot be read, or the prefix is invalid.
     pub fn open(&self) -> Result<Secrets, SecretStoreError> {
         if let Some(directory) = &self.secrets_dir {
-            fs::read_dir(directory).map_err(|error| {
-                Unreadable(format!("cannot read --secrets-dir {}: {error}", directory.display()))
-            })?;
+            fs::read_dir(directory)
+                .context(format_args!("cannot read --secrets-dir {}", directory.display()))?;
         }
         let prefix = self.secrets_env_prefix();
         if !prefix.is_empty() && !is_valid_name(&prefix) {
@@ -80,7 +80,7 @@ impl Secrets {
             let own = variables.filter_map(|variable| variable.strip_prefix(&prefix).map(str::to_owned));
             names.extend(own.filter(|name| is_valid_name(name) && is_unambiguous(name)));
         }
-        let unreadable = |error| Unreadable(format!("cannot read --secrets-dir: {error}"));
+        let unreadable = |error| Unreadable(ContextError::new("cannot read --secrets-dir", error));
         let entries = match self.directory_of(tenant).map(fs::read_dir) {
             Some(Ok(entries)) => entries,
             Some(Err(error)) if !is_absent(&error) => return Err(unreadable(error)),

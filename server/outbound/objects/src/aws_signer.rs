@@ -7,9 +7,9 @@ use bytes::Bytes;
 use http::Request;
 use object_store::StaticCredentialProvider;
 use object_store::aws::{AwsAuthorizer, AwsCredential, AwsCredentialProvider};
+use tidemill_core::ContextError;
 use tidemill_outbound::BlockingRuntime;
 
-use crate::ObjectError::Failed;
 use crate::{ObjectError, bucket};
 
 /// How long a request for temporary credentials is retried.
@@ -31,9 +31,9 @@ impl AwsSigner {
             Some((key_id, secret_key, token)) => {
                 Arc::new(StaticCredentialProvider::new(AwsCredential { key_id, secret_key, token }))
             }
-            None => Arc::clone(bucket::s3("unused", RETRY_TIME).map_err(Failed)?.credentials()),
+            None => Arc::clone(bucket::s3("unused", RETRY_TIME)?.credentials()),
         };
-        let runtime = BlockingRuntime::new().map_err(|error| Failed(error.to_string()))?;
+        let runtime = BlockingRuntime::new().map_err(ContextError::of)?;
         Ok(Self { credentials, runtime })
     }
 
@@ -47,7 +47,7 @@ impl AwsSigner {
         service: &str,
         region: &str,
     ) -> Result<Request<Bytes>, ObjectError> {
-        let failed = |error: object_store::Error| Failed(format!("cannot sign the request for AWS: {error}"));
+        let failed = |error: object_store::Error| ContextError::new("cannot sign the request for AWS", error);
         let credential = self.runtime.run(self.credentials.get_credential()).map_err(failed)?;
         let (parts, body) = request.into_parts();
         let mut request = Request::from_parts(parts, body.clone().into());

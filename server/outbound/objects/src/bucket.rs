@@ -9,6 +9,7 @@ use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::path::Path as ObjectPath;
 use object_store::signer::Signer;
 use object_store::{BackoffConfig, ClientConfigKey, ObjectStore, RetryConfig};
+use tidemill_core::ContextError;
 
 use crate::Service;
 use crate::http::Connector;
@@ -48,7 +49,7 @@ fn retry(time: Duration) -> RetryConfig {
     RetryConfig { backoff, max_retries, retry_timeout: time }
 }
 
-pub(crate) fn s3(name: &str, retry_time: Duration) -> Result<AmazonS3, String> {
+pub(crate) fn s3(name: &str, retry_time: Duration) -> Result<AmazonS3, ContextError> {
     check_credentials(
         &[
             &["AWS_ACCESS_KEY_ID"],
@@ -61,14 +62,14 @@ pub(crate) fn s3(name: &str, retry_time: Duration) -> Result<AmazonS3, String> {
     let builder = AmazonS3Builder::from_env().with_bucket_name(name).with_http_connector(Connector);
     let builder =
         builder.with_allow_http(is_plain(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"]));
-    builder.with_retry(retry(retry_time)).build().map_err(|error| error.to_string())
+    builder.with_retry(retry(retry_time)).build().map_err(ContextError::of)
 }
 
 /// A client, and the signer of download links if the service has them.
 pub(crate) type Client = (Arc<dyn ObjectStore>, Option<Arc<dyn Signer>>);
 
 /// Creates a client. Failed requests are retried for `retry_time`.
-pub(crate) fn connect(service: Service, name: &str, retry_time: Duration) -> Result<Client, String> {
+pub(crate) fn connect(service: Service, name: &str, retry_time: Duration) -> Result<Client, ContextError> {
     Ok(match service {
         Service::S3 => {
             let client = Arc::new(s3(name, retry_time)?);
@@ -85,8 +86,7 @@ pub(crate) fn connect(service: Service, name: &str, retry_time: Duration) -> Res
             let builder =
                 GoogleCloudStorageBuilder::from_env().with_bucket_name(name).with_http_connector(Connector);
             let builder = builder.with_config(allow_http, is_plain(&["GOOGLE_BASE_URL"]).to_string());
-            let client =
-                Arc::new(builder.with_retry(retry(retry_time)).build().map_err(|error| error.to_string())?);
+            let client = Arc::new(builder.with_retry(retry(retry_time)).build().map_err(ContextError::of)?);
             (Arc::clone(&client) as Arc<dyn ObjectStore>, Some(client))
         }
         Service::Azure => {
@@ -105,10 +105,7 @@ pub(crate) fn connect(service: Service, name: &str, retry_time: Duration) -> Res
                 MicrosoftAzureBuilder::from_env().with_container_name(name).with_http_connector(Connector);
             let builder = builder.with_allow_http(is_plain(&["AZURE_STORAGE_ENDPOINT"]));
             // The library cannot sign the file name and the content type of a link.
-            (
-                Arc::new(builder.with_retry(retry(retry_time)).build().map_err(|error| error.to_string())?),
-                None,
-            )
+            (Arc::new(builder.with_retry(retry(retry_time)).build().map_err(ContextError::of)?), None)
         }
     })
 }

@@ -12,6 +12,7 @@ use object_store::path::Path as ObjectPath;
 use object_store::signer::{SignedUrlOptions, Signer};
 use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode};
 use ring::rand::{SystemRandom, generate};
+use tidemill_core::{ContextError, ErrorContext};
 use tokio::runtime::Runtime;
 
 use crate::bucket::{self, RETRY_PAUSE_MIN};
@@ -24,8 +25,8 @@ const CREATE_ATTEMPTS_MAX: u32 = 10;
 #[derive(Debug, thiserror::Error)]
 pub enum ObjectError {
     /// The store cannot be reached, or reported an error.
-    #[error("{0}")]
-    Failed(String),
+    #[error(transparent)]
+    Failed(#[from] ContextError),
     /// Other requests kept interfering with the creation of this object.
     #[error("{0} is being written by other processes; try again")]
     Contended(String),
@@ -78,17 +79,12 @@ fn is_caused_by(error: &Error, kinds: &[ErrorKind]) -> bool {
 
 impl From<Error> for ObjectError {
     fn from(error: Error) -> Self {
-        let mut message = error.to_string();
+        let mut advice = "";
         if is_caused_by(&error, &[ErrorKind::ReadOnlyFilesystem]) {
-            message += "; if the broker runs under systemd, add the directory to ReadWritePaths= with \
-                        `systemctl edit tidemill`";
+            advice = "; if the broker runs under systemd, add the directory to ReadWritePaths= with `systemctl edit tidemill`";
         }
-        Self::Failed(message)
+        Self::Failed(ContextError::worded(error, |error| format!("{error}{advice}")))
     }
-}
-
-fn failed_locally(name: &str, error: &std::io::Error) -> ObjectError {
-    ObjectError::Failed(format!("{name}: {error}"))
 }
 
 fn unless_missing<T>(result: Result<T, Error>) -> Result<Option<T>, ObjectError> {
@@ -103,14 +99,12 @@ impl Objects {
     pub fn open(location: &Location, options: Options) -> Result<Self, ObjectError> {
         let (store, prefix, kind) = match location {
             Location::Folder(path) => {
-                let prefix = ObjectPath::from_absolute_path(path);
-                let prefix = prefix.map_err(|error| ObjectError::Failed(error.to_string()))?;
+                let prefix = ObjectPath::from_absolute_path(path).map_err(ContextError::of)?;
                 let store = Arc::new(LocalFileSystem::new().with_fsync(true));
                 (store as Arc<dyn ObjectStore>, prefix, Kind::Directory(path.clone()))
             }
             Location::Bucket { service, bucket: name, prefix } => {
-                let (client, signer) =
-                    bucket::connect(*service, name, options.retry_time).map_err(ObjectError::Failed)?;
+                let (client, signer) = bucket::connect(*service, name, options.retry_time)?;
                 let prefix =
                     bucket::decoded_prefix(prefix).unwrap_or_else(|| ObjectPath::from(prefix.as_str()));
                 (client, prefix, Kind::Bucket(signer))
@@ -122,7 +116,7 @@ impl Objects {
             .thread_name(options.thread_name)
             .enable_all()
             .build()
-            .map_err(|error| ObjectError::Failed(error.to_string()))?;
+            .map_err(ContextError::of)?;
         Ok(Self { store, prefix, kind, is_conditional: OnceLock::new(), runtime: Some(runtime) })
     }
 
@@ -215,8 +209,7 @@ impl Objects {
                     }
                 }
                 (Err(error), Kind::Directory(root)) if is_caused_by(&error, &NO_HARD_LINKS) => {
-                    return directory::create_new(&root.join(name), bytes)
-                        .map_err(|error| failed_locally(name, &error));
+                    return Ok(directory::create_new(&root.join(name), bytes).context(name)?);
                 }
                 (Err(error), _) => return Err(error.into()),
             }
@@ -270,7 +263,7 @@ impl Objects {
     pub fn remove_durably(&self, name: &str) -> Result<(), ObjectError> {
         self.remove(name)?;
         let Kind::Directory(root) = &self.kind else { return Ok(()) };
-        directory::sync_parent(&root.join(name)).map_err(|error| failed_locally(name, &error))
+        Ok(directory::sync_parent(&root.join(name)).context(name)?)
     }
 
     /// Removes many objects.
@@ -289,8 +282,7 @@ impl Objects {
     /// not show these files.
     pub fn remove_half_written(&self, name: &str, before_ms: i64) -> Result<u64, ObjectError> {
         let Kind::Directory(root) = &self.kind else { return Ok(0) };
-        directory::remove_half_written(&root.join(name), before_ms)
-            .map_err(|error| failed_locally(name, &error))
+        Ok(directory::remove_half_written(&root.join(name), before_ms).context(name)?)
     }
 
     /// A URL for downloading an object without credentials, with these query parameters. Directories and Azure have none.

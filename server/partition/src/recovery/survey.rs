@@ -1,13 +1,13 @@
 //! Inspects the replica of a stopped broker without modifying it, and orders a forced recovery. The order is a single
 //! durable write to the hard state file, which the next startup carries out (`recovery/mod.rs`).
 
-use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tidemill_core::ids::{BrokerId, Index, Term};
 use tidemill_core::io::{DurableMethod, Files, Token};
+use tidemill_core::{Cause, ContextError};
 use tidemill_journal::{Identity, Journal, Options, Reader};
 use tidemill_raft::{
     Configuration, ConfigurationChange, EntryKind, HardState, MemberSet, NodeId, next_generation,
@@ -80,8 +80,10 @@ impl ReplicaSurvey {
 }
 
 impl StoppedReplica<'_> {
-    fn context<'a>(&'a self, what: &'a str) -> impl Fn(&dyn Display) -> ReplicaError + 'a {
-        move |error| Storage(format!("partition {}: {what}: {error}", self.identity.partition))
+    fn context<E: Into<Cause>>(&self, what: &str) -> impl Fn(E) -> ReplicaError {
+        move |error| {
+            Storage(ContextError::new(format_args!("partition {}: {what}", self.identity.partition), error))
+        }
     }
 
     /// Reads the hard state, the header of the newest snapshot, and the log after that snapshot.
@@ -90,7 +92,7 @@ impl StoppedReplica<'_> {
     /// The disk cannot be read.
     pub fn survey(&self) -> Result<ReplicaSurvey, ReplicaError> {
         let vote = read_hard_state(&*self.files, self.directory, self.identity);
-        let vote = vote.map_err(|error| self.context("cannot read the Raft state")(&error))?;
+        let vote = vote.map_err(self.context("cannot read the Raft state"))?;
         let is_seed = matches!(vote, Found::State(vote) if vote.status.is_seed());
         let (state, known) = match vote {
             Found::State(vote) => (vote.status.state, vote.committed.get()),
@@ -98,7 +100,7 @@ impl StoppedReplica<'_> {
             Found::Absent | Found::Nothing => (ReplicaState::Fresh, 0),
         };
         let snapshot = newest_on_disk(&*self.files, &self.directory.join("snapshots"), self.identity);
-        let snapshot = snapshot.map_err(|error| self.context("cannot read the snapshots")(&error))?;
+        let snapshot = snapshot.map_err(self.context("cannot read the snapshots"))?;
         let mut survey =
             ReplicaSurvey { partition: self.identity.partition, state, is_seed, ..ReplicaSurvey::default() };
         let mut configuration = self.initial_members;
@@ -117,7 +119,7 @@ impl StoppedReplica<'_> {
             }
             None => Journal::recover(&*self.files, &log_directory, &options),
         };
-        let recovered = recovered.map_err(|error| self.context("cannot read the log")(&error))?;
+        let recovered = recovered.map_err(self.context("cannot read the log"))?;
         let start = survey.last_index;
         survey.damage = recovered.report.damaged.iter().map(ToString::to_string).collect();
         survey.committed = known.max(start);
@@ -142,10 +144,9 @@ impl StoppedReplica<'_> {
         mut configuration: Configuration,
         survey: &mut ReplicaSurvey,
     ) -> Result<(), ReplicaError> {
-        let unreadable = self.context("cannot read the log");
-        reader.seek_index(survey.last_index + 1).map_err(|error| unreadable(&error))?;
+        reader.seek_index(survey.last_index + 1).map_err(self.context("cannot read the log"))?;
         let mut is_noted = false;
-        while let Some(entry) = reader.next().map_err(|error| unreadable(&error))? {
+        while let Some(entry) = reader.next().map_err(self.context("cannot read the log"))? {
             if entry.header.index > survey.committed && !std::mem::replace(&mut is_noted, true) {
                 survey.note_configuration(&configuration);
             }
@@ -187,15 +188,14 @@ impl StoppedReplica<'_> {
         let (mut file, found) = self.open_vote()?;
         assert!(!matches!(found, Found::State(_)), "the replica must have no hard state");
         let status = ReplicaStatus::new(ReplicaState::Amnesiac, 0);
-        file.establish(&*self.files, status)
-            .map_err(|error| self.context("cannot write the Raft state")(&error))
+        file.establish(&*self.files, status).map_err(self.context("cannot write the Raft state"))
     }
 
     fn open_vote(&self) -> Result<(HardStateFile, Found), ReplicaError> {
         let token = Token::new(0, 1 << Options::TOKEN_BITS);
         let method = DurableMethod::WriteThenSync;
         let opened = HardStateFile::open(&*self.files, self.directory, self.identity, method, token);
-        opened.map_err(|error| self.context("cannot open the Raft state")(&error))
+        opened.map_err(self.context("cannot open the Raft state"))
     }
 
     /// Orders the replica to continue as the only voter, with its own log. Idempotent.
@@ -227,6 +227,6 @@ impl StoppedReplica<'_> {
             status,
             ..known
         };
-        file.replace(&*self.files, vote).map_err(|error| self.context("cannot write the Raft state")(&error))
+        file.replace(&*self.files, vote).map_err(self.context("cannot write the Raft state"))
     }
 }

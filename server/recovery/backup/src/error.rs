@@ -1,6 +1,7 @@
 //! The error type of backups and restores. Its messages are written for operators.
 
 use thiserror::Error;
+use tidemill_core::{Cause, ContextError};
 
 /// Why a backup operation failed.
 #[derive(Debug, Error)]
@@ -11,7 +12,8 @@ pub enum BackupError {
         /// The store's location.
         store: String,
         /// The error that the store returned.
-        message: String,
+        #[source]
+        message: ContextError,
     },
     /// An object is corrupt or missing.
     #[error("the backup is corrupt: {object}: {what}")]
@@ -33,15 +35,23 @@ pub enum BackupError {
     /// The data to back up cannot be read, or the restored data cannot be written.
     #[error("{0}")]
     Local(String),
+    /// Like [`Self::Local`], because of another error. [`Self::is_local`] matches both.
+    #[error(transparent)]
+    LocalCause(#[from] ContextError),
     /// The operation was canceled.
     #[error("the backup was canceled")]
     Cancelled,
 }
 
 impl BackupError {
-    /// A [`Self::Local`] with the message of another error.
-    pub fn local(error: impl std::fmt::Display) -> Self {
-        Self::Local(error.to_string())
+    /// A local failure with the message of another error.
+    pub fn local(error: impl Into<Cause>) -> Self {
+        ContextError::of(error).into()
+    }
+
+    /// Whether the failure is on the side of the brokers, and not in the store.
+    pub fn is_local(&self) -> bool {
+        matches!(self, Self::Local(_) | Self::LocalCause(_))
     }
 
     pub(crate) fn corrupt(object: &str, what: impl Into<String>) -> Self {

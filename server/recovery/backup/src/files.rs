@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{self, Read, Write};
 use std::sync::atomic::Ordering;
 
+use tidemill_core::ErrorContext;
 use tidemill_core::ids::PartitionId;
 
 use crate::chunk::{Progress, send_all};
@@ -14,10 +15,6 @@ use crate::{BackupError, PartitionManifest, RestorePoint, Store};
 
 /// The files are databases whose pages keep their offsets, so chunks of a fixed size are shared between backups.
 const CHUNK_BYTES: u64 = 4 << 20;
-
-fn failed(name: &str) -> impl Fn(io::Error) -> BackupError {
-    move |error| BackupError::Local(format!("{name}: {error}"))
-}
 
 impl PartitionManifest {
     /// Uploads a file and adds it. It is not even opened if `earlier` has one with the same name and fingerprint.
@@ -40,12 +37,12 @@ impl PartitionManifest {
             self.files.push(known.clone());
             return Ok(());
         }
-        let (file, before) = (open().map_err(failed(&name))?, progress.sent_bytes.load(Ordering::Relaxed));
+        let (file, before) = (open().context(&name)?, progress.sent_bytes.load(Ordering::Relaxed));
         let chunks = send_all(store, progress, |sender| {
             loop {
                 progress.check()?;
                 let mut bytes = Vec::new();
-                let count = (&file).take(CHUNK_BYTES).read_to_end(&mut bytes).map_err(failed(&name))?;
+                let count = (&file).take(CHUNK_BYTES).read_to_end(&mut bytes).context(&name)?;
                 if count == 0 {
                     return Ok(());
                 }
@@ -74,12 +71,12 @@ impl RestorePoint {
     ) -> Result<(), BackupError> {
         let Some(manifest) = self.manifest(store, partition)? else { return Ok(()) };
         for StoredFile { name, chunks, .. } in &manifest.files {
-            let mut file = create(name).map_err(failed(name))?;
+            let mut file = create(name).context(name)?;
             for listed in chunks {
                 let bytes = chunk(store, listed, progress)?;
-                file.iter_mut().try_for_each(|file| file.write_all(&bytes)).map_err(failed(name))?;
+                file.iter_mut().try_for_each(|file| file.write_all(&bytes)).context(name)?;
             }
-            file.iter().try_for_each(File::sync_all).map_err(failed(name))?;
+            file.iter().try_for_each(File::sync_all).context(name)?;
         }
         Ok(())
     }

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::ErrorContext;
 use tidemill_core::task::{Next, Task};
 
 use crate::key::random_bytes;
@@ -114,9 +115,7 @@ impl StoreLock {
             }
             Next::After(REFRESH)
         });
-        let refreshing = refreshing.map_err(|error| {
-            BackupError::Local(format!("cannot start the thread that refreshes the lock: {error}"))
-        })?;
+        let refreshing = refreshing.context("cannot start the thread that refreshes the lock")?;
         Ok(Self { store: Arc::clone(store), holder, is_lost, refreshing: Some(refreshing) })
     }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use tidemill_core::ids::{PartitionId, Position, Term};
 use tidemill_core::io::{BackendChoice, DurableMethod, Files, Io, Token, open_io};
+use tidemill_core::{Cause, ContextError};
 use tidemill_journal::{AppendError, Identity, Journal, LogPosition, Options};
 use tidemill_partition::snapshot::{SnapshotMeta, SnapshotWriter};
 
@@ -32,8 +33,8 @@ struct Log {
     journal: Journal,
 }
 
-fn failed(error: &dyn std::fmt::Display) -> BackupError {
-    BackupError::Local(format!("cannot write the restored partition: {error}"))
+fn failed(error: impl Into<Cause>) -> BackupError {
+    ContextError::new("cannot write the restored partition", error).into()
 }
 
 impl Log {
@@ -49,7 +50,7 @@ impl Log {
             ..Options::new(identity, Token::new(0, 0))
         };
         let opened = Journal::open(&mut *io, &directory.join("journal"), options);
-        let (mut journal, _) = opened.map_err(|error| failed(&error))?;
+        let (mut journal, _) = opened.map_err(failed)?;
         if start.index > 0 {
             journal.reset_to(start);
         }
@@ -58,26 +59,26 @@ impl Log {
 
     /// Submits the buffered entries, and waits for at least one completion if any I/O is in flight.
     fn drive_io(&mut self) -> Result<(), BackupError> {
-        self.journal.submit(&mut *self.io, 0).map_err(|error| failed(&error))?;
+        self.journal.submit(&mut *self.io, 0).map_err(failed)?;
         if self.io.in_flight() == 0 {
             return Ok(());
         }
         let mut completions = Vec::new();
-        self.io.wait(None, &mut completions).map_err(|error| failed(&error))?;
+        self.io.wait(None, &mut completions).map_err(failed)?;
         for completion in completions {
-            self.journal.on_completion(&mut *self.io, completion).map_err(|error| failed(&error))?;
+            self.journal.on_completion(&mut *self.io, completion).map_err(failed)?;
         }
         Ok(())
     }
 
     fn append(&mut self, entry: StoredEntry<'_>) -> Result<(), BackupError> {
         let (term, position) = (Term::new(entry.term), Position::new(entry.first_position));
-        let position = position.ok_or_else(|| failed(&"a record position is less than 1"))?;
+        let position = position.ok_or_else(|| failed("a record position is less than 1"))?;
         loop {
             match self.journal.append(term, position, entry.payload, entry.record_count) {
                 Ok(_) => return Ok(()),
                 Err(AppendError::Full) => self.drive_io()?,
-                Err(error) => return Err(failed(&error)),
+                Err(error) => return Err(failed(error)),
             }
         }
     }
@@ -93,7 +94,7 @@ impl Log {
 
 impl Writer<'_> {
     fn finish_snapshot(&mut self) -> Result<(), BackupError> {
-        self.snapshot.take().map_or(Ok(()), SnapshotWriter::finish).map_err(|error| failed(&error))
+        self.snapshot.take().map_or(Ok(()), SnapshotWriter::finish).map_err(failed)
     }
 }
 
@@ -101,12 +102,12 @@ impl Target for Writer<'_> {
     fn snapshot(&mut self, meta: &SnapshotMeta) -> Result<(), BackupError> {
         let directory = self.directory.join("snapshots");
         let writer = SnapshotWriter::create(self.files, &directory, self.identity, meta);
-        self.snapshot = Some(writer.map_err(|error| failed(&error))?);
+        self.snapshot = Some(writer.map_err(failed)?);
         Ok(())
     }
 
     fn rows(&mut self, slice: &[u8]) -> Result<(), BackupError> {
-        self.snapshot.as_mut().expect("rows follow a header").rows(slice).map_err(|error| failed(&error))
+        self.snapshot.as_mut().expect("rows follow a header").rows(slice).map_err(failed)
     }
 
     fn log(&mut self, position: LogPosition) -> Result<(), BackupError> {
@@ -135,7 +136,7 @@ impl RestorePoint {
         cluster_id: u64,
         progress: &Progress,
     ) -> Result<(), BackupError> {
-        let (io, _) = open_io(BackendChoice::Portable, IO_DEPTH).map_err(|error| failed(&error))?;
+        let (io, _) = open_io(BackendChoice::Portable, IO_DEPTH).map_err(failed)?;
         self.restore_partition_on(
             io,
             store,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tidemill_core::ContextError;
 use tidemill_objects::{Listed, ObjectError, Objects, Options};
 
 use crate::completed::{Cache, shared_cache};
@@ -44,7 +45,7 @@ impl Store {
         let objects =
             Objects::open(location, OPTIONS).and_then(|objects| objects.or_legacy_prefix(location, MARKER));
         let objects = objects
-            .map_err(|error| BackupError::Store { store: name.clone(), message: error.to_string() })?;
+            .map_err(|error| BackupError::Store { store: name.clone(), message: ContextError::of(error) })?;
         let store = Self { objects, key: key.cloned(), name, cache: None };
         if let Some(marker) = store.marker()? {
             store.check(&marker)?;
@@ -111,7 +112,7 @@ impl Store {
     /// Fails unless a broker has written to this store with the same key.
     pub(crate) fn require_prepared(&self) -> Result<(), BackupError> {
         let message =
-            "it is empty or does not exist; check the URL, and create a backup on the primary".to_owned();
+            "it is empty or does not exist; check the URL, and create a backup on the primary".into();
         self.check(&self.marker()?.ok_or_else(|| BackupError::Store { store: self.name.clone(), message })?)
     }
 
@@ -185,17 +186,16 @@ impl Store {
     }
 
     pub(crate) fn remove(&self, name: &str) -> Result<(), BackupError> {
-        self.objects.remove(name).map_err(|error| self.not_removed(&error))
+        self.objects.remove(name).map_err(|error| self.not_removed(error))
     }
 
     pub(crate) fn remove_all(&self, names: Vec<String>) -> Result<(), BackupError> {
-        self.objects.remove_all(names).map_err(|error| self.not_removed(&error))
+        self.objects.remove_all(names).map_err(|error| self.not_removed(error))
     }
 
-    fn not_removed(&self, error: &ObjectError) -> BackupError {
-        let message = format!(
-            "cannot delete objects (check the permission to delete, such as s3:DeleteObject): {error}"
-        );
+    fn not_removed(&self, error: ObjectError) -> BackupError {
+        let context = "cannot delete objects (check the permission to delete, such as s3:DeleteObject)";
+        let message = ContextError::new(context, error);
         BackupError::Store { store: self.name.clone(), message }
     }
 

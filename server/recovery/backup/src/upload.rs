@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 
 use tidemill_core::ids::PartitionId;
 use tidemill_core::io::Files;
+use tidemill_core::{Cause, ContextError, ErrorContext};
 use tidemill_engine::table::SnapshotRows;
 use tidemill_journal::{FORMAT_VERSION as LOG_FORMAT, Identity, JournalHandle, LogHold, ReadError, checksum};
 use tidemill_partition::snapshot::{OpenSnapshot, ROWS_VERSION as SNAPSHOT_FORMAT, open_up_to};
@@ -41,16 +42,15 @@ impl Source {
         cluster_id: u64,
         cut: Cut,
     ) -> Result<Self, BackupError> {
-        let local_error =
-            |what: &dyn std::fmt::Display| BackupError::Local(format!("partition {}: {what}", cut.partition));
+        let partition = format!("partition {}", cut.partition);
         let hold = journal.hold(journal.first_index(), BACKUP_LOG_BYTES_MAX, false);
         let identity = Identity { cluster: cluster_id, partition: cut.partition.get() };
-        let mut snapshots =
-            open_up_to(&*files, directory, identity, cut.index).map_err(|error| local_error(&error))?;
+        let mut snapshots = open_up_to(&*files, directory, identity, cut.index).context(&partition)?;
         let first = journal.first_index();
         snapshots.retain(|snapshot| snapshot.index() + 1 >= first);
         if snapshots.is_empty() && first > 1 {
-            return Err(local_error(&"no snapshot is recent enough for the retained log; try again"));
+            let reason = "no snapshot is recent enough for the retained log; try again";
+            return Err(BackupError::Local(format!("{partition}: {reason}")));
         }
         hold.move_to(snapshots.last().map_or(1, |snapshot| snapshot.index() + 1));
         Ok(Self { files, journal, cluster_id, cut, snapshots, hold })
@@ -72,19 +72,18 @@ impl Source {
         self.cut.partition
     }
 
-    fn failed(&self, what: &dyn std::fmt::Display) -> BackupError {
-        BackupError::Local(format!("partition {}: {what}", self.cut.partition))
+    fn failed(&self, what: impl Into<Cause>) -> BackupError {
+        ContextError::new(format_args!("partition {}", self.cut.partition), what).into()
     }
 
     /// Corrupt entries would fail every backup until the next snapshot, so this requests one.
-    fn unreadable(&self, error: &ReadError) -> BackupError {
+    fn unreadable(&self, error: ReadError) -> BackupError {
         if !matches!(error, ReadError::Damaged(_)) {
             return self.failed(error);
         }
         self.journal.request_snapshot(self.cut.index);
-        self.failed(&format!(
-            "{error}; the partition is taking a snapshot that replaces these entries, so try again"
-        ))
+        let advice = "the partition is taking a snapshot that replaces these entries, so try again";
+        self.failed(ContextError::worded(error, |error| format!("{error}; {advice}")))
     }
 }
 
@@ -107,7 +106,7 @@ pub fn upload(
                 snapshot = Some(sent);
                 break;
             }
-            Err(error @ BackupError::Local(_)) => {
+            Err(error) if error.is_local() => {
                 tracing::error!(
                     partition = source.cut.partition.get(),
                     "{error}; the backup falls back to an earlier snapshot or the log"
@@ -138,7 +137,7 @@ fn send_snapshot(
     earlier: Option<&PartitionManifest>,
     progress: &Progress,
 ) -> Result<StoredSnapshot, BackupError> {
-    let meta = snapshot.meta(&*source.files).map_err(|error| source.failed(&error))?;
+    let meta = snapshot.meta(&*source.files).map_err(|error| source.failed(error))?;
     let mut head = Vec::new();
     meta.put(&mut head);
     let (index, head) = (snapshot.index(), hex(&head));
@@ -159,7 +158,7 @@ fn send_snapshot(
         });
         match failure {
             Some(failure) => Err(failure),
-            None => read.map(drop).map_err(|error| source.failed(&error)),
+            None => read.map(drop).map_err(|error| source.failed(error)),
         }
     });
     Ok(StoredSnapshot { index, head, format: SNAPSHOT_FORMAT, rows: rows? })
@@ -192,14 +191,14 @@ fn send_log(
     send_all(store, progress, |sender| {
         let mut head = Vec::new();
         let mut reader = source.journal.reader();
-        reader.seek_index(first).map_err(|error| source.unreadable(&error))?;
+        reader.seek_index(first).map_err(|error| source.unreadable(error))?;
         for index in first..=cut.index {
             progress.check()?;
-            let entry = reader.next().map_err(|error| source.unreadable(&error))?;
-            let entry = entry.ok_or_else(|| source.failed(&format!("entry {index} is missing")))?;
+            let entry = reader.next().map_err(|error| source.unreadable(error))?;
+            let entry = entry.ok_or_else(|| source.failed(format!("entry {index} is missing")))?;
             if index == cut.index && (entry.header.term, entry.header.checksum) != (cut.term, cut.chain) {
                 return Err(
-                    source.failed(&format!("entry {index} does not match the entry chosen for the backup"))
+                    source.failed(format!("entry {index} does not match the entry chosen for the backup"))
                 );
             }
             head.clear();

@@ -172,8 +172,7 @@ impl Coordinator {
         }
         // The previous second, because `tidemill backup create` may choose the current one.
         let id = BackupId::of_time(self.local.clock.wall().ms() - 1000);
-        let id =
-            id.ok_or_else(|| Refused::Failed("the system clock is set to an invalid time".to_owned()))?;
+        let id = id.ok_or_else(|| Refused::Failed("the system clock is set to an invalid time".into()))?;
         tracing::info!(backup = id.get(), "creating {purpose}");
         self.try_start(id).map(|()| true)
     }

@@ -13,6 +13,7 @@ use tidemill_core::background;
 use tidemill_core::background::locked;
 use tidemill_core::ids::{BrokerId, PartitionId};
 use tidemill_core::metrics::Registry;
+use tidemill_core::{ContextError, ErrorContext};
 use tidemill_shard::reconciler::is_recovered;
 
 use super::Participant;
@@ -44,8 +45,8 @@ pub enum Refused {
     #[error("{0}")]
     NoStore(String),
     /// The store or a broker failed.
-    #[error("{0}")]
-    Failed(String),
+    #[error(transparent)]
+    Failed(#[from] ContextError),
 }
 
 impl From<BackupError> for Refused {
@@ -55,7 +56,7 @@ impl From<BackupError> for Refused {
             BackupError::Setting(_) => Self::NoStore(text),
             BackupError::Unusable(_) => Self::Conflict(text),
             BackupError::Locked(_) => Self::Busy(text),
-            _ => Self::Failed(text),
+            _ => Self::Failed(ContextError::of(error)),
         }
     }
 }
@@ -241,16 +242,16 @@ impl Coordinator {
             }
             coordinator.monitor.request_refresh();
         });
-        thread.map_err(|error| Refused::Failed(format!("cannot start the backup thread: {error}")))?;
+        thread.context("cannot start the backup thread")?;
         match receiver.recv_timeout(START_TIMEOUT) {
             Ok(result) => result,
             Err(RecvTimeoutError::Timeout) => Err(Refused::Failed(
                 "timed out waiting for the backup store; check the result later with `tidemill backup list`"
-                    .to_owned(),
+                    .into(),
             )),
-            Err(RecvTimeoutError::Disconnected) => Err(Refused::Failed(
-                "the backup failed with an internal error; see the broker's log".to_owned(),
-            )),
+            Err(RecvTimeoutError::Disconnected) => {
+                Err(Refused::Failed("the backup failed with an internal error; see the broker's log".into()))
+            }
         }
     }
 
@@ -260,10 +261,9 @@ impl Coordinator {
         self.check_documents()?;
         let creation = Creation::begin(&store, id, &self.lock_owner())?;
         let covered_ms = self.local.clock.wall().ms() - CLOCK_DIFFERENCE_MS_MAX;
-        let cut = cut(&mut &*self).map_err(|reason| {
-            let text = format!("cannot take a consistent cut of the partitions: {reason}");
-            self.with_disk_advice(BackupError::Local(text))
-        })?;
+        let cut = cut(&mut &*self)
+            .context("cannot take a consistent cut of the partitions")
+            .map_err(|error| self.with_disk_advice(error.into()))?;
         let brokers: Vec<BrokerId> = self
             .reachable_brokers()
             .into_iter()
@@ -299,13 +299,14 @@ impl Coordinator {
     /// Adds the brokers that lack disk space to a local error, because they are its likely cause.
     fn with_disk_advice(&self, error: BackupError) -> BackupError {
         let brokers = self.view.brokers_with_full_disk();
-        match error {
-            BackupError::Local(text) if !brokers.is_empty() => BackupError::Local(format!(
-                "{text}; the disks of the brokers {brokers:?} are full, but a backup needs space for one log entry in each \
-                 partition and for temporary copies of the history and the audit log; free some disk space"
-            )),
-            error => error,
+        if !error.is_local() || brokers.is_empty() {
+            return error;
         }
+        let advice = format!(
+            "the disks of the brokers {brokers:?} are full, but a backup needs space for one log entry in each \
+             partition and for temporary copies of the history and the audit log; free some disk space"
+        );
+        ContextError::worded(error, |error| format!("{error}; {advice}")).into()
     }
 
     /// Makes each leader pin the data of its partitions and start uploading it.

@@ -15,6 +15,7 @@ use tidemill_core::background;
 use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
 use tidemill_core::level::{AgreedLevel, Capability};
+use tidemill_core::{ContextError, ErrorContext};
 use tidemill_directory::{AUDIT, HISTORY};
 use tidemill_history::audit::{self, AuditReplication};
 use tidemill_history::{Export, History, HistoryFile, Import};
@@ -43,7 +44,7 @@ pub(super) struct HistoryCopy {
 }
 
 fn failed(error: io::Error) -> BackupError {
-    BackupError::Local(format!("cannot copy the history: {error}"))
+    ContextError::new("cannot copy the history", error).into()
 }
 
 impl HistoryBackup {
@@ -149,7 +150,5 @@ pub(crate) fn restore_history(
     let sync = |path: &Path| if path.exists() { File::open(path)?.sync_all() } else { Ok(()) };
     let finished =
         import.finish().and_then(|()| sync(&data_dir.join(HISTORY))).and_then(|()| sync(&audit_dir));
-    finished.map_err(|error| {
-        BackupError::Local(format!("cannot restore the history of partition {partition}: {error}"))
-    })
+    Ok(finished.context(format_args!("cannot restore the history of partition {partition}"))?)
 }

@@ -12,6 +12,7 @@ use tidemill_backup::{
 use tidemill_cluster::ClusterView;
 use tidemill_cluster::cut::{CutStep, LeaderStatus};
 use tidemill_cluster::peer_rpc::PeerRpc;
+use tidemill_core::ErrorContext;
 use tidemill_core::background;
 use tidemill_core::background::locked;
 use tidemill_core::ids::PartitionId;
@@ -165,9 +166,7 @@ impl Participant {
             let sent = local.send(id, &upload, sources).map_err(|error| error.to_string());
             *locked(&upload.outcome) = Some(sent);
         });
-        thread
-            .map(drop)
-            .map_err(|error| BackupError::Local(format!("cannot start the backup thread: {error}")))
+        Ok(thread.map(drop).context("cannot start the backup thread")?)
     }
 
     fn source(&self, cut: Cut) -> Result<Source, BackupError> {

@@ -91,7 +91,7 @@ impl Backups {
         let failure = match cuts.map(|cuts| self.upload(world, (id, covered_ms), &creation, &cuts)) {
             Ok(Ok(())) => None,
             // The backup stays unfinished, as after a crash of its coordinator.
-            Err(BackupError::Local(reason)) | Ok(Err(BackupError::Local(reason))) => Some(reason),
+            Err(error) | Ok(Err(error)) if error.is_local() => Some(error.to_string()),
             Err(error) | Ok(Err(error)) => return Err(failed(error)),
         };
         let is_complete = failure.is_none();

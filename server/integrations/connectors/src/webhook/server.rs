@@ -15,6 +15,7 @@ use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use tidemill_core::ContextError;
 use tidemill_core::metrics::Gauge;
 use tidemill_identity::EndpointTls;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -62,7 +63,8 @@ impl Server {
             Invalid(format!("TLS for webhooks: {error}; see --webhook-tls-cert and --webhook-tls-key"))
         })?;
         let listener = listen(config.address).map_err(|error| {
-            Listen(format!("cannot listen for webhooks on {}: {error}; see --webhook-addr", config.address))
+            let place = format!("cannot listen for webhooks on {}", config.address);
+            Listen(ContextError::worded(error, |it| format!("{place}: {it}; see --webhook-addr")))
         })?;
         let connections = context.registry.gauge(
             "tidemill_webhook_connections",

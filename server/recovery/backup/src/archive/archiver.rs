@@ -199,8 +199,8 @@ impl Archiver {
             if let Some(mut stream) = stream.filter(|stream| stream.sent_index() < index) {
                 match stream.send(&listing.store, journal.readable_index(), &Progress::default()) {
                     // Another replica may be able to read its journal.
-                    Ok(()) | Err(BackupError::Local(_)) => {}
-                    Err(error) => return Err(error),
+                    Err(error) if error.is_local() => {}
+                    sent => sent?,
                 }
             }
             locked(&self.partitions).entry(partition).and_modify(|it| it.handover = None);
@@ -380,7 +380,7 @@ impl Upload {
         let sent = stream.send(&listing.store, end, &Progress::default());
         self.position = position_after(&self.journal, stream.sent_index());
         // An unreadable journal must not delay the other partitions.
-        if let Err(error @ BackupError::Local(_)) = sent {
+        if let Some(error) = sent.as_ref().err().filter(|error| error.is_local()) {
             tracing::warn!("cannot archive the log to the backup store: {error}; retrying");
             (self.blocked, self.is_corrupt) = (Some(error.to_string()), true);
             return Ok(());

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use tidemill_cluster::cut::CLOCK_DIFFERENCE_MS_MAX;
+use tidemill_core::ErrorContext;
 use tidemill_core::ids::PartitionId;
 use tidemill_journal::{Identity, JournalHandle, ReadError, chain_start};
 
@@ -275,20 +276,18 @@ impl LogStream {
 
     /// Reads the entries after `start`, up to `end` or the maximum size of a piece. `last_ms` is the preceding timestamp.
     fn read_entries(&self, start: Point, end: u64, mut last_ms: i64) -> Result<Encoded, BackupError> {
-        let failed = |what: &dyn std::fmt::Display| {
-            BackupError::Local(format!("partition {}: {what}", self.identity.partition))
-        };
+        let partition = format!("partition {}", self.identity.partition);
         let mut encoded =
             Encoded { bytes: Vec::new(), end: start, times_ms: None, topics: Vec::new(), resets: Vec::new() };
         let mut reader = self.journal.reader();
-        reader.seek_index(start.index + 1).map_err(|error| failed(&error))?;
+        reader.seek_index(start.index + 1).context(&partition)?;
         while encoded.end.index < end && encoded.bytes.len() < LOG_PIECE_BYTES_MAX {
-            let entry = reader.next().map_err(|error| failed(&error))?;
-            let entry = entry.ok_or_else(|| failed(&"a committed entry is missing"))?;
+            let entry = reader.next().context(&partition)?;
+            let entry = entry.ok_or("a committed entry is missing").context(&partition)?;
             let header = entry.header;
             if header.chain_before != encoded.end.chain {
-                return Err(failed(&format!(
-                    "entry {} does not continue the log that was already archived",
+                return Err(BackupError::Local(format!(
+                    "{partition}: entry {} does not continue the log that was already archived",
                     header.index
                 )));
             }

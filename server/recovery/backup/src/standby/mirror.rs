@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use tidemill_core::background::locked;
 use tidemill_core::ids::BrokerId;
 use tidemill_core::io::{RealFiles, replace_file};
+use tidemill_core::{Cause, ContextError, ErrorContext};
 
 use super::base::{Base, best};
 use super::{Phase, Promotion, RecoveryPoint, Status};
@@ -60,13 +61,13 @@ pub struct Mirror {
     downloaded_bytes: AtomicU64,
 }
 
-fn failed(path: &Path, error: &dyn std::fmt::Display) -> BackupError {
-    BackupError::Local(format!("{}: {error}", path.display()))
+fn failed(path: &Path, error: impl Into<Cause>) -> BackupError {
+    ContextError::new(path.display(), error).into()
 }
 
 /// Keeps failures of the local disk from being taken for failures of the source store.
 pub(super) fn local<T>(result: Result<T, BackupError>) -> Result<T, BackupError> {
-    result.map_err(|error| BackupError::Local(format!("cannot update the local mirror: {error}")))
+    Ok(result.context("cannot update the local mirror")?)
 }
 
 impl Mirror {
@@ -75,12 +76,12 @@ impl Mirror {
     /// # Errors
     /// The disk fails, the key is wrong, or the state is corrupt.
     pub fn open(directory: &Path, key: Option<&Key>) -> Result<Self, BackupError> {
-        let directory = directory.canonicalize().map_err(|error| failed(directory, &error))?;
+        let directory = directory.canonicalize().context(directory.display())?;
         let store = Store::open(&Location::Folder(directory.join(STORE)), key)?;
         store.remove_half_written("")?;
         let state = read::<State>(&store, STATE)?.unwrap_or(State { format: FORMAT, ..State::default() });
         if state.format > FORMAT {
-            return Err(failed(&directory, &"it was written by a later version of Tidemill"));
+            return Err(failed(&directory, "it was written by a later version of Tidemill"));
         }
         let promotion = Self::promotion_in(&directory)?;
         Ok(Self {
@@ -101,9 +102,9 @@ impl Mirror {
     pub fn promotion_in(directory: &Path) -> Result<Option<Promotion>, BackupError> {
         let path = directory.join(PROMOTION);
         match fs::read(&path) {
-            Ok(text) => serde_json::from_slice(&text).map(Some).map_err(|error| failed(&path, &error)),
+            Ok(text) => serde_json::from_slice(&text).map(Some).map_err(|error| failed(&path, error)),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(failed(&path, &error)),
+            Err(error) => Err(failed(&path, error)),
         }
     }
 
@@ -239,7 +240,7 @@ impl Mirror {
         }
         let path = self.directory.join(PROMOTION);
         let bytes = serde_json::to_vec(promotion).expect("plain data");
-        replace_file(&RealFiles, &path, &bytes).map_err(|error| BackupError::Local(error.to_string()))?;
+        replace_file(&RealFiles, &path, &bytes).map_err(BackupError::local)?;
         (*left, *locked(&self.promotion)) = (0, Some(promotion.clone()));
         Ok(())
     }

@@ -133,7 +133,7 @@ impl Updater {
     /// Reports an error in the mirror's status until the next update.
     pub fn report_failure(&self, error: &BackupError) {
         let mut report = self.mirror.report();
-        report.is_store_reachable = matches!(error, BackupError::Local(_));
+        report.is_store_reachable = error.is_local();
         report.problems = vec![error.to_string()];
     }
 
