@@ -165,7 +165,7 @@ fn entries_that_cannot_be_compared_are_not_acknowledged() {
 #[test]
 fn a_later_term_reveals_a_conflict() {
     let mut raft = newest(7, 1024, OLD_TERM);
-    assert_eq!(acknowledged(&append(&mut raft, 6, 6)), []);
+    assert!(acknowledged(&append(&mut raft, 6, 6)).is_empty());
     assert_eq!(raft.diverged_at(), Some(Index::new(6)));
     receive(&mut raft, (2, NEW_TERM), committed(6, NEW_TERM), &[]);
     assert!(raft.is_superseded());

@@ -24,7 +24,7 @@ use tidemill_gateway::{
 };
 use tidemill_grpc::proto::GatewayClient;
 use tidemill_rest::{
-    AdminRequest, Backends, HealthStatus, HttpResponse, RecordError, RecordRequest, RecordSource, Routes,
+    AdminRequest, Backends, HealthStatus, HttpResult, RecordError, RecordRequest, RecordSource, Routes,
     TailRequest,
 };
 use tidemill_search::{Lookup, Request, Response, Scope, Search, SearchError, Searcher};
