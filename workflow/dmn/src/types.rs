@@ -4,68 +4,30 @@ use crate::evaluation::{EvalError, EvalResult, Evaluation};
 use crate::limits::{MESSAGE_VALUE_CHARS_MAX, TYPE_DEPTH_MAX};
 use tidemill_feel::budget;
 use tidemill_feel::temporal::{LocalDateTime, LocalTime, Temporal};
-use tidemill_feel::{Context, Entries, Evaluator, List, Scope, Text, Value, Zone};
+use tidemill_feel::{Context, Entries, Evaluator, List, Scope, Text, TypeName, Value, Zone};
 use tidemill_model::dmn::ItemDefinition;
 
-/// An expected type.
-#[derive(Clone, Copy)]
-enum Expected {
-    String,
-    Number,
-    Boolean,
-    Date,
-    Time,
-    DateTime,
-    DaysTime,
-    YearsMonths,
-    Context,
-    List,
-    Function,
-}
-
 /// The type names that Zeebe checks.
-const REFERENCE: [(&str, Expected); 8] = [
-    ("string", Expected::String),
-    ("number", Expected::Number),
-    ("boolean", Expected::Boolean),
-    ("time", Expected::Time),
-    ("date", Expected::Date),
-    ("dateTime", Expected::DateTime),
-    ("dayTimeDuration", Expected::DaysTime),
-    ("yearMonthDuration", Expected::YearsMonths),
+const REFERENCE: [(&str, TypeName); 8] = [
+    ("string", TypeName::String),
+    ("number", TypeName::Number),
+    ("boolean", TypeName::Boolean),
+    ("time", TypeName::Time),
+    ("date", TypeName::Date),
+    ("dateTime", TypeName::DateTime),
+    ("dayTimeDuration", TypeName::DaysTime),
+    ("yearMonthDuration", TypeName::YearsMonths),
 ];
 
 /// Further type names of the standard.
-const STANDARD: [(&str, Expected); 6] = [
-    ("date and time", Expected::DateTime),
-    ("days and time duration", Expected::DaysTime),
-    ("years and months duration", Expected::YearsMonths),
-    ("context", Expected::Context),
-    ("list", Expected::List),
-    ("function", Expected::Function),
+const STANDARD: [(&str, TypeName); 6] = [
+    ("date and time", TypeName::DateTime),
+    ("days and time duration", TypeName::DaysTime),
+    ("years and months duration", TypeName::YearsMonths),
+    ("context", TypeName::Context),
+    ("list", TypeName::List),
+    ("function", TypeName::Function),
 ];
-
-impl Expected {
-    fn accepts(self, value: &Value<'_>) -> bool {
-        match (self, value) {
-            (Expected::String, Value::String(_))
-            | (Expected::Number, Value::Number(_))
-            | (Expected::Boolean, Value::Boolean(_))
-            | (Expected::Context, Value::Context(_))
-            | (Expected::List, Value::List(_))
-            | (Expected::Function, Value::Function(_)) => true,
-            (_, Value::Temporal(temporal)) => matches!(
-                (self, temporal),
-                (Expected::Date, Temporal::Date(_))
-                    | (Expected::Time, Temporal::LocalTime(_) | Temporal::ZonedTime(_))
-                    | (Expected::DateTime, Temporal::LocalDateTime(_) | Temporal::ZonedDateTime(_))
-                    | (Expected::DaysTime, Temporal::DaysTime(_))
-                    | (Expected::YearsMonths, Temporal::YearsMonths(_))
-            ),
-            _ => false,
-        }
-    }
-}
 
 impl<'a> Evaluation<'a, '_> {
     /// Converts a result to its type. A value that does not conform is an error, or null by the standard.
@@ -251,7 +213,7 @@ impl<'a> Evaluation<'a, '_> {
 }
 
 /// Converts a value to a built-in type, or returns it as error.
-fn convert_to_built_in(expected: Expected, value: Value<'_>) -> Result<Value<'_>, Value<'_>> {
+fn convert_to_built_in(expected: TypeName, value: Value<'_>) -> Result<Value<'_>, Value<'_>> {
     if expected.accepts(&value) {
         return Ok(value);
     }
@@ -260,9 +222,9 @@ fn convert_to_built_in(expected: Expected, value: Value<'_>) -> Result<Value<'_>
             let item = list.items()[0].clone();
             if expected.accepts(&item) { Ok(item) } else { Err(value) }
         }
-        (_, Expected::List) => Ok(Value::List(List::from(vec![value]))),
+        (_, TypeName::List) => Ok(Value::List(List::from(vec![value]))),
         // A date is converted to its midnight in UTC.
-        (Value::Temporal(Temporal::Date(date)), Expected::DateTime) => {
+        (Value::Temporal(Temporal::Date(date)), TypeName::DateTime) => {
             let midnight = LocalDateTime { date: *date, time: LocalTime::MIDNIGHT };
             midnight
                 .at_zone(Zone::Offset(0))

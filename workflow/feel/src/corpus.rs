@@ -62,26 +62,17 @@ fn evaluate(
     for (name, value) in &rich {
         scope.bind(name, value.clone());
     }
-    let result = match input {
-        Some(input) => match UnaryTests::parse_with_names(source, &names) {
-            Ok(tests) => {
-                let outcome = evaluator.evaluate_tests(&tests, input, &map, &scope, &environment);
-                return finish(source, id, outcome.map_err(|failure| failure.to_string()), &evaluator);
-            }
-            Err(error) => Err(error.to_string()),
-        },
-        None => match Expression::parse_with_names(source, &names) {
-            Ok(expression) => {
-                let outcome = evaluator.evaluate_in(&expression, &map, &scope, &environment);
-                return finish(source, id, outcome.map_err(|failure| failure.to_string()), &evaluator);
-            }
-            Err(error) => Err(error.to_string()),
-        },
+    let render = |outcome: Result<Value<'_>, _>| outcome.map(|value| rendered(&value));
+    let parsed = match input {
+        Some(input) => UnaryTests::parse_with_names(source, &names)
+            .map(|tests| render(evaluator.evaluate_tests(&tests, input, &map, &scope, &environment))),
+        None => Expression::parse_with_names(source, &names)
+            .map(|expression| render(evaluator.evaluate_in(&expression, &map, &scope, &environment))),
     };
-    answer(source, id, result, &[])
-}
-
-fn finish(source: &str, id: &Value<'_>, outcome: Result<Value<'_>, String>, evaluator: &Evaluator) -> String {
+    let result = match parsed {
+        Ok(result) => result,
+        Err(error) => return answer(source, id, Err(error), &[]),
+    };
     let mut failures: Vec<String> = Vec::new();
     for warning in evaluator.warnings() {
         let text = format!("{}: {}", warning.kind, warning.message);
@@ -89,7 +80,7 @@ fn finish(source: &str, id: &Value<'_>, outcome: Result<Value<'_>, String>, eval
             failures.push(text);
         }
     }
-    answer(source, id, outcome.map(|value| rendered(&value)), &failures)
+    answer(source, id, result, &failures)
 }
 
 fn is_plain(value: &Value<'_>) -> bool {
@@ -140,48 +131,40 @@ pub fn decode<'a>(typed: &Value<'a>) -> Value<'a> {
 
 /// Converts a value to the typed form of the corpus, as JSON.
 pub fn rendered(value: &Value<'_>) -> String {
-    let mut text = String::new();
-    let quoted = |kind: &str, value: &str| {
-        let mut text = format!("{{\"t\": \"{kind}\", \"v\": ");
-        json::write_string(&mut text, value);
-        text.push('}');
-        text
-    };
-    match value {
-        Value::Null => text.push_str("{\"t\": \"null\"}"),
-        Value::Boolean(value) => text.push_str(&format!("{{\"t\": \"boolean\", \"v\": {value}}}")),
-        Value::Number(number) => text.push_str(&quoted("number", &number.to_string())),
-        Value::String(string) => text.push_str(&quoted("string", string)),
-        Value::Temporal(Temporal::DaysTime(duration)) => {
-            text.push_str(&quoted(
-                "days and time duration",
-                &JavaText(Temporal::DaysTime(*duration)).to_string(),
-            ));
+    let (kind, json) = match value {
+        Value::Null => return r#"{"t": "null"}"#.to_owned(),
+        Value::Boolean(value) => ("boolean", value.to_string()),
+        Value::Number(number) => ("number", quoted(number)),
+        Value::String(string) => ("string", quoted(&**string)),
+        Value::Temporal(temporal @ Temporal::DaysTime(_)) => {
+            (kind_of(*temporal), quoted(JavaText(*temporal)))
         }
-        Value::Temporal(temporal) => text.push_str(&quoted(kind_of(*temporal), &temporal.to_string())),
-        Value::List(list) => {
-            let items: Vec<String> = list.items().iter().map(rendered).collect();
-            text.push_str(&format!("{{\"t\": \"list\", \"v\": [{}]}}", items.join(", ")));
-        }
+        Value::Temporal(temporal) => (kind_of(*temporal), quoted(temporal)),
+        Value::List(list) => ("list", format!("[{}]", joined(list.items().iter().map(rendered)))),
         Value::Context(context) => {
-            let entry = |(key, value): &(crate::value::Text<'_>, Value<'_>)| {
-                let mut text = String::new();
-                json::write_string(&mut text, key);
-                format!("{text}: {}", rendered(value))
-            };
-            let entries: Vec<String> = context.entries().iter().map(entry).collect();
-            text.push_str(&format!("{{\"t\": \"context\", \"v\": {{{}}}}}", entries.join(", ")));
+            let entries = context.entries();
+            let entries =
+                entries.iter().map(|(key, value)| format!("{}: {}", quoted(&**key), rendered(value)));
+            ("context", format!("{{{}}}", joined(entries)))
         }
         Value::Range(range) => {
-            let end = |closed: bool, value: &Value<'_>| {
-                format!("{{\"closed\": {closed}, \"v\": {}}}", rendered(value))
-            };
+            let end = |closed: bool, value| format!(r#"{{"closed": {closed}, "v": {}}}"#, rendered(value));
             let (start, end) = (end(range.start_closed, &range.start), end(range.end_closed, &range.end));
-            text.push_str(&format!("{{\"t\": \"range\", \"v\": {{\"start\": {start}, \"end\": {end}}}}}"));
+            ("range", format!(r#"{{"start": {start}, "end": {end}}}"#))
         }
-        Value::Function(function) => text.push_str(&quoted("function", &function.to_string())),
-    }
-    text
+        Value::Function(function) => ("function", quoted(function)),
+    };
+    format!(r#"{{"t": "{kind}", "v": {json}}}"#)
+}
+
+fn quoted(text: impl Display) -> String {
+    let mut json = String::new();
+    json::write_string(&mut json, &text.to_string());
+    json
+}
+
+fn joined(items: impl Iterator<Item = String>) -> String {
+    items.collect::<Vec<_>>().join(", ")
 }
 
 fn kind_of(temporal: Temporal) -> &'static str {
@@ -201,23 +184,11 @@ pub fn answer(
     result: Result<String, impl Display>,
     failures: &[String],
 ) -> String {
-    let mut text = String::from("{\"id\": ");
-    json::write_string(&mut text, id.as_str().unwrap_or(source));
-    match result {
-        Ok(value) => text.push_str(&format!(", \"result\": {value}")),
-        Err(error) => {
-            text.push_str(", \"result\": {\"t\": \"error\"}, \"error\": ");
-            json::write_string(&mut text, &error.to_string());
-        }
-    }
+    let id = quoted(id.as_str().unwrap_or(source));
+    let mut result =
+        result.unwrap_or_else(|error| format!(r#"{{"t": "error"}}, "error": {}"#, quoted(error)));
     if !failures.is_empty() {
-        text.push_str(", \"failures\": [");
-        for (index, failure) in failures.iter().enumerate() {
-            text.push_str(if index == 0 { "" } else { ", " });
-            json::write_string(&mut text, failure);
-        }
-        text.push(']');
+        result += &format!(r#", "failures": [{}]"#, joined(failures.iter().map(quoted)));
     }
-    text.push('}');
-    text
+    format!(r#"{{"id": {id}, "result": {result}}}"#)
 }

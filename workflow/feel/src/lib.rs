@@ -48,7 +48,7 @@ pub use outline::Outline;
 pub use overlap::{Gap, find_gap};
 pub use property::{Property, StaticValue, unexpected_type_message};
 pub use simple_test::{SimpleTest, TestInput};
-pub use syntax::ParseError;
+pub use syntax::{ParseError, TypeName};
 pub use temporal::Zone;
 pub use usage::{FunctionCall, Usage};
 pub use value::{Context, Entries, List, Range, ResultType, Text, Value};

@@ -184,11 +184,7 @@ fn overlaps_before<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> 
 
 /// The second range starts first and ends within the first one.
 fn overlaps_after<'a>(_: &mut Interpreter<'a, '_>, arguments: &[Value<'a>]) -> BuiltinResult<'a> {
-    relate(arguments, Supports::Ranges, |a, b| {
-        b.start.below(a.start, b.start.closed && !a.start.closed)
-            && b.end.above(a.start, b.end.closed && a.start.closed)
-            && b.end.below(a.end, !b.end.closed || a.end.closed)
-    })
+    relate(arguments, Supports::Ranges, |a, b| overlap_before(b, a))
 }
 
 fn ends_with(a: Extent<'_, '_>, b: Extent<'_, '_>) -> bool {

@@ -27,7 +27,7 @@ fn conforms<'a>(syntax: &Syntax, value: &Value<'a>, type_index: u32, host: Optio
     if let (Some(written), Some(host)) = (node.written, host) {
         return host.is_instance(syntax.text(written), value);
     }
-    if !has_type(value, node.name) {
+    if !node.name.accepts(value) {
         return false;
     }
     let members = &syntax.type_members[node.members.range()];
@@ -49,26 +49,30 @@ fn conforms<'a>(syntax: &Syntax, value: &Value<'a>, type_index: u32, host: Optio
     }
 }
 
-fn has_type(value: &Value<'_>, name: TypeName) -> bool {
-    if name == TypeName::Any {
-        return true;
+impl TypeName {
+    /// Whether a value has this type. The members of structures are not checked.
+    #[inline]
+    pub fn accepts(self, value: &Value<'_>) -> bool {
+        if self == TypeName::Any {
+            return true;
+        }
+        let actual = match value {
+            Value::Null => TypeName::Null,
+            Value::Boolean(_) => TypeName::Boolean,
+            Value::Number(_) => TypeName::Number,
+            Value::String(_) => TypeName::String,
+            Value::List(_) => TypeName::List,
+            Value::Context(_) => TypeName::Context,
+            Value::Range(_) => TypeName::Range,
+            Value::Function(_) => TypeName::Function,
+            Value::Temporal(temporal) => match temporal {
+                Temporal::Date(_) => TypeName::Date,
+                Temporal::LocalTime(_) | Temporal::ZonedTime(_) => TypeName::Time,
+                Temporal::LocalDateTime(_) | Temporal::ZonedDateTime(_) => TypeName::DateTime,
+                Temporal::DaysTime(_) => TypeName::DaysTime,
+                Temporal::YearsMonths(_) => TypeName::YearsMonths,
+            },
+        };
+        actual == self
     }
-    let actual = match value {
-        Value::Null => TypeName::Null,
-        Value::Boolean(_) => TypeName::Boolean,
-        Value::Number(_) => TypeName::Number,
-        Value::String(_) => TypeName::String,
-        Value::List(_) => TypeName::List,
-        Value::Context(_) => TypeName::Context,
-        Value::Range(_) => TypeName::Range,
-        Value::Function(_) => TypeName::Function,
-        Value::Temporal(temporal) => match temporal {
-            Temporal::Date(_) => TypeName::Date,
-            Temporal::LocalTime(_) | Temporal::ZonedTime(_) => TypeName::Time,
-            Temporal::LocalDateTime(_) | Temporal::ZonedDateTime(_) => TypeName::DateTime,
-            Temporal::DaysTime(_) => TypeName::DaysTime,
-            Temporal::YearsMonths(_) => TypeName::YearsMonths,
-        },
-    };
-    actual == name
 }

@@ -21,7 +21,8 @@ mod type_name;
 mod unary;
 
 pub use error::ParseError;
+pub use node::TypeName;
 pub(crate) use node::{
-    Argument, Call, ChainOperator, Comparison, Iterator, Link, Node, NodeId, Slice, Syntax, TextId, TypeName,
+    Argument, Call, ChainOperator, Comparison, Iterator, Link, Node, NodeId, Slice, Syntax, TextId,
 };
 pub(crate) use parser::Parser;

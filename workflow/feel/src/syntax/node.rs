@@ -197,8 +197,10 @@ pub(crate) struct Call {
     pub builtin: Option<BuiltinName>,
 }
 
+/// A built-in type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TypeName {
+#[allow(missing_docs, reason = "the variants are the type names of FEEL")]
+pub enum TypeName {
     Any,
     Null,
     Number,
