@@ -10,7 +10,28 @@ use super::rng::Rng;
 use super::swarm::{FaultTimes, MS_NS, SECOND_NS};
 use super::world::World;
 
+/// A kind of fault: its name, its mean time, and how it is injected at a host.
+type Kind = (&'static str, fn(&FaultTimes) -> u64, fn(&mut World, usize));
+
 /// Kinds of faults, in the order of their times.
+const KINDS: [Kind; KIND_COUNT] = [
+    ("power loss", |times| times.power_loss, World::lose_power),
+    ("kill", |times| times.kill, World::kill),
+    ("io error", |times| times.io_error, World::ask_for_io_error),
+    ("disk full", |times| times.disk_full, World::fill_disk),
+    ("slow disk", |times| times.slow_disk, World::slow_disk),
+    ("clock jump", |times| times.clock_jump, World::jump_clock),
+    ("stall", |times| times.stall, World::stall),
+    ("pause", |times| times.pause, World::pause),
+    ("cut", |times| times.cut, |world, host| world.cut(host, 8 * SECOND_NS)),
+    ("reset", |times| times.reset, World::reset),
+    ("outage", |times| times.outage, |world, _| world.lose_power_everywhere()),
+    ("transfer", |times| times.transfer, World::ask_for_transfer),
+    ("wipe", |times| times.wipe, World::wipe),
+    ("log damage", |times| times.log_damage, World::damage_log),
+    ("snapshot damage", |times| times.snapshot_damage, World::damage_snapshot),
+    ("members", |times| times.members, |world, _| world.change_members()),
+];
 const KIND_COUNT: usize = 16;
 /// The error number of a failed disk operation.
 const EIO: i32 = 5;
@@ -31,24 +52,7 @@ pub struct FaultPlan {
 impl FaultPlan {
     /// A plan with these mean times between faults.
     pub fn new(times: &FaultTimes, rng: &mut Rng) -> Self {
-        let means = [
-            times.power_loss,
-            times.kill,
-            times.io_error,
-            times.disk_full,
-            times.slow_disk,
-            times.clock_jump,
-            times.stall,
-            times.pause,
-            times.cut,
-            times.reset,
-            times.outage,
-            times.transfer,
-            times.wipe,
-            times.log_damage,
-            times.snapshot_damage,
-            times.members,
-        ];
+        let means = KINDS.map(|(_, mean, _)| mean(times));
         let next_ns = means.map(|mean| if mean == 0 { u64::MAX } else { rng.around(mean) });
         Self { means, next_ns, passes_ns: u64::MAX, mends_ns: u64::MAX, is_paused: false }
     }
@@ -78,31 +82,17 @@ impl World {
         if self.hosts[host].process.is_none() || self.faults.is_paused {
             return;
         }
-        self.trace.event(self.now_ns, "fault", &[due as i64, host as i64], || NAMES[due].to_owned());
+        let (name, _, inject) = KINDS[due];
+        self.trace.event(self.now_ns, "fault", &[due as i64, host as i64], || name.to_owned());
         if due < 2 && self.loses_disk(host) {
             return;
         }
-        match due {
-            0 => self.lose_power(host),
-            1 => {
-                self.counts.kills += 1;
-                self.stop_process(host, false);
-            }
-            2 => self.ask_for_io_error(host),
-            3 => self.fill_disk(host),
-            4 => self.slow_disk(host),
-            5 => self.jump_clock(host),
-            6 => self.stall(host),
-            7 => self.pause(host),
-            8 => self.cut(host, 8 * SECOND_NS),
-            9 => self.reset(host),
-            10 => self.lose_power_everywhere(),
-            11 => self.ask_for_transfer(host),
-            12 => self.wipe(host),
-            13 => self.damage_log(host),
-            14 => self.damage_snapshot(host),
-            _ => self.change_members(),
-        }
+        inject(self, host);
+    }
+
+    fn kill(&mut self, host: usize) {
+        self.counts.kills += 1;
+        self.stop_process(host, false);
     }
 
     /// The power fails at once, or at one of the next disk operations.
@@ -224,22 +214,3 @@ impl World {
         }
     }
 }
-
-const NAMES: [&str; KIND_COUNT] = [
-    "power loss",
-    "kill",
-    "io error",
-    "disk full",
-    "slow disk",
-    "clock jump",
-    "stall",
-    "pause",
-    "cut",
-    "reset",
-    "outage",
-    "transfer",
-    "wipe",
-    "log damage",
-    "snapshot damage",
-    "members",
-];
