@@ -246,11 +246,6 @@ impl Partition {
         self.membership.join.state() == ReplicaState::Member
     }
 
-    /// Whether the disk is empty and the replica does not know yet whether its group has been bootstrapped.
-    pub fn is_fresh(&self) -> bool {
-        self.membership.is_fresh()
-    }
-
     /// Whether it was restored, was forced to continue alone or is failing over, and does not accept commands yet.
     pub fn is_recovering(&self) -> bool {
         self.membership.is_recovering() || self.consensus.raft.survivors().is_some()

@@ -135,12 +135,6 @@ pub fn invalid(text: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::InvalidArgument, text)
 }
 
-/// UNIMPLEMENTED, for an RPC or a request feature.
-#[cold]
-pub fn unimplemented(what: &str) -> ApiError {
-    ApiError::new(ErrorCode::Unimplemented, format!("{what} is not implemented by this broker"))
-}
-
 /// A key or a routing rule refers to an unknown partition.
 #[cold]
 pub fn unknown_partition(partition_id: i64) -> ApiError {

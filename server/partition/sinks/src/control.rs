@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tidemill_core::background::locked;
 
-use crate::{Duty, Gap, SinkPosition, SinkState};
+use crate::{Duty, SinkPosition, SinkState};
 
 /// Shared between the runner's thread, the registry and readers that wait for the sink.
 #[derive(Debug)]
@@ -37,8 +37,6 @@ pub struct State {
     pub skipped_records: u64,
     /// Skipped records that a repair may still restore: their number, and their first and last position.
     pub unreported_skip: Option<(u64, i64, i64)>,
-    /// The most recent gap that the sink has skipped.
-    pub last_gap: Option<Gap>,
     /// This replica's role in the runner's last iteration.
     pub duty: Duty,
     /// Failed attempts since the start.
@@ -61,7 +59,6 @@ impl Control {
             failure: String::new(),
             skipped_records: 0,
             unreported_skip: None,
-            last_gap: None,
             duty: Duty::Run { term: 0 },
             error_count: 0,
             dead_letter_count: 0,

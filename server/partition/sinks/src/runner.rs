@@ -536,7 +536,6 @@ impl SinkRunner {
                 let (count, first, _) = state.unreported_skip.unwrap_or((0, gap.first_position, 0));
                 state.unreported_skip = Some((count + records, first, gap.last_position));
             }
-            state.last_gap = Some(gap);
         });
         self.report_skip(session);
         self.acknowledge(session);
