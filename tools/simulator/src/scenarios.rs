@@ -50,63 +50,43 @@ pub fn cluster_scenarios() -> impl Iterator<Item = (&'static str, &'static str)>
 /// Runs a scenario.
 pub fn run(name: &'static str, plan: &Plan, trace: Trace) -> Outcome {
     if cluster_scenarios().any(|(known, _)| known == name) {
-        return cluster::run(name, plan, trace).expect("it is one of them");
+        return cluster::run(name, plan, trace);
     }
     let mut swarm = Swarm::of_seed(plan.seed, plan.seconds, Some(plan.brokers.unwrap_or(1))).calm();
     let (second, none) = (SECOND_NS, FaultTimes::default());
-    let proof: Proof;
-    match name {
-        "calm" => proof = |counts| counts.acknowledged,
+    let (faults, proof): (FaultTimes, Proof) = match name {
+        "calm" => (none, |counts| counts.acknowledged),
         "cold" => {
             swarm.hot_bytes_max = 0;
-            swarm.faults =
+            let faults =
                 FaultTimes { kill: 5 * second, slow_disk: 5 * second, disk_full: 7 * second, ..none };
-            proof = |counts| counts.thawed_rows;
+            (faults, |counts| counts.thawed_rows)
         }
         "checkpoints" => {
             swarm.with_checkpoints();
-            swarm.faults =
+            let faults =
                 FaultTimes { kill: 3 * second, power_loss: 5 * second, snapshot_damage: second, ..none };
-            proof = |counts| counts.checkpoint_starts.min(counts.damaged_spill_files);
+            (faults, |counts| counts.checkpoint_starts.min(counts.damaged_spill_files))
         }
-        "power-loss" => {
-            swarm.faults = FaultTimes { power_loss: 3 * second, ..none };
-            proof = |counts| counts.power_losses;
-        }
+        "power-loss" => (FaultTimes { power_loss: 3 * second, ..none }, |counts| counts.power_losses),
         "planted-late-flush" => {
             swarm.flushes_late = true;
-            swarm.faults = FaultTimes { power_loss: 3 * second, ..none };
-            proof = |counts| counts.acknowledged;
+            (FaultTimes { power_loss: 3 * second, ..none }, |counts| counts.acknowledged)
         }
-        "kill" => {
-            swarm.faults = FaultTimes { kill: 3 * second, ..none };
-            proof = |counts| counts.kills;
-        }
-        "io-error" => {
-            swarm.faults = FaultTimes { io_error: 3 * second, ..none };
-            proof = |counts| counts.io_error_exits;
-        }
-        "disk-full" => {
-            swarm.faults = FaultTimes { disk_full: 4 * second, ..none };
-            proof = |counts| counts.full_disks;
-        }
-        "slow-disk" => {
-            swarm.faults = FaultTimes { slow_disk: 5 * second, ..none };
-            proof = |counts| counts.slow_disks;
-        }
-        "clock-jump" => {
-            swarm.faults = FaultTimes { clock_jump: second, ..none };
-            proof = |counts| counts.clock_jumps;
-        }
+        "kill" => (FaultTimes { kill: 3 * second, ..none }, |counts| counts.kills),
+        "io-error" => (FaultTimes { io_error: 3 * second, ..none }, |counts| counts.io_error_exits),
+        "disk-full" => (FaultTimes { disk_full: 4 * second, ..none }, |counts| counts.full_disks),
+        "slow-disk" => (FaultTimes { slow_disk: 5 * second, ..none }, |counts| counts.slow_disks),
+        "clock-jump" => (FaultTimes { clock_jump: second, ..none }, |counts| counts.clock_jumps),
         "messages" => {
             swarm.shard_counts.fill(3);
             swarm.partition_count = 3;
             (swarm.repeat_permille, swarm.delay_permille, swarm.loss_permille) = (500, 500, 300);
-            proof = |counts| counts.repeated_messages.min(counts.delayed_messages).min(counts.lost_messages);
+            (none, |counts| counts.repeated_messages.min(counts.delayed_messages).min(counts.lost_messages))
         }
         "poison" => {
             swarm.mix.poison_permille = 100;
-            proof = |counts| counts.poisoned;
+            (none, |counts| counts.poisoned)
         }
         "rot" => return rot(plan, swarm, trace).with(name, |counts| counts.rotten_bits),
         "crash-everywhere" => return crash_everywhere(plan, trace, |_| {}),
@@ -119,8 +99,8 @@ pub fn run(name: &'static str, plan: &Plan, trace: Trace) -> Outcome {
             return crash_everywhere(plan, trace, with_cold_rows).with(name, proof);
         }
         other => panic!("no scenario is called {other}"),
-    }
-    run_world(World::new(plan.seed, swarm, trace), World::run).with(name, proof)
+    };
+    run_world(World::new(plan.seed, Swarm { faults, ..swarm }, trace), World::run).with(name, proof)
 }
 
 /// Reads the count that a scenario depends on.

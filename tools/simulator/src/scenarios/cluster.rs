@@ -37,44 +37,33 @@ pub const CLUSTER_SCENARIOS: [(&str, &str); 16] = [
     ),
 ];
 
-/// Runs a scenario of this module; `None` for other names.
-pub fn run(name: &str, plan: &Plan, trace: Trace) -> Option<Outcome> {
-    let brokers = if name == "bridge" { 5 } else { plan.brokers.unwrap_or(3) };
+/// The scenarios that repeat one fault.
+const REPEATED: [(&str, Fault, Proof); 7] = [
+    ("isolate-leader", Fault::Cut { out: true, in_: true, leader: true }, |counts| counts.cuts),
+    ("isolate-follower", Fault::Cut { out: true, in_: true, leader: false }, |counts| counts.cuts),
+    ("leader-only-hears", Fault::Cut { out: true, in_: false, leader: true }, |counts| counts.cuts),
+    ("leader-only-speaks", Fault::Cut { out: false, in_: true, leader: true }, |counts| counts.cuts),
+    ("bridge", Fault::Bridge, |counts| counts.cuts),
+    ("pause-leader", Fault::Pause, |counts| counts.pauses),
+    ("slow-leader", Fault::Slow, |counts| counts.slow_disks),
+];
+
+/// Runs a scenario with several brokers.
+pub fn run(name: &str, plan: &Plan, trace: Trace) -> Outcome {
+    let (brokers, factor) = if name == "bridge" { (5, 5) } else { (plan.brokers.unwrap_or(3), 3) };
     let mut swarm = Swarm::of_seed(plan.seed, plan.seconds, Some(brokers)).calm();
-    swarm.replication_factor = 3.min(brokers as u32);
+    swarm.replication_factor = (brokers as u32).min(factor);
     swarm.think_ns = swarm.think_ns.min(100 * MS_NS);
-    let none = FaultTimes::default();
-    let mut act: Act = |world| world.run_with_faults();
-    let mut proof: Proof = |counts| counts.cuts;
-    match name {
-        "cluster-calm" => proof = |counts| counts.acknowledged,
-        "isolate-leader" => {
-            act = |world| repeat_fault(world, Fault::Cut { out: true, in_: true, leader: true })
-        }
-        "isolate-follower" => {
-            act = |world| repeat_fault(world, Fault::Cut { out: true, in_: true, leader: false })
-        }
-        "leader-only-hears" => {
-            act = |world| repeat_fault(world, Fault::Cut { out: true, in_: false, leader: true })
-        }
-        "leader-only-speaks" => {
-            act = |world| repeat_fault(world, Fault::Cut { out: false, in_: true, leader: true })
-        }
-        "bridge" => {
-            swarm.replication_factor = 5;
-            act = |world| repeat_fault(world, Fault::Bridge);
-        }
-        "pause-leader" => {
-            act = |world| repeat_fault(world, Fault::Pause);
-            proof = |counts| counts.pauses;
-        }
-        "slow-leader" => {
-            act = |world| repeat_fault(world, Fault::Slow);
-            proof = |counts| counts.slow_disks;
-        }
+    if let Some(&(_, fault, proof)) = REPEATED.iter().find(|(known, ..)| *known == name) {
+        let world = World::new(plan.seed, swarm, trace);
+        return run_world(world, |world| world.run_with(|it| repeat_fault(it, fault))).with(name, proof);
+    }
+    let (second, none) = (SECOND_NS, FaultTimes::default());
+    let mut act: fn(&mut World) -> Result<(), String> = World::run_with_faults;
+    let (faults, proof): (FaultTimes, Proof) = match name {
+        "cluster-calm" => (none, |counts| counts.acknowledged),
         "skewed-clocks" => {
-            swarm.faults = FaultTimes { clock_jump: SECOND_NS / 2, kill: 5 * SECOND_NS, ..none };
-            proof = |counts| counts.clock_jumps;
+            (FaultTimes { clock_jump: second / 2, kill: 5 * second, ..none }, |counts| counts.clock_jumps)
         }
         "bad-network" => {
             swarm.network = NetworkRates {
@@ -85,46 +74,33 @@ pub fn run(name: &str, plan: &Plan, trace: Trace) -> Option<Outcome> {
                 clog: 20_000,
                 clog_ns_max: 500 * MS_NS,
             };
-            swarm.faults = FaultTimes { reset: SECOND_NS, ..none };
-            proof = |counts| counts.corruptions.min(counts.broken_connections);
+            (FaultTimes { reset: second, ..none }, |counts| counts.corruptions.min(counts.broken_connections))
         }
         "repeated-commands" => {
             swarm.partition_count = 3;
             (swarm.repeat_permille, swarm.delay_permille, swarm.loss_permille) = (500, 500, 300);
-            swarm.faults = FaultTimes { transfer: SECOND_NS, reset: 2 * SECOND_NS, ..none };
-            proof = |counts| counts.repeated_messages;
+            (FaultTimes { transfer: second, reset: 2 * second, ..none }, |counts| counts.repeated_messages)
         }
-        "outages" => {
-            swarm.faults = FaultTimes { outage: 3 * SECOND_NS, ..none };
-            proof = |counts| counts.outages;
-        }
+        "outages" => (FaultTimes { outage: 3 * second, ..none }, |counts| counts.outages),
         "duels" => {
-            swarm.faults = FaultTimes { kill: 2 * SECOND_NS, transfer: SECOND_NS / 2, ..none };
-            proof = |counts| counts.kills.min(counts.transfers);
+            let faults = FaultTimes { kill: 2 * second, transfer: second / 2, ..none };
+            (faults, |counts| counts.kills.min(counts.transfers))
         }
-        "cluster-power-loss" => {
-            swarm.faults = FaultTimes { power_loss: 2 * SECOND_NS, ..none };
-            proof = |counts| counts.power_losses;
-        }
-        "cluster-disk-full" => {
-            swarm.faults = FaultTimes { disk_full: 3 * SECOND_NS, ..none };
-            proof = |counts| counts.full_disks;
-        }
-        "waiting-polls" if brokers == 1 => proof = |counts| counts.acknowledged,
+        "cluster-power-loss" => (FaultTimes { power_loss: 2 * second, ..none }, |counts| counts.power_losses),
+        "cluster-disk-full" => (FaultTimes { disk_full: 3 * second, ..none }, |counts| counts.full_disks),
+        "waiting-polls" if brokers == 1 => (none, |counts| counts.acknowledged),
         "waiting-polls" => {
             (swarm.partition_count, swarm.hot_bytes_max) = (3, usize::MAX);
             (swarm.mix.work, swarm.mix.stream) = (0, 0);
             swarm.mix.policies = if plan.seed.is_multiple_of(2) { swarm.mix.create } else { 0 };
             act = super::waiting_polls::run;
-            proof = |counts| counts.acknowledged;
+            (none, |counts| counts.acknowledged)
         }
         _ => return loss::run(name, plan, swarm, trace),
-    }
-    let world = World::new(plan.seed, swarm, trace);
-    Some(run_world(world, |world| world.run_with(act)).with(name, proof))
+    };
+    let world = World::new(plan.seed, Swarm { faults, ..swarm }, trace);
+    run_world(world, |world| world.run_with(act)).with(name, proof)
 }
-
-type Act = fn(&mut World) -> Result<(), String>;
 
 /// The fault of a scenario.
 #[derive(Clone, Copy, Debug)]

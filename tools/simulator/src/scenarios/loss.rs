@@ -72,8 +72,8 @@ pub const LOSS_SCENARIOS: [(&str, &str); 19] = [
     ),
 ];
 
-/// Runs a scenario of this module; `None` for other names.
-pub fn run(name: &str, plan: &Plan, swarm: Swarm, trace: Trace) -> Option<Outcome> {
+/// Runs a scenario of this module.
+pub fn run(name: &str, plan: &Plan, swarm: Swarm, trace: Trace) -> Outcome {
     let mut swarm = Swarm { snapshot_log_bytes: 1 << 40, compare_every: 128, ..swarm };
     let none = FaultTimes::default();
     let mut act: fn(&mut World) -> Result<(), String> = World::run_with_faults;
@@ -87,16 +87,16 @@ pub fn run(name: &str, plan: &Plan, swarm: Swarm, trace: Trace) -> Option<Outcom
             proof = |counts| counts.installed_snapshots;
         }
         "job-policies" => {
-            return Some(match plan.seed / 2 % 4 {
+            return match plan.seed / 2 % 4 {
                 0 => crate::changes::run(plan, trace),
                 1 => super::backup_restore::run(plan, trace),
                 _ => {
                     let swarm = Swarm::of_seed(plan.seed, plan.seconds, plan.brokers).with_policies_of(plan);
                     run_world(World::new(plan.seed, swarm, trace), World::run)
                 }
-            });
+            };
         }
-        "crash-in-install" => return Some(crash_in_install(plan, swarm, trace)),
+        "crash-in-install" => return crash_in_install(plan, swarm, trace),
         "snapshot-damage" => {
             swarm.snapshot_log_bytes = 8 << 10;
             swarm.faults = FaultTimes { snapshot_damage: SECOND_NS / 2, kill: 4 * SECOND_NS, ..none };
@@ -125,7 +125,7 @@ pub fn run(name: &str, plan: &Plan, swarm: Swarm, trace: Trace) -> Option<Outcom
             swarm.faults = FaultTimes { wipe: SECOND_NS, power_loss: 4 * SECOND_NS, ..none };
             proof = |counts| counts.rejoined_replicas;
         }
-        "majority-lost" => return Some(majority_lost(plan, swarm, trace)),
+        "majority-lost" => return majority_lost(plan, swarm, trace),
         "forced" => {
             act = super::forced::repeat_forced_recovery;
             proof = |counts| counts.forced_machines.min(counts.superseded_replicas);
@@ -139,12 +139,12 @@ pub fn run(name: &str, plan: &Plan, swarm: Swarm, trace: Trace) -> Option<Outcom
             act = super::foreign_client::send_invalid_data;
             proof = |counts| counts.hostile_sends;
         }
-        "sinks" => return Some(followed(plan, swarm, trace).with(name, |counts| counts.sink_gaps)),
+        "sinks" => return followed(plan, swarm, trace).with(name, |counts| counts.sink_gaps),
         "backup-restore" => {
-            return Some(super::backup_restore::run(plan, trace).with(name, |counts| counts.restores));
+            return super::backup_restore::run(plan, trace).with(name, |counts| counts.restores);
         }
-        "cluster-changes" => return Some(crate::changes::run(plan, trace)),
-        "zone-failover" => return Some(crate::changes::failover::run(plan, trace)),
+        "cluster-changes" => return crate::changes::run(plan, trace),
+        "zone-failover" => return crate::changes::failover::run(plan, trace),
         "forgotten-votes" => {
             swarm.new_term_crash_permille = 500;
             swarm.network.delay_ns_max = 20 * MS_NS;
@@ -152,12 +152,11 @@ pub fn run(name: &str, plan: &Plan, swarm: Swarm, trace: Trace) -> Option<Outcom
                 FaultTimes { transfer: SECOND_NS / 2, cut: 2 * SECOND_NS, kill: SECOND_NS, ..none };
             proof = |counts| counts.new_term_crashes;
         }
-        "careless-operator" => return Some(crate::careless::run(plan, trace)),
-        "surroundings" => return Some(crate::careless::run_surroundings(plan, trace)),
-        _ => return None,
+        "careless-operator" => return crate::careless::run(plan, trace),
+        "surroundings" => return crate::careless::run_surroundings(plan, trace),
+        other => panic!("no scenario is called {other}"),
     }
-    let world = World::new(plan.seed, swarm, trace);
-    Some(run_world(world, |world| world.run_with(act)).with(name, proof))
+    run_world(World::new(plan.seed, swarm, trace), |world| world.run_with(act)).with(name, proof)
 }
 
 /// Time in which a broker falls behind, and time to catch up.
