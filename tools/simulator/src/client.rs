@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use tidemill_core::ids::{Key, PartitionId};
 use tidemill_dispatch::commands;
-use tidemill_dispatch::simulated::{CallId, ClientCall};
+use tidemill_dispatch::simulated::{CallId, ClientCall, ReceivedJob};
 use tidemill_record::query::{GetDigest, GetInstance, ListIncidents, Request};
 
 use super::history::ClientRequest;
@@ -20,17 +20,6 @@ use super::swarm::{MS_NS, Swarm};
 
 /// A call, and its description for the history.
 pub type Call = (ClientCall, ClientRequest);
-
-/// A job that a worker has received.
-#[derive(Clone, Debug)]
-pub struct HeldJob {
-    /// Key of the job.
-    pub key: i64,
-    /// Type of the job.
-    pub job_type: String,
-    /// Remaining retries.
-    pub retries: i32,
-}
 
 /// One client.
 #[derive(Debug, Default)]
@@ -50,7 +39,7 @@ pub struct Client {
     /// Time of the next action or of the call's timeout.
     pub next_ns: u64,
     /// Received jobs that are still to be worked on.
-    pub jobs_held: VecDeque<HeldJob>,
+    pub jobs_held: VecDeque<ReceivedJob>,
 }
 
 /// A client with a stream stops requesting jobs when it holds this many.

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tempfile::TempDir;
@@ -104,10 +104,6 @@ fn hash_of(record: &RecordView<'_>) -> u64 {
 
 type AllGiven = Arc<Mutex<BTreeMap<PartitionId, Given>>>;
 
-fn lock(given: &AllGiven) -> MutexGuard<'_, BTreeMap<PartitionId, Given>> {
-    locked(given)
-}
-
 /// Opens the history, and notes what it is given.
 struct Noted {
     history: History,
@@ -122,7 +118,7 @@ struct NotedSink {
 
 impl NotedSink {
     fn note(&self, note: impl FnOnce(&mut Given)) {
-        note(lock(&self.given).entry(self.partition).or_default());
+        note(locked(&self.given).entry(self.partition).or_default());
     }
 }
 
@@ -271,7 +267,7 @@ impl World {
         };
         *next_ns = self.now_ns + rest.time.as_nanos() as u64 + stall_ns;
         let failure = follower.failure();
-        let given = place.sinks.as_ref().map(|folder| lock(&folder.given));
+        let given = place.sinks.as_ref().map(|folder| locked(&folder.given));
         let violations =
             given.and_then(|mut given| Some(std::mem::take(&mut given.get_mut(partition)?.violations)));
         // Damaged log is waited for; nothing else may fail.
@@ -303,7 +299,7 @@ impl World {
             let whole = built_anew(partition, self.oracle.entries(partition))?;
             for (number, host) in self.hosts.iter().enumerate() {
                 let Some(folder) = &host.sinks else { continue };
-                let all = lock(&folder.given);
+                let all = locked(&folder.given);
                 let Some(given) = all.get(&partition) else { continue };
                 let history = History::new(history_settings(&folder.folder), Clock::system());
                 let found = history.contents(partition).map_err(|error| error.to_string())?;

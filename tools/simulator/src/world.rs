@@ -12,7 +12,7 @@ use tidemill_core::io::sim::{SimDisk, SimIo, SimNetwork, SimTime};
 use tidemill_dispatch::simulated::{CallId, CallResult, ClientCall};
 
 use super::changes::Steps;
-use super::client::{Client, Common, HeldJob};
+use super::client::{Client, Common};
 use super::faults::FaultPlan;
 use super::history::{ClientRequest, History};
 use super::host::Host;

@@ -200,9 +200,7 @@ impl Outage<'_, '_> {
             if is_stranded && let Some(&(host, _)) = reports.iter().max_by_key(|(_, it)| it.end) {
                 self.operator.switch_off(host);
                 let world = &mut *self.operator.world;
-                let survey = world.hosts[host].with_replica(partition, |it| it.survey());
-                let survey = survey.map_err(|error| error.to_string())?;
-                let ordered = world.hosts[host].with_replica(partition, |it| it.order_force(&survey));
+                let ordered = world.hosts[host].with_replica(partition, |it| it.order_force(&it.survey()?));
                 ordered.map_err(|error| error.to_string())?;
                 world.counts.forced_machines += 1;
                 self.operator.switch_on(host);

@@ -10,7 +10,6 @@ use tidemill_dispatch::commands::ActivateJobs;
 use tidemill_dispatch::simulated::{CallId, CallResult, ClientCall};
 use tidemill_engine::state::JobState;
 
-use crate::client::HeldJob;
 use crate::models::JOB_TYPES;
 use crate::swarm::{MS_NS, SECOND_NS};
 use crate::world::World;
@@ -87,11 +86,7 @@ impl Workers {
                 for job in jobs {
                     world.history.got_job(job.key, &world.oracle.ledger);
                     let client = world.rng.below(world.clients.len());
-                    world.clients[client].jobs_held.push_back(HeldJob {
-                        key: job.key,
-                        job_type: job.job_type,
-                        retries: job.retries,
-                    });
+                    world.clients[client].jobs_held.push_back(job);
                 }
             }
         }

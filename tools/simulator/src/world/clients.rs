@@ -94,11 +94,7 @@ impl World {
             for job in jobs {
                 self.trace.event(self.now_ns, "job", &[number, job.key], || job.job_type.clone());
                 self.history.got_job(job.key, &self.oracle.ledger);
-                client.jobs_held.push_back(HeldJob {
-                    key: job.key,
-                    job_type: job.job_type,
-                    retries: job.retries,
-                });
+                client.jobs_held.push_back(job);
             }
             return;
         }
