@@ -1,7 +1,5 @@
 //! DECISION_EVALUATION: each decision that was evaluated is a row.
 
-use std::fmt::Write;
-
 use tidemill_record::value::{DecisionEvaluationValue, EvaluatedDecisionValue, Value};
 use tidemill_record::{DecisionEvaluationIntent as Intent, RecordView, escape_json};
 
@@ -65,14 +63,10 @@ impl Projector {
     }
 }
 
-/// Appends the members of an object, all of them texts.
-fn put_texts(members: &[(&str, &str)], out: &mut String) {
-    for (name, text) in members {
-        write!(out, "\"{name}\":").expect("text grows");
-        escape_json(text, out);
-        out.push(',');
-    }
-    out.pop();
+fn quoted(text: &str) -> String {
+    let mut json = String::new();
+    escape_json(text, &mut json);
+    json
 }
 
 fn list(items: impl Iterator<Item = String>) -> Text {
@@ -82,30 +76,19 @@ fn list(items: impl Iterator<Item = String>) -> Text {
 fn inputs(decision: &EvaluatedDecisionValue<'_>) -> Text {
     list(decision.evaluated_inputs.iter().map(|input| {
         let value = json_of(input.input_value.0);
-        let members = [("inputId", input.input_id), ("inputName", input.input_name), ("inputValue", &value)];
-        let mut item = String::from("{");
-        put_texts(&members, &mut item);
-        item + "}"
+        let [id, name, value] = [input.input_id, input.input_name, &value].map(quoted);
+        format!(r#"{{"inputId":{id},"inputName":{name},"inputValue":{value}}}"#)
     }))
 }
 
 fn rules(decision: &EvaluatedDecisionValue<'_>) -> Text {
     list(decision.matched_rules.iter().map(|rule| {
+        let of_rule = format!(r#""ruleId":{},"ruleIndex":{}"#, quoted(rule.rule_id), rule.rule_index);
         let outputs = list(rule.evaluated_outputs.iter().map(|output| {
             let value = json_of(output.output_value.0);
-            let members =
-                [("outputId", output.output_id), ("outputName", output.output_name), ("outputValue", &value)];
-            let mut item = String::from("{");
-            put_texts(&members, &mut item);
-            item.push_str(",\"ruleId\":");
-            escape_json(rule.rule_id, &mut item);
-            write!(item, ",\"ruleIndex\":{}}}", rule.rule_index).expect("text grows");
-            item
+            let [id, name, value] = [output.output_id, output.output_name, &value].map(quoted);
+            format!(r#"{{"outputId":{id},"outputName":{name},"outputValue":{value},{of_rule}}}"#)
         }));
-        let mut item = String::from("{\"ruleId\":");
-        escape_json(rule.rule_id, &mut item);
-        write!(item, ",\"ruleIndex\":{},\"evaluatedOutputs\":{outputs}}}", rule.rule_index)
-            .expect("text grows");
-        item
+        format!(r#"{{{of_rule},"evaluatedOutputs":{outputs}}}"#)
     }))
 }
