@@ -24,7 +24,7 @@ pub(crate) enum HeadError {
 }
 
 /// Collects and validates the decoded fields of a header block.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct HeadBuilder {
     method: Option<Method>,
     scheme: Option<Scheme>,
@@ -42,15 +42,7 @@ const LEGACY_CONNECTION_HEADERS: [&str; 2] = ["keep-alive", "proxy-connection"];
 
 impl HeadBuilder {
     pub(crate) fn new(bytes_max: usize) -> Self {
-        Self {
-            method: None,
-            scheme: None,
-            authority: None,
-            path: None,
-            headers: HeaderMap::new(),
-            bytes_left: bytes_max,
-            error: None,
-        }
+        Self { bytes_left: bytes_max, ..Self::default() }
     }
 
     pub(crate) fn add(&mut self, field: &Field) {

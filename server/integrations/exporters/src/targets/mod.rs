@@ -14,6 +14,7 @@ use tidemill_core::time::Clock;
 
 use crate::access::Access;
 use crate::exporter::Target;
+use opensearch::Product;
 
 /// The broker services that a target can use.
 pub struct Environment {
@@ -26,10 +27,10 @@ type Build = fn(Value, &Environment) -> Result<Arc<dyn Target>, String>;
 
 #[rustfmt::skip]
 const TYPES: &[(&str, Build)] = &[
-    ("elasticsearch", opensearch::build_elasticsearch),
+    ("elasticsearch", |settings, environment| opensearch::build(Product::Elasticsearch, settings, environment)),
     ("file", file::build),
     ("kafka", kafka::build),
-    ("opensearch", opensearch::build_opensearch),
+    ("opensearch", |settings, environment| opensearch::build(Product::OpenSearch, settings, environment)),
     ("otlp", otlp::build),
     ("postgres", postgres::build),
     ("webhook", webhook::build),

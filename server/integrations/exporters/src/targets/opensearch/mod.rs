@@ -47,7 +47,7 @@ const EXCLUDED_BY_DEFAULT: [ValueType; 5] = [
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Product {
+pub(crate) enum Product {
     OpenSearch,
     Elasticsearch,
 }
@@ -115,21 +115,12 @@ struct SearchCluster {
     size: BatchSize,
 }
 
-pub(crate) fn build_opensearch(
+pub(crate) fn build(
+    product: Product,
     settings: Value,
     environment: &Environment,
 ) -> Result<Arc<dyn Target>, String> {
-    build(Product::OpenSearch, options(settings)?, environment)
-}
-
-pub(crate) fn build_elasticsearch(
-    settings: Value,
-    environment: &Environment,
-) -> Result<Arc<dyn Target>, String> {
-    build(Product::Elasticsearch, options(settings)?, environment)
-}
-
-fn build(product: Product, options: Options, environment: &Environment) -> Result<Arc<dyn Target>, String> {
+    let options: Options = options(settings)?;
     let access = &environment.access;
     let credentials = options.credentials(access)?;
     let prefix = options.prefix.unwrap_or_else(|| "zeebe-record".to_owned());
